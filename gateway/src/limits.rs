@@ -125,8 +125,32 @@ pub(crate) const SERVICE_SPREAD_SESSIONS: u32 = 10_000;
 /// a processor.
 pub(crate) const LEAVING_PER_SECOND: u32 = 20_000;
 
-/// How long a grant is used; the core takes it for 5 minutes.
-pub(crate) const GRANT_TTL: Duration = Duration::from_secs(240);
+/// The age at which a grant in use is renewed. Core nodes of older releases accept it for five minutes.
+pub(crate) const GRANT_RENEWAL: Duration = Duration::from_secs(240);
+
+/// How long after a failed renewal no request waits for another. By then a failed shard counts as down.
+pub(crate) const GRANT_RETRY: Duration = Duration::from_secs(5);
+
+/// How long before its expiry a grant is no longer used. It covers clock skew, a request in flight and [`GRANT_TICK`].
+pub(crate) const GRANT_EXPIRY_MARGIN: Duration = Duration::from_secs(10);
+
+/// How often subscriptions are checked for expired grants while a management shard is down.
+pub(crate) const GRANT_TICK: Duration = Duration::from_secs(3);
+
+/// How often the cache is scanned for those checks, and how far back: longer than a subscribe in flight, and than the detection of an outage.
+pub(crate) const GRANT_EXPIRY_SCAN: Duration = Duration::from_secs(30);
+
+/// Scans for idle grants per lifetime: one a minute by default. Each visits the whole cache under its lock.
+pub(crate) const GRANT_SCANS_PER_LIFETIME: u32 = 60;
+
+/// Concurrent renewals of idle grants: 200,000 in 15 minutes from another continent.
+pub(crate) const GRANT_RENEWALS_MAX: usize = 64;
+
+/// The least time that each of them takes: 640 a second, so that edges do not swamp management when it returns.
+pub(crate) const GRANT_RENEWAL_PACE: Duration = Duration::from_millis(100);
+
+/// How often the core's grant lifetime is read. It changes only with a reload.
+pub(crate) const GRANT_LIFETIME_POLL: Duration = Duration::from_secs(60);
 
 /// How long an edge that cannot refresh an app's keys still admits new sessions with them.
 pub(crate) const APP_KEYS_TTL: Duration = Duration::from_secs(60);
@@ -179,7 +203,7 @@ pub(crate) const ERASURE_REPEAT: Duration = Duration::from_secs(10);
 /// Most names, erased within the lifetime of a token, whose old tokens are refused; about 50 bytes each.
 pub(crate) const ERASED_NAMES_MAX: usize = 200_000;
 
-/// How long a message waits for what management says of a channel it quotes, where the edge knows something of it: some
+/// How long a request waits for management if the edge has a cached grant or quoted channel to fall back on: some
 /// round trips between regions, and short of what a sender notices.
 pub(crate) const SOON: Duration = Duration::from_millis(400);
 
@@ -453,6 +477,9 @@ pub(crate) const LIST_BUDGET_TICK: Duration = Duration::from_millis(5);
 
 /// The longest wait of a list request for the budget. The session's list updates are held back meanwhile.
 pub(crate) const LIST_ADMISSION_WAIT: Duration = Duration::from_millis(500);
+
+/// How long an edge assumes that a user's list still needs a shard which is down: the user may leave its channels.
+pub(crate) const LIST_BLOCKER_TTL: Duration = Duration::from_secs(30);
 
 /// The shortest wait that a refused list request is given.
 pub(crate) const LIST_RETRY_AFTER_MIN: Duration = Duration::from_millis(100);

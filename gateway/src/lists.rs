@@ -14,7 +14,9 @@ mod delivery;
 mod follower;
 mod frames;
 mod management;
+mod outage;
 mod poll;
+mod recovery;
 mod watch;
 
 use std::collections::{BTreeMap, HashMap};
@@ -23,7 +25,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use throng_protocol::cluster::{Counted, Membership, UserReads, group_mark};
-use throng_protocol::ids::{AppId, ChannelNumber, SessionId};
+use throng_protocol::ids::{AppId, ChannelNumber, SessionId, ShardId};
+use throng_protocol::placement::PlacementKey;
 use tokio::sync::Notify;
 use tokio::time::Duration;
 
@@ -31,6 +34,8 @@ use app_defaults::AppDefaults;
 pub(crate) use budget::Budget;
 pub(crate) use cause::Cause;
 use follower::Follower;
+pub(crate) use outage::Outage;
+use recovery::Recovery;
 pub(crate) use watch::{ListAttempt, Revocation, Told, Watch};
 
 use crate::upstream::Upstream;
@@ -43,12 +48,15 @@ struct Followed {
     version: u64,
     /// The group's update interval at that version; zero for every poll.
     interval: Duration,
+    /// Its management shard.
+    home: Option<ShardId>,
 }
 
 /// The sessions of an edge that hear of changes in their lists.
 #[derive(Debug)]
 pub(crate) struct Lists {
     pub app_defaults: Arc<AppDefaults>,
+    pub recovery: Recovery,
     upstream: Arc<Upstream>,
     /// By the marks of groups.
     groups: Mutex<HashMap<u64, Followed>>,
@@ -64,6 +72,7 @@ impl Lists {
     pub fn new(upstream: Arc<Upstream>, budget: Budget) -> Self {
         Self {
             app_defaults: Arc::new(AppDefaults::new(Arc::clone(&upstream))),
+            recovery: Recovery::default(),
             upstream,
             groups: Mutex::default(),
             turns: Arc::new(watch::AllTurns::new(budget)),
@@ -88,7 +97,7 @@ impl Lists {
     }
 
     /// Makes a session follow exactly these groups. `reads` are those of their channels, and `polls` is [`Self::polls`] from before the
-    /// groups were read.
+    /// groups were read. While a management shard is missing, the session also keeps its other groups, until fences end them.
     ///
     /// Call it while holding the watch, and before the shards count: they refuse a user who has lost access by then, and their polls
     /// report later losses.
@@ -97,28 +106,39 @@ impl Lists {
         app: &AppId,
         groups: &[Membership],
         reads: &UserReads,
+        outage: &Outage,
         polls: u64,
-        session: SessionId,
-        watch: &Arc<Watch>,
+        (session, watch): (SessionId, &Arc<Watch>),
     ) -> Unconfirmed<'a> {
         let mut reads = reads.channels.iter();
-        let mut followers = BTreeMap::new();
+        let (map, mut followers) = (self.upstream.current_map(), BTreeMap::new());
         for found in groups {
             let Some(open) = &found.open else { continue };
-            if let Some(follower) = Follower::new(found.since_ms, open, &mut reads, watch) {
-                followers.insert(group_mark(app, &found.group), (follower, open.list_interval_s));
+            if let Some(mut follower) = Follower::new(found.since_ms, open, &mut reads, watch) {
+                // A missing shard cannot confirm the access.
+                for shard in &outage.shards {
+                    follower.distrust(Some(*shard));
+                }
+                let key = PlacementKey::Group(app, &found.group);
+                let home = map.as_ref().and_then(|map| Some(map.shard_of(key)?.id));
+                followers.insert(
+                    group_mark(app, &found.group),
+                    (follower, open.list_interval_s, home),
+                );
             }
         }
         let versions = followers
             .iter()
-            .map(|(mark, (follower, _))| (*mark, follower.version));
+            .map(|(mark, (follower, ..))| (*mark, follower.version));
         let mut all = self.groups.lock();
-        let left = watch.follow(versions.collect());
+        let kept = outage.lacks_groups.then(|| watch.followed());
+        let left = watch.follow(versions.chain(kept.into_iter().flatten()).collect());
         let (mut has_new, mut lost, mut widened) =
             (false, (!left.is_empty()).then_some(Cause::User), Vec::new());
         left.into_iter().for_each(|mark| leave(&mut all, mark, session));
-        for (mark, (mut follower, interval_s)) in followers {
+        for (mark, (mut follower, interval_s, home)) in followers {
             let group = all.entry(mark).or_default();
+            group.home = home;
             if follower.version >= group.version {
                 (group.version, group.interval) = (follower.version, Duration::from_secs(interval_s.into()));
             }
@@ -156,6 +176,7 @@ impl Lists {
     /// A session is over.
     pub fn leave(&self, app: &AppId, session: SessionId, watch: &Watch) {
         self.app_defaults.leave(app, session);
+        self.recovery.leave(session);
         let mut all = self.groups.lock();
         let marks = watch.follow(BTreeMap::new());
         marks.into_iter().for_each(|mark| leave(&mut all, mark, session));
@@ -163,7 +184,11 @@ impl Lists {
 
     /// Polls until dropped. The planes are polled independently, so that an election in one does not delay the updates of the other.
     pub async fn run(&self) {
-        tokio::join!(self.poll_news(), self.app_defaults.poll());
+        tokio::join!(
+            self.poll_news(),
+            self.app_defaults.poll(),
+            self.recovery.run(&self.upstream)
+        );
     }
 
     /// Acts once on each session with a matching follower in a group, or in any group.

@@ -19,7 +19,7 @@ use self::row::Known;
 use self::tombstones::Tombstones;
 use crate::ids::{ChannelId, GroupId, ShardId};
 use crate::listing::{ListRow, RowLevel};
-use crate::message::{List, MarkAllRead, ReadList, UNSENT};
+use crate::message::{List, ListGroup, MarkAllRead, ReadList, UNSENT};
 use crate::notify::EffectiveLevel;
 
 /// A user's channel list (conversation list) across all groups, with unread counts and last messages.
@@ -36,6 +36,10 @@ pub struct ChannelList {
     removed: Tombstones,
     #[serde(skip)]
     is_truncated: bool,
+    #[serde(skip)]
+    accepts_partial: bool,
+    #[serde(skip)]
+    is_partial: bool,
     /// `None` until a response has been applied, and in a list that was stored before titles and levels existed. Must stay the last
     /// field.
     #[serde(default, deserialize_with = "missing_at_end")]
@@ -62,6 +66,7 @@ impl ChannelList {
             levels: true,
             personal: false,
             only: Vec::new(),
+            partial: self.accepts_partial,
         }
     }
 
@@ -83,6 +88,10 @@ impl ChannelList {
             return Some(request);
         }
         (request.version, request.only) = (Bytes::new(), refresh.rows.clone());
+        // Stale rows wait for the `ListChanged` at the end of the outage.
+        request
+            .only
+            .retain(|(group, channel)| !self.is_stale(group, channel));
         (!request.only.is_empty()).then_some(request)
     }
 
@@ -113,29 +122,28 @@ impl ChannelList {
     /// Applies the response to the last [`Self::question`]. Returns whether to send another request at once.
     pub fn apply(&mut self, list: List) -> bool {
         let mut details = self.details.take().unwrap_or_else(|| {
-            // The response to an empty version does not name the groups that the user has left.
-            self.groups.clear();
+            // The response to an empty version does not name the groups that the user has left, unless it is partial.
+            if !list.partial {
+                self.groups.clear();
+            }
             BTreeMap::new()
         });
         if list.others {
             self.remove(|group, _| !list.all.contains(group));
             self.groups.retain(|group, _| list.all.contains(group));
         }
-        for mut told in list.groups {
-            details.entry(told.group.clone()).or_default().apply(&mut told);
-            let rows = self.groups.entry(told.group.clone()).or_default();
-            let before = match told.whole {
-                true => std::mem::take(rows),
-                false => BTreeMap::new(),
-            };
-            for row in told.rows {
-                rows.insert(row.channel.clone(), Known::confirmed(row));
+        let is_stale = |group: &GroupId| list.partial && !list.all.contains(group);
+        for mut changed in list.groups {
+            let details = details.entry(changed.group.clone()).or_default();
+            if is_stale(&changed.group) {
+                changed.level = details.level;
             }
-            for (channel, known) in before.iter().filter(|(channel, _)| !rows.contains_key(*channel)) {
-                self.removed.add(&told.group, channel, known.row.epoch);
-            }
+            self.apply_group(changed, details);
         }
-        if !list.more {
+        for (_, rows) in self.groups.iter_mut().filter(|(group, _)| is_stale(group)) {
+            rows.values_mut().for_each(|known| known.is_stale = true);
+        }
+        if !list.more && !list.partial {
             // The version did not cover these channels, so the answer would name them if the user were still in them.
             self.remove(|_, known| !known.is_confirmed());
         }
@@ -148,10 +156,39 @@ impl ChannelList {
             true
         });
         self.details = Some(details);
-        (self.version, self.is_truncated) = (list.version, list.truncated);
+        (self.version, self.is_truncated, self.is_partial) = (list.version, list.truncated, list.partial);
         // It knows more than they did, or is of another cluster.
         self.news.clear();
         list.more
+    }
+
+    fn apply_group(&mut self, mut changed: ListGroup, details: &mut Details) {
+        let rows = self.groups.entry(changed.group.clone()).or_default();
+        let mut before = match changed.whole {
+            true => std::mem::take(rows),
+            false => BTreeMap::new(),
+        };
+        // A placeholder leaves an existing row as it is, with its title and level.
+        changed.rows.retain(|row| {
+            let channel = &row.channel;
+            if row.is_placeholder()
+                && let Some(mut held) = before.remove(channel).or_else(|| rows.remove(channel))
+            {
+                held.is_stale = true;
+                rows.insert(channel.clone(), held);
+                changed.channel_titles.remove(channel);
+                changed.channel_levels.remove(channel);
+                return false;
+            }
+            true
+        });
+        details.apply(&mut changed);
+        for row in changed.rows {
+            rows.insert(row.channel.clone(), Known::confirmed(row));
+        }
+        for (channel, known) in before.iter().filter(|(channel, _)| !rows.contains_key(*channel)) {
+            self.removed.add(&changed.group, channel, known.row.epoch);
+        }
     }
 
     /// Applies the response to a row request. It replaces rows, and neither adds nor removes any.
@@ -175,6 +212,24 @@ impl ChannelList {
     /// false for a stored list until the next response.
     pub fn is_truncated(&self) -> bool {
         self.is_truncated
+    }
+
+    /// Sets whether a sync may yield a [partial](Self::is_partial) list while shards are down. By default it fails instead. The choice is
+    /// not stored with the list.
+    pub fn accept_partial(&mut self, accepts: bool) {
+        self.accepts_partial = accepts;
+    }
+
+    /// Whether shards were down at the last response, so that rows may be [stale](Self::is_stale) and groups may be missing. It is
+    /// false for a stored list until the next response.
+    pub fn is_partial(&self) -> bool {
+        self.is_partial
+    }
+
+    /// Whether a channel's row could not be synced. It has its last known values, or is a [placeholder](ListRow::is_placeholder).
+    pub fn is_stale(&self, group: &GroupId, channel: &ChannelId) -> bool {
+        let known = self.groups.get(group).and_then(|rows| rows.get(channel));
+        known.is_some_and(|known| known.is_stale || known.row.is_placeholder())
     }
 
     /// Replaces the matching rows with tombstones.

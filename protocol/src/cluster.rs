@@ -84,7 +84,7 @@ pub use leaders::{LEADERS_APART_MS, LeaderNode, LeadersStatus, TooFar};
 pub use list_update::{
     ChannelUpdate, GroupUpdate, Loss, Losses, Lost, Mentioned, Recipient, UPDATE_ENTRIES_MAX, UpdateEntry,
 };
-pub use list_version::{GroupDigest, HeldRows, ListOwner, ListVersion, Set};
+pub use list_version::{Coverage, GroupDigest, HeldRows, ListOwner, ListVersion, Set};
 pub use member_list::{CursorScope, ListedMember, MEMBERS_UNSUPPORTED, MemberPage, MemberQuery};
 pub use membership::{
     ChannelPlace, MEMBERSHIP_CHANNELS_MAX, MEMBERSHIP_TITLE_BYTES_MAX, Membership, Memberships,

@@ -98,6 +98,31 @@ pub struct ListRow {
     pub last: Option<LastMessage>,
 }
 
+impl ListRow {
+    /// The row of a channel whose state is unknown, because a shard is down.
+    pub fn placeholder(channel: ChannelId) -> Self {
+        Self {
+            channel,
+            private: false,
+            pinned: false,
+            hidden: false,
+            draft: false,
+            epoch: Epoch(0),
+            head: Seq(0),
+            oldest: Seq(0),
+            unread: 0,
+            mentions: 0,
+            read: ReadUpTo::default(),
+            last: None,
+        }
+    }
+
+    /// Whether the counts and positions are unknown. Only partial lists have such rows.
+    pub fn is_placeholder(&self) -> bool {
+        self.epoch == Epoch(0)
+    }
+}
+
 /// The preview of a channel's last message.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastMessage {

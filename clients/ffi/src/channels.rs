@@ -22,6 +22,8 @@ pub struct ListView {
     pub rows: Vec<ListRow>,
     /// Whether the list is cut at a limit, so that some channels are missing.
     pub is_truncated: bool,
+    /// Whether part of the cluster is down, so that rows may be stale and groups may be missing.
+    pub is_partial: bool,
 }
 
 /// A row of the channel list.
@@ -58,6 +60,8 @@ pub struct ListRow {
     pub notifications: EffectiveLevel,
     /// The channel's share of the badge count.
     pub badge: u64,
+    /// Whether a shard is down, so that the row has its last known values, or none.
+    pub is_stale: bool,
 }
 
 impl From<ListItem<'_>> for ListRow {
@@ -79,6 +83,7 @@ impl From<ListItem<'_>> for ListRow {
             last: row.last.as_ref().map(Preview::from),
             notifications: item.level.into(),
             badge: item.badge,
+            is_stale: item.stale,
         }
     }
 }
@@ -204,6 +209,7 @@ impl Channels {
             version: *version,
             rows: rows.map(ListRow::from).collect(),
             is_truncated: list.is_truncated(),
+            is_partial: list.is_partial(),
         }
     }
 }

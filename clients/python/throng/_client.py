@@ -541,6 +541,12 @@ class Client:
         with translated():
             return bool((await channels.next(None)).is_truncated)
 
+    async def is_list_partial(self) -> bool:
+        """Whether the last channel list may have stale rows or lack groups, in an outage. It sends no request."""
+        channels = owned(self._started().channels())
+        with translated():
+            return bool((await channels.next(None)).is_partial)
+
     async def pin(self, group: str, channel: str, *, pinned: bool = True) -> None:
         """Pins a channel to the top of the list, or unpins it."""
         await self._in_channel(group, channel, ffi.ChannelCommand.PIN(native_flag("pinned", pinned)))

@@ -139,6 +139,7 @@ def listed(view: _native.ListView, *, include_hidden: bool) -> list[Listed]:
             read=place(of.read),
             notifications=effective_level(of.notifications),
             badge=of.badge,
+            is_stale=of.is_stale,
         )
         for of in view.rows
         if include_hidden or not of.is_hidden

@@ -58,6 +58,8 @@ class Listed:
     """The notification level, without quiet hours."""
     badge: int = 0
     """The channel's share of the badge count, which is the sum over all rows."""
+    is_stale: bool = False
+    """Whether a shard is down, so that the row has its last known values, or none."""
 
 
 @dataclass(frozen=True, kw_only=True)

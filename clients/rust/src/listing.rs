@@ -11,14 +11,16 @@ use crate::error::RequestError;
 
 impl Client {
     /// Syncs the channel list once: an empty list is loaded in full, and any other receives only the changes,
-    /// regardless of its age. A list can be persisted with `serde` and resumed at any edge.
+    /// regardless of its age. A list can be persisted with `serde` and resumed at any edge. While a shard of the list is
+    /// down it fails, unless the list [accepts partial results](ChannelList::accept_partial).
     pub async fn refresh_list(&self, list: &mut ChannelList) -> Result<(), RequestError> {
         while list.apply(self.ask(list.question()).await?) {}
         self.keep_list(list);
         Ok(())
     }
 
-    /// Marks everything that `list` reflects as read, in all channels and on all devices. Newer messages stay unread.
+    /// Marks everything that `list` reflects as read, in all channels and on all devices. Newer messages stay unread,
+    /// and so do stale rows. It fails with `unavailable` if whole groups are stale.
     pub async fn mark_all_read(&self, list: &ChannelList) -> Result<(), RequestError> {
         self.ask(list.mark_all_read()).await.map(drop)
     }

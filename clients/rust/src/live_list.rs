@@ -42,6 +42,8 @@ pub struct ListItem<'a> {
     pub level: EffectiveLevel,
     /// The channel's share of [`LiveList::badge`].
     pub badge: u64,
+    /// Whether a shard is down, so that `row` has its last known values, or is a [placeholder](ListRow::is_placeholder).
+    pub stale: bool,
 }
 
 impl Client {
@@ -78,6 +80,12 @@ impl LiveList {
         self.list.is_truncated()
     }
 
+    /// Whether part of the cluster was down at the last sync, so that rows may be [stale](ListItem::stale) and groups may be missing.
+    /// [`Self::changed`] completes the list when it is back.
+    pub fn is_partial(&self) -> bool {
+        self.list.is_partial()
+    }
+
     /// The underlying list, for lookups, totals and [`Client::mark_all_read`].
     pub fn list(&self) -> &ChannelList {
         &self.list
@@ -85,6 +93,7 @@ impl LiveList {
 
     /// Waits for the next update; while offline or rate-limited, it keeps waiting. An error is final. Cancel-safe.
     pub async fn changed(&mut self) -> Result<(), RequestError> {
+        self.list.accept_partial(true);
         loop {
             let pause = match self.client.list_changed(&mut self.list).await {
                 Err(error) if error.code == Some(Code::RateLimited) => RETRY_LIMITED_AFTER,
@@ -95,8 +104,9 @@ impl LiveList {
         }
     }
 
-    /// Syncs the list with the cluster now, for example after a push notification.
+    /// Syncs the list with the cluster now, for example after a push notification. It fails rather than yield a partial list.
     pub async fn refresh(&mut self) -> Result<(), RequestError> {
+        self.list.accept_partial(false);
         self.client.refresh_list(&mut self.list).await
     }
 
@@ -108,6 +118,7 @@ impl LiveList {
             row,
             level: self.list.level(group, &row.channel),
             badge: self.list.channel_badge(group, &row.channel),
+            stale: self.list.is_stale(group, &row.channel),
         }
     }
 }

@@ -287,10 +287,12 @@ impl Reconciler {
                 // It counts for the connection, which live lists share.
                 personal: true,
                 only: Vec::new(),
+                // The rows of a missing shard come when it is back.
+                partial: true,
             };
             let list = self.client.ask(read).await?;
             for changed in list.groups {
-                for row in changed.rows {
+                for row in changed.rows.into_iter().filter(|row| !row.is_placeholder()) {
                     let key = (changed.group.clone(), row.channel);
                     self.client
                         .shared

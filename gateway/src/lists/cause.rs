@@ -13,7 +13,7 @@ pub(crate) enum Cause {
     Group,
     /// A title or a notification default has changed.
     Details,
-    /// Updates may have been missed: after a new leader, or an overflow.
+    /// Updates may have been missed: after a new leader, an outage or an overflow.
     Resync,
 }
 

@@ -63,7 +63,21 @@ impl Lists {
                 }
                 result => tracing::debug!(%shard, ?result, "cannot poll a shard for changes of groups"),
             }
+            if self.upstream.outlasts_grants(shard) {
+                self.suspend_groups_of(shard);
+            }
             sleep_until(next).await;
+        }
+    }
+
+    /// Stops the updates of a management shard's groups until their next list: it may hold a kick that it could not deliver.
+    fn suspend_groups_of(&self, shard: ShardId) {
+        let mut all = self.groups.lock();
+        let groups = all.values_mut().filter(|group| group.home == Some(shard));
+        for follower in groups.flat_map(|group| group.followers.values_mut()) {
+            if !std::mem::replace(&mut follower.suspended, true) {
+                follower.watch.note(Cause::Resync);
+            }
         }
     }
 

@@ -312,6 +312,11 @@ impl Watch {
         }
     }
 
+    /// The marks of the followed groups, with their salts.
+    pub(super) fn followed(&self) -> BTreeMap<u64, u64> {
+        self.state.lock().groups.clone()
+    }
+
     /// Follows exactly these groups, given as marks with their versions. Returns the marks of the groups that it no longer follows, whose
     /// queued frames are dropped.
     pub(super) fn follow(&self, mut groups: BTreeMap<u64, u64>) -> Vec<u64> {

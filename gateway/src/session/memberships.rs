@@ -10,6 +10,7 @@ use throng_protocol::message::{Groups, Message, ReadGroups};
 use throng_protocol::placement::{PlacementKey, Plane};
 
 use super::requests::{Answer, Requests, carry_out};
+use crate::lists::Outage;
 use crate::refused::Refused;
 use crate::upstream::Deadline;
 
@@ -49,7 +50,22 @@ impl Requests {
         limit: usize,
         by: Deadline,
     ) -> Result<Memberships, Refused> {
-        let shards = self.shared.upstream.shards_of(Plane::Management, by).await?;
+        self.available_memberships(after, detail, limit, &mut Outage::default(), by)
+            .await
+    }
+
+    /// The same, without the shards that `outage` leaves out.
+    pub(super) async fn available_memberships(
+        &self,
+        after: Option<GroupId>,
+        detail: Detail,
+        limit: usize,
+        outage: &mut Outage,
+        by: Deadline,
+    ) -> Result<Memberships, Refused> {
+        let upstream = &self.shared.upstream;
+        let mut shards = upstream.shards_of(Plane::Management, by).await?;
+        shards.retain(|shard| !outage.skips(upstream, Plane::Management, *shard));
         let ask = |shard| self.memberships_on(shard, after.clone(), detail, limit, None, by);
         let found = try_join_all(shards.into_iter().map(ask)).await?;
         Ok(Memberships::join(found, limit))
@@ -60,6 +76,7 @@ impl Requests {
         &self,
         named: &NamedChannels,
         titles: bool,
+        outage: &mut Outage,
         by: Deadline,
     ) -> Result<Memberships, Refused> {
         let map = self.shared.upstream.map_by(by).await?;
@@ -70,6 +87,7 @@ impl Requests {
                 of_shard.insert(group.clone(), channels.clone());
             }
         }
+        shards.retain(|shard, _| !outage.skips(&self.shared.upstream, Plane::Management, *shard));
         let detail = if titles { Detail::Titles } else { Detail::Channels };
         let ask = |(shard, only): (ShardId, NamedChannels)| async move {
             let (mut groups, mut after) = (Vec::new(), None);
@@ -118,7 +136,10 @@ impl Requests {
         .to(shard);
         self.shared.metrics.list_requests.inc();
         match self.shared.upstream.call_shard(shard, &request, by).await? {
-            Reply::Memberships(found) => Ok(found),
+            Reply::Memberships(found) => {
+                self.shared.directory.hold_memberships(who, &found.groups);
+                Ok(found)
+            }
             other => Err(Refused::unexpected(&other)),
         }
     }

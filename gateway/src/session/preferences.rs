@@ -1,6 +1,6 @@
 //! Handlers for a user's state in the channel list: pins, hidden channels, drafts, and marking everything as read.
 
-use throng_protocol::cluster::{KeepChange, ListVersion, Reply, Request, UserRequest};
+use throng_protocol::cluster::{Coverage, KeepChange, ListVersion, Reply, Request, UserRequest};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{Position, Seq, ShardId};
 use throng_protocol::message::{KeepChannel, KeptDraft, MarkAllRead, Message, ReadDraft};
@@ -75,11 +75,21 @@ impl Requests {
             let text = "the list version belongs to another user: request the list again";
             return Err(Refused::new(Code::InvalidField, text));
         }
+        let coverage = version.coverage();
+        if coverage == Coverage::SomeGroups {
+            // Its indexes would also cover messages that the stale groups do not show.
+            return Err(Refused::unavailable(
+                "the list is partial: request it again first",
+            ));
+        }
         // A version from elsewhere may name places that are yet to come: what comes there is unread.
         let mut seen = version.shards;
         for (shard, index) in mark.news {
-            let known = seen.entry(shard).or_default();
-            *known = index.max(*known);
+            // An update from a shard that has returned does not make its stale rows current.
+            if coverage == Coverage::Complete || seen.contains_key(&shard) {
+                let known = seen.entry(shard).or_default();
+                *known = index.max(*known);
+            }
         }
         let ask = |shard: &ShardId| (*shard, Vec::new());
         let named: Vec<ShardId> = seen.keys().copied().collect();

@@ -19,6 +19,7 @@ async fn request_list(client: &mut Client) -> Message {
         levels: false,
         personal: false,
         only: Vec::new(),
+        partial: false,
     };
     client.say(read).await;
     client.hear().await

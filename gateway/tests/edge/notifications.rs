@@ -27,6 +27,7 @@ impl Client {
             levels,
             personal: false,
             only: Vec::new(),
+            partial: false,
         })
         .await;
         loop {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::{SocketAddr, UdpSocket};
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ use throng_protocol::ids::{
     ShardId, Ts, UserId, UserNumber,
 };
 use throng_protocol::model::{DeliveryPolicy, KeptQualities, Level};
-use throng_protocol::placement::{ClusterMap, NodeInfo};
+use throng_protocol::placement::{ClusterMap, NodeInfo, Plane};
 use throng_transport::cluster::{LaneReader, LaneWriter};
 use throng_transport::dev_ca::DevCa;
 use throng_transport::{ClusterConnection, ClusterEndpoint, ClusterTls, serve_rpc};
@@ -44,6 +44,8 @@ mod answers;
 mod audience;
 #[path = "stand_in/feeds.rs"]
 mod feeds;
+#[path = "stand_in/lists.rs"]
+mod lists;
 #[path = "stand_in/notifications.rs"]
 mod notifications;
 #[path = "stand_in/pages.rs"]
@@ -124,6 +126,9 @@ pub struct State {
     /// Told when a page is held.
     pub page_held: Notify,
     pub no_leader: AtomicBool,
+    /// While set, management shards have no leader.
+    pub no_management: AtomicBool,
+    pub grant_lifetime_s: AtomicU32,
     /// While set, nodes report the shards that they lead. Otherwise an edge finds the leader by trial, as with an older release.
     pub reports_leads: AtomicBool,
     /// Bumped to end all feed lanes.
@@ -172,6 +177,7 @@ pub struct State {
     /// Answers that are held back.
     pub rounds: Rounds,
     pub limits: policy::Limits,
+    pub lists: Mutex<lists::Lists>,
     pub notifications: notifications::Settings,
 }
 
@@ -197,6 +203,7 @@ impl State {
     fn new() -> Self {
         Self {
             logs: Mutex::default(),
+            lists: Mutex::default(),
             users: Mutex::default(),
             grown: watch::Sender::new(0),
             strangers: Mutex::default(),
@@ -217,6 +224,8 @@ impl State {
             hold_catch_up: Mutex::default(),
             hold_pages: watch::Sender::new(false),
             page_held: Notify::new(),
+            no_management: AtomicBool::new(false),
+            grant_lifetime_s: AtomicU32::new(3_600),
             no_leader: AtomicBool::new(false),
             reports_leads: AtomicBool::new(false),
             cut_feeds: watch::Sender::new(0),
@@ -720,11 +729,16 @@ impl State {
         if matches!(request, Request::Node(NodeRequest::Leads)) && self.reports_leads.load(Ordering::SeqCst) {
             let map = self.map.lock();
             let shards = map.shards.iter().filter(|_| node == LEADER);
+            let no_management = self.no_management.load(Ordering::SeqCst);
+            let shards = shards.filter(|shard| !no_management || shard.plane != Plane::Management);
+            let shards = shards.filter(|shard| !self.lists.lock().down.contains(&shard.id));
             return Ok(Reply::Leads(shards.map(|shard| shard.id).collect()));
         }
         let any = matches!(
             request,
-            Request::Meta(MetaRequest::Map) | Request::Erasure(_) | Request::Node(NodeRequest::Upgrade(_))
+            Request::Meta(MetaRequest::Map)
+                | Request::Erasure(_)
+                | Request::Node(NodeRequest::Upgrade(_) | NodeRequest::GrantLifetime)
         );
         if node != LEADER && !any {
             return Err(Refusal::NotLeader { leader: None });

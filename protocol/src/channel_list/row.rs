@@ -2,7 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::ReadUpTo;
 use crate::ids::{Position, Seq, UserNumber};
 use crate::listing::{ListRow, NewsItem, NewsRow};
 use crate::message::ListRead;
@@ -19,6 +18,9 @@ pub(super) struct Known {
     /// Whether a summary has left the counts inexact. Not stored: the row is newer than the list's version, so the next response has it.
     #[serde(skip)]
     pub is_approximate: bool,
+    /// Whether a partial list has left the row as it was. Not stored: the next response replaces or marks it.
+    #[serde(skip)]
+    pub is_stale: bool,
     /// `None` after a `List` or a base update.
     #[serde(skip)]
     last_update: Option<LastUpdate>,
@@ -52,6 +54,7 @@ impl Known {
             counted: row.head,
             row,
             is_approximate: false,
+            is_stale: false,
             last_update: None,
         }
     }
@@ -59,18 +62,9 @@ impl Known {
     /// The empty row of a new public channel.
     pub fn announced(update: &NewsRow) -> Self {
         let mut known = Self::confirmed(ListRow {
-            channel: update.channel.clone(),
-            private: false,
-            pinned: false,
-            hidden: false,
-            draft: false,
             epoch: update.epoch,
-            head: Seq(0),
             oldest: update.oldest,
-            unread: 0,
-            mentions: 0,
-            read: ReadUpTo::default(),
-            last: None,
+            ..ListRow::placeholder(update.channel.clone())
         });
         known.counted = UNCONFIRMED;
         known

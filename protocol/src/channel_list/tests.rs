@@ -44,6 +44,7 @@ pub(super) fn answer(groups: &[(&str, bool, Vec<ListRow>)], all: Option<&[&str]>
             .collect(),
         more: false,
         truncated: false,
+        partial: false,
     }
 }
 
@@ -347,4 +348,75 @@ fn personal_updates_leave_the_stored_encoding_unchanged() {
         postcard::to_allocvec(&list).unwrap()
     };
     assert_eq!(stored(true), stored(false));
+}
+
+/// A partial response in which no group is current.
+fn partial(groups: &[(&str, bool, Vec<ListRow>)]) -> List {
+    List {
+        partial: true,
+        ..answer(groups, None)
+    }
+}
+
+#[test]
+fn a_placeholder_keeps_the_row_with_its_title_and_level() {
+    for whole in [false, true] {
+        let (mut list, mut first) = (ChannelList::default(), leveled());
+        first.groups[0]
+            .channel_titles
+            .insert(channel("a"), "A".to_owned());
+        list.apply(first.clone());
+        let complete = list.clone();
+        let names = ["a", "hidden", "muted", "named", "new", "other"].map(channel);
+        list.apply(partial(&[(
+            "town",
+            whole,
+            names.clone().map(ListRow::placeholder).to_vec(),
+        )]));
+        assert!(list.is_partial() && names.iter().all(|name| list.is_stale(&town(), name)));
+        assert!(
+            list.rows()
+                .filter(|(_, row)| !row.is_placeholder())
+                .eq(complete.rows())
+        );
+        assert_eq!(
+            (list.badge(), titles(&list)),
+            (complete.badge(), titles(&complete))
+        );
+
+        let mut refresh = Refresh::default();
+        list.apply_news(&mention_of_all("a", 1, 9), UserNumber(1), &mut refresh);
+        list.apply_news(&mention_of_all("new", 1, 9), UserNumber(1), &mut refresh);
+        refresh.add_row((town(), channel("a")));
+        assert_eq!(list.get(&town(), &channel("a")).unwrap().unread, 6);
+        assert_eq!(list.request(&refresh), None, "the edge could not answer it");
+
+        list.apply(first);
+        assert!(!list.is_partial() && !names.iter().any(|name| list.is_stale(&town(), name)));
+        assert!(list.rows().eq(complete.rows()));
+    }
+}
+
+#[test]
+fn a_partial_list_removes_no_group_and_no_unconfirmed_row() {
+    let (mut list, city) = (ChannelList::default(), GroupId::new("city").unwrap());
+    assert!(!list.question().partial, "it is opt-in");
+    list.apply(answer(
+        &[
+            ("town", true, vec![row("a", 1, 5)]),
+            ("city", true, vec![row("a", 4, 7)]),
+        ],
+        None,
+    ));
+    list.take(&mention_of_all("new", 1, 0), UserNumber(1));
+    // As in a list that an older release has stored.
+    list.details = None;
+    list.apply(List {
+        all: vec![city.clone()],
+        ..partial(&[])
+    });
+    assert_eq!(shown(&list), "city/a town/a town/new ");
+    assert!(list.is_stale(&town(), &channel("a")) && !list.is_stale(&city, &channel("a")));
+    list.apply(answer(&[], Some(&["city"])));
+    assert_eq!(shown(&list), "city/a ");
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::row::{Known, Need};
 use super::{ChannelList, Refresh, Taken, Tombstones, details};
-use crate::ids::{ChannelId, GroupId, Seq, UserNumber};
+use crate::ids::{ChannelId, Epoch, GroupId, Seq, UserNumber};
 use crate::listing::NewsRow;
 use crate::message::{ListNews, ListRead};
 
@@ -122,7 +122,12 @@ fn place(
         removed.add(group, &update.channel, update.epoch);
     } else if held != Some(update.epoch) {
         if update.from > Seq(0) || removed.covers(group, update) {
-            return Need::List;
+            // A placeholder waits for the `ListChanged` at the end of the outage.
+            return if held == Some(Epoch(0)) {
+                Need::Nothing
+            } else {
+                Need::List
+            };
         }
         rows.insert(update.channel.clone(), Known::announced(update));
     }

@@ -5,7 +5,7 @@ mod groups;
 
 use std::collections::BTreeMap;
 
-pub use groups::{GroupDigest, HeldRows, ListOwner, Set};
+pub use groups::{Coverage, GroupDigest, HeldRows, ListOwner, Set};
 
 use super::FIRST_INCARNATION;
 use crate::ids::ShardId;

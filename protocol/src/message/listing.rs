@@ -60,6 +60,8 @@ pub struct ReadList {
     pub personal: bool,
     /// Unless empty, this is a row request: only for these channels, and without a version.
     pub only: Vec<ChannelName>,
+    /// Whether the client accepts a partial list while shards are down.
+    pub partial: bool,
 }
 
 /// A channel and its group.
@@ -110,7 +112,7 @@ pub struct List {
     pub now_s: u64,
     /// Whether the user is in other groups than those that the version knew.
     pub others: bool,
-    /// All groups that the user is in, if they are others; else none.
+    /// All groups that the user is in, with `others`; the current ones, with `partial`; otherwise none.
     pub all: Vec<GroupId>,
     /// Groups with something new, in the order in which people want to see them.
     pub groups: Vec<ListGroup>,
@@ -118,6 +120,8 @@ pub struct List {
     pub more: bool,
     /// Whether the list is cut at a limit, so that some of the user's channels are missing.
     pub truncated: bool,
+    /// Whether shards are down: rows may be placeholders, and groups that `all` does not name are stale.
+    pub partial: bool,
 }
 
 /// See [`Message::KeepChannel`](super::Message::KeepChannel).
@@ -252,6 +256,7 @@ impl Table for ReadList {
             levels: t.levels(),
             personal: t.personal(),
             only: read_names(&fields, "only", t.only())?,
+            partial: t.partial(),
         })
     }
 
@@ -264,6 +269,7 @@ impl Table for ReadList {
             levels: self.levels,
             personal: self.personal,
             only: build_names(b, &self.only),
+            partial: self.partial,
         };
         let table = v1::ReadList::create(b, &args);
         b.finish_minimal(table);
@@ -315,6 +321,7 @@ impl Table for List {
             groups,
             more: t.more(),
             truncated: t.truncated(),
+            partial: t.partial(),
         })
     }
 
@@ -344,6 +351,7 @@ impl Table for List {
             groups: Some(b.create_vector(&groups)),
             more: self.more,
             truncated: self.truncated,
+            partial: self.partial,
         };
         let table = v1::List::create(b, &args);
         b.finish_minimal(table);

@@ -11101,6 +11101,7 @@ impl<'a> ReadList<'a> {
   pub const VT_LEVELS: ::flatbuffers::VOffsetT = 12;
   pub const VT_PERSONAL: ::flatbuffers::VOffsetT = 14;
   pub const VT_ONLY: ::flatbuffers::VOffsetT = 16;
+  pub const VT_PARTIAL: ::flatbuffers::VOffsetT = 18;
 
   #[inline]
   pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
@@ -11115,6 +11116,7 @@ impl<'a> ReadList<'a> {
     builder.add_request(args.request);
     if let Some(x) = args.only { builder.add_only(x); }
     if let Some(x) = args.version { builder.add_version(x); }
+    builder.add_partial(args.partial);
     builder.add_personal(args.personal);
     builder.add_levels(args.levels);
     builder.add_titles(args.titles);
@@ -11172,6 +11174,13 @@ impl<'a> ReadList<'a> {
     // which contains a valid value in this slot
     unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<ChannelName>>>>(ReadList::VT_ONLY, None)}
   }
+  #[inline]
+  pub fn partial(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(ReadList::VT_PARTIAL, Some(false)).unwrap()}
+  }
 }
 
 impl ::flatbuffers::Verifiable for ReadList<'_> {
@@ -11187,6 +11196,7 @@ impl ::flatbuffers::Verifiable for ReadList<'_> {
      .visit_field::<bool>("levels", Self::VT_LEVELS, false)?
      .visit_field::<bool>("personal", Self::VT_PERSONAL, false)?
      .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, ::flatbuffers::ForwardsUOffset<ChannelName>>>>("only", Self::VT_ONLY, false)?
+     .visit_field::<bool>("partial", Self::VT_PARTIAL, false)?
      .finish();
     Ok(())
   }
@@ -11199,6 +11209,7 @@ pub struct ReadListArgs<'a> {
     pub levels: bool,
     pub personal: bool,
     pub only: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<ChannelName<'a>>>>>,
+    pub partial: bool,
 }
 impl<'a> Default for ReadListArgs<'a> {
   #[inline]
@@ -11211,6 +11222,7 @@ impl<'a> Default for ReadListArgs<'a> {
       levels: false,
       personal: false,
       only: None,
+      partial: false,
     }
   }
 }
@@ -11249,6 +11261,10 @@ impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> ReadListBuilder<'a, 'b, A> {
     self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(ReadList::VT_ONLY, only);
   }
   #[inline]
+  pub fn add_partial(&mut self, partial: bool) {
+    self.fbb_.push_slot::<bool>(ReadList::VT_PARTIAL, partial, false);
+  }
+  #[inline]
   pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> ReadListBuilder<'a, 'b, A> {
     let start = _fbb.start_table();
     ReadListBuilder {
@@ -11273,6 +11289,7 @@ impl ::core::fmt::Debug for ReadList<'_> {
       ds.field("levels", &self.levels());
       ds.field("personal", &self.personal());
       ds.field("only", &self.only());
+      ds.field("partial", &self.partial());
       ds.finish()
   }
 }
@@ -11611,6 +11628,7 @@ impl<'a> List<'a> {
   pub const VT_GROUPS: ::flatbuffers::VOffsetT = 14;
   pub const VT_MORE: ::flatbuffers::VOffsetT = 16;
   pub const VT_TRUNCATED: ::flatbuffers::VOffsetT = 18;
+  pub const VT_PARTIAL: ::flatbuffers::VOffsetT = 20;
 
   #[inline]
   pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
@@ -11627,6 +11645,7 @@ impl<'a> List<'a> {
     if let Some(x) = args.groups { builder.add_groups(x); }
     if let Some(x) = args.all { builder.add_all(x); }
     if let Some(x) = args.version { builder.add_version(x); }
+    builder.add_partial(args.partial);
     builder.add_truncated(args.truncated);
     builder.add_more(args.more);
     builder.add_others(args.others);
@@ -11690,6 +11709,13 @@ impl<'a> List<'a> {
     // which contains a valid value in this slot
     unsafe { self._tab.get::<bool>(List::VT_TRUNCATED, Some(false)).unwrap()}
   }
+  #[inline]
+  pub fn partial(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(List::VT_PARTIAL, Some(false)).unwrap()}
+  }
 }
 
 impl ::flatbuffers::Verifiable for List<'_> {
@@ -11706,6 +11732,7 @@ impl ::flatbuffers::Verifiable for List<'_> {
      .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, ::flatbuffers::ForwardsUOffset<ListGroup>>>>("groups", Self::VT_GROUPS, false)?
      .visit_field::<bool>("more", Self::VT_MORE, false)?
      .visit_field::<bool>("truncated", Self::VT_TRUNCATED, false)?
+     .visit_field::<bool>("partial", Self::VT_PARTIAL, false)?
      .finish();
     Ok(())
   }
@@ -11719,6 +11746,7 @@ pub struct ListArgs<'a> {
     pub groups: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<ListGroup<'a>>>>>,
     pub more: bool,
     pub truncated: bool,
+    pub partial: bool,
 }
 impl<'a> Default for ListArgs<'a> {
   #[inline]
@@ -11732,6 +11760,7 @@ impl<'a> Default for ListArgs<'a> {
       groups: None,
       more: false,
       truncated: false,
+      partial: false,
     }
   }
 }
@@ -11774,6 +11803,10 @@ impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> ListBuilder<'a, 'b, A> {
     self.fbb_.push_slot::<bool>(List::VT_TRUNCATED, truncated, false);
   }
   #[inline]
+  pub fn add_partial(&mut self, partial: bool) {
+    self.fbb_.push_slot::<bool>(List::VT_PARTIAL, partial, false);
+  }
+  #[inline]
   pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> ListBuilder<'a, 'b, A> {
     let start = _fbb.start_table();
     ListBuilder {
@@ -11799,6 +11832,7 @@ impl ::core::fmt::Debug for List<'_> {
       ds.field("groups", &self.groups());
       ds.field("more", &self.more());
       ds.field("truncated", &self.truncated());
+      ds.field("partial", &self.partial());
       ds.finish()
   }
 }

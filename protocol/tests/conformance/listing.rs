@@ -93,6 +93,7 @@ fn list(groups: Vec<ListGroup>, all: Option<&[&str]>, more: bool) -> Message {
         groups,
         more,
         truncated: false,
+        partial: false,
     }
     .into()
 }
@@ -111,6 +112,7 @@ fn personal() -> Vec<Sample> {
         levels: false,
         personal,
         only,
+        partial: false,
     };
     let response = |version: &'static [u8], truncated| List {
         request: 31,
@@ -121,6 +123,7 @@ fn personal() -> Vec<Sample> {
         groups: vec![ListGroup::new(named("town"), truncated, rows())],
         more: false,
         truncated,
+        partial: false,
     };
     let run = |seq, removes, more, named| NewsItem {
         mentions_all: named,
@@ -134,6 +137,10 @@ fn personal() -> Vec<Sample> {
     summary.rows[0].busy = true;
     let mut stored = read_elsewhere(2, 7);
     stored.stored = true;
+    let (mut tolerant, mut partial) = (read(true, Vec::new()), response(b"\x01version", false));
+    (tolerant.partial, partial.partial, partial.all) = (true, true, vec![named("town")]);
+    let down = &mut partial.groups[0].rows[1];
+    *down = ListRow::placeholder(down.channel.clone());
     vec![
         ("read_list_with_personal_updates", read(true, Vec::new()).into()),
         ("read_list_rows", read(false, names.clone()).into()),
@@ -142,6 +149,8 @@ fn personal() -> Vec<Sample> {
         ("list_changed_in_rows", ListChanged { channels: names }.into()),
         ("list_news_personal", summary.into()),
         ("list_read_stored", stored.into()),
+        ("read_list_partial", tolerant.into()),
+        ("list_partial", partial.into()),
     ]
 }
 
@@ -204,6 +213,7 @@ fn leveled() -> Vec<Sample> {
         levels: true,
         personal: false,
         only: Vec::new(),
+        partial: false,
     };
     let groups = leveled_groups().map(|(group, _)| group).to_vec();
     vec![
@@ -249,6 +259,7 @@ fn titled() -> Vec<Sample> {
         levels: false,
         personal: false,
         only: Vec::new(),
+        partial: false,
     };
     let mut town = ListGroup::new(named("town"), true, rows());
     town.title = "The Town".to_owned();
@@ -275,6 +286,7 @@ fn asked() -> Vec<Sample> {
         levels: false,
         personal: false,
         only: Vec::new(),
+        partial: false,
     };
     let live = ReadList {
         live: true,
@@ -440,7 +452,7 @@ pub fn fields(message: &Message) -> Option<Json> {
     Some(match message {
         Message::ReadList(m) => json!({
             "request": long(m.request), "version": hex(&m.version), "live": m.live, "titles": m.titles, "levels": m.levels,
-            "personal": m.personal, "only": names(&m.only),
+            "personal": m.personal, "only": names(&m.only), "partial": m.partial,
         }),
         Message::ListChanged(m) => json!({"channels": names(&m.channels)}),
         Message::List(m) => {
@@ -457,6 +469,7 @@ pub fn fields(message: &Message) -> Option<Json> {
                 "request": long(m.request), "version": hex(&m.version), "now_s": long(m.now_s), "others": m.others,
                 "all": m.all.iter().map(GroupId::as_str).collect::<Vec<_>>(),
                 "groups": m.groups.iter().map(told).collect::<Vec<_>>(), "more": m.more, "truncated": m.truncated,
+                "partial": m.partial,
             })
         }
         Message::KeepChannel(m) => {

@@ -65,6 +65,7 @@ pub fn list(unread: u64, mentions: u64) -> Message {
         )],
         more: false,
         truncated: false,
+        partial: false,
     }
     .into()
 }

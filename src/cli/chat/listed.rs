@@ -10,6 +10,7 @@ const SHOWN: usize = 40;
 /// All channels of the user, the newest first.
 pub(super) async fn list(client: &Client) -> Result<String, RequestError> {
     let mut list = ChannelList::default();
+    list.accept_partial(true);
     client.refresh_list(&mut list).await?;
     Ok(lines(&list).join("\n"))
 }
@@ -34,6 +35,9 @@ fn lines(list: &ChannelList) -> Vec<String> {
     }
     if list.is_truncated() {
         lines.push("        the list is cut at its limit: some channels are missing".to_owned());
+    }
+    if list.is_partial() {
+        lines.push("        part of the cluster is unavailable: channels or counts are missing".to_owned());
     }
     let (unread, mentions) = list.unread();
     let badge = list.badge();
@@ -60,9 +64,12 @@ fn line(group: &GroupId, row: &ListRow, level: NotifyLevel) -> String {
         let body = String::from_utf8_lossy(&content.body);
         format!(": {}: {}", piece(content.sender.as_str()), piece(&body))
     });
+    let unread = match row.is_placeholder() {
+        true => "?".to_owned(),
+        false => row.unread.to_string(),
+    };
     format!(
-        "{:>7}{mentions} {}/{}{}{last}",
-        row.unread,
+        "{unread:>7}{mentions} {}/{}{}{last}",
         piece(group.as_str()),
         piece(row.channel.as_str()),
         marks.collect::<String>()
@@ -76,8 +83,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_truncated_list_says_so() {
-        for truncated in [false, true] {
+    fn a_truncated_or_partial_list_says_so() {
+        for (truncated, partial) in [(false, false), (true, false), (false, true)] {
             let mut list = ChannelList::default();
             list.apply(List {
                 request: 1,
@@ -88,8 +95,19 @@ mod tests {
                 groups: Vec::new(),
                 more: false,
                 truncated,
+                partial,
             });
             assert_eq!(lines(&list)[0].contains("cut at its limit"), truncated);
+            assert_eq!(lines(&list)[0].contains("unavailable"), partial);
         }
+    }
+
+    #[test]
+    fn a_placeholder_shows_no_count() {
+        let row = ListRow::placeholder(throng_client::ChannelId::new("hall").unwrap());
+        assert_eq!(
+            line(&GroupId::new("town").unwrap(), &row, NotifyLevel::All),
+            "      ? town/hall"
+        );
     }
 }

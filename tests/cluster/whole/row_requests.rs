@@ -40,6 +40,7 @@ fn general(version: &Bytes) -> ReadList {
         levels: true,
         personal: false,
         only: Vec::new(),
+        partial: false,
     }
 }
 
@@ -251,6 +252,7 @@ async fn a_row_request_omits_closed_and_missing_channels_alike(folder: &Path, ha
             groups: Vec::new(),
             more: false,
             truncated: false,
+            partial: false,
         };
         assert_eq!(list, expected, "{name:?}");
     }

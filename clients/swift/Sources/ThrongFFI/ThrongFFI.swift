@@ -4264,6 +4264,10 @@ public struct ListRow: Equatable, Hashable {
      * The channel's share of the badge count.
      */
     public let badge: UInt64
+    /**
+     * Whether a shard is down, so that the row has its last known values, or none.
+     */
+    public let isStale: Bool
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
@@ -4312,7 +4316,10 @@ public struct ListRow: Equatable, Hashable {
          */notifications: EffectiveLevel, 
         /**
          * The channel's share of the badge count.
-         */badge: UInt64) {
+         */badge: UInt64, 
+        /**
+         * Whether a shard is down, so that the row has its last known values, or none.
+         */isStale: Bool) {
         self.group = group
         self.channel = channel
         self.groupTitle = groupTitle
@@ -4328,6 +4335,7 @@ public struct ListRow: Equatable, Hashable {
         self.last = last
         self.notifications = notifications
         self.badge = badge
+        self.isStale = isStale
     }
 
     
@@ -4360,7 +4368,8 @@ public struct FfiConverterTypeListRow: FfiConverterRustBuffer {
                 read: FfiConverterTypePlace.read(from: &buf), 
                 last: FfiConverterOptionTypePreview.read(from: &buf), 
                 notifications: FfiConverterTypeEffectiveLevel.read(from: &buf), 
-                badge: FfiConverterUInt64.read(from: &buf)
+                badge: FfiConverterUInt64.read(from: &buf), 
+                isStale: FfiConverterBool.read(from: &buf)
         )
     }
 
@@ -4380,6 +4389,7 @@ public struct FfiConverterTypeListRow: FfiConverterRustBuffer {
         FfiConverterOptionTypePreview.write(value.last, into: &buf)
         FfiConverterTypeEffectiveLevel.write(value.notifications, into: &buf)
         FfiConverterUInt64.write(value.badge, into: &buf)
+        FfiConverterBool.write(value.isStale, into: &buf)
     }
 }
 
@@ -4415,6 +4425,10 @@ public struct ListView: Equatable, Hashable {
      * Whether the list is cut at a limit, so that some channels are missing.
      */
     public let isTruncated: Bool
+    /**
+     * Whether part of the cluster is down, so that rows may be stale and groups may be missing.
+     */
+    public let isPartial: Bool
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
@@ -4427,10 +4441,14 @@ public struct ListView: Equatable, Hashable {
          */rows: [ListRow], 
         /**
          * Whether the list is cut at a limit, so that some channels are missing.
-         */isTruncated: Bool) {
+         */isTruncated: Bool, 
+        /**
+         * Whether part of the cluster is down, so that rows may be stale and groups may be missing.
+         */isPartial: Bool) {
         self.version = version
         self.rows = rows
         self.isTruncated = isTruncated
+        self.isPartial = isPartial
     }
 
     
@@ -4451,7 +4469,8 @@ public struct FfiConverterTypeListView: FfiConverterRustBuffer {
             try ListView(
                 version: FfiConverterUInt64.read(from: &buf), 
                 rows: FfiConverterSequenceTypeListRow.read(from: &buf), 
-                isTruncated: FfiConverterBool.read(from: &buf)
+                isTruncated: FfiConverterBool.read(from: &buf), 
+                isPartial: FfiConverterBool.read(from: &buf)
         )
     }
 
@@ -4459,6 +4478,7 @@ public struct FfiConverterTypeListView: FfiConverterRustBuffer {
         FfiConverterUInt64.write(value.version, into: &buf)
         FfiConverterSequenceTypeListRow.write(value.rows, into: &buf)
         FfiConverterBool.write(value.isTruncated, into: &buf)
+        FfiConverterBool.write(value.isPartial, into: &buf)
     }
 }
 

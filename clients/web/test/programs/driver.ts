@@ -279,6 +279,7 @@ const OPERATIONS: Record<string, (r: Request) => unknown> = {
   sign_out: () => notifications.signOut(),
   badge: () => client.list.badge,
   is_list_truncated: () => client.list.isTruncated,
+  is_list_partial: () => client.list.isPartial,
   async review_notifications(r) {
     const shown = r.shown.flatMap((text) => parsePush(text) ?? []);
     const { obsolete, badge } = await reviewNotifications(client, shown);

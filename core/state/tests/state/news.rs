@@ -110,6 +110,7 @@ impl Reader {
             groups: vec![ListGroup::new(group("g"), true, rows)],
             more: false,
             truncated: false,
+            partial: false,
         });
     }
 

@@ -1,8 +1,10 @@
 //! Admission of a session's list requests to the edge's budget, and their attribution to a cause.
 
+use throng_protocol::ids::ShardId;
 use tokio::time::{Duration, Instant, timeout_at};
 
 use super::Watch;
+use crate::limits::LIST_BLOCKER_TTL;
 use crate::lists::Cause;
 use crate::lists::budget::Queue;
 
@@ -23,6 +25,8 @@ pub(super) struct Prompt {
     /// The turn of that `ListChanged`, until a request has tried to use it.
     turn: Option<Queue>,
     has_listed: bool,
+    /// The missing shard that has failed a request, and when. Boxed, because few sessions ever have one.
+    blocker: Option<Box<(ShardId, Instant)>>,
 }
 
 impl Prompt {
@@ -42,6 +46,17 @@ impl Prompt {
 }
 
 impl Watch {
+    /// Records that a complete list needs a shard which is down.
+    pub fn block(&self, shard: ShardId) {
+        self.state.lock().prompt.blocker = Some(Box::new((shard, Instant::now())));
+    }
+
+    /// The shard of a recent [`Self::block`].
+    pub fn blocker(&self) -> Option<ShardId> {
+        let (shard, at) = **self.state.lock().prompt.blocker.as_ref()?;
+        (at.elapsed() < LIST_BLOCKER_TTL).then_some(shard)
+    }
+
     /// Waits until the budget admits a request. If that has not happened by `until`, returns how long the client should wait.
     pub async fn admit(&self, attempt: ListAttempt, until: Instant) -> Result<(), Duration> {
         let budget = &self.turns.budget;

@@ -1,5 +1,6 @@
 //! Charges each attempt of a `ReadList` to the edge's budget of list requests.
 
+use throng_protocol::ids::ShardId;
 use throng_protocol::message::ReadList;
 use tokio::time::Instant;
 
@@ -12,9 +13,26 @@ use crate::upstream::Deadline;
 impl Requests {
     /// Admits the first attempt, and returns its deadline. The wait does not count: a request that then timed out would waste its turn.
     pub(super) async fn admit_list(&self, read: &ReadList, by: Deadline) -> Result<Deadline, Refused> {
+        if needs_all_shards(read)
+            && let Some(shard) = self.member.watch.blocker()
+            && self.shared.upstream.has_outage(shard)
+        {
+            return Err(down(shard));
+        }
         let began = Instant::now();
         self.admit_attempt(read, false, by).await?;
         Ok(by.extended(began.elapsed()))
+    }
+
+    /// Fails a request that needs a shard which is down. The client's retries then cost neither budget nor the other shards anything.
+    pub(super) fn require_shard(&self, read: &ReadList, shard: ShardId) -> Result<(), Refused> {
+        if !self.shared.upstream.has_outage(shard) {
+            return Ok(());
+        }
+        if needs_all_shards(read) {
+            self.member.watch.block(shard);
+        }
+        Err(down(shard))
     }
 
     /// Admits a further attempt, which costs the core as much as the first.
@@ -31,4 +49,12 @@ impl Requests {
         let admitted = self.member.watch.admit(attempt, until).await;
         admitted.map_err(Refused::list_budget)
     }
+}
+
+fn needs_all_shards(read: &ReadList) -> bool {
+    !read.partial && read.only.is_empty()
+}
+
+fn down(shard: ShardId) -> Refused {
+    Refused::unavailable(format!("the list needs shard {shard}, which has no leader"))
 }

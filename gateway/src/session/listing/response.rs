@@ -3,16 +3,16 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use throng_protocol::cluster::{ChannelPlace, ChannelUnread, Counted, HeldRows, Membership, UserReads};
+use throng_protocol::cluster::{ChannelPlace, Counted, HeldRows};
 use throng_protocol::ids::GroupId;
 use throng_protocol::limits::{LIST_ROWS_MAX, LIST_VERSION_BYTES_MAX};
 use throng_protocol::listing::{ListRow, pack};
 use throng_protocol::message::ListGroup;
 use throng_protocol::notify::EffectiveLevel;
 
+use super::ListState;
 use crate::limits::{LIST_BYTES_MAX, LIST_CONTENTS_MAX};
 use crate::session::counting::Counts;
-use crate::session::levels::GroupLevels;
 use crate::session::unread::read_up_to;
 
 /// The order of rows: pinned ones first, then those with mentions, then the newest.
@@ -23,22 +23,20 @@ fn rank(row: &ListRow) -> Rank {
     Reverse((row.pinned, row.mentions > 0, last_s))
 }
 
-/// The groups that have rows in `counts` or are not among the `same`, by rank. The latter are `whole`.
+/// The groups that have rows in `counts` or placeholders, or are not among the `same`, by rank. The latter are `whole`.
 pub(super) fn changed_groups(
-    groups: &[Membership],
-    reads: &UserReads,
-    levels: &[GroupLevels],
+    state: &ListState,
     counts: &Counts,
     same: &BTreeSet<&GroupId>,
 ) -> Vec<ListGroup> {
     let (mut changed, mut number) = (Vec::new(), 0);
-    for (found, levels) in groups.iter().zip(levels) {
+    for (found, levels) in state.groups.iter().zip(&state.levels) {
         let mut group = ListGroup::new(found.group.clone(), !same.contains(&found.group), Vec::new());
         group.level = levels.group;
         for place in found.open.iter().flat_map(|open| &open.channels) {
-            if let Some(Counted::Unread(unread)) = counts.channels.get(&place.number) {
-                group.rows.push(row(place, reads, number, unread));
-                if let Some(level) = levels.row(place.number, unread.named) {
+            if let Some((row, named)) = row(state, counts, place, number) {
+                group.rows.push(row);
+                if let Some(level) = levels.row(place.number, named) {
                     group.channel_levels.insert(place.channel.clone(), level);
                 }
                 if !place.title.is_empty() {
@@ -122,9 +120,13 @@ impl Page {
         !self.deferred.is_empty()
     }
 
+    pub fn defers(&self, group: &GroupId) -> bool {
+        self.deferred.contains(group)
+    }
+
     /// The rows of a group that the client holds after this response.
     pub fn held(&self, group: &GroupId, before: HeldRows) -> HeldRows {
-        if self.deferred.contains(group) {
+        if self.defers(group) {
             HeldRows::Unknown
         } else if before == HeldRows::Truncated || self.truncated.as_ref() == Some(group) {
             HeldRows::Truncated
@@ -185,13 +187,24 @@ fn shrink(group: &mut ListGroup, now_s: u64, room: usize) {
     }
 }
 
-fn row(place: &ChannelPlace, reads: &UserReads, number: usize, unread: &ChannelUnread) -> ListRow {
+/// The row of the list's channel at index `number`, and its unread mentions by name; `None` if it is unchanged or closed.
+fn row(state: &ListState, counts: &Counts, place: &ChannelPlace, number: usize) -> Option<(ListRow, u64)> {
+    let reads = &state.reads;
     let kept = reads
         .channels
         .get(number)
         .map(|read| read.kept)
         .unwrap_or_default();
-    unread.list_row(place, kept, read_up_to(reads, number, unread))
+    if state.outage.lacks_rows(place.shard) {
+        let mut row = ListRow::placeholder(place.channel.clone());
+        (row.private, row.pinned, row.draft) = (place.private, kept.pinned, kept.draft);
+        return Some((row, 0));
+    }
+    let Counted::Unread(unread) = counts.channels.get(&place.number)? else {
+        return None;
+    };
+    let read = read_up_to(reads, number, unread);
+    Some((unread.list_row(place, kept, read), unread.named))
 }
 
 #[cfg(test)]

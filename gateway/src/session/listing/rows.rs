@@ -5,23 +5,38 @@ use throng_protocol::cluster::{NamedChannels, group_asks};
 use throng_protocol::message::{List, ReadList};
 
 use super::response::{changed_groups, reference_time_s};
+use crate::lists::Cause;
 use crate::refused::Refused;
 use crate::session::requests::Requests;
 use crate::upstream::Deadline;
 
+/// The channels of a row request.
+pub(super) fn by_group(read: &ReadList) -> NamedChannels {
+    let mut named = NamedChannels::new();
+    for (group, channel) in read.only.iter().cloned() {
+        named.entry(group).or_default().insert(channel);
+    }
+    named
+}
+
 impl Requests {
     pub(super) async fn named_rows(&self, read: &ReadList, by: Deadline) -> Result<List, Refused> {
-        let mut named = NamedChannels::new();
-        for (group, channel) in read.only.iter().cloned() {
-            named.entry(group).or_default().insert(channel);
-        }
-        let memberships = self.named_memberships(&named, read.titles, by);
-        let (found, reads, levels) = self.list_state(memberships, read.levels, false, by).await?;
-        let asks = group_asks(&found.groups, &reads, Some(&|_, _, _| 0));
+        let state = self.list_state(read, false, by).await?;
+        let mut asks = group_asks(&state.groups, &state.reads, Some(&|_, _, _| 0));
+        asks.retain(|(shard, _)| !state.outage.lacks_rows(*shard));
         let counts = self.counts(asks, by).await?;
         // No group is whole, and one without rows is omitted.
-        let same = named.keys().collect();
-        let groups = changed_groups(&found.groups, &reads, &levels, &counts, &same);
+        let same = read.only.iter().map(|(group, _)| group).collect();
+        let mut groups = changed_groups(&state, &counts, &same);
+        let partial = state.outage.is_partial();
+        if partial {
+            groups.retain_mut(|group| {
+                group.rows.retain(|row| !row.is_placeholder());
+                !group.rows.is_empty()
+            });
+            // Only a general response can mark the omitted rows as stale.
+            self.member.watch.note(Cause::Resync);
+        }
         Ok(List {
             request: read.request,
             version: Bytes::new(),
@@ -31,6 +46,7 @@ impl Requests {
             groups,
             more: false,
             truncated: false,
+            partial,
         })
     }
 }

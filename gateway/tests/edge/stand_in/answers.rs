@@ -15,11 +15,32 @@ use throng_protocol::placement::PlacementKey;
 
 use super::{EPOCH, SECRET, State, group, info, no};
 
+fn needs_management(request: &Request) -> bool {
+    match request {
+        Request::Group { .. } | Request::Fence { .. } | Request::Profile(_) => true,
+        Request::User(request) => matches!(
+            request,
+            UserRequest::Number { .. } | UserRequest::KnownNumber { .. } | UserRequest::Arrive { .. }
+        ),
+        Request::Shard { request, .. } => matches!(
+            request,
+            ShardRequest::Memberships { .. } | ShardRequest::GroupChanges { .. }
+        ),
+        _ => false,
+    }
+}
+
 impl State {
     pub(super) fn answer(&self, request: Request) -> Answer {
         let any = matches!(request, Request::Meta(MetaRequest::Map) | Request::Erasure(_));
         if self.no_leader.load(Ordering::SeqCst) && !any {
             return Err(Refusal::NotLeader { leader: None });
+        }
+        if self.no_management.load(Ordering::SeqCst) && needs_management(&request) {
+            return Err(Refusal::NotLeader { leader: None });
+        }
+        if let Some(answer) = self.lists.lock().answer(&request) {
+            return answer;
         }
         self.limits.check(&request)?;
         match request {
@@ -33,6 +54,9 @@ impl State {
             Request::Erasure(_) if self.no_erasures.load(Ordering::SeqCst) => Err(no(Code::Unavailable)),
             Request::Erasure(_) => Ok(Reply::Erasure(ErasureReply::Notices(ErasureNotices::default()))),
             Request::Node(NodeRequest::Clock) => Ok(Reply::Clock(self.now_ms())),
+            Request::Node(NodeRequest::GrantLifetime) => Ok(Reply::GrantLifetime {
+                seconds: self.grant_lifetime_s.load(Ordering::SeqCst),
+            }),
             Request::Limits(request) => self.limits.answer(request),
             Request::Notify(request) => self.notifications.answer(request),
             Request::Node(_) | Request::Profile(_) | Request::Devices(_) | Request::Push(_) => {
@@ -237,6 +261,7 @@ impl State {
             self.judge(&grant, false)?;
             for ask in &channels {
                 counts.push(match self.lets_in(ask.channel, Some(&grant)) {
+                    Ok(()) if ask.known > 0 && self.lists.lock().is_idle => Counted::Same,
                     Ok(()) => Counted::Unread(Box::new(self.unread_of(ask))),
                     Err(_) => Counted::Closed,
                 });
@@ -290,7 +315,7 @@ impl State {
             private: self.is_private(info.number),
             channel: info.channel,
             number: info.number,
-            shard: info.shard,
+            shard: *self.lists.lock().homes.get(&info.number).unwrap_or(&info.shard),
             since_ms: 0,
             title: String::new(),
         };

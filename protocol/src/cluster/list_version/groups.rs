@@ -21,6 +21,9 @@ const OWNER: [u32; 2] = [0, 1];
 /// The key of the hash of all group names.
 const NAMES: u32 = 2;
 
+/// The key that marks the version of a partial list.
+const PARTIAL: u32 = 3;
+
 /// The number of buckets: with eight message shards, a version has 317 bytes.
 const BUCKETS: usize = 32;
 
@@ -77,6 +80,17 @@ pub enum HeldRows {
     Complete,
 }
 
+/// The part of a client's list that a version describes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Coverage {
+    /// All rows.
+    Complete,
+    /// All groups, but only the rows on the message shards that it names.
+    SomeShards,
+    /// Only some groups: the client may hold stale rows on any message shard.
+    SomeGroups,
+}
+
 /// The hash of a group's name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Name([u8; 8]);
@@ -131,6 +145,27 @@ impl ListVersion {
         }
         for (digest, held) in groups {
             self.insert(digest.name, (*held != HeldRows::Unknown).then_some(digest.state));
+        }
+    }
+
+    /// Marks the version of a partial list, after [`Self::record`].
+    pub fn restrict(&mut self, coverage: Coverage) {
+        if coverage != Coverage::Complete {
+            self.groups.insert(PARTIAL, 0);
+        }
+        if coverage == Coverage::SomeGroups {
+            // The next complete list then names all groups, and so removes stale ones that the user has left.
+            self.groups.remove(&NAMES);
+        }
+    }
+
+    /// The value given to [`Self::restrict`].
+    pub fn coverage(&self) -> Coverage {
+        let is_partial = self.owner().is_some() && self.groups.contains_key(&PARTIAL);
+        match (is_partial, self.groups.contains_key(&NAMES)) {
+            (false, _) => Coverage::Complete,
+            (true, true) => Coverage::SomeShards,
+            (true, false) => Coverage::SomeGroups,
         }
     }
 
@@ -322,6 +357,25 @@ mod tests {
         let found = ListVersion::decode(&version.encode()).unwrap().owner();
         assert_eq!(found, Some(owner("app", 1)));
         assert!(![owner("app", 2), owner("other", 1)].contains(&owner("app", 1)));
+    }
+
+    #[test]
+    fn groups_that_a_partial_version_lacks_are_resent_or_removed() {
+        for (count, has_left) in [(10, false), (10, true), (200, false), (200, true)] {
+            let mut groups: Groups = (0..count).map(|number| (number, 1)).collect();
+            let mut client = Client::default();
+            client.sync(&groups, 1_000);
+            let mut version = ListVersion::decode(&client.version).unwrap();
+            assert_eq!(version.coverage(), Coverage::Complete);
+            version.restrict(Coverage::SomeGroups);
+            assert_eq!(version.coverage(), Coverage::SomeGroups);
+            client.version = version.encode();
+            // The stale group.
+            client.groups.insert(count, 1);
+            groups.extend((!has_left).then_some((count, 2)));
+            client.sync(&groups, 1_000);
+            assert_eq!(client.groups, groups);
+        }
     }
 
     #[test]

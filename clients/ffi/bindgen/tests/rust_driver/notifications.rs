@@ -26,6 +26,11 @@ pub async fn handle(client: &Client, request: Arguments<'_>) -> Result<Option<Va
             list.refresh().await?;
             return Ok(Some(list.badge().into()));
         }
+        "is_list_partial" => {
+            let mut list = client.channel_list()?;
+            list.changed().await?;
+            return Ok(Some(list.is_partial().into()));
+        }
         "is_list_truncated" => {
             let mut list = client.channel_list()?;
             list.refresh().await?;

@@ -31,6 +31,12 @@ extension Client {
         return try await cancellable { try await list.next(version: nil).isTruncated }
     }
 
+    /// Whether the last channel list may have stale rows or lack groups, in an outage. It sends no request.
+    public func isListPartial() async throws -> Bool {
+        let list = native.channels()
+        return try await cancellable { try await list.next(version: nil).isPartial }
+    }
+
     /// Pins a channel to the top of the list, or unpins it. The last call wins.
     public func pin(
         group: String, channel: String, pinned: Bool = true, isolation: isolated (any Actor)? = #isolation

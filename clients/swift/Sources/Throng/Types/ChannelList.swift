@@ -33,6 +33,8 @@ public struct ListedChannel: Hashable, Sendable {
     public private(set) var notifications = EffectiveLevel()
     /// The channel's share of the badge count, which is the sum over all rows.
     public private(set) var badge: UInt64 = 0
+    /// Whether a shard is down, so that the row has its last known values, or none.
+    public private(set) var isStale = false
 
     /// Creates a row for a preview or a test.
     public init(
@@ -61,6 +63,7 @@ public struct ListedChannel: Hashable, Sendable {
         read = Place(native.read)
         notifications = EffectiveLevel(native.notifications)
         badge = native.badge
+        isStale = native.isStale
     }
 }
 

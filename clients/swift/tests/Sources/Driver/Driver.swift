@@ -64,6 +64,7 @@ final class Driver {
         case "set_quiet_hours": try await client.setQuietHours(a.object("hours")?.quietHours)
         case "badge": return try await client.badge()
         case "is_list_truncated": return try await client.isListTruncated()
+        case "is_list_partial": return try await client.isListPartial()
         case "review_notifications":
             let shown = (a.required("shown") as [String]).compactMap { Push(payload: Data($0.utf8)) }
             let review = try await client.reviewNotifications(shown)

@@ -41,7 +41,10 @@ impl LiveDevice {
         let (latest, list) = watch::channel(ChannelList::default());
         tokio::spawn(async move {
             while live.changed().await.is_ok() {
-                latest.send_replace(live.list().clone());
+                // The checks wait for a complete list.
+                if !live.is_partial() {
+                    latest.send_replace(live.list().clone());
+                }
             }
         });
         Ok(Self { client, list })

@@ -75,6 +75,7 @@ pub fn set_levels(cast: &Cast) {
         listed(peer, &with(&inbox(peer), row.clone()));
         peer.poll("badge", &json!({}), |badge| *badge == 1);
         peer.poll("is_list_truncated", &json!({}), |is_cut| *is_cut == false);
+        peer.poll("is_list_partial", &json!({}), |is_partial| *is_partial == false);
     }
 }
 

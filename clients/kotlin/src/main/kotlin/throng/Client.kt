@@ -406,6 +406,9 @@ class Client(
     /** Whether the last channel list was cut at 1,000 groups or 10,000 channels. It sends no request. */
     suspend fun isListTruncated(): Boolean = native.channels().use { list -> awaited { list.next(null).isTruncated } }
 
+    /** Whether the last channel list may have stale rows or lack groups, in an outage. It sends no request. */
+    suspend fun isListPartial(): Boolean = native.channels().use { list -> awaited { list.next(null).isPartial } }
+
     /** Pins a channel to the top of the list, or unpins it. */
     suspend fun pin(group: String, channel: String, pinned: Boolean = true): Unit = perform(group, channel, ChannelCommand.Pin(pinned))
 

@@ -78,6 +78,7 @@ private fun throng.ffi.ListRow.translated() =
         read = read.translated(),
         notifications = notifications.translated(),
         badge = badge.toLong(),
+        isStale = isStale,
     )
 
 private fun throng.ffi.Preview.translated() =

@@ -27,6 +27,8 @@ data class ListedChannel(
     val notifications: EffectiveLevel = EffectiveLevel(),
     /** The channel's share of the badge count, which is the sum over all rows. */
     val badge: Long = 0,
+    /** Whether a shard is down, so that the row has its last known values, or none. */
+    val isStale: Boolean = false,
 ) {
     @Deprecated(FOR_COMPILED_CALLERS, level = DeprecationLevel.HIDDEN)
     constructor(

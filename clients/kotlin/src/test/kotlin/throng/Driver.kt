@@ -154,6 +154,7 @@ private class Driver(
             "set_quiet_hours" -> client.setQuietHours(nested("hours")?.quietHours)
             "badge" -> client.badge()
             "is_list_truncated" -> client.isListTruncated()
+            "is_list_partial" -> client.isListPartial()
             "review_notifications" -> client.reviewNotifications(list("shown").mapNotNull { Push.parse(it) })
             "register_device" -> registerDevice()
             "devices" -> client.devices()
