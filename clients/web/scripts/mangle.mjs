@@ -4,20 +4,26 @@ import { transform } from 'esbuild';
 
 const TRANSFORM = { loader: 'ts', target: 'es2022', tsconfigRaw: { compilerOptions: { useDefineForClassFields: false } } };
 /** Roughly in the order of their frequency in the output. No class has a member with a one-letter name. */
-const LETTERS = 'etsinraohcldupmgfybwvkqxjzETSINRAOHCLDUPMGFYBWVKQXJZ';
+const LETTERS = 'tesinraohcldupmgfybwvkqxjzETSINRAOHCLDUPMGFYBWVKQXJZ';
+const FREQUENT = 23;
 const MEMBER = /^(?: {2}| +readonly )(?:readonly |static |async |get )*(\w+)[(<:?! ]/gm;
 /**
  * Internal members of the main bundle that `internalMembers` misses, because they are in an interface or an exported class, or share their name
  * with a variable or a property of the DOM. None may be in a released or stored type, a message to the worker, or used on a built-in object.
  */
-const LISTED = `acknowledged addOrDrop admit advance alive applyRows attempt begin calls carrier complete confirmed connected convert deliver delivered
-  evict evicted firstHeardAt follower follows greet hasGap hasLost heading heard hold hooks invalidate isInTransit isOriginal isOver isReceiving isRestart keep
-  keepFrom keepOnly latest limited load lost mark outgoingChanged over pipe processed queue received release removes report restored resume retain retry
-  rowQuestion run setAudience settings slot stale stop transferMs typedAt typingState unanswered`.split(/\s+/);
+const LISTED = `acknowledged addOrDrop admit advance alive applyRows attempt base begin big calls carrier complete confirmed connected convert deliver delivered
+  evict evicted fetch firstHeardAt follower follows greet hasGap hasLost heading heard hold hooks invalidate isInTransit isOriginal isOver isReceiving isRestart
+  keep keepFrom keepOnly latest limited load loads lost mark outgoingChanged over pipe processed queue received release removes report restored
+  resume retain retry rowQuestion run setAudience settings slot stop transferMs typedAt typingState unanswered`.split(/\s+/);
 const OTHER_ENTRY = /^(notifications|push|react)\b/;
 const SOURCES = readdirSync('src', { recursive: true }).filter((file) => file.endsWith('.ts'));
 
 const read = (file) => readFileSync(`src/${file}`, 'utf8').replace(/\/\*.*?\*\/|(^| )\/\/[^\n]*/gms, '');
+
+/** Terser's generator of names. Two frequent letters compress better than one rare letter. */
+export const shortNames = {
+  get: (index) => LETTERS[index % FREQUENT] + (index < FREQUENT ? '' : shortNames.get(Math.floor(index / FREQUENT) - 1)),
+};
 
 /** Compiles a source, and renames these properties. */
 async function renamed(source, names, rename, options) {

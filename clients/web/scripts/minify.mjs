@@ -3,7 +3,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { build } from 'esbuild';
 import { minify } from 'terser';
-import { internalMembers, listedMembers, manglePrivate } from './mangle.mjs';
+import { internalMembers, listedMembers, manglePrivate, shortNames } from './mangle.mjs';
 
 const [directory] = process.argv.slice(2);
 const shrink = { minifySyntax: true, minifyIdentifiers: true, plugins: [manglePrivate], define: { 'Number.POSITIVE_INFINITY': 'Infinity' } };
@@ -13,9 +13,9 @@ const sharedClasses = {
   setup: (build) => build.onResolve({ filter: /\/(errors|list)\.ts$/ }, () => ({ path: '@throng/client', external: true })),
 };
 /** Modules with a similar vocabulary are adjacent, because gzip looks back only 32 KiB. It saves 1.5%. Others go before their first importer. */
-const ORDER = `wire/schema wire/encoding wire/flat errors arguments collections levels groups originals wire/rows wire/checks wire/frames reactions
-  model addresses carriers device edges session receiving follow follows updates timeline list reading writes signals host abort connection queues
-  history removed stream quotes profiles subscription chat kept channel sweep listing settings store outbox`.split(/\s+/);
+const ORDER = `wire/schema errors levels wire/encoding wire/rows wire/checks wire/flat wire/frames updates addresses carriers store edges arguments
+  abort session connection queues reactions model settings collections list originals reading kept sweep listing stream receiving follow device
+  follows writes outbox history profiles chat timeline quotes signals removed channel host subscription groups`.split(/\s+/);
 const ordered = `${ORDER.map((name) => `import './${name}.ts';`).join('')} export * from './index.ts';`;
 const ENTRIES = {
   index: { stdin: { contents: ordered, resolveDir: 'src', sourcefile: 'ordered.js' }, ignoreAnnotations: true, mangleProps: listedMembers() },
@@ -23,7 +23,7 @@ const ENTRIES = {
   notifications: { entryPoints: ['src/notifications/index.ts'], plugins: [manglePrivate, sharedClasses] },
   push: { entryPoints: ['src/push/index.ts'], plugins: [sharedClasses] },
 };
-const properties = { regex: internalMembers() };
+const properties = { regex: internalMembers(), nth_identifier: shortNames };
 /** `unsafe` assumes that the built-in objects are not replaced, and `pure_getters` that an unused property read has no effect. */
 const compress = { passes: 2, unsafe: true, pure_getters: true, unsafe_arrows: true, unsafe_methods: true, keep_fargs: false };
 mkdirSync(directory, { recursive: true });
@@ -33,8 +33,11 @@ for (const [name, entry] of Object.entries(ENTRIES)) {
   const { outputFiles } = await build({ ...bundle, ...entry });
   const output = (suffix) => outputFiles.find(({ path }) => path.endsWith(suffix)).text;
   // Gzipped, Terser's output is 4% smaller than esbuild's.
-  const sourceMap = { content: output('.map'), url: `${file}.map`, includeSources: true };
-  const { code, map } = await minify(output('.js'), { module: true, ecma: 2022, compress, mangle: { properties }, sourceMap });
+  const terser = { module: true, ecma: 2022 };
+  const small = await minify(output('.js'), { ...terser, compress, mangle: false, sourceMap: { content: output('.map'), includeSources: true } });
+  // A separate run names the variables in their order after inlining, so that more code repeats.
+  const sourceMap = { content: small.map, url: `${file}.map`, includeSources: true };
+  const { code, map } = await minify(small.code, { ...terser, compress: false, mangle: { properties, nth_identifier: shortNames }, sourceMap });
   writeFileSync(join(directory, file), code);
   writeFileSync(join(directory, `${file}.map`), map);
 }

@@ -1,6 +1,7 @@
 // Builds the files of the web app, which `throng up` embeds.
 import { readdirSync, readFileSync } from 'node:fs';
 import { build } from 'esbuild';
+import { minify } from 'terser';
 
 /** Newer emoji are missing from the fonts of many devices. */
 const EMOJI_VERSION_MAX = 14;
@@ -46,7 +47,8 @@ export async function pageFiles() {
   return {
     'index.html': readFileSync('page/src/index.html'),
     'icon.svg': readFileSync('page/src/icon.svg'),
-    'app.js': app.outputFiles[0].contents,
+    // Terser's variable names compress 2% better than esbuild's.
+    'app.js': (await minify(app.outputFiles[0].text, { module: true, compress: false, format: { ascii_only: true } })).code,
     'worker.js': worker.outputFiles[0].contents,
     'service-worker.js': serviceWorker.outputFiles[0].contents,
     'app.css': styles.outputFiles[0].contents,

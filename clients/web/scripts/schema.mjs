@@ -31,7 +31,7 @@ export function made(path) {
       const code = SCALARS[type] ?? (enums.has(type) ? `#${type}` : `@${type}`);
       const known = TYPES[code] ?? type;
       const one = list && code === 'y' ? 'Uint8Array' : list ? `${known}[]` : code[0] === '@' ? `${known} | null` : known;
-      return { text: `${field}:${list}${code}`.replace(/:l$/, ''), type: `  ${field}: ${one};` };
+      return { text: `${field}:${list}${code}`.replace(/^request:l$|:l$/, ''), type: `  ${field}: ${one};` };
     });
     const layout = [name, ...fields.map((field) => field.text)].join(',');
     if (kinds.has(name)) frames[kinds.get(name)] = layout;
@@ -66,7 +66,7 @@ type Input<Value> = Value extends bigint ? bigint | number : Value extends (infe
 /** The values of enums, in order. */
 export const ENUMS: Record<string, string[]> = ${JSON.stringify(Object.fromEntries(enums))};
 
-/** The table of each frame type, on the line with its number: the name, and the fields with their types. A field without a type is a ulong. */
+/** The table of each frame type, on the line with its number: the name, and the fields with their types. The default name is request, the default type ulong. */
 export const FRAMES = \`${frames.join(SEPARATOR)}\`;
 
 /** The tables that occur only within others. */

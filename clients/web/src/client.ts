@@ -442,7 +442,7 @@ export class Client {
   /** Hides a channel from the list until it has a message after `upTo`, by default its last entry in the list. The last call wins. */
   async hideChannel(group: string, channel: string, upTo?: Position, options?: CallOptions): Promise<void> {
     const row = this.list.get(group, channel);
-    const position = upTo == null ? row && { epoch: row.epoch, seq: row.head } : positionOf('upTo', upTo);
+    const position = upTo == null ? row?.epoch && { epoch: row.epoch, seq: row.head } : positionOf('upTo', upTo);
     if (!position) throw new ThrongError('channel_unknown', `${group}/${channel} is not in the list`);
     await this.settings.hide({ group, channel }, position, options);
   }

@@ -208,7 +208,8 @@ export class Connection {
   /** The reconnect loop, and the one place that decides its backoff. */
   private async run(): Promise<void> {
     for (let tries = 0; !this.isClosed; tries += 1) {
-      let [least, most] = [0, PAUSE_MAX_MS];
+      let least = 0;
+      let most = PAUSE_MAX_MS;
       try {
         const { addresses } = this.options;
         const [token, where] = await Promise.all([this.fetchToken(), typeof addresses === 'function' ? addresses() : addresses]);

@@ -40,7 +40,8 @@ export const expiryOf = (ms: bigint | number): Date | undefined => (ms ? new Dat
 
 /** Converts a level that is set. */
 export function effectiveOf(levelNumber: number, ruleNumber: number, untilMs: bigint | number): EffectiveLevel {
-  const [level, rule] = [LEVELS[levelNumber - 1], RULES[ruleNumber]];
+  const level = LEVELS[levelNumber - 1];
+  const rule = RULES[ruleNumber];
   if (!level || !rule) throw new Error('unknown level');
   return { level, rule, until: expiryOf(untilMs) };
 }

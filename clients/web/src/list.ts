@@ -16,6 +16,8 @@ export interface Listed extends Omit<Row, 'last'>, RowLevel {
   last: LastMessage | undefined;
   /** The row's share of {@link ChannelList.badge}: the unread messages that its level admits, or 0 if it is hidden. */
   badge: number;
+  /** Whether the row may be out of date, because one of its shards is unavailable. With `epoch` 0, only its names, titles and `private` are known. */
+  stale: boolean;
   /** @internal The last entry that the cluster has counted for the user. */
   counted: number;
   /** @internal Set while the channel is known from `ListNews` alone: no `List` has named it yet. */
@@ -30,6 +32,26 @@ export const REPLAY_MAX = 4_096;
 const NAMED_MAX = 50;
 /** In a `ListRead`, the row's own generation. */
 const CURRENT_GENERATION = 2 ** 32 - 1;
+
+/** The row of a channel without messages or settings. */
+const EMPTY = {
+  ...DEFAULT_LEVEL,
+  title: '',
+  groupTitle: '',
+  private: false,
+  pinned: false,
+  hidden: false,
+  draft: false,
+  head: 0,
+  unread: 0,
+  mentions: 0,
+  named: 0,
+  read: 0,
+  generation: 0,
+  counted: 0,
+  badge: 0,
+  last: undefined,
+};
 
 /** A channel that has left the list. A late `ListNews` must not create its row again. */
 type Tombstone = Pick<Listed, 'group' | 'channel' | 'epoch'>;
@@ -61,8 +83,10 @@ export interface Kept {
 export class ChannelList {
   /** @internal */
   version: Uint8Array = new Uint8Array();
-  /** Whether the list has been synced with the cluster since it was restored. */
+  /** Whether the whole list has been synced with the cluster since it was restored. */
   isCurrent = false;
+  /** Whether a shard was unavailable at the last sync, so that rows may be `stale` or missing. The list completes itself when the shard is back. */
+  isPartial = false;
   /** Whether the list is cut at a limit (1,000 groups, 10,000 channels, or the size of one group), so that some channels are missing. */
   isTruncated = false;
   /** @internal The rows that need a row request, by `keyOf`. */
@@ -108,7 +132,7 @@ export class ChannelList {
     // Unchanged rows are not sent again, so a list without titles or levels starts over (LI-5.10-S3). Its rows stay until the answer.
     const isRestart = (titles && !this.titles) || (levels && !this.levels);
     this.asked = { titles, levels, isRestart };
-    return { version: isRestart ? undefined : this.version, live: true, titles, levels, personal: true };
+    return { version: isRestart ? undefined : this.version, live: true, titles, levels, personal: true, partial: true };
   }
 
   /** @internal Like `question`, for the wanted rows and `applyRows`; `undefined` if it takes a general request. */
@@ -116,13 +140,16 @@ export class ChannelList {
     const only = [...this.wanted.values()];
     if (only.length === 0 || only.length > NAMED_MAX) return undefined;
     this.record();
-    return { only, titles: this.asked.titles, levels: this.asked.levels };
+    return { only, titles: this.asked.titles, levels: this.asked.levels, partial: true };
   }
 
   /** @internal Applies a response. Returns whether to refetch immediately. */
   apply(said: List): boolean {
     const before = this.all;
-    if (this.asked.isRestart) this.groups.clear();
+    const isUnavailable = (group: string): boolean => said.partial && !said.all.includes(group);
+    // A row with epoch 0 is a placeholder for the one that the client has.
+    const received = rowsOf(said).map((row) => (row.epoch ? row : { ...(this.get(row.group, row.channel) ?? row), groupTitle: row.groupTitle, stale: true }));
+    if (this.asked.isRestart && !said.partial) this.groups.clear();
     this.titles = this.asked.titles ? (this.titles ?? new Map()) : undefined;
     this.levels = this.asked.levels ? (this.levels ?? new Map()) : undefined;
     if (said.others) for (const group of this.groups.keys()) if (!said.all.includes(group)) this.groups.delete(group);
@@ -132,19 +159,21 @@ export class ChannelList {
       for (const row of rows.values()) if (row.groupTitle !== groupTitle) rows.set(row.channel, { ...row, groupTitle });
       this.groups.set(group, rows);
       this.titles?.set(group, groupTitle);
-      this.levels?.set(group, levelOf(told));
+      if (!isUnavailable(group)) this.levels?.set(group, levelOf(told));
     }
-    for (const row of rowsOf(said)) this.replace(row);
+    for (const row of received) this.replace(row);
+    for (const row of this.all) if (isUnavailable(row.group)) this.put({ ...row, stale: true });
     for (const part of [this.titles, this.levels]) for (const group of part?.keys() ?? []) if (!this.groups.has(group)) part?.delete(group);
     this.isSorted = false;
     for (const row of before) {
       const now = this.get(row.group, row.channel);
       // The version did not cover an unconfirmed channel, so the answer would name it if the user were still in it.
-      if (!now || (now.unconfirmed && !said.more)) this.remove(row);
+      if (!now || (now.unconfirmed && !said.more && !said.partial)) this.remove(row);
     }
     this.version = said.version;
     this.heard.clear();
-    this.isCurrent = !said.more;
+    if (!said.partial) this.isCurrent = !said.more;
+    this.isPartial = said.partial;
     this.isTruncated = said.truncated;
     return this.catchUp() || said.more;
   }
@@ -185,8 +214,9 @@ export class ChannelList {
   }
 
   private want({ group, channel }: ChannelName): Ask {
-    if (!this.get(group, channel)) return 'now';
-    this.wanted.set(keyOf({ group, channel }), { group, channel });
+    const held = this.get(group, channel);
+    if (!held) return 'now';
+    if (!held.stale) this.wanted.set(keyOf({ group, channel }), { group, channel });
     return 'no';
   }
 
@@ -194,7 +224,11 @@ export class ChannelList {
   take(said: ListNews, user: bigint): Ask {
     return this.replayed(() => {
       if (!this.groups.has(said.group)) return 'now';
-      const asks = unpackNews(said.rows, Number(said.now_s)).map((news) => this.update(said, news, user));
+      const asks = unpackNews(said.rows, Number(said.now_s)).map((news) => {
+        const ask = this.update(said, news, user);
+        // The edge cannot compute a stale row, and sends it when it can (LI-5.10-S7).
+        return this.get(said.group, news.channel)?.stale ? 'no' : ask;
+      });
       if (asks.includes('now')) return 'now';
       if (said.index > (this.heard.get(said.shard) ?? 0n)) this.heard.set(said.shard, said.index);
       return asks.includes('soon') ? 'soon' : 'no';
@@ -207,19 +241,27 @@ export class ChannelList {
     let held = this.get(group, channel);
     if (held && held.epoch > epoch) return 'no';
     if (news.gone) {
-      this.hasLost = true;
       this.remove({ group, channel, epoch });
       return 'no';
     }
     if (held?.epoch !== epoch) {
       if (from > 0 || this.tombstones.some((one) => one.group === group && one.channel === channel && one.epoch >= epoch)) return 'now';
-      const none = { private: false, pinned: false, hidden: false, draft: false, head: 0, unread: 0, mentions: 0, read: 0, generation: 0, counted: 0 };
-      const level = { ...(this.levels?.get(group) ?? DEFAULT_LEVEL), named: 0, badge: 0 };
-      const titles = { title: '', groupTitle: this.titles?.get(group) ?? '' };
-      held = { ...none, ...titles, ...level, group, channel, epoch, oldest: news.oldest, last: undefined, unconfirmed: true };
+      held = {
+        ...EMPTY,
+        ...this.levels?.get(group),
+        group,
+        channel,
+        epoch,
+        groupTitle: this.titles?.get(group) ?? '',
+        oldest: news.oldest,
+        stale: held?.stale ?? false,
+        unconfirmed: true,
+      };
       this.replace(held);
     }
-    const [row, key, hasGap] = [{ ...held }, keyOf(held), from > held.head];
+    const row = { ...held };
+    const key = keyOf(held);
+    const hasGap = from > held.head;
     if (personal) {
       if (hasGap && !busy) return this.want(row);
       if (countPersonal(row, news, row.head) || hasGap) this.approximate.add(key);
@@ -240,7 +282,8 @@ export class ChannelList {
       const held = this.get(read.group, read.channel);
       // The update that creates the row may still be on its way.
       if (!held || read.epoch > held.epoch) return read.stored ? 'now' : 'no';
-      const [seq, key] = [Number(read.seq), keyOf(held)];
+      const seq = Number(read.seq);
+      const key = keyOf(held);
       const generation = read.generation === CURRENT_GENERATION ? held.generation : read.generation;
       const order = generation - held.generation || seq - held.read;
       if (read.epoch < held.epoch || order === 0) return 'no';
@@ -273,6 +316,7 @@ export class ChannelList {
 
   /** Replaces the row of a channel, if there is one, with a tombstone. */
   private remove({ group, channel, epoch }: Tombstone): void {
+    this.hasLost = true;
     this.forget({ group, channel });
     this.groups.get(group)?.delete(channel);
     this.isSorted = false;
@@ -319,15 +363,16 @@ export class ChannelList {
 }
 
 /** Adds the fields that a row stored by an older release lacks. A row that it has only updated keeps its titles and level, but not the rest. */
-function upgrade(row: Omit<Listed, 'title' | 'groupTitle' | keyof RowLevel>): Listed {
+function upgrade(row: Omit<Listed, 'title' | 'groupTitle' | 'stale' | keyof RowLevel>): Listed {
   const { last } = row;
   if (last) last.time = new Date(last.atS * 1_000);
   if (last?.content) last.content.text = text(last.content.body);
-  return { title: '', groupTitle: '', ...DEFAULT_LEVEL, named: 0, ...row };
+  // Only a placeholder stays stale: the outage may be long over.
+  return { ...EMPTY, ...row, stale: !row.epoch };
 }
 
 function rowsOf({ groups, now_s }: List): Omit<Listed, 'badge'>[] {
   return groups.flatMap((told) =>
-    unpack(told.rows, Number(now_s), levelOf(told)).map((row) => ({ ...row, group: told.group, groupTitle: told.title, counted: row.head })),
+    unpack(told.rows, Number(now_s), levelOf(told)).map((row) => ({ ...row, group: told.group, groupTitle: told.title, counted: row.head, stale: false })),
   );
 }

@@ -1,5 +1,6 @@
 // Keeps the channel list in sync with the cluster and the store, and applies its rows to stored messages.
 import type { CallOptions } from './abort.ts';
+import type { Channel } from './channel.ts';
 import type { Client } from './client.ts';
 import { keepOnly, keptChannels } from './kept.ts';
 import type { Ask, Kept, Read } from './list.ts';
@@ -102,14 +103,16 @@ export class Listing {
         // Applied also when more has changed meanwhile: in a busy group something always has.
         const isMore = isGeneral ? list.apply(answer) : list.applyRows(answer);
         this.isStale ||= isMore;
-        // Hiding a message changes the row of its channel, and there is no other notification.
-        this.sweep.add([...rows.keys()].filter((one) => one.removed.isWatched && rows.get(one) !== list.get(one.group, one.name)));
+        // Hiding a message changes the row of its channel, and there is no other notification. A stale row changes again when its shard is back.
+        const hasChanged = (one: Channel): boolean => rows.get(one) !== list.get(one.group, one.name) && !list.get(one.group, one.name)?.stale;
+        this.sweep.add([...rows.keys()].filter((one) => one.removed.isWatched && hasChanged(one)));
         this.applyRetention();
         this.changed();
       }
       // Not awaited: a change that is announced meanwhile would be missed.
       void store.set(LIST, list.kept);
-      this.forget();
+      // A partial list may lack channels that the user still has.
+      if (list.hasLost || !list.isPartial) this.forget();
       settings.repair();
     } catch {
       // The client is closed, or the cluster has no lists yet.

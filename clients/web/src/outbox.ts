@@ -245,7 +245,11 @@ export class Outbox {
     } catch (error) {
       const why = error as ThrongError;
       if (why.code === 'closed' || why.rateLimit) throw why;
-      if (why.isTemporary) return false;
+      if (why.isTemporary) {
+        // Edges do not announce an outage. A partial list lets the app explain the wait.
+        if (!this.client.list.isPartial) this.client.listing.refresh();
+        return false;
+      }
       // The message may be impossible to encode.
       const code = why.code === 'frame_too_large' ? 'message_too_large' : (why.code ?? 'invalid_field');
       fate = { refused: why.message, code, isTooOld: why.code === 'retry_too_old' };

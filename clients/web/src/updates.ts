@@ -20,7 +20,8 @@ export function countShared(row: Listed, news: NewsRow, user: bigint): boolean {
 /** Adds the items of a personal update after the entry `head` to `row`. Returns whether the counts are approximate. */
 export function countPersonal(row: Listed, { from, items }: NewsRow, head: number): boolean {
   const floor = Math.max(head, row.read);
-  let [isApproximate, isPartlyRead] = [false, false];
+  let isApproximate = false;
+  let isPartlyRead = false;
   for (const { seq, removes, sender, mentions } of items) {
     if (seq <= floor) continue;
     // In place of a sender, an item has the number of further messages that it stands for, and whether they mention the user by name.

@@ -1,9 +1,9 @@
 // The stores behind the React hooks, against mock edges. manual.test.ts runs the hooks in a browser.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { codeNumber } from '../src/errors.ts';
+import { codeNumber, ThrongError } from '../src/errors.ts';
 import { chatStore } from '../src/react/channel.ts';
-import { queryStore, stopAll } from '../src/react/store.ts';
+import { queryStore, RETRY_EVERY_MS, stopAll } from '../src/react/store.ts';
 import { connect, edge, type Say, until } from './edge.ts';
 
 test('a query that failed before the first connection is repeated', { timeout: 10_000 }, async (t) => {
@@ -18,6 +18,24 @@ test('a query that failed before the first connection is repeated', { timeout: 1
     t.after(store.subscribe(() => seen.push(store.get().error?.code ?? store.get().data) === 2 && resolve()));
   });
   assert.deepEqual(seen, ['no_answer', ['town']]);
+});
+
+test('a query that failed in the outage of a shard is repeated on the same connection', { timeout: 10_000 }, async (t) => {
+  edge(() => {});
+  const client = connect();
+  t.after(() => client.close());
+  await client.opened();
+  t.mock.timers.enable({ apis: ['setInterval'] });
+  let reads = 0;
+  const read = async (): Promise<string> => (++reads > 1 ? 'back' : Promise.reject(new ThrongError('no_answer', '', true)));
+  const store = queryStore(client, undefined, read, () => () => {});
+  const stop = store.subscribe(() => {});
+  for (let ticks = 0; ticks < 3; ticks += 1) {
+    await new Promise(setImmediate);
+    t.mock.timers.tick(RETRY_EVERY_MS);
+  }
+  stop();
+  assert.deepEqual([store.get().data, reads], ['back', 2]);
 });
 
 /** An edge with the empty channel `town/a`, and controls for the user's membership. */

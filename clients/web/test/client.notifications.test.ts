@@ -46,7 +46,7 @@ class Scene extends EventEmitter {
 function list(): List {
   const rows = Uint8Array.of(0x80, 2, 0, 1, 97, 1, 9, 1, 5, 3, 0, 0, 2, 5, 0, 2);
   const groups = [{ group: 'town', title: '', whole: true, rows, level: 2, rule: 5, until_ms: 0n }];
-  return { request: 0n, version: Buffer.from('v'), now_s: 0n, others: false, all: [], groups, more: false, truncated: false };
+  return { request: 0n, version: Buffer.from('v'), now_s: 0n, others: false, all: [], groups, more: false, truncated: false, partial: false };
 }
 
 /** One message after `from` that mentions everybody. */

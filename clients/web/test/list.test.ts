@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { ChannelList, type Client } from '../src/index.ts';
+import { keepOnly, keptChannels } from '../src/kept.ts';
 import { type Kept, REPLAY_MAX } from '../src/list.ts';
 import type { List, ListNews, ListRead, ReadList } from '../src/wire/schema.ts';
 import { ANN, connect, edge, type Say, until, watched } from './edge.ts';
@@ -9,7 +10,7 @@ import { ANN, connect, edge, type Say, until, watched } from './edge.ts';
 /** A list with the channel `a`, which ends at `head` and has no unread messages. */
 function list(head: number, version: string): List {
   const groups = [{ group: 'town', title: '', level: 0, rule: 0, until_ms: 0n, whole: true, rows: Uint8Array.of(0, 0, 1, 97, 1, head, 1, 0, 0, 0, 0) }];
-  return { request: 0n, version: Buffer.from(version), now_s: 0n, others: false, all: [], groups, more: false, truncated: false };
+  return { request: 0n, version: Buffer.from(version), now_s: 0n, others: false, all: [], groups, more: false, truncated: false, partial: false };
 }
 
 /** One message of another user after `from`, in the channel with this one-letter name. */
@@ -131,6 +132,35 @@ test('a stored list says that it is truncated, and its rows have nothing of pers
   assert.equal(later.isTruncated, false);
 });
 
+/** A partial list with a placeholder for `a`, and these current groups. */
+function partial(all: string[]): List {
+  const whole = list(0, 'partial');
+  return { ...whole, partial: true, all, groups: whole.groups.map((one) => ({ ...one, rows: Uint8Array.of(0, 0, 1, 97, 0, 0, 0, 0, 0, 0, 0) })) };
+}
+
+const staleness = (held: ChannelList): unknown[] => held.all.map(({ channel, head, stale }) => [channel, head, stale]);
+
+test('the rows of an unavailable group stay, also unconfirmed ones and on a restart', () => {
+  const held = new ChannelList();
+  held.question();
+  held.apply(list(6, 'first'));
+  held.take(news('b', 0), ANN);
+  assert.equal(held.question(true, true).version, undefined);
+  assert.equal(held.apply({ ...partial([]), groups: [] }), false);
+  held.take(news('a', 6), ANN);
+  assert.deepEqual(staleness(held).flat(), ['a', 7, true, 'b', 1, true]);
+  const later = new ChannelList();
+  later.restore(structuredClone(held.kept));
+  assert.deepEqual([later.isPartial, later.all.some(({ stale }) => stale)], [false, false]);
+});
+
+test('a first list that is partial is not current, and its placeholders cause no requests', () => {
+  const held = new ChannelList();
+  held.apply(partial(['town']));
+  assert.deepEqual([held.take(news('a', 6), ANN), held.invalidate([A]), held.wanted.size], ['no', 'no', 0]);
+  assert.deepEqual([held.isCurrent, held.isPartial, staleness(held)], [false, true, [['a', 0, true]]]);
+});
+
 interface Live {
   client: Client;
   say: Say;
@@ -164,6 +194,32 @@ async function live(t: TestContext, answer: (request: ReadList, say: Say) => unk
   await reaches(6);
   return { client, say: (name, fields) => latest?.(name, fields), requests, reaches };
 }
+
+test('a placeholder keeps the known row until the edge announces the return of its shard', async (t) => {
+  const answers = [partial(['town']), list(8, 'second')];
+  const { client, say, requests, reaches } = await live(t, ({ request }, say) => say('List', { ...answers.shift(), request }));
+  say('ListChanged', {});
+  await until(
+    (listener) => client.on('list', listener),
+    () => client.list.isPartial,
+  );
+  assert.deepEqual([client.list.isCurrent, staleness(client.list)], [true, [['a', 6, true]]]);
+  say('ListChanged', {});
+  await reaches(8);
+  assert.deepEqual([client.list.isPartial, staleness(client.list), requests.map((one) => one.partial)], [false, [['a', 8, false]], [true, true]]);
+});
+
+test('a partial list does not delete the stored messages of a channel that it lacks', async (t) => {
+  const { store, when } = watched();
+  const { say } = await live(t, ({ request }, say) => say('List', { ...partial([]), request }), { store });
+  // Each call waits for the deletions before it.
+  await keepOnly(store, () => true);
+  await store.set('kept channels', [['town', 'b']]);
+  say('ListChanged', {});
+  await when('list', (kept) => Buffer.from((kept as Kept).version).toString() === 'partial');
+  await keepOnly(store, () => true);
+  assert.deepEqual(await keptChannels(store), [['town', 'b']]);
+});
 
 test('reading makes no list request, and is saved', async (t) => {
   const { store, when } = watched();

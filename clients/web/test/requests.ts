@@ -1,7 +1,7 @@
 // The limits of the frames that a client sends. The vectors test these rules, and mock edges hold the SDK to them.
 import { readFileSync } from 'node:fs';
 import { devicesWrong, hoursWrong, notificationsWrong } from '../src/notifications/checks.ts';
-import { areNames, check, common, type Fields, hasControl, invalid, isName, type Rules, seqsWrong, special, type Wrong } from '../src/wire/checks.ts';
+import { areNames, check, common, type Fields, hasControl, isName, type Rules, seqsWrong, type Wrong } from '../src/wire/checks.ts';
 import { decodeFrame, type Message } from '../src/wire/frames.ts';
 import type { Devices, Notifications } from '../src/wire/schema.ts';
 
@@ -77,15 +77,17 @@ const OPTIONAL_RULES: Rules = {
   Devices: (fields) => devicesWrong(fields as Devices),
 };
 
+const special = (name: string, fields: Fields, rules: Rules): Wrong => (rules[name]?.(fields) ? 'fields' : undefined);
+
 /** Checks the fields that only requests have, and then the others like those of any frame. */
 function checkRequest(name: string, fields: Fields): Wrong {
-  if (fields['request'] === 0n) return invalid('request 0');
+  if (fields['request'] === 0n) return 'request';
   const shared = { ...fields };
   for (const [field, value] of Object.entries(fields)) {
-    if (field === 'limit' && value > 300) return invalid(field);
+    if (field === 'limit' && value > 300) return field;
     if (typeof value !== 'string') continue;
-    if (Buffer.byteLength(value) > (TEXTS[field] ?? Number.POSITIVE_INFINITY)) return invalid(field);
-    if (OPTIONAL_NAMES.test(field) && value !== '' && !isName(value)) return invalid(field);
+    if (Buffer.byteLength(value) > (TEXTS[field] ?? Number.POSITIVE_INFINITY)) return field;
+    if (OPTIONAL_NAMES.test(field) && value !== '' && !isName(value)) return field;
     const isOptional = field === 'channel' ? NO_CHANNEL.test(name) : field === 'group' && name.endsWith('Notifications');
     if (isOptional && value === '') delete shared[field];
   }

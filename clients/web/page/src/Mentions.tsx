@@ -1,6 +1,6 @@
 // The messages that mention the user, across all groups.
 import type { Client, Entry, Mention } from '@throng/client';
-import { useChannelList, useClient } from '@throng/client/react';
+import { useChannelList, useClient, useIsListPartial } from '@throng/client/react';
 import { ArrowLeft, AtSign } from 'lucide-react';
 import { type ReactElement, useCallback, useState } from 'react';
 import { Excerpt } from './content/Excerpt.tsx';
@@ -49,12 +49,14 @@ async function find(client: Client, groups: string[], limit: number): Promise<Fo
 export function Mentions(): ReactElement {
   const client = useClient();
   const rows = useChannelList();
+  const isPartial = useIsListPartial();
   const [limit, setLimit] = useState(PAGE);
   const ranked = [...rows.filter((row) => row.mentions > 0), ...rows];
   const groups = [...new Set(ranked.map((row) => row.group))].slice(0, GROUPS_MAX).sort().join('\n');
   const unread = rows.reduce((sum, row) => sum + row.mentions, 0);
-  // biome-ignore lint/correctness/useExhaustiveDependencies: a change of `unread` signals a new mention
-  const { data, error } = useLoad(useCallback(() => find(client, groups.split('\n').filter(Boolean), limit), [client, groups, limit, unread]));
+  // biome-ignore lint/correctness/useExhaustiveDependencies: a change of `unread` signals a new mention, and one of `isPartial` the end of an outage
+  const load = useCallback(() => find(client, groups.split('\n').filter(Boolean), limit), [client, groups, limit, unread, isPartial]);
+  const { data, error } = useLoad(load);
   return (
     <main className="mentions-view">
       <header className="bar">

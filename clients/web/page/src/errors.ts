@@ -3,7 +3,6 @@ import { type ErrorCode, type RateLimit, ThrongError } from '@throng/client';
 import { plural } from './format.ts';
 import { AppError } from './site.ts';
 
-const OFFLINE = 'The server cannot be reached. Check your connection and try again.';
 const BUSY = 'The server is busy. Try again in a moment.';
 
 const SENTENCES: Partial<Record<ErrorCode, string>> = {
@@ -18,8 +17,8 @@ const SENTENCES: Partial<Record<ErrorCode, string>> = {
   invalid_field: 'This is too long, or contains characters that are not allowed.',
   message_too_large: 'This message is too long. Split it into smaller ones.',
   muted: 'You are muted in this group.',
-  no_answer: OFFLINE,
-  no_connection: OFFLINE,
+  no_answer: 'The server does not respond at the moment. Check your connection, or try again later.',
+  no_connection: 'The server cannot be reached. Check your connection and try again.',
   not_member: 'You are not a member of this group.',
   not_supported: 'The server is too old for this.',
   overloaded: BUSY,

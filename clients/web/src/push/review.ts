@@ -45,7 +45,7 @@ export async function reviewNotifications<Shown extends { message?: PushedMessag
 async function currentList(client: Client, options?: CallOptions): Promise<ChannelList> {
   const list = new ChannelList();
   list.restore(structuredClone(client.list.kept));
-  while (list.apply(await client.request('ReadList', { ...list.question(true, true), live: false }, options)));
+  while (list.apply(await client.request('ReadList', { ...list.question(true, true), live: false, partial: false }, options)));
   return list;
 }
 

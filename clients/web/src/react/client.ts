@@ -69,6 +69,12 @@ export function useChannelList(): readonly Listed[] {
   return useStore(() => ({ get: () => client.list.snapshot, subscribe: (changed) => client.on('list', changed) }), [client]);
 }
 
+/** Whether a shard is unavailable, so that rows of the channel list may be `stale` or missing. */
+export function useIsListPartial(): boolean {
+  const client = useClient();
+  return useStore(() => ({ get: () => client.list.isPartial, subscribe: (changed) => client.on('list', changed) }), [client]);
+}
+
 /** Whether the channel list is cut at a limit, so that some of the user's channels are missing. */
 export function useIsListTruncated(): boolean {
   const client = useClient();

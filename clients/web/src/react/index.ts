@@ -10,6 +10,7 @@ export {
   useChannelList,
   useClient,
   useConnectionState,
+  useIsListPartial,
   useIsListTruncated,
   useNewClient,
   useRateLimits,

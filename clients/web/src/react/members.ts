@@ -1,7 +1,7 @@
 // A paged member list.
 import type { Client, Member, ThrongError } from '../index.ts';
 import { useClient, useStore } from './client.ts';
-import { onAccess, onServed, type Store, stopAll } from './store.ts';
+import { onAccess, onRetry, type Store, stopAll } from './store.ts';
 
 /** The pages of members that are loaded. */
 export interface MemberList {
@@ -57,7 +57,7 @@ function membersStore(client: Client, group: string, channel: string | undefined
       reload();
       return stopAll(
         onAccess(client, group, channel, () => list.error && reload()),
-        onServed(client, () => list.error?.isTemporary && list.count === undefined && reload()),
+        onRetry(client, () => list.error?.isTemporary && list.count === undefined && reload()),
         () => {
           notify = undefined;
           current?.abort();

@@ -27,9 +27,27 @@ export function onAccess(client: Client, group: string, channel: string | undefi
   });
 }
 
-/** Calls `served` when the client has a connection that serves requests again, or for the first time. */
-export function onServed(client: Client, served: () => void): () => void {
-  return client.on('state', (state) => state.is === 'open' && !state.why && served());
+/** The interval at which failed reads are repeated. It equals a request's deadline, so an attempt is over when the next one starts. */
+export const RETRY_EVERY_MS = 30_000;
+
+/** All hooks share one timer, so that their profile lookups share batches. */
+const retries = new Set<() => void>();
+let timer: ReturnType<typeof setInterval> | undefined;
+
+/** Calls `retry` when a connection starts to serve requests, and periodically while it does: no event announces the return of a shard. */
+export function onRetry(client: Client, retry: () => void): () => void {
+  const ifServed = (): void => {
+    if (client.state.is === 'open' && !client.state.why) retry();
+  };
+  if (retries.add(ifServed).size === 1) {
+    timer = setInterval(() => {
+      for (const one of [...retries]) one();
+    }, RETRY_EVERY_MS);
+  }
+  return stopAll(client.on('state', ifServed), () => {
+    retries.delete(ifServed);
+    if (retries.size === 0) clearInterval(timer);
+  });
 }
 
 /** The state of a read that follows changes. */
@@ -68,7 +86,7 @@ export function queryStore<T>(
       load();
       return stopAll(
         listen(load),
-        onServed(client, () => query.error?.isTemporary && load()),
+        onRetry(client, () => query.error?.isTemporary && load()),
         () => current?.abort(),
       );
     },

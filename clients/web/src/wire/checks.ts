@@ -6,9 +6,10 @@ import type { ListGroup } from './schema.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: fields are looked at by their names
 export type Fields = Record<string, any>;
-/** Per frame type, a function that returns `true` or a reason if a message violates its limits. */
-export type Rules = Record<string, (fields: Fields) => boolean | string | undefined>;
-export type Wrong = [code: string, text: string] | undefined;
+/** Per frame type, a function that returns whether a message violates its limits. */
+export type Rules = Record<string, (fields: Fields) => boolean>;
+/** The name of an invalid field, if there is one. */
+export type Wrong = string | undefined;
 
 const NAME_BYTES_MAX = 64;
 const BODY_BYTES_MAX = 131_072;
@@ -20,8 +21,12 @@ const LINE_BYTES_MAX = 256;
 const SEQS_MAX = 300;
 
 const NAMES = ['group', 'channel', 'channel_name', 'default_channel', 'user', 'sender'];
+/** The most bytes of a string, or of each string in a vector. */
 const TEXTS: Record<string, number> = {
   edge: TEXT_BYTES_MAX,
+  edges: TEXT_BYTES_MAX,
+  values: 4_096,
+  permissions: NAME_BYTES_MAX,
   reason: TEXT_BYTES_MAX,
   message: TEXT_BYTES_MAX,
   next: CURSOR_BYTES_MAX,
@@ -34,8 +39,7 @@ const TEXTS: Record<string, number> = {
 };
 
 const size = (text: string): number => bytes(text).length;
-// biome-ignore lint/suspicious/noControlCharactersInRegex: those are what no name has
-export const hasControl = (text: string): boolean => /[\u0000-\u001f\u007f-\u009f]/.test(text);
+export const hasControl = (text: string): boolean => /\p{Cc}/u.test(text);
 const isWord = (text: string, most: number): boolean => text !== '' && size(text) <= most && !hasControl(text);
 
 /** Whether a text can be the name of a group, a channel or a user. */
@@ -43,62 +47,46 @@ export const isName = (text: string): boolean => isWord(text, NAME_BYTES_MAX);
 
 const ascends = (seqs: bigint[]): boolean => seqs.every((seq, at) => at === 0 || seq > (seqs[at - 1] as bigint));
 
-export const invalid = (text: string): Wrong => ['invalid_field', text];
-
-/** What is wrong with a message; `undefined` for nothing. */
+/** Validates a frame from an edge. */
 export function check(name: string, fields: Fields): Wrong {
-  return common(name, fields) ?? special(name, fields, EDGE_RULES);
+  return common(name, fields) ?? (EDGE_RULES[name]?.(fields) ? 'fields' : undefined);
 }
 
-/** What holds for fields of a name, wherever they are. */
+/** The limits that follow from a field's name, in any table. */
 export function common(table: string, fields: Fields): Wrong {
   for (const [field, value] of Object.entries(fields)) {
     if (typeof value === 'string') {
       const mayLack = field === 'default_channel' || (field === 'channel' && table === 'Signalled');
-      if (NAMES.includes(field) && !(mayLack && value === '') && !isName(value)) return invalid(field);
-      if (size(value) > (TEXTS[field] ?? Number.POSITIVE_INFINITY)) return invalid(field);
-    } else if (field === 'body' && value.length > (table.startsWith('Signal') ? TEXT_BYTES_MAX : BODY_BYTES_MAX)) {
-      return ['message_too_large', 'the body is too long'];
+      if (NAMES.includes(field) && !(mayLack && value === '') && !isName(value)) return field;
+      if (size(value) > (TEXTS[field] ?? Number.POSITIVE_INFINITY)) return field;
     } else if (Array.isArray(value)) {
-      const wrong = list(field, value);
-      if (wrong) return wrong;
-    }
+      for (const item of value) {
+        const wrong = typeof item === 'string' ? itemWrong(field, item) && field : common(field, item);
+        if (wrong) return wrong;
+      }
+    } else if (field === 'body' && value.length > (table.startsWith('Signal') ? TEXT_BYTES_MAX : BODY_BYTES_MAX)) return field;
   }
-  return expansion(fields) ?? qualities(fields['qualities']);
+  const { keys = [], values = [], qualities } = fields;
+  if (keys.length !== values.length || keys.length > 300) return 'keys';
+  return qualities && qualitiesWrong(qualities) ? 'qualities' : undefined;
 }
 
-function list(field: string, all: unknown[]): Wrong {
-  if (/^(keys|removed)$/.test(field) && !all.every((key) => isWord(key as string, KEY_BYTES_MAX))) return invalid(field);
-  if (field === 'values' && all.some((value) => size(value as string) > 4_096)) return invalid(field);
-  if (/^(pending|all|roles|users|targets|mentioned_\w+)$/.test(field) && typeof all[0] === 'string' && !all.every((name) => isName(name as string)))
-    return invalid(field);
-  if (field === 'edges' && all.some((edge) => size(edge as string) > TEXT_BYTES_MAX)) return invalid(field);
-  for (const one of all) {
-    const wrong = typeof one === 'object' && one !== null ? common(field, one) : undefined;
-    if (wrong) return wrong;
-  }
-  return undefined;
+function itemWrong(field: string, item: string): boolean {
+  if (/^(keys|removed)$/.test(field)) return !isWord(item, KEY_BYTES_MAX);
+  if (/^(pending|all|roles|users|targets|mentioned_\w+)$/.test(field)) return !isName(item);
+  return size(item) > (TEXTS[field] ?? Number.POSITIVE_INFINITY);
 }
 
-function expansion({ keys = [], values = [] }: Fields): Wrong {
-  return keys.length !== values.length || keys.length > 300 ? invalid('keys and values') : undefined;
-}
-
-function qualities(said: Fields | null | undefined): Wrong {
-  if (!said) return undefined;
-  const groups = said['mentioned_roles'].length + said['mentioned_user_groups'].length;
-  const wide = said['mention_all'] || groups > 0;
-  const mentions = groups + said['mentioned_users'].length;
-  const { targets, priority, quote } = said;
-  if (mentions > 100 || targets.length > 300 || (targets.length > 0 && wide) || priority > 1) return invalid('qualities');
-  if (quote && (quote.epoch === 0 || quote.seq === 0n || (quote.channel !== '' && !isName(quote.channel)))) return invalid('quote');
-  return common('Qualities', said);
-}
-
-/** Limits of single messages. */
-export function special(name: string, fields: Fields, rules: Rules): Wrong {
-  const says = rules[name]?.(fields);
-  return says === undefined || says === false ? undefined : invalid(typeof says === 'string' ? says : name);
+function qualitiesWrong(qualities: Fields): unknown {
+  const { mention_all, mentioned_roles, mentioned_user_groups, mentioned_users, targets, priority, quote } = qualities;
+  const groups = mentioned_roles.length + mentioned_user_groups.length;
+  return (
+    groups + mentioned_users.length > 100 ||
+    targets.length > (mention_all || groups > 0 ? 0 : 300) ||
+    priority > 1 ||
+    (quote && (quote.epoch === 0 || quote.seq === 0n || (quote.channel !== '' && !isName(quote.channel)))) ||
+    common('Qualities', qualities)
+  );
 }
 
 export const seqsWrong = ({ seqs }: Fields): boolean => seqs.length > SEQS_MAX || seqs[0] === 0n || !ascends(seqs);
@@ -118,9 +106,9 @@ const EDGE_RULES: Rules = {
   Unread: ({ channels }) => !sorted(column(channels, 'channel')),
   Totals: ({ groups }) => !sorted(column(groups, 'group')),
   Groups: ({ groups }) => !sorted(groups),
-  Rights: ({ permissions, roles }) => permissions.length > 32 || roles.length > 32 || permissions.some((one: string) => size(one) > 64),
-  List: ({ groups, now_s }) => groups.map((told: ListGroup) => reason(() => unpack(told.rows, Number(now_s), levelOf(told)))).find(Boolean),
-  ListNews: ({ rows, now_s }) => reason(() => unpackNews(rows, Number(now_s))),
+  Rights: ({ permissions, roles }) => permissions.length > 32 || roles.length > 32,
+  List: ({ groups, now_s }) => groups.some((told: ListGroup) => throws(() => unpack(told.rows, Number(now_s), levelOf(told)))),
+  ListNews: ({ rows, now_s }) => throws(() => unpackNews(rows, Number(now_s))),
   Capabilities: ({ requests }) => requests.length > 256,
   Members: ({ members, next }) => members.length > 100 || size(next) > MEMBERS_CURSOR_BYTES_MAX || members.some((one: Fields) => one['roles'].length > 32),
   Profiles: ({ profiles }) => profiles.length > 64,
@@ -133,11 +121,11 @@ const EDGE_RULES: Rules = {
   Page: ({ entries }) => !ascends(column<bigint>(entries, 'seq')),
 };
 
-function reason(read: () => unknown): string | undefined {
+function throws(read: () => unknown): boolean {
   try {
     read();
-    return undefined;
-  } catch (error) {
-    return String(error);
+    return false;
+  } catch {
+    return true;
   }
 }

@@ -14,7 +14,7 @@ const SCALAR_SIZES: Record<string, number> = { b: 1, y: 1, h: 2, i: 4, l: 8, '#'
 const sizeOf = (type: string): number => SCALAR_SIZES[type[0] as string] ?? 4;
 const rowsOf = (text: string): [name: string, ...fields: string[]][] => text.split(';').map((line) => line.split(',') as [string]);
 
-const tables = new Map([FRAMES, NESTED].flatMap(rowsOf).map(([name, ...fields]) => [name, fields.map((field) => field.split(':') as Field)]));
+const tables = new Map([FRAMES, NESTED].flatMap(rowsOf).map(([name, ...fields]) => [name, fields.map((field) => (field || 'request').split(':') as Field)]));
 /** The names of the frame types, by number; empty for one that is not assigned. */
 export const names = rowsOf(FRAMES).map(([name]) => name);
 
@@ -59,7 +59,9 @@ export function decode(root: string, payload: Uint8Array): Fields {
   };
 
   const read = (type: string, at: number, depth: number): unknown => {
-    const [kind, inner, size] = [type[0], type.slice(1), sizeOf(type)];
+    const kind = type[0];
+    const inner = type.slice(1);
+    const size = sizeOf(type);
     if (kind === 'h') return u16(at);
     if (kind === 'i') return u32(at);
     if (kind === 'l') return view.getBigUint64(checked(at, 8), true);
@@ -69,7 +71,8 @@ export function decode(root: string, payload: Uint8Array): Fields {
     }
     const target = at + u32(at);
     if (kind === '@') return table(inner, target, depth + 1);
-    const [length, start] = [u32(target), target + 4];
+    const length = u32(target);
+    const start = target + 4;
     if (kind === 's') {
       verify(payload[start + length] === 0);
       return strictText(payload.subarray(start, start + length));
@@ -121,7 +124,8 @@ export function encode(root: string, fields: Fields): Uint8Array {
   };
 
   const vector = (inner: string, items: unknown[] | Uint8Array): number => {
-    const [step, isBytes] = [sizeOf(inner), inner === 'y'];
+    const step = sizeOf(inner);
+    const isBytes = inner === 'y';
     // The items follow the length, and are aligned to their own size.
     if (step === 8 && reserve(0) % 8 === 0) reserve(4);
     // A string is terminated.
@@ -133,7 +137,9 @@ export function encode(root: string, fields: Fields): Uint8Array {
   };
 
   const write = (type: string, at: number, value: unknown): void => {
-    const [kind, inner, size] = [type[0], type.slice(1), sizeOf(type)];
+    const kind = type[0];
+    const inner = type.slice(1);
+    const size = sizeOf(type);
     if (kind === 'h') return view.setUint16(at, value as number, true);
     if (kind === 'i') return view.setUint32(at, value as number, true);
     if (kind === 'l') return view.setBigUint64(at, BigInt(value as bigint), true);

@@ -86,7 +86,7 @@ export function decodeFrame(frame: Uint8Array, validate = check): Message | unde
     throw new Refused('malformed_frame', `${name}: ${(error as Error).message}`);
   }
   const wrong = validate(name, fields);
-  if (wrong) throw new Refused(wrong[0], `${name}: ${wrong[1]}`);
+  if (wrong) throw new Refused(wrong === 'body' ? 'message_too_large' : 'invalid_field', `${name}: invalid ${wrong}`);
   // A class that is unknown is fatal (ER-8.1-M2).
   if (typeof fields['class'] === 'number') fields['class'] = 'Fatal';
   return { name, fields } as unknown as Message;

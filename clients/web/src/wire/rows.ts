@@ -100,11 +100,14 @@ function reader(data: Uint8Array, nowS: number) {
     return strictText(whole);
   };
   const last = (head: number, gone: boolean, hasContent: boolean): LastMessage => {
-    const [seq, atS] = [head - number(), nowS - number()];
+    const seq = head - number();
+    const atS = nowS - number();
     verify(seq >= 0);
     const message: LastMessage = { seq, time: new Date(atS * 1_000), atS, gone };
     if (hasContent) {
-      const [sender, contentType, body] = [strictText(slice()), strictText(slice()), slice(BODY_BYTES_MAX)];
+      const sender = strictText(slice());
+      const contentType = strictText(slice());
+      const body = slice(BODY_BYTES_MAX);
       message.content = { sender, contentType, body, text: text(body) };
     }
     return message;
@@ -149,11 +152,16 @@ export function unpack(data: Uint8Array, nowS: number, groupLevel = DEFAULT_LEVE
 export function unpackNews(data: Uint8Array, nowS: number): NewsRow[] {
   const { big, number, name, last, all } = reader(data, nowS);
   return all(() => {
-    const [channel, epoch, from] = [name(), number(), number()];
-    const [head, oldest, count] = [from + number(), number(), number()];
+    const channel = name();
+    const epoch = number();
+    const from = number();
+    const head = from + number();
+    const oldest = number();
+    const count = number();
     const items: NewsRow['items'] = [];
     for (let seq = from; items.length < count; ) {
-      const [step, word] = [number(), big()];
+      const step = number();
+      const word = big();
       seq += step;
       const removes = word & 1n ? seq - number() : 0;
       verify(count <= ITEMS_MAX && step > 0 && seq <= head && removes >= 0);

@@ -541,6 +541,7 @@ export interface ReadList {
   levels: boolean;
   personal: boolean;
   only: ChannelName[];
+  partial: boolean;
 }
 
 export interface ChannelName {
@@ -567,6 +568,7 @@ export interface List {
   groups: ListGroup[];
   more: boolean;
   truncated: boolean;
+  partial: boolean;
 }
 
 export interface KeepChannel {
@@ -984,99 +986,99 @@ type Input<Value> = Value extends bigint ? bigint | number : Value extends (infe
 /** The values of enums, in order. */
 export const ENUMS: Record<string, string[]> = {"Start":["Resumed","Head","FullEpoch","FullAhead","FullFence","FullRetention"],"Direction":["After","Before"],"ErrorClass":["Retryable","Redirect","Fatal"]};
 
-/** The table of each frame type, on the line with its number: the name, and the fields with their types. A field without a type is a ulong. */
+/** The table of each frame type, on the line with its number: the name, and the fields with their types. The default name is request, the default type ulong. */
 export const FRAMES = `;\
 Hello,versions:[h,client:s;\
 HelloOk,version:h,edge:s,server_time_ms;\
 Authenticate,token:s,device:s,opens:[@Intent,capabilities:b;\
 Welcome,session,user:s,user_number,server_time_ms,token_expires_ms,idempotency_window_ms,ping_interval_ms:i,body_bytes_max:i,requests_in_flight_max:i,subscriptions_max:i;\
-CreateGroup,request,group:s;\
-CreateChannel,request,group:s,channel:s;\
-Join,request,group:s;\
-Leave,request,group:s;\
-Done,request;\
-Send,request,group:s,channel:s,client_message_id,first_attempt_ms,body:[y,qualities:@Qualities,keys:[s,values:[s,push_text:s,silent:b;\
-Ack,request,channel,epoch:i,seq,ts,repeat:b,before;\
-Subscribe,request,group:s,channel:s,epoch:i,seq,ts,allow_skip:b,audience:b;\
-Subscribed,request,group:s,channel_name:s,channel,epoch:i,seq,head,start:#Start,ts;\
-Unsubscribe,request,channel;\
+CreateGroup,,group:s;\
+CreateChannel,,group:s,channel:s;\
+Join,,group:s;\
+Leave,,group:s;\
+Done,;\
+Send,,group:s,channel:s,client_message_id,first_attempt_ms,body:[y,qualities:@Qualities,keys:[s,values:[s,push_text:s,silent:b;\
+Ack,,channel,epoch:i,seq,ts,repeat:b,before;\
+Subscribe,,group:s,channel:s,epoch:i,seq,ts,allow_skip:b,audience:b;\
+Subscribed,,group:s,channel_name:s,channel,epoch:i,seq,head,start:#Start,ts;\
+Unsubscribe,,channel;\
 Deliver,channel,epoch:i,prev,entries:[@Entry,oldest;\
 ClientAck,channel,epoch:i,seq;\
-Sync,request,group:s,channel:s,epoch:i,seq,limit:i,ts;\
-History,request,group:s,channel:s,anchor,direction:#Direction,limit:i,ts;\
-Page,request,channel,epoch:i,prev,head,entries:[@Entry,oldest;\
+Sync,,group:s,channel:s,epoch:i,seq,limit:i,ts;\
+History,,group:s,channel:s,anchor,direction:#Direction,limit:i,ts;\
+Page,,channel,epoch:i,prev,head,entries:[@Entry,oldest;\
 Ping,nonce;\
 Pong,nonce,time_ms;\
 Drain,deadline_ms:i,reason:s,edges:[s;\
-Error,request,code:h,class:#ErrorClass,message:s,retry_after_ms:i,scope:s,kind:s,limited_for_ms:i;\
-Resume,request,places:[@Place,allow_skip:b,audience:b;\
-Kick,request,group:s,user:s;\
-Mute,request,group:s,user:s,until_ms;\
-Fenced,request,version,pending:[s,more:i;\
-Ended,request,channel,epoch:i,seq,code:h,message:s;\
-Change,request,group:s,channel:s,client_message_id,first_attempt_ms,epoch:i,target,kind:y,body:[y,keys:[s,values:[s,removed:[s,qualities:@Qualities;\
-Changes,request,group:s,channel:s,epoch:i,from,to,since;\
-ReadExpansion,request,group:s,channel:s,epoch:i,seq,after:s;\
-Expansion,request,channel,epoch:i,seq,version,keys:[s,values:[s,more:b;\
-ReadMessages,request,group:s,channel:s,epoch:i,seqs:[l;\
-QuerySend,request,group:s,channel:s,client_message_id;\
+Error,,code:h,class:#ErrorClass,message:s,retry_after_ms:i,scope:s,kind:s,limited_for_ms:i;\
+Resume,,places:[@Place,allow_skip:b,audience:b;\
+Kick,,group:s,user:s;\
+Mute,,group:s,user:s,until_ms;\
+Fenced,,version,pending:[s,more:i;\
+Ended,,channel,epoch:i,seq,code:h,message:s;\
+Change,,group:s,channel:s,client_message_id,first_attempt_ms,epoch:i,target,kind:y,body:[y,keys:[s,values:[s,removed:[s,qualities:@Qualities;\
+Changes,,group:s,channel:s,epoch:i,from,to,since;\
+ReadExpansion,,group:s,channel:s,epoch:i,seq,after:s;\
+Expansion,,channel,epoch:i,seq,version,keys:[s,values:[s,more:b;\
+ReadMessages,,group:s,channel:s,epoch:i,seqs:[l;\
+QuerySend,,group:s,channel:s,client_message_id;\
 ;\
-Signal,request,group:s,channel:s,users:[s,content_type:s,priority:y,body:[y;\
+Signal,,group:s,channel:s,users:[s,content_type:s,priority:y,body:[y;\
 Signalled,group:s,channel:s,sender:s,sender_number,sent_ms,content_type:s,body:[y;\
-ReadMentions,request,group:s,since:s,newer:b,limit:i;\
-Mentioned,request,mentions:[@Mention,next:s,more:b,missing:i;\
-Hide,request,group:s,channel:s,epoch:i,seqs:[l;\
-ReadHidden,request,group:s,channel:s,after;\
-Hidden,request,channel,epoch:i,seqs:[l,more:b;\
-ReadVersions,request,group:s,channel:s,epoch:i,from,to,since;\
-Versions,request,channel,epoch:i,head,oldest,through,blocks:[l,versions:[l;\
-ReadChannels,request,group:s,after_name:s;\
-Channels,request,channels:[@ListedChannel,default_channel:s,more:b;\
+ReadMentions,,group:s,since:s,newer:b,limit:i;\
+Mentioned,,mentions:[@Mention,next:s,more:b,missing:i;\
+Hide,,group:s,channel:s,epoch:i,seqs:[l;\
+ReadHidden,,group:s,channel:s,after;\
+Hidden,,channel,epoch:i,seqs:[l,more:b;\
+ReadVersions,,group:s,channel:s,epoch:i,from,to,since;\
+Versions,,channel,epoch:i,head,oldest,through,blocks:[l,versions:[l;\
+ReadChannels,,group:s,after_name:s;\
+Channels,,channels:[@ListedChannel,default_channel:s,more:b;\
 Service,serves:b,reason:s,edges:[s;\
-ReadRights,request,group:s;\
-Rights,request,permissions:[s,roles:[s,muted_until_ms;\
-ReadGroups,request,after_name:s;\
-Groups,request,groups:[s,more:b;\
-MarkRead,request,group:s,channel:s,epoch:i,seq,generation:i,back:b;\
-ReadUpTo,request,epoch:i,seq,generation:i;\
-ReadUnread,request,group:s,after_name:s;\
-Unread,request,channels:[@UnreadChannel,more:b;\
-ReadTotals,request,after_name:s;\
-Totals,request,groups:[@GroupTotal,more:b;\
-ReadList,request,version:[y,live:b,titles:b,levels:b,personal:b,only:[@ChannelName;\
-List,request,version:[y,now_s,others:b,all:[s,groups:[@ListGroup,more:b,truncated:b;\
-KeepChannel,request,group:s,channel:s,change:y,epoch:i,seq,draft:[y;\
-ReadDraft,request,group:s,channel:s;\
-KeptDraft,request,draft:[y;\
-MarkAllRead,request,version:[y,news:[@NewsIndex;\
+ReadRights,,group:s;\
+Rights,,permissions:[s,roles:[s,muted_until_ms;\
+ReadGroups,,after_name:s;\
+Groups,,groups:[s,more:b;\
+MarkRead,,group:s,channel:s,epoch:i,seq,generation:i,back:b;\
+ReadUpTo,,epoch:i,seq,generation:i;\
+ReadUnread,,group:s,after_name:s;\
+Unread,,channels:[@UnreadChannel,more:b;\
+ReadTotals,,after_name:s;\
+Totals,,groups:[@GroupTotal,more:b;\
+ReadList,,version:[y,live:b,titles:b,levels:b,personal:b,only:[@ChannelName,partial:b;\
+List,,version:[y,now_s,others:b,all:[s,groups:[@ListGroup,more:b,truncated:b,partial:b;\
+KeepChannel,,group:s,channel:s,change:y,epoch:i,seq,draft:[y;\
+ReadDraft,,group:s,channel:s;\
+KeptDraft,,draft:[y;\
+MarkAllRead,,version:[y,news:[@NewsIndex;\
 ListChanged,channels:[@ChannelName;\
 ListNews,group:s,now_s,shard:i,index,rows:[y,personal:b;\
 ListRead,group:s,channel:s,epoch:i,seq,generation:i,stored:b;\
 Capabilities,requests:[h;\
-ReadMembers,request,group:s,channel:s,cursor:s,limit:i;\
-Members,request,members:[@Member,next:s,count;\
-FindMembers,request,group:s,users:[s;\
-ReadProfiles,request,users:[s,watch:b;\
-Profiles,request,profiles:[@Profile;\
-SetProfile,request,fields:y,display_name:s,avatar_url:s,data:s;\
-ReadGroupProfile,request,group:s,channels:[s,watch:b;\
-GroupProfile,request,title:s,topic:s,channels:[@ChannelProfile;\
-SetGroupProfile,request,group:s,channel:s,fields:y,title:s,topic:s;\
+ReadMembers,,group:s,channel:s,cursor:s,limit:i;\
+Members,,members:[@Member,next:s,count;\
+FindMembers,,group:s,users:[s;\
+ReadProfiles,,users:[s,watch:b;\
+Profiles,,profiles:[@Profile;\
+SetProfile,,fields:y,display_name:s,avatar_url:s,data:s;\
+ReadGroupProfile,,group:s,channels:[s,watch:b;\
+GroupProfile,,title:s,topic:s,channels:[@ChannelProfile;\
+SetGroupProfile,,group:s,channel:s,fields:y,title:s,topic:s;\
 ProfilesChanged,users:[s,groups:[s,all:b;\
-ReadNotifications,request,group:s,channel:s;\
-Notifications,request,channel_level:y,channel_until_ms,group_level:y,group_until_ms,channel_default:y,group_default:y,app_default:y,large_group:b,global_level:y,global_until_ms,quiet_hours:@QuietHours,level:y,rule:y,until_ms;\
-SetNotifications,request,group:s,channel:s,level:y,until_ms,as_default:b;\
-SetQuietHours,request,hours:@QuietHours;\
-RegisterDevice,request,name:s,provider:s,token:s,p256dh:[y,auth:[y,language:s,hide_previews:b;\
-ReadDevices,request;\
-Devices,request,devices:[@ListedDevice;\
-RemoveDevice,request,name:s;\
-SetActivity,request,active:b;\
+ReadNotifications,,group:s,channel:s;\
+Notifications,,channel_level:y,channel_until_ms,group_level:y,group_until_ms,channel_default:y,group_default:y,app_default:y,large_group:b,global_level:y,global_until_ms,quiet_hours:@QuietHours,level:y,rule:y,until_ms;\
+SetNotifications,,group:s,channel:s,level:y,until_ms,as_default:b;\
+SetQuietHours,,hours:@QuietHours;\
+RegisterDevice,,name:s,provider:s,token:s,p256dh:[y,auth:[y,language:s,hide_previews:b;\
+ReadDevices,;\
+Devices,,devices:[@ListedDevice;\
+RemoveDevice,,name:s;\
+SetActivity,,active:b;\
 Skipped,channel,epoch:i,prev,seq,reason:y,messages:i,changed:[l,revalidate:b;\
 Audience,channel,typists:[@Typist,typing:i,viewers:i;\
-ReadOnline,request,group:s,users:[s;\
+ReadOnline,,group:s,users:[s;\
 ;\
-Online,request,states:[y`;
+Online,,states:[y`;
 
 /** The tables that occur only within others. */
 export const NESTED = `Intent,group:s,channel:s;\

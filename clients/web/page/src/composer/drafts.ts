@@ -72,11 +72,11 @@ export async function fetchDraft(client: Client, place: Place): Promise<void> {
 }
 
 /** Saves a text, unless that would overwrite unseen text of another device. The draft then gets both, and is saved later. */
-async function upload(client: Client, place: Place, text: string, isLatest: () => boolean): Promise<void> {
+async function upload(client: Client, place: Place, text: string, signal: AbortSignal): Promise<void> {
   const before = draftOf(place);
-  const remote = await client.draft(place.group, place.channel);
+  const remote = await client.draft(place.group, place.channel, { signal });
   // Reads can complete in any order.
-  if (!isLatest()) return;
+  if (signal.aborted) return;
   const now = draftOf(place);
   const isSeen = now.text.startsWith(remote) || [...before.known, ...now.known].some((known) => isCopyOf(remote, known));
   if (!isSeen) return updateDraft(place, { text: [remote, now.text].filter(Boolean).join('\n'), isDirty: true, known: [remote] });
@@ -88,22 +88,24 @@ async function upload(client: Client, place: Place, text: string, isLatest: () =
 
 /** Saves changed drafts in the cluster until the returned function is called. */
 export function syncDrafts(client: Client): () => void {
-  /** The text of the last attempt for each channel, while it is in flight or if it was refused. */
-  const attempts = new Map<string, string>();
+  /** The last attempt for each channel, while it is in flight or if it was refused. */
+  const attempts = new Map<string, { text: string; abort: AbortController }>();
   const save = async (key: string, text: string): Promise<void> => {
     const place = placeOf(key);
-    const isLatest = (): boolean => attempts.get(key) === text;
-    attempts.set(key, text);
+    const abort = new AbortController();
+    // In an outage the previous attempt is still retrying.
+    attempts.get(key)?.abort.abort();
+    attempts.set(key, { text, abort });
     updateDraft(place, { isShared: true });
-    const error: ThrongError | undefined = await upload(client, place, text, isLatest).catch((failure) => failure);
-    if (!isLatest() || (error && !error.isTemporary)) return;
+    const error: ThrongError | undefined = await upload(client, place, text, abort.signal).catch((failure) => failure);
+    if (abort.signal.aborted || (error && !error.isTemporary)) return;
     attempts.delete(key);
     if (!error && draftOf(place).text === text) updateDraft(place, { isDirty: false, isShared: text !== '' });
   };
   const flush = (isDue: (draft: Draft) => boolean): void => {
     for (const key of Object.keys(drafts.store.get())) {
       const draft = draftOf(placeOf(key));
-      if (draft.isDirty && attempts.get(key) !== draft.text && isDue(draft)) void save(key, draft.text);
+      if (draft.isDirty && attempts.get(key)?.text !== draft.text && isDue(draft)) void save(key, draft.text);
     }
   };
   // While the user types in another window, that one saves. A write from here could undo its last keystroke.

@@ -28,12 +28,16 @@ export function useAccess({ group, channel }: Place): Access {
   const [rights, setRights] = useState(ASSUMED);
   const [isArchived, setArchived] = useState(false);
   const readAt = useRef(0);
+  const reading = useRef<AbortController>(undefined);
 
   const revalidate = useCallback(() => {
     if (Date.now() - readAt.current < FRESH_MS) return;
     readAt.current = Date.now();
+    // In an outage the previous request is still retrying.
+    reading.current?.abort();
+    reading.current = new AbortController();
     // On a failure the last values stay; the cluster enforces the real ones.
-    client.rights(group).then(
+    client.rights(group, reading.current).then(
       (now) => setRights((before) => (JSON.stringify(now) === JSON.stringify(before) ? before : now)),
       () => {},
     );

@@ -24,7 +24,7 @@ type Bookmark = Spot & { generation: number };
 const spots = new ChannelTable<Bookmark>(sessionStorage, 'spots', SPOTS_MAX, { seq: 0, offset: 0 });
 
 export interface ReaderState {
-  /** The last place that the log was sent to. It is `undefined` until the list has the channel's read position. */
+  /** The last place that the log was sent to. It is `undefined` until the list has the channel's read position, or is partial. */
   target?: Spot;
   /** The "New" line is above the first unread message after this seq. */
   line?: number | undefined;
@@ -58,7 +58,10 @@ export class Reader {
   }
 
   private get row(): Listed | undefined {
-    return this.client.list.isCurrent && !this.channel.error ? this.client.list.get(this.place.group, this.place.channel) : undefined;
+    const { list } = this.client;
+    const row = list.get(this.place.group, this.place.channel);
+    // A placeholder has epoch 0, and no read position.
+    return (list.isCurrent || list.isPartial) && !this.channel.error && row?.epoch ? row : undefined;
   }
 
   private update(fields: ReaderState): void {
@@ -77,14 +80,20 @@ export class Reader {
 
   private sync(): void {
     const { row, base } = this;
-    if (!row) {
-      if (!base || !this.client.list.isCurrent) return;
+    const { isCurrent, isPartial } = this.client.list;
+    if (!row && !base) {
+      // An outage withholds the read position, so the log opens at its end.
+      if (!isPartial || this.head === 0 || this.state.get().target) return;
+      this.update({ target: { epoch: this.epoch, seq: this.head } });
+      if (this.link) void this.showMessage(this.link);
+    } else if (!row) {
+      if (!isCurrent && !isPartial) return;
       // The user has lost the channel, and starts anew if it comes back.
       this.base = this.startedAt = undefined;
       this.state.set({});
     } else if (row.epoch !== base?.epoch) {
       this.base = row;
-      void this.start(row);
+      void this.start(row, !base && this.state.get().target !== undefined);
     } else if (row.generation > base.generation) {
       this.base = row;
       this.read = this.startedAt = row.read;
@@ -103,7 +112,8 @@ export class Reader {
     if (row && readOf(row) > row.read) this.client.markRead(row.group, row.channel, { epoch: row.epoch, seq: readOf(row) }).catch(() => {});
   }
 
-  private async start(row: Listed): Promise<void> {
+  /** Adopts the row's read position. A log that was placed without it stays where it is. */
+  private async start(row: Listed, isPlaced: boolean): Promise<void> {
     this.startedAt = undefined;
     // A reload may have interrupted the report.
     this.report();
@@ -112,10 +122,10 @@ export class Reader {
     // A later generation has set its own position.
     if (this.base === row) {
       this.read = this.startedAt = read;
-      this.update({ line: read < row.head ? read : undefined, hold: undefined });
+      this.update({ line: read < row.head ? read : undefined, hold: isPlaced ? 'jump' : undefined });
     }
     if (this.link) void this.showMessage(this.link);
-    else this.resume(spots.get(this.place));
+    else if (!isPlaced) this.resume(spots.get(this.place));
   }
 
   /** Goes to where the user was, or else to the first unread message or the end. */
@@ -152,7 +162,7 @@ export class Reader {
   }
 
   async showMessage(link: Position): Promise<void> {
-    this.link = this.startedAt === undefined ? link : undefined;
+    this.link = this.startedAt === undefined && (this.base || !this.state.get().target) ? link : undefined;
     if (this.link) return;
     this.origin ??= { spot: spots.get(this.place) };
     const isInLog = link.epoch === this.epoch;

@@ -43,17 +43,21 @@ const mayNotify = (): boolean => !hasAttention() && !isPushOn() && globalThis.No
 export function useDesktopNotifications(): void {
   const client = useClient();
   useEffect(() => {
-    let before: Map<string, Listed> | undefined;
+    let before = new Map<string, Listed>();
+    let wasCurrent = false;
     // No event reports a change of quiet hours, so they are read when needed.
     const readQuietHours = quietHoursReader(async () => (await notifier(client).notifications('global')).quietHours);
     // Also at the start, so that a failure at the first arrival has a fallback.
     if (globalThis.Notification?.permission === 'granted') void readQuietHours();
     return client.on('list', (list) => {
-      if (!list.isCurrent) return;
+      if (!list.isCurrent && !list.isPartial) return;
       const known = before;
-      before = new Map(list.all.filter((row) => row.unread > 0 || row.generation > 0).map((row) => [keyOf(row), row]));
-      if (!known || !mayNotify()) return;
-      for (const arrival of list.snapshot.flatMap((row) => arrivalOf(row, known.get(keyOf(row))) ?? [])) {
+      // Until the first complete list, the unread messages of a row that appears are old ones.
+      const rows = wasCurrent ? list.snapshot : list.snapshot.filter((row) => known.has(keyOf(row)));
+      wasCurrent ||= list.isCurrent;
+      before = new Map(list.all.filter((row) => (wasCurrent ? row.unread > 0 || row.generation > 0 : !row.stale)).map((row) => [keyOf(row), row]));
+      if (!mayNotify()) return;
+      for (const arrival of rows.flatMap((row) => arrivalOf(row, known.get(keyOf(row))) ?? [])) {
         readQuietHours()
           .then((hours) => announce(client, arrival, hours))
           .catch((error) => console.info(`throng: no notification: ${error}`));

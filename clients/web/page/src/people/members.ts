@@ -27,11 +27,18 @@ export function useMemberCount(group: string, isEnabled: boolean): number | unde
   useEffect(() => {
     if (!isEnabled) return;
     const abort = new AbortController();
-    // On a failure the last count stays.
-    const recount = (): void => void client.memberCount(group, abort).then(setCount, () => {});
+    // In an outage a request retries for longer than the interval.
+    let isCounting = false;
+    const recount = async (): Promise<void> => {
+      if (isCounting) return;
+      isCounting = true;
+      // On a failure the last count stays.
+      await client.memberCount(group, abort).then(setCount, () => {});
+      isCounting = false;
+    };
     const timer = setInterval(() => !document.hidden && client.state.is === 'open' && recount(), interval);
     addEventListener('focus', recount, { signal: abort.signal });
-    recount();
+    void recount();
     return () => {
       clearInterval(timer);
       abort.abort();

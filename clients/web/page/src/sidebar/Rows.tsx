@@ -2,7 +2,7 @@
 
 import type { Entry, LastMessage, Listed } from '@throng/client';
 import { useClient } from '@throng/client/react';
-import { Bell, BellOff, ChevronDown, ChevronRight, Ellipsis, Hash, Link2, Lock, LogOut, Plus } from 'lucide-react';
+import { Bell, BellOff, ChevronDown, ChevronRight, Clock, Ellipsis, Hash, Link2, Lock, LogOut, Plus } from 'lucide-react';
 import { type MouseEvent, memo, type ReactElement, type ReactNode, useEffect, useState } from 'react';
 import { drafts } from '../composer/drafts.ts';
 import { Summary } from '../content/Excerpt.tsx';
@@ -75,7 +75,14 @@ export const ChannelRow = memo(function ChannelRow({ row, isOpen, tabIndex }: { 
   const other = partner(row, user);
   const Icon = row.private ? Lock : Hash;
   const hasDraft = !isOpen && (draft ? draft.text.trim() !== '' : row.draft);
-  const facts = [labelOf(row, user), unread > 0 && `${unread} unread`, mentions > 0 && plural(mentions, 'mention'), LEVEL_FACTS[level], hasDraft && 'draft'];
+  const facts = [
+    labelOf(row, user),
+    unread > 0 && `${unread} unread`,
+    mentions > 0 && plural(mentions, 'mention'),
+    LEVEL_FACTS[level],
+    hasDraft && 'draft',
+    row.stale && 'may be out of date',
+  ];
   const onContextMenu = (event: MouseEvent): void => {
     event.preventDefault();
     openMenu(new DOMRect(event.clientX, event.clientY), 'Channel actions', channelActions(client, row));
@@ -97,7 +104,10 @@ export const ChannelRow = memo(function ChannelRow({ row, isOpen, tabIndex }: { 
         {row.pinned && !other && <bdi className="where">{row.groupTitle || row.group}</bdi>}
         {isMuted && <BellOff size={12} />}
       </Link>
-      <time>{row.last && briefTimeOf(row.last.time)}</time>
+      <time title={row.stale ? 'May be out of date' : undefined}>
+        {row.stale && <Clock size={11} />}
+        {row.last && briefTimeOf(row.last.time)}
+      </time>
       <span className="line">
         {hasDraft ? <span className="draft">Draft</span> : <Preview row={row} />} {hasDraft && <bdi>{draft?.text.slice(0, 100)}</bdi>}
       </span>
@@ -114,14 +124,14 @@ type Content = Pick<NonNullable<LastMessage['content']>, 'sender' | 'contentType
 /** The list has the content of short messages in its first 50 rows. That of others is fetched. */
 function useLastContent(row: Listed): Content | undefined {
   const client = useClient();
-  const { group, channel, epoch, head, last } = row;
+  const { group, channel, epoch, head, last, stale } = row;
   const loaded = last && client.channel(group, channel).timeline.get(last.seq);
   const known = last?.content ?? (loaded?.position.epoch === epoch ? loaded : undefined);
   const wanted = known || last?.gone ? undefined : last?.seq;
   const [fetched, setFetched] = useState<Entry>();
   // biome-ignore lint/correctness/useExhaustiveDependencies: an edit changes only `head`
   useEffect(() => {
-    if (wanted === undefined) return;
+    if (wanted === undefined || stale) return;
     const abort = new AbortController();
     const fetch = async (): Promise<void> => setFetched((await client.messages(group, channel, epoch, [wanted], abort))[0]);
     const timer = setTimeout(() => fetch().catch(() => {}), PREVIEW_AFTER_MS);
@@ -129,14 +139,14 @@ function useLastContent(row: Listed): Content | undefined {
       clearTimeout(timer);
       abort.abort();
     };
-  }, [client, group, channel, epoch, head, wanted]);
+  }, [client, group, channel, epoch, head, wanted, stale]);
   return known ?? (fetched?.seq === wanted ? fetched : undefined);
 }
 
 function Preview({ row }: { row: Listed }): ReactNode {
   const content = useLastContent(row);
   const { label } = usePerson(content?.sender ?? '');
-  if (!row.last) return 'No messages yet';
+  if (!row.last) return row.epoch > 0 && 'No messages yet';
   if (row.last.gone) return 'Message deleted';
   return (
     content && (

@@ -1,6 +1,6 @@
 // The sidebar: its tools, the search for a channel, the list of channels and the account.
-import { useChannelList, useClient, useIsListTruncated, useProfiles } from '@throng/client/react';
-import { AtSign, CheckCheck, Compass, MessageCircle, Plus, UsersRound } from 'lucide-react';
+import { useChannelList, useClient, useIsListPartial, useIsListTruncated, useProfiles } from '@throng/client/react';
+import { AtSign, CheckCheck, Clock, Compass, MessageCircle, Plus, UsersRound } from 'lucide-react';
 import { type KeyboardEvent, type ReactElement, type RefObject, useEffect, useMemo, useRef, useState } from 'react';
 import { flushSync } from 'react-dom';
 import { isMuted } from '../notifications/levels.ts';
@@ -32,6 +32,7 @@ export function Sidebar(): ReactElement {
   const client = useClient();
   const rows = useChannelList();
   const isTruncated = useIsListTruncated();
+  const isPartial = useIsListPartial();
   const view = useStore(route);
   const openKey = typeof view === 'object' ? keyOf(view) : undefined;
   const [filter, setFilter] = useState('');
@@ -92,12 +93,21 @@ export function Sidebar(): ReactElement {
         onKeyDown={onSearchKey}
       />
       <ChannelList items={items} openKey={openKey} focusRequest={focusRequest} search={search} onToggle={toggle}>
-        {items.length === 0 && client.list.isCurrent && <p className="empty">{filter ? 'No channel has this name.' : 'You are in no group yet.'}</p>}
+        {items.length === 0 && client.list.isCurrent && !isPartial && (
+          <p className="empty">{filter ? 'No channel has this name.' : 'You are in no group yet.'}</p>
+        )}
         {isTruncated && <p className="empty">You are in too many channels to list them all. Leave some groups to see the rest.</p>}
         <button type="button" className="browse" onClick={() => openOverlay(<BrowseGroups />)}>
           <Compass size={16} /> Browse groups
         </button>
       </ChannelList>
+      <p className="partial" role="status">
+        {isPartial && (
+          <>
+            <Clock size={13} /> Some channels may be out of date or missing. They will catch up automatically.
+          </>
+        )}
+      </p>
       <Account />
     </nav>
   );
