@@ -329,11 +329,9 @@ async fn going_back_needs_a_current_generation_and_marking_all_read_again_undoes
     assert_eq!(read(town.fresh().await), Some((at(second, 0), 0)));
     let back = |read| phone.mark_unread(&group, &hall, read);
     assert_eq!(back(at(first, 0)).await.expect("marked"), at(first, 1));
-    assert_eq!(
-        back(at(second, 0)).await.expect("answered"),
-        at(first, 1),
-        "outdated"
-    );
+    // From another device, because a client follows the generations of its own marks.
+    let outdated = town.laptop.mark_unread(&group, &hall, at(second, 0));
+    assert_eq!(outdated.await.expect("answered"), at(first, 1), "outdated");
     assert_eq!(
         back(at(first, 9)).await.expect("marked"),
         at(first, 2),
