@@ -71,6 +71,10 @@ impl<K: Hash + Eq + Clone, V: Clone> Cache<K, V> {
         if let Some(entry) = halves.young.get(key) {
             return Some(entry.0.1.clone());
         }
+        if halves.young.len() >= halves.half {
+            // A read never evicts: during an outage, the older half could not be fetched again.
+            return halves.old.get(key).map(|entry| entry.0.1.clone());
+        }
         let entry = halves.old.take(key)?;
         let value = entry.0.1.clone();
         Self::put(&mut halves, entry);
@@ -81,6 +85,42 @@ impl<K: Hash + Eq + Clone, V: Clone> Cache<K, V> {
         let mut halves = self.halves.lock();
         halves.old.remove(&key);
         Self::put(&mut halves, Entry(Box::new((key, value))));
+    }
+
+    /// Replaces an outdated entry, or inserts a missing one if that evicts no other. Neither counts as a use.
+    pub fn offer(&self, key: K, is_outdated: impl FnOnce(&V) -> bool, value: impl FnOnce() -> V) {
+        let Halves { half, young, old } = &mut *self.halves.lock();
+        let (is_wanted, place) = match young.get(&key) {
+            Some(entry) => (is_outdated(&entry.0.1), young),
+            None => (
+                old.get(&key)
+                    .map_or(old.len() < *half, |entry| is_outdated(&entry.0.1)),
+                old,
+            ),
+        };
+        if is_wanted {
+            place.replace(Entry(Box::new((key, value()))));
+        }
+    }
+
+    /// Changes a value without counting that as a use. Returns whether there is one.
+    pub fn update(&self, key: &K, change: impl FnOnce(&mut V)) -> bool {
+        let Halves { young, old, .. } = &mut *self.halves.lock();
+        for half in [young, old] {
+            if let Some(mut entry) = half.take(key) {
+                change(&mut entry.0.1);
+                half.insert(entry);
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Filters and maps all entries, in no particular order.
+    pub fn select<T>(&self, pick: impl Fn(&K, &V) -> Option<T>) -> Vec<T> {
+        let halves = self.halves.lock();
+        let entries = halves.young.iter().chain(&halves.old);
+        entries.filter_map(|entry| pick(&entry.0.0, &entry.0.1)).collect()
     }
 
     /// Holds a key from now on; whether it did not before.
@@ -227,6 +267,18 @@ mod tests {
         assert!(held <= 4, "{held} are held");
         cache.remove(&0);
         assert_eq!(cache.get(&0), None);
+    }
+
+    #[test]
+    fn reads_offers_and_updates_evict_nothing() {
+        let cache = Cache::new(4);
+        (0..2).for_each(|n| cache.insert(n, n));
+        (0..100).for_each(|n| cache.offer(n, |value| *value == 1, || 7));
+        assert_eq!(cache.get(&2), Some(7));
+        assert!(cache.update(&2, |value| *value = 8) && !cache.update(&4, |_| {}));
+        let mut entries = cache.select(|key, value| Some((*key, *value)));
+        entries.sort_unstable();
+        assert_eq!(entries, [(0, 0), (1, 7), (2, 8), (3, 7)]);
     }
 
     /// A question that is answered with how often it was put, from when the first answer may come on.

@@ -120,9 +120,16 @@ impl Channels {
         }
     }
 
+    /// The channels that are followed now, ascending by number.
+    pub fn all(&self) -> Vec<Arc<Channel>> {
+        let mut channels: Vec<_> = self.followed.lock().values().cloned().collect();
+        channels.sort_unstable_by_key(|channel| channel.info().number);
+        channels
+    }
+
     /// Sets the gauges that are read off the channels.
     pub fn observe(&self) {
-        let channels: Vec<_> = self.followed.lock().values().cloned().collect();
+        let channels = self.all();
         let (mut bytes, mut subscribers, mut unacked) = (0, 0, 0);
         let mut busy = Vec::new();
         for channel in &channels {
@@ -153,7 +160,7 @@ impl Channels {
 
     /// Empties all hot rings, because the log's entries were rewritten. Subscribers that lag catch up from pages.
     pub fn clear_rings(&self) {
-        let channels: Vec<_> = self.followed.lock().values().cloned().collect();
+        let channels = self.all();
         channels.iter().for_each(|channel| channel.clear_ring());
     }
 

@@ -1,6 +1,8 @@
 //! The edge's cache of user numbers, grants and channel metadata.
 
 mod arrival;
+mod grants;
+mod upkeep;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,13 +20,15 @@ use tokio::time::{Instant, timeout_at};
 use crate::cache::{Cache, Coalesce};
 use crate::generations::Generations;
 use crate::limits::{
-    CACHED_MIN, CACHED_PER_CONNECTION, CHANNEL_NAMES_MAX, EARLY_LOOK_UPS_MAX, GRANT_TTL, SILENCE_TRUSTED,
-    SOON, USER_READS_MAX,
+    CACHED_MIN, CACHED_PER_CONNECTION, CHANNEL_NAMES_MAX, EARLY_LOOK_UPS_MAX, SILENCE_TRUSTED, SOON,
+    USER_READS_MAX,
 };
 use crate::refused::Refused;
 use crate::upstream::{Deadline, Upstream};
 
 pub(crate) use arrival::Opens;
+use grants::HeldGrant;
+pub(crate) use upkeep::keep_grants;
 
 /// The epoch of a channel's log unless it was made anew, or another channel had its name.
 const FIRST_EPOCH: Epoch = Epoch(1);
@@ -41,27 +45,6 @@ type UserKey = (AppId, UserId);
 type GrantKey = (AppId, GroupId, UserNumber);
 type ChannelKey = (AppId, GroupId, ChannelId);
 type Answered<T> = Result<T, Refused>;
-
-/// A cached grant. The user's number is in its key, which keeps an entry within 160 bytes.
-#[derive(Debug, Clone)]
-struct HeldGrant {
-    grant: Grant,
-    version: u64,
-    fenced: u64,
-    until: Instant,
-}
-
-impl HeldGrant {
-    fn new(grant: Grant, rights: Rights, until: Instant) -> Self {
-        let Rights { version, fenced, .. } = rights;
-        Self {
-            grant,
-            version,
-            fenced,
-            until,
-        }
-    }
-}
 
 /// A grant, and whether it was made for this very request.
 #[derive(Debug, Clone)]
@@ -96,6 +79,7 @@ impl KnownChannel {
 #[derive(Debug)]
 pub(crate) struct Directory {
     upstream: Arc<Upstream>,
+    started: Instant,
     users: Cache<UserKey, UserNumber>,
     grants: Cache<GrantKey, HeldGrant>,
     /// A grant that is forgotten while it is asked for is then not held.
@@ -118,6 +102,7 @@ impl Directory {
     pub fn new(upstream: Arc<Upstream>, connections_max: usize) -> Self {
         Self {
             upstream,
+            started: Instant::now(),
             users: Cache::new(capacity(connections_max)),
             grants: Cache::new(capacity(connections_max)),
             asking: Generations::default(),
@@ -201,87 +186,15 @@ impl Directory {
         numbers.map_ok(Option::unwrap_or_default).try_collect().await
     }
 
-    /// A grant of a member, held or fresh.
-    pub async fn grant(&self, who: &Identity, group: &GroupId, by: Deadline) -> Result<Granted, Refused> {
-        let key = (who.app.clone(), group.clone(), who.number);
-        let held = self.grants.get(&key).filter(|held| held.until > Instant::now());
-        match held {
-            Some(held) => Ok(Granted {
-                grant: held.grant,
-                rights: Rights {
-                    number: who.number,
-                    version: held.version,
-                    fenced: held.fenced,
-                },
-                fresh: false,
-            }),
-            // With memory of its own, which a message need not bring with it.
-            None => Box::pin(self.fresh_grant(who, group, by)).await,
-        }
-    }
-
-    /// A member's grant, if one is cached.
-    pub fn held_grant(&self, who: &Identity, group: &GroupId) -> Option<Grant> {
-        let held = self.grants.get(&(who.app.clone(), group.clone(), who.number))?;
-        (held.until > Instant::now()).then_some(held.grant)
-    }
-
     /// Whether a channel is cached as public.
     pub fn is_public(&self, app: &AppId, group: &GroupId, channel: &ChannelId) -> bool {
         let known = self.channels.get(&(app.clone(), group.clone(), channel.clone()));
         known.is_some_and(|known| !known.private)
     }
 
-    /// A grant made now.
-    pub async fn fresh_grant(
-        &self,
-        who: &Identity,
-        group: &GroupId,
-        by: Deadline,
-    ) -> Result<Granted, Refused> {
-        let key = (who.app.clone(), group.clone(), who.number);
-        let question = self.asking.ask(key.clone());
-        let until = Instant::now() + GRANT_TTL;
-        // One that others have asked for may have been refused before this user was let in.
-        let outdated = |answer: &Answered<_>| answer.as_ref().is_err_and(Refused::is_of_grant);
-        let asked = self.asked_grants.ask_anew(
-            (key.clone(), question.generation),
-            || grant(Arc::clone(&self.upstream), who.clone(), group.clone()),
-            outdated,
-        );
-        let granted = within(by, asked).await.and_then(|(answer, fresh)| {
-            let grant = answer?;
-            let rights = rights(&grant)?;
-            Ok(Granted { grant, rights, fresh })
-        });
-        match &granted {
-            Ok(Granted { grant, rights, .. }) if question.holds() => {
-                self.grants
-                    .insert(key, HeldGrant::new(grant.clone(), *rights, until));
-            }
-            Ok(_) => {}
-            Err(_) => self.grants.remove(&key),
-        }
-        granted
-    }
-
-    /// A grant of a member that is of a version of the group or a later one.
-    pub async fn grant_since(
-        &self,
-        who: &Identity,
-        group: &GroupId,
-        version: u64,
-        by: Deadline,
-    ) -> Result<Granted, Refused> {
-        let mut granted = self.grant(who, group, by).await?;
-        // One that is asked for now is late enough; one that others had asked for may not be.
-        for _ in 0..2 {
-            if granted.rights.version >= version {
-                break;
-            }
-            granted = self.fresh_grant(who, group, by).await?;
-        }
-        Ok(granted)
+    /// Whether a group's management shard is down.
+    pub fn is_down(&self, app: &AppId, group: &GroupId) -> bool {
+        self.upstream.is_key_down(PlacementKey::Group(app, group))
     }
 
     /// A version that a group had when this was asked, or later.
@@ -310,16 +223,6 @@ impl Directory {
     /// Forgets the names of erased users, which may get new numbers.
     pub fn forget_users(&self, erased: &BTreeSet<UserNumber>) {
         self.users.retain_values(|number| !erased.contains(number));
-    }
-
-    /// Forgets a user's grant, because the membership or a right has changed.
-    pub fn forget_grant(&self, app: &AppId, group: &GroupId, number: UserNumber) {
-        let key = (app.clone(), group.clone(), number);
-        self.asking.changed(&key);
-        // Questions about users whose numbers are not known yet may be about this one.
-        self.asking
-            .changed(&(app.clone(), group.clone(), UserNumber::default()));
-        self.grants.remove(&key);
     }
 
     /// The epoch that a channel's log most likely has.
@@ -404,13 +307,7 @@ impl Directory {
             Err(refused) if refused.code.class() == Class::Retryable => {
                 // Nobody waits for it again so soon.
                 let unanswered = Some(Instant::now());
-                self.channels.insert(
-                    key,
-                    KnownChannel {
-                        unanswered,
-                        ..held.clone()
-                    },
-                );
+                self.channels.update(&key, |known| known.unanswered = unanswered);
                 Ok(held)
             }
             Err(refused) => {
@@ -483,19 +380,6 @@ fn is_unknown(answer: &Answered<KnownChannel>) -> bool {
         .is_err_and(|refused| refused.code == Code::ChannelUnknown)
 }
 
-async fn grant(upstream: Arc<Upstream>, who: Identity, group: GroupId) -> Answered<Grant> {
-    let request = GroupRequest::Grant {
-        user: who.user,
-        number: who.number,
-    }
-    .of(&who.app, &group);
-    let placed = PlacementKey::Group(&who.app, &group);
-    match upstream.call_key(placed, &request, Deadline::start()).await? {
-        Reply::Grant(grant) => Ok(grant),
-        other => Err(Refused::unexpected(&other)),
-    }
-}
-
 async fn channel(upstream: Arc<Upstream>, (app, group, channel): ChannelKey) -> Answered<KnownChannel> {
     let request = GroupRequest::Channel { channel }.of(&app, &group);
     let placed = PlacementKey::Group(&app, &group);
@@ -527,15 +411,6 @@ fn capacity(connections_max: usize) -> usize {
     connections_max
         .saturating_mul(CACHED_PER_CONNECTION)
         .max(CACHED_MIN)
-}
-
-/// What a grant says. Its seal is for the shards: the edge has it from management itself.
-fn rights(grant: &Grant) -> Result<Rights, Refused> {
-    let claims = grant.read();
-    claims.map(|claims| Rights::from(&claims)).map_err(|error| {
-        tracing::error!(%error, "cannot decode a grant");
-        Refused::new(Code::Internal, "the core returned a malformed grant")
-    })
 }
 
 async fn within<T>(by: Deadline, asked: impl Future<Output = Option<T>>) -> Answered<T> {

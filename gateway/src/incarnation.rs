@@ -14,6 +14,7 @@ use tokio::time::{Duration, Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use crate::config::GatewayConfig;
+use crate::directory::keep_grants;
 use crate::service;
 use crate::shared::{Current, DrainNotice, Shared};
 use crate::upstream::Choice;
@@ -129,6 +130,7 @@ impl Follower {
         spawn(&stop, state(), |shared| async move {
             shared.upstream.keep_reach().await
         });
+        spawn(&stop, state(), |shared| async move { keep_grants(&shared).await });
         let (workers, edges) = (Arc::clone(&self.workers), self.edges.clone());
         spawn(&stop, state(), |shared| service::keep(shared, workers, edges));
         spawn(

@@ -7,7 +7,9 @@
 mod distance;
 mod identity;
 mod leaders;
+mod lifetime;
 mod map;
+mod outages;
 mod places;
 mod pulse;
 mod queues;
@@ -22,7 +24,7 @@ pub(crate) use leaders::tests::upstream as test_upstream;
 use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::pin::pin;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use rand::Rng;
@@ -32,6 +34,7 @@ use throng_protocol::cluster::{
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{Epoch, NodeId, Seq, ShardId};
+use throng_protocol::limits::GRANT_LIFETIME_DEFAULT_S;
 use throng_protocol::placement::{ClusterMap, PlacementKey};
 use throng_transport::{ClusterConnection, ClusterPool, PoolError};
 use tokio::sync::{Notify, watch};
@@ -43,6 +46,7 @@ use crate::metrics::Metrics;
 use crate::refused::Refused;
 use crate::upstream::identity::Binding;
 use crate::upstream::leaders::Leaders;
+use crate::upstream::outages::Outages;
 use crate::upstream::places::{Places, Source};
 use crate::upstream::pulse::Pulses;
 use crate::upstream::queues::{LaneQueues, cost_of, flow_of};
@@ -123,6 +127,8 @@ pub(crate) struct Upstream {
     pulses: Pulses,
     queues: LaneQueues,
     reach: Reach,
+    outages: Outages,
+    grant_lifetime_s: AtomicU32,
     turn: AtomicUsize,
     core_ahead_ms: AtomicI64,
     metrics: Metrics,
@@ -197,6 +203,8 @@ impl Upstream {
             pulses: Pulses::default(),
             queues: LaneQueues::default(),
             reach: Reach::default(),
+            outages: Outages::default(),
+            grant_lifetime_s: AtomicU32::new(GRANT_LIFETIME_DEFAULT_S),
             turn: AtomicUsize::new(0),
             core_ahead_ms: AtomicI64::new(0),
             metrics,
@@ -293,11 +301,7 @@ impl Upstream {
         request: &Request,
         by: Deadline,
     ) -> Result<Reply, Refused> {
-        if nodes.is_empty() {
-            return Err(Refused::unavailable(
-                "the cluster map lists no nodes for the shard",
-            ));
-        }
+        self.check_callable(shard, nodes, by).await?;
         let nodes = self.in_order(nodes);
         let mut named = shard.and_then(|shard| self.leader(shard));
         let mut last = Cow::from("no core node was reached");
@@ -367,6 +371,27 @@ impl Upstream {
             }
         }
         Err(Refused::unavailable(last))
+    }
+
+    /// Fails a call to a shard that is down, before it takes a place on a lane.
+    async fn check_callable(
+        &self,
+        shard: Option<ShardId>,
+        nodes: &[NodeId],
+        by: Deadline,
+    ) -> Result<(), Refused> {
+        if nodes.is_empty() {
+            return Err(Refused::unavailable(
+                "the cluster map lists no nodes for the shard",
+            ));
+        }
+        // When the whole core returns, requests find the leaders sooner than the polls do.
+        if shard.is_some_and(|shard| self.is_down(shard)) && self.is_steady() {
+            // Paces callers that retry at once.
+            by.wait(ELECTION_WAIT).await;
+            return Err(Refused::unavailable("the shard has no leader now"));
+        }
+        Ok(())
     }
 
     /// Nodes in the order they are asked in: each call begins with another one.

@@ -217,3 +217,6 @@ pub const VERIFIER_DEPTH_MAX: usize = 8;
 /// FlatBuffers verifier: tables in one payload: a page's entries with their qualities and quotes, and
 /// slack.
 pub const VERIFIER_TABLES_MAX: usize = 1_024;
+
+/// The default lifetime of a grant, in seconds: long enough to repair the management plane while members keep sending.
+pub const GRANT_LIFETIME_DEFAULT_S: u32 = 3_600;

@@ -1,5 +1,7 @@
 //! Authorization: verifies a grant, and checks its claims against a shard's fences and access lists.
 
+use std::time::Duration;
+
 use throng_protocol::cluster::{By, Grant, GrantClaims, Permissions, Refusal};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelNumber, GroupId, UserId, UserNumber};
@@ -47,7 +49,8 @@ pub(super) fn claims(ctx: &Context, grant: &Grant, now_ms: u64) -> Result<GrantC
         // Issued before a disaster recovery, perhaps in a lost group whose name and versions are in use again.
         return Err(Refusal::GrantStale);
     }
-    grant::verify(&state.keys, grant, now_ms).map_err(|error| error.refusal())
+    let lifetime = Duration::from_secs(ctx.cluster.settings().borrow().grant_lifetime_seconds.into());
+    grant::verify(&state.keys, grant, now_ms, lifetime).map_err(|error| error.refusal())
 }
 
 /// The refusal, if a grant does not allow reading a channel.

@@ -4,13 +4,15 @@
 //! message shard verifies a grant locally. This module checks the seal and the age; the claims are checked when a command is
 //! applied.
 
+use std::time::Duration;
+
 use ring::hmac;
 use throng_protocol::cluster::{Grant, Refusal};
 use throng_protocol::code::Code;
 use throng_protocol::model::{GrantClaims, Level};
 use throng_state::command::ClusterKey;
 
-use crate::limits::{GRANT_SKEW_MS, GRANT_TTL_MS};
+use crate::limits::GRANT_SKEW_MS;
 
 /// Why a grant is not taken. Whoever presented it asks management for a fresh one.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -25,7 +27,7 @@ pub enum GrantError {
     #[error("the grant's claims cannot be decoded: {0}")]
     Malformed(String),
     /// It is too old.
-    #[error("the grant is {age_ms} ms old; the limit is {GRANT_TTL_MS} ms")]
+    #[error("the grant is {age_ms} ms old, and has expired")]
     Expired {
         /// Its age.
         age_ms: u64,
@@ -70,7 +72,12 @@ pub fn seal(key: &ClusterKey, claims: &GrantClaims, level: Level) -> Grant {
 }
 
 /// The claims of a grant whose seal and age are right.
-pub fn verify(keys: &[ClusterKey], grant: &Grant, now_ms: u64) -> Result<GrantClaims, GrantError> {
+pub fn verify(
+    keys: &[ClusterKey],
+    grant: &Grant,
+    now_ms: u64,
+    lifetime: Duration,
+) -> Result<GrantClaims, GrantError> {
     let Grant { key_id, claims, seal } = grant;
     let key = keys
         .iter()
@@ -81,7 +88,7 @@ pub fn verify(keys: &[ClusterKey], grant: &Grant, now_ms: u64) -> Result<GrantCl
         .read()
         .map_err(|error| GrantError::Malformed(error.to_string()))?;
     let age_ms = now_ms.saturating_sub(claims.issued_ms);
-    if age_ms > GRANT_TTL_MS {
+    if Duration::from_millis(age_ms) > lifetime {
         return Err(GrantError::Expired { age_ms });
     }
     let ahead_ms = claims.issued_ms.saturating_sub(now_ms);
@@ -102,8 +109,15 @@ mod tests {
     use throng_protocol::cluster::Permissions;
 
     use super::*;
+    use crate::settings::CoreSettings;
 
     const NOW: u64 = 1_700_000_000_000;
+
+    const LIFETIME_MS: u64 = 90_000;
+
+    fn verify(keys: &[ClusterKey], grant: &Grant, now_ms: u64) -> Result<GrantClaims, GrantError> {
+        super::verify(keys, grant, now_ms, Duration::from_millis(LIFETIME_MS))
+    }
 
     fn key(id: u32) -> ClusterKey {
         ClusterKey {
@@ -131,16 +145,33 @@ mod tests {
     }
 
     #[test]
+    fn the_lifetime_is_between_a_minute_and_a_day() {
+        for (seconds, is_valid) in [
+            (0, false),
+            (59, false),
+            (60, true),
+            (86_400, true),
+            (86_401, false),
+        ] {
+            let settings = CoreSettings {
+                grant_lifetime_seconds: seconds,
+                ..CoreSettings::default()
+            };
+            assert_eq!(settings.check().is_ok(), is_valid, "{seconds}");
+        }
+    }
+
+    #[test]
     fn a_sealed_grant_is_taken_until_it_is_too_old() {
         let grant = seal(&key(1), &claims(), Level::FIRST);
         let keys = [key(1), key(2)];
         let of_second = seal(&key(1), &claims(), Level::SECOND);
         assert_eq!(verify(&keys, &of_second, NOW), Ok(claims()));
-        assert_eq!(verify(&keys, &grant, NOW + GRANT_TTL_MS), Ok(claims()));
+        assert_eq!(verify(&keys, &grant, NOW + LIFETIME_MS), Ok(claims()));
         assert_eq!(
-            verify(&keys, &grant, NOW + GRANT_TTL_MS + 1),
+            verify(&keys, &grant, NOW + LIFETIME_MS + 1),
             Err(GrantError::Expired {
-                age_ms: GRANT_TTL_MS + 1
+                age_ms: LIFETIME_MS + 1
             })
         );
         assert_eq!(verify(&keys, &grant, NOW - GRANT_SKEW_MS), Ok(claims()));

@@ -29,6 +29,9 @@ pub(super) async fn execute(ctx: &Context, request: NodeRequest) -> Answer {
         NodeRequest::Digest { shard, index } => digest::get(ctx, shard, index),
         NodeRequest::RecordBackup => meta::record_backup(ctx).await,
         NodeRequest::Clock => Ok(Reply::Clock(ctx.cluster.now_ms())),
+        NodeRequest::GrantLifetime => Ok(Reply::GrantLifetime {
+            seconds: ctx.cluster.settings().borrow().grant_lifetime_seconds,
+        }),
         NodeRequest::Leads => Ok(Reply::Leads(ctx.cluster.leads())),
         NodeRequest::Leaders { hand_over } => Ok(Reply::Leaders(leaders::answer(ctx, hand_over).await)),
         NodeRequest::Upgrade(request) => upgrade::execute(ctx, request).await,

@@ -235,6 +235,16 @@ impl ChannelFanout {
         effects.push(Effect::Unfollow);
     }
 
+    /// Ends the subscriptions of users whose grants have expired, at their cursors. The clients subscribe again.
+    pub fn expire(&mut self, is_expired: impl Fn(UserNumber) -> bool, effects: &mut Vec<Effect>) {
+        for (seat, subscriber) in self.crews.iter_mut() {
+            if !subscriber.is_capped() && is_expired(subscriber.number) {
+                (subscriber.cap, subscriber.lapsed) = (subscriber.cursor, true);
+                wake(seat, subscriber, effects);
+            }
+        }
+    }
+
     fn take_fences(&mut self, table: &FenceTable, effects: &mut Vec<Effect>) {
         self.lapse_if_unknown(table, effects);
         if let Some(open) = &mut self.open {

@@ -16,7 +16,7 @@ use throng_fanout::{
 };
 use throng_protocol::cluster::{ChannelInfo, FeedEvent, Page, Refusal};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{Epoch, NodeId, Position, Seq, SessionId, Ts};
+use throng_protocol::ids::{Epoch, NodeId, Position, Seq, SessionId, Ts, UserNumber};
 use throng_protocol::message::SubscribeOptions;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout_at};
@@ -269,6 +269,14 @@ impl Channel {
     /// Ends a subscription; `false` if there was none.
     pub fn unsubscribe(&self, seat: Seat) -> bool {
         self.end(&mut self.inner.lock(), seat)
+    }
+
+    /// Ends the subscriptions of users whose grants have expired, with a retryable code.
+    pub fn expire(self: &Arc<Self>, is_expired: impl Fn(UserNumber) -> bool) {
+        let mut inner = self.inner.lock();
+        let Inner { fanout, effects, .. } = &mut *inner;
+        fanout.expire(is_expired, effects);
+        self.settle(&mut inner);
     }
 
     fn end(&self, inner: &mut Inner, seat: Seat) -> bool {

@@ -6,13 +6,15 @@ use std::sync::Arc;
 
 use futures_util::future::{join, join_all};
 use throng_fanout::Rights;
-use throng_protocol::cluster::{Arrival, FoundChannel, ListedChannel, Reply, Request, UserRequest};
+use throng_protocol::cluster::{
+    Arrival, ChannelInfo, FoundChannel, ListedChannel, Membership, Reply, Request, UserRequest,
+};
 use throng_protocol::ids::{AppId, ChannelId, GroupId, UserId, UserNumber};
 use throng_protocol::placement::PlacementKey;
 use tokio::time::Instant;
 
-use super::{Directory, HeldGrant, Identity, KnownChannel};
-use crate::limits::{GRANT_TTL, OLDER_CORE_LAST};
+use super::{Directory, Identity, KnownChannel};
+use crate::limits::OLDER_CORE_LAST;
 use crate::refused::Refused;
 use crate::upstream::Deadline;
 
@@ -86,7 +88,7 @@ impl Directory {
                 .ask((app.clone(), group.clone(), UserNumber::default()))
         };
         let questions: Vec<_> = groups.into_iter().map(|group| (group, asking(group))).collect();
-        let until = Instant::now() + GRANT_TTL;
+        let requested = Instant::now();
         let request = Request::User(UserRequest::Arrive {
             app: app.clone(),
             user: user.clone(),
@@ -115,7 +117,7 @@ impl Directory {
             let mut asked = questions.iter().filter(|(group, _)| **group == claims.group);
             if asked.next().is_some_and(|(_, question)| question.holds()) {
                 let key = (claims.app, claims.group, claims.number);
-                self.grants.insert(key, HeldGrant::new(grant, rights, until));
+                self.grants.insert(key, self.entry(grant, rights, requested));
             }
         }
         for FoundChannel { info, private } in channels {
@@ -130,12 +132,12 @@ impl Directory {
     /// Begins to ask for what is not known of places that a user is about to open: the first requests wait for the same answers.
     fn look_ahead(self: &Arc<Self>, who: Identity, opens: Opens) {
         let lacks = |(group, channel): &(GroupId, Option<ChannelId>)| {
-            let grant = self.grants.get(&(who.app.clone(), group.clone(), who.number));
+            let grant = self.held_grant(&who, group);
             let channel = channel.as_ref().map(|channel| {
                 let key = (who.app.clone(), group.clone(), channel.clone());
                 self.channels.get(&key).is_some()
             });
-            grant.is_none_or(|held| held.until <= Instant::now()) || channel == Some(false)
+            grant.is_none() || channel == Some(false)
         };
         let opens: Opens = opens.into_iter().filter(lacks).collect();
         if opens.is_empty() {
@@ -161,6 +163,31 @@ impl Directory {
     pub fn hold_channels(&self, listed: &[ListedChannel]) {
         for channel in listed {
             self.hold_channel(KnownChannel::new(channel.info.clone(), channel.private));
+        }
+    }
+
+    /// Caches the grants and channels of a user's list as far as there is room, so that they can be opened without management.
+    pub fn hold_memberships(&self, who: &Identity, groups: &[Membership]) {
+        for Membership { group, open, .. } in groups {
+            let Some(open) = open else { continue };
+            self.hold_spare_grant(who, group, &open.grant);
+            for place in &open.channels {
+                let listed = || {
+                    let info = ChannelInfo {
+                        app: who.app.clone(),
+                        group: group.clone(),
+                        channel: place.channel.clone(),
+                        number: place.number,
+                        shard: place.shard,
+                    };
+                    KnownChannel::new(info, place.private)
+                };
+                let key = (who.app.clone(), group.clone(), place.channel.clone());
+                let is_outdated = |known: &KnownChannel| {
+                    (known.info.number, known.private) != (place.number, place.private)
+                };
+                self.channels.offer(key, is_outdated, listed);
+            }
         }
     }
 

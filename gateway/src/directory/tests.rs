@@ -18,7 +18,8 @@ fn retains_first(directory: &Directory, count: usize) -> (bool, bool) {
         },
         version: 1,
         fenced: 0,
-        until: Instant::now(),
+        requested_ms: 0,
+        renew_ms: 0,
     };
     for number in (1..).take(count) {
         directory.users.insert(user_key(number), UserNumber(number));

@@ -53,9 +53,9 @@ impl Requests {
         let Identity { app, user, number } = self.member.who.clone();
         let request = GroupRequest::Join { user, number }.of(&app, &group);
         let joined = self.group_command(id, &group, &request).await;
-        // The grant held, if any, is of the membership before.
+        // The grant held, if any, may be of the membership before.
         let Identity { app, number, .. } = &self.member.who;
-        self.shared.directory.forget_grant(app, &group, *number);
+        self.shared.directory.doubt_grant(app, &group, *number);
         joined
     }
 
@@ -66,8 +66,17 @@ impl Requests {
         // Its fence ends the subscriptions of all the user's sessions, this one's too: each gets what is before it, and
         // the end.
         let left = self.group_command(id, &group, &request).await;
-        self.shared.directory.forget_grant(&who.app, &group, who.number);
+        self.after_revocation(&group, who.number, &left);
         left
+    }
+
+    /// Invalidates a cached grant. A failed request must not evict it, or its user could not send until management returns.
+    fn after_revocation<T>(&self, group: &GroupId, user: UserNumber, result: &Result<T, Refused>) {
+        let (app, directory) = (&self.member.who.app, &self.shared.directory);
+        match result {
+            Ok(_) => directory.forget_grant(app, group, user),
+            Err(_) => directory.doubt_grant(app, group, user),
+        }
     }
 
     async fn group_command(
@@ -147,7 +156,7 @@ impl Requests {
         let app = &self.member.who.app;
         let placed = PlacementKey::Group(app, group);
         let reply = self.shared.upstream.call_key(placed, request, by).await;
-        self.shared.directory.forget_grant(app, group, number);
+        self.after_revocation(group, number, &reply);
         match reply? {
             Reply::Fenced {
                 version,

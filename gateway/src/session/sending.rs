@@ -112,10 +112,10 @@ impl Requests {
         mentions: &Mentions,
         by: Deadline,
     ) -> Result<u64, Refused> {
-        if mentions.is_empty() {
+        let directory = &self.shared.directory;
+        if mentions.is_empty() || directory.is_down(&self.member.who.app, group) {
             return Ok(0);
         }
-        let directory = &self.shared.directory;
         match directory.version(&self.member.who.app, group, by).await {
             Ok(version) => Ok(version),
             // The message is not held up: whoever came a moment ago may then not find it among their mentions.

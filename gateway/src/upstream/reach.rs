@@ -1,12 +1,10 @@
 //! Readiness of an edge: which shards have a reachable leader.
 //!
-//! The edge is not ready without the meta shard, or without any management shard or any message shard. If
-//! only some shards are unreachable, it serves the rest: other edges most likely lack the same shards, so a
-//! load balancer would find no better one.
+//! The edge is not ready without the meta shard. If other shards or whole planes are unreachable, it serves the
+//! rest: other edges most likely lack the same shards, and only this one has its clients' grants.
 //!
 //! Core nodes are polled twice a second, since an idle edge sends no other requests. A response stays valid
-//! for [`REACH_LAST`], which is longer than an election or an intercontinental round trip. Request routing
-//! does not depend on it.
+//! for [`REACH_LAST`], which is longer than an election or an intercontinental round trip.
 //!
 //! Silence from all nodes cannot be caused by an election, so it counts sooner: after [`REACH_SILENT`] plus
 //! two round trips. Any packet is a sign of life, even a bare acknowledgement, which after a partition
@@ -19,7 +17,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use parking_lot::Mutex;
 use throng_protocol::cluster::{Answer, MetaRequest, NodeRequest, PeerId, Reply, Request};
 use throng_protocol::ids::{NodeId, ShardId};
-use throng_protocol::placement::{ClusterMap, Plane};
+use throng_protocol::placement::{ClusterMap, META_SHARD, Plane};
 use throng_transport::PathStats;
 use tokio::sync::watch;
 use tokio::time::{Duration, Instant, sleep};
@@ -32,8 +30,8 @@ use crate::limits::{
 /// Nodes and shards named in one line; the rest are counted.
 const NAMED_MAX: usize = 20;
 
-/// Planes of which an edge needs a shard to serve anybody.
-const NEEDED: [Plane; 3] = [Plane::Meta, Plane::Management, Plane::Message];
+/// Planes for which a starting edge waits, since their leaders may be about to report.
+const AWAITED: [Plane; 2] = [Plane::Management, Plane::Message];
 
 /// What core nodes have said, and when.
 #[derive(Debug, Default)]
@@ -66,6 +64,10 @@ struct NodeReports {
     silent: bool,
     /// When the first sign came after that.
     back: Option<Instant>,
+    /// Since when the edge has had a map and the meta shard's leader, without interruption.
+    connected: Option<Instant>,
+    /// Whether the start is over: all shards have had leaders, or enough time to report them.
+    started: bool,
 }
 
 /// What is out of an edge's reach.
@@ -160,6 +162,29 @@ impl NodeReports {
         !serves(now) && (self.all_silent(&nodes, REACH_SILENT, now) || !serves(earlier))
     }
 
+    /// The shards that no node has recently reported leading.
+    fn leaderless(&self, map: &ClusterMap, now: Instant) -> Vec<ShardId> {
+        let fresh = |at: Option<&Instant>| at.is_some_and(|at| now.duration_since(*at) <= REACH_LAST);
+        if fresh(self.untold.as_ref()) {
+            return Vec::new();
+        }
+        let shards = map.shards.iter().map(|shard| shard.id);
+        shards.filter(|shard| !fresh(self.led.get(shard))).collect()
+    }
+
+    /// Updates `connected` and `started`, and returns the leaderless shards.
+    fn observe(&mut self, map: &ClusterMap, now: Instant) -> Vec<ShardId> {
+        let leaderless = self.leaderless(map, now);
+        self.connected = (!leaderless.contains(&META_SHARD)).then(|| self.connected.unwrap_or(now));
+        self.started |= leaderless.is_empty() || self.is_steady(now);
+        leaderless
+    }
+
+    fn is_steady(&self, now: Instant) -> bool {
+        self.connected
+            .is_some_and(|since| now.duration_since(since) > REACH_LAST)
+    }
+
     /// What is out of reach; `None` if nothing is.
     fn lack(&self, map: Option<&ClusterMap>, seeds: &[NodeId], now: Instant) -> Option<Lack> {
         let fresh = |at: Option<&Instant>| at.is_some_and(|at| now.duration_since(*at) <= REACH_LAST);
@@ -183,11 +208,7 @@ impl NodeReports {
                 "no core node has sent the cluster map yet".to_owned(),
             ));
         };
-        if fresh(self.untold.as_ref()) {
-            return None;
-        }
-        let shards = map.shards.iter().map(|shard| shard.id);
-        let unled: Vec<ShardId> = shards.filter(|shard| !fresh(self.led.get(shard))).collect();
+        let unled = self.leaderless(map, now);
         if unled.is_empty() {
             return None;
         }
@@ -208,7 +229,7 @@ impl NodeReports {
             ),
         };
         Some(Lack {
-            serves: !NEEDED.iter().any(lost),
+            serves: !lost(&Plane::Meta) && (self.started || !AWAITED.iter().any(lost)),
             shards: unled.len(),
             text,
         })
@@ -308,6 +329,7 @@ impl Upstream {
 
     /// Tells whoever waits, and the log, how far the edge can serve, if that is new.
     fn judge(&self, began: Instant, said: &mut Option<Service>) {
+        self.update_outages();
         let lack = self.lack();
         let service = match &lack {
             None => Service::Whole,
@@ -343,6 +365,29 @@ impl Upstream {
         }
     }
 
+    fn update_outages(&self) {
+        let Some(map) = self.current_map() else { return };
+        let now = Instant::now();
+        let mut told = self.reach.told.lock();
+        let mut leaderless = told.observe(&map, now);
+        if !told.started {
+            return;
+        }
+        drop(told);
+        // Replies to requests count too: a poll may be stuck behind them on a congested lane.
+        let replies = |shard| {
+            self.leader(shard)
+                .is_some_and(|node| self.led_by(shard, node, REACH_LAST))
+        };
+        leaderless.retain(|shard| !replies(*shard));
+        self.outages.update(&leaderless, now);
+    }
+
+    /// Whether the edge has reached the core for long enough to have heard from all leaders.
+    pub(super) fn is_steady(&self) -> bool {
+        self.reach.told.lock().is_steady(Instant::now())
+    }
+
     /// When the core was heard again after all of it was silent, if that is a moment ago.
     pub(super) fn back(&self) -> Option<Instant> {
         self.reach.told.lock().back(Instant::now())
@@ -373,6 +418,9 @@ impl Upstream {
             Ok(reply) => {
                 if let Reply::Leads(shards) = &reply {
                     self.leads_these(node, shards);
+                    // The probes of an unresponsive node see its recovery first.
+                    let led = shards.iter().map(|shard| (*shard, Instant::now()));
+                    self.reach.told.lock().led.extend(led);
                 }
                 Some(Ok(reply))
             }
@@ -518,7 +566,7 @@ mod tests {
     }
 
     #[test]
-    fn an_edge_is_ready_unless_it_can_serve_nobody() {
+    fn a_starting_edge_waits_for_management_and_messages() {
         // The meta shard, one of groups and two of channels.
         let (map, now) = (map(), Instant::now());
         let lack = |places: &[usize]| {
@@ -532,6 +580,25 @@ mod tests {
         assert_eq!(lack(&[0, 1]), Some((false, 2)), "no channel");
         assert_eq!(lack(&[0, 2, 3]), Some((false, 1)), "no group");
         assert_eq!(lack(&[1, 2, 3]), Some((false, 1)), "no app");
+    }
+
+    #[test]
+    fn after_its_start_an_edge_needs_only_the_meta_shard() {
+        let (map, start) = (map(), Instant::now());
+        let mut told = NodeReports::default();
+        let mut after = |seconds, places: &[usize]| {
+            let now = start + Duration::from_secs(seconds);
+            told.take(NodeId(1), &leads(&map, places), now);
+            told.observe(&map, now);
+            (
+                told.lack(Some(&map), &[], now).unwrap().serves,
+                told.is_steady(now),
+            )
+        };
+        assert_eq!(after(0, &[0]), (false, false));
+        assert_eq!(after(4, &[0]), (true, true));
+        assert_eq!(after(8, &[1, 2, 3]), (false, false));
+        assert_eq!(after(12, &[0]), (true, false));
     }
 
     #[test]

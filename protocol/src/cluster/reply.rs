@@ -304,6 +304,11 @@ pub enum Reply {
     },
     /// To `Inventory`.
     Inventory(super::InventoryReply),
+    /// To `GrantLifetime`.
+    GrantLifetime {
+        /// The node's `grant_lifetime_seconds`.
+        seconds: u32,
+    },
 }
 
 /// Most channels that [`Reply::Fenced`] names: enough for a person to read, and bounded.

@@ -774,6 +774,8 @@ pub enum NodeRequest {
         /// The number and the encoded delivery of each record, ascending.
         records: Vec<(u64, Bytes)>,
     },
+    /// How long this node accepts a grant. Edges and admins only.
+    GrantLifetime,
 }
 
 impl From<NodeRequest> for Request {

@@ -152,7 +152,8 @@ impl Request {
                 request: ShardRequest::Typing(_),
                 ..
             } => Some(super::AUDIENCE_SINCE),
-            Self::Meta(super::MetaRequest::Apps(_)) | Self::Node(NodeRequest::DeliverBatch { .. }) => {
+            Self::Meta(super::MetaRequest::Apps(_))
+            | Self::Node(NodeRequest::DeliverBatch { .. } | NodeRequest::GrantLifetime) => {
                 Some(THIRD_LEVEL_SINCE)
             }
             _ => None,

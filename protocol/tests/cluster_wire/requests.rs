@@ -601,6 +601,7 @@ fn node() -> Vec<NodeRequest> {
             index: 20,
         },
         NodeRequest::RecordBackup,
+        NodeRequest::GrantLifetime,
         NodeRequest::DeliverBatch {
             shard: SHARD,
             source: ShardId(1),

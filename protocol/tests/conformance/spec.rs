@@ -157,6 +157,10 @@ fn the_table_of_limits_is_the_constants() {
         ("PUSH_TOKEN_BYTES_MAX", long(device::PUSH_TOKEN_BYTES_MAX)),
         ("PROVIDER_BYTES_MAX", long(device::PROVIDER_BYTES_MAX)),
         ("LANGUAGE_BYTES_MAX", long(device::LANGUAGE_BYTES_MAX)),
+        (
+            "GRANT_LIFETIME_DEFAULT_S",
+            limits::GRANT_LIFETIME_DEFAULT_S.into(),
+        ),
         ("VERIFIER_DEPTH_MAX", long(limits::VERIFIER_DEPTH_MAX)),
         ("VERIFIER_TABLES_MAX", long(limits::VERIFIER_TABLES_MAX)),
     ]

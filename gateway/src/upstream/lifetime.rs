@@ -1,0 +1,56 @@
+//! The core's `grant_lifetime_seconds`, and the ages of a grant that follow from it.
+
+use std::sync::atomic::Ordering;
+
+use throng_protocol::cluster::{NodeRequest, Reply, Request};
+use throng_protocol::ids::ShardId;
+use tokio::time::{Duration, sleep};
+
+use super::{Deadline, Upstream};
+use crate::limits::{GRANT_EXPIRY_MARGIN, GRANT_LIFETIME_POLL, GRANT_RENEWAL, GRANT_RETRY};
+
+impl Upstream {
+    /// How long core nodes accept a grant.
+    pub fn grant_lifetime(&self) -> Duration {
+        Duration::from_secs(self.grant_lifetime_s.load(Ordering::Relaxed).into())
+    }
+
+    /// The age at which a grant is renewed before its next use.
+    pub fn grant_renewal_age(&self) -> Duration {
+        self.idle_grant_renewal_age().min(GRANT_RENEWAL)
+    }
+
+    /// The age at which an unused grant of a connected user is renewed. The rest of its lifetime bridges an outage.
+    pub fn idle_grant_renewal_age(&self) -> Duration {
+        self.grant_lifetime() / 4
+    }
+
+    /// The age at which the edge stops using a grant.
+    pub fn grant_expiry_age(&self) -> Duration {
+        self.grant_lifetime().saturating_sub(GRANT_EXPIRY_MARGIN)
+    }
+
+    /// Whether a management shard has been down for so long that all its grants have expired.
+    pub fn outlasts_grants(&self, shard: ShardId) -> bool {
+        self.outages.duration(shard) > self.grant_expiry_age()
+    }
+
+    /// Polls the lifetime until dropped. Nodes of an older release do not report theirs, but refuse older grants themselves.
+    pub async fn keep_grant_lifetime(&self) {
+        self.reached().await;
+        let request = Request::Node(NodeRequest::GrantLifetime);
+        loop {
+            let result = self.call_any(&request, Deadline::start()).await;
+            if let Ok(Reply::GrantLifetime { seconds }) = result {
+                self.grant_lifetime_s.store(seconds, Ordering::Relaxed);
+            }
+            let has_failed = result.is_err_and(|refused| !refused.older);
+            sleep(if has_failed {
+                GRANT_RETRY
+            } else {
+                GRANT_LIFETIME_POLL
+            })
+            .await;
+        }
+    }
+}
