@@ -25,6 +25,7 @@ use crate::limits::{
     UNKNOWN_APP_INTERVAL_MIN,
 };
 use crate::refused::Refused;
+use crate::settings::GatewaySettings;
 use crate::token::{Token, Verified, unknown_key};
 use crate::upstream::{Deadline, Upstream};
 
@@ -74,6 +75,11 @@ impl Auth {
         self.keyring.lock().in_use(Instant::now())
     }
 
+    /// Ends the sessions of the apps that `settings` do not admit.
+    pub fn restrict(&self, settings: &GatewaySettings) {
+        self.keyring.lock().retain(|app| settings.serves(app));
+    }
+
     async fn poll(&self, apps: Vec<AppId>) -> Result<(), Refused> {
         let read = Instant::now();
         let request = Request::Meta(MetaRequest::Apps(AppsRequest::TokenKeys { apps: apps.clone() }));
@@ -94,8 +100,8 @@ impl Auth {
     }
 
     /// Whom a token claims to be of, if the keys that could verify it have to be asked for.
-    pub fn claimed_without_keys(&self, token: &str) -> Option<(AppId, UserId)> {
-        let Token { app, user, .. } = Token::read(token).ok()?;
+    pub fn claimed_without_keys(&self, token: &Token<'_>) -> Option<(AppId, UserId)> {
+        let (app, user) = (token.app.clone(), token.user.clone());
         let now = Instant::now();
         let held = self.keyring.lock().get(&app, now);
         let is_held = held.is_some_and(|held| held.read + APP_KEYS_TTL >= now);
@@ -110,12 +116,11 @@ impl Auth {
     /// Verifies a token at a time, and watches the key that signed it. Also returns its `iat` in Unix milliseconds.
     pub async fn verify(
         &self,
-        token: &str,
+        token: Token<'_>,
         now_ms: u64,
         by: Deadline,
     ) -> Result<(Verified, u64, KeyWatch), Refused> {
         let came = Instant::now();
-        let token = Token::read(token)?;
         let key = match signer(&self.keys(&token.app, came, APP_KEYS_TTL, by).await?, &token) {
             Ok(key) => key,
             // The key may have been added a moment ago, also under the id of a removed one.
@@ -182,6 +187,17 @@ impl Auth {
         self.keyring.lock().update(app, keys, read);
         Ok(())
     }
+}
+
+/// Refuses an app that the edge does not serve. The refusal reveals neither the served apps nor whether this one exists.
+pub(crate) fn check_served(settings: &GatewaySettings, app: &AppId) -> Result<(), Refused> {
+    if settings.serves(app) {
+        return Ok(());
+    }
+    let text = format!(
+        "this edge does not serve app {app}: connect to one of that app's edges, or add it to this edge's setting `apps`"
+    );
+    Err(Refused::new(Code::AppUnknown, text))
 }
 
 /// The key that a token names, if its signature matches.

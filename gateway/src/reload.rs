@@ -1,6 +1,6 @@
 //! Hot reload of an edge's certificates and settings.
 //!
-//! Open connections are not interrupted. New connections and requests use the new values.
+//! Open connections are not interrupted, unless their app is removed from `apps`. New connections and requests use the new values.
 
 use throng_protocol::cluster::PeerId;
 use throng_protocol::settings::Value as _;
@@ -114,6 +114,7 @@ impl Gateway {
         shared
             .settings
             .send_modify(|current| current.reload(settings, true));
+        shared.auth.restrict(settings);
         // The transport keeps its own copy of these.
         let limits = GatewayLimits::default().with_settings(settings);
         self.workers.set_limits(limits.of_endpoint());

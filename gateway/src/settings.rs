@@ -6,6 +6,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use throng_protocol::ids::AppId;
 use throng_protocol::settings;
 use throng_transport::web_socket::IpNetwork;
 use throng_transport::{Limits, WORKERS_MAX};
@@ -28,6 +29,11 @@ settings! {
         ///
         /// More than one worker needs Linux. Under `throng up`, an edge has as many workers as runtime threads.
         workers: Option<usize> = None => Restart, commented(4);
+        /// The apps that this edge serves. Unset: all. Clients of other apps are refused with `app_unknown`, and a reload closes their
+        /// sessions. Give restricted edges their own file, and leave them out of `edges` in the files of all others.
+        ///
+        /// A variable or flag can set it only if `edges` has no other entry.
+        apps: Option<Vec<AppId>> = None => Live, commented(r#"["demo"]"#);
         /// Origins of the web pages that may connect: scheme, host and port without a path, as in `https://chat.example`. `"*"`
         /// allows all origins.
         web_origins: Vec<String> = Vec::new() => Live;
@@ -113,8 +119,16 @@ impl GatewaySettings {
                 "workers must be between 1 and {WORKERS_MAX} on this system"
             ));
         }
+        if self.apps.as_ref().is_some_and(Vec::is_empty) {
+            return Err("apps is empty: list one or more, or remove the key to serve all".to_owned());
+        }
         self.pages.check()?;
         self.balancers().map(drop)
+    }
+
+    /// Whether `apps` admits an app.
+    pub(crate) fn serves(&self, app: &AppId) -> bool {
+        self.apps.as_ref().is_none_or(|apps| apps.contains(app))
     }
 
     /// The parsed `proxy_protocol_from`.

@@ -146,7 +146,11 @@ impl Sdk {
         match error {
             ConnectError::Closed(CloseReason::Refused { code, text, .. }) => match code {
                 Some(Code::TokenExpired) => Failure::token(true, text, &edges),
-                Some(Code::TokenInvalid | Code::AppUnknown) => Failure::token(false, text, &edges),
+                Some(Code::TokenInvalid) => Failure::token(false, text, &edges),
+                Some(Code::AppUnknown) => Failure {
+                    next: "check the token's app, and list only edges that serve it in `edges` of cluster.json".to_owned(),
+                    ..Failure::token(false, text, &edges)
+                },
                 Some(Code::InvalidField) => {
                     Failure::new("the edge rejected the client", edges, "correct the user name or the token").because(text)
                 }

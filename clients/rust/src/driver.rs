@@ -24,6 +24,7 @@ use parking_lot::Mutex;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use throng_protocol::cluster::ReadUpTo;
+use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, GroupId, Position, Ts};
 use throng_protocol::message::{Asked, Mute, Place, SetNotifications, Welcome};
 use throng_protocol::session::client::{
@@ -340,6 +341,15 @@ impl Driver {
                 Err(leave) => leave,
             };
             match leave {
+                // A redirect has led to an edge that is restricted to other apps.
+                Leave::Close(
+                    CloseReason::Refused {
+                        code: Some(Code::AppUnknown),
+                        text,
+                        ..
+                    },
+                    None,
+                ) if self.edges.exclude_current() => self.failure = Some(text),
                 Leave::Close(reason, told) => break (reason, told),
                 Leave::Rest(told) => self.absence.told = Some(told),
                 Leave::Anew => self.begin_anew(),

@@ -137,6 +137,18 @@ impl Keyring {
         self.0.insert(app.clone(), Entry { held, used });
     }
 
+    /// Evicts the apps that are not to be kept, and revokes their keys.
+    pub fn retain(&mut self, keep: impl Fn(&AppId) -> bool) {
+        for (_, entry) in self.0.extract_if(.., |app, _| !keep(app)) {
+            entry
+                .held
+                .keys
+                .unwrap_or_default()
+                .iter()
+                .for_each(|key| key.revoke());
+        }
+    }
+
     /// Evicts idle apps, and returns the others.
     pub fn in_use(&mut self, now: Instant) -> Vec<AppId> {
         self.0

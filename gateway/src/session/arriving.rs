@@ -5,13 +5,13 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::DeviceId;
 
 use super::member::Login;
-use crate::auth::KeyWatch;
+use crate::auth::{KeyWatch, check_served};
 use crate::directory::{Identity, Opens};
 use crate::lists::Revocation;
 use crate::rate_limits::ConnectionSlot;
 use crate::refused::Refused;
 use crate::shared::Shared;
-use crate::token::Verified;
+use crate::token::{Token, Verified};
 use crate::upstream::Deadline;
 
 /// A client whose session may open.
@@ -32,9 +32,12 @@ pub(super) async fn arrive(
     now_ms: u64,
 ) -> Result<Box<Arrived>, Refused> {
     let by = Deadline::start();
+    let parsed = Token::read(token)?;
+    check_served(&shared.settings.borrow(), &parsed.app)?;
+    let claimed = shared.auth.claimed_without_keys(&parsed);
     // Where the keys have to be asked for, the user and the rate limits are read meanwhile.
     let early = async {
-        Ok::<_, Refused>(match shared.auth.claimed_without_keys(token) {
+        Ok::<_, Refused>(match claimed {
             Some((app, user)) => {
                 let number = shared.directory.look_up_early(&app, &user, &opens, by);
                 let (number, limits) = tokio::join!(number, shared.rate_limits.of_app(&app, by));
@@ -43,9 +46,11 @@ pub(super) async fn arrive(
             None => (None, None),
         })
     };
-    let verified = shared.auth.verify(token, now_ms, by);
+    let verified = shared.auth.verify(parsed, now_ms, by);
     // Holding the limits keeps them cached until the app is known to be in use.
     let ((verified, issued_ms, key), (early, _limits)) = tokio::try_join!(verified, early)?;
+    // A reload may have come before the key was watched.
+    check_served(&shared.settings.borrow(), &verified.app)?;
     shared.revoked_tokens.check(token, by).await?;
     let Verified {
         app,

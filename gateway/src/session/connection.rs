@@ -26,7 +26,7 @@ use super::budget::Budget;
 use super::member::Member;
 use super::requests::{Answer, Requests};
 use super::work::{Outcome, Part, Work};
-use crate::auth::KeyWatch;
+use crate::auth::{KeyWatch, check_served};
 use crate::clock::Clock;
 use crate::directory::Opens;
 use crate::floods::FloodGuard;
@@ -297,8 +297,14 @@ impl Connection {
     }
 
     /// Ends the session like an expiry, after which clients of every release fetch a new token and resume.
+    /// If the edge no longer serves the app, a new token would not help.
     fn key_removed(&mut self) {
         self.key = None;
+        if let Some(requests) = &self.requests
+            && let Err(refused) = check_served(&self.shared.settings.borrow(), &requests.member.who.app)
+        {
+            return self.session.close(refused.code, refused.text);
+        }
         let text = "the key that signed the token was removed; fetch a new token";
         self.session.close(Code::TokenExpired, text);
     }

@@ -84,6 +84,42 @@ async fn attempts_are_told_by_the_core_s_clock_where_it_is_another() {
     assert_eq!(edge.core.first_attempt_ms.load(Ordering::SeqCst), tried_ms);
 }
 
+#[tokio::test]
+async fn a_restricted_edge_closes_and_refuses_other_apps_without_a_lookup() {
+    let edge = Edge::start().await;
+    edge.core.known_apps.lock().push(AppId::new("other").unwrap());
+    let serve = |apps: Option<Vec<AppId>>| {
+        let (gateway, mut settings) = (edge.gateway.as_ref().unwrap(), edge.config.settings());
+        settings.apps = apps;
+        gateway.reload(&settings, edge.config.cores.clone(), Vec::new())
+    };
+    let log_in = async || {
+        let mut client = Client::greet(&edge).await;
+        let token = sign("1", Algorithm::HS256, &claims("other", "eve", 60), SECRET);
+        (client.authenticate(token).await, client)
+    };
+    let mut listed = Client::open(&edge, "bob").await;
+    assert!(serve(Some(Vec::new())).is_err());
+    let (answer, other) = log_in().await;
+    assert!(matches!(answer, Message::Welcome(_)), "{answer:?}");
+
+    serve(Some(vec![AppId::new("app").unwrap()])).unwrap();
+    other.expect_close(202).await;
+    let lookups = edge.core.apps.load(Ordering::SeqCst);
+    let (answer, other) = log_in().await;
+    assert!(
+        matches!(&answer, Message::Error(error) if error.message.contains("does not serve app other")),
+        "{answer:?}"
+    );
+    other.expect_closed(202).await;
+    assert_eq!(edge.core.apps.load(Ordering::SeqCst), lookups);
+    listed.ping().await;
+    Client::open(&edge, "ann").await;
+
+    serve(None).unwrap();
+    assert!(matches!(log_in().await.0, Message::Welcome(_)));
+}
+
 async fn refused_with(token: String, code: u16) {
     let edge = Edge::start().await;
     let mut bystander = Client::open(&edge, "bob").await;

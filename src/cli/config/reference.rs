@@ -62,6 +62,7 @@ that were applied, those that need a restart, and the result for each certificat
 | live for others | on SIGHUP in the entries of other nodes, and at the next start in the node's own entry |
 | new cluster | only when a cluster is created |
 
+* As an exception, an edge closes the sessions of apps that `apps` no longer admits.
 * An invalid file or certificate changes nothing: the previous values stay in use, and the log gives the reason.
 * The environment and the flags of the process stay as they were at its start, and still override the file.
 * `throng up` forwards the signal to its nodes. Closing a terminal also sends SIGHUP, which stops neither the nodes nor `throng up`.

@@ -58,7 +58,15 @@ fn check_gateway(file: &GatewayFile, sources: &Sources) -> Result<(), Failure> {
     }
     let checked = file.settings.check();
     let checked = checked.and_then(|()| gateway_config_without_io(file, me).check());
-    checked.map_err(|why| sources.refuse(first_word(&why), &why))
+    checked.map_err(|why| sources.refuse(first_word(&why), &why))?;
+    if sources.is_overridden("apps") && file.edges.len() > 1 {
+        return Err(Failure::usage(
+            "`apps` is set for this edge alone, so the others in `edges` would redirect clients of other apps to it",
+            sources.place("apps"),
+            "give restricted edges their own file, and set `apps` in it",
+        ));
+    }
+    Ok(())
 }
 
 fn warn_of_gateway(file: &GatewayFile, sources: &Sources) {
@@ -336,6 +344,23 @@ mod tests {
                     }
                 }
             }
+        }
+    }
+
+    #[test]
+    fn nodes_that_share_a_file_can_differ_in_their_roles_but_not_in_their_apps() {
+        for (name, value, role) in [
+            ("PLANES", r#"["session"]"#, "session"),
+            ("POOL", "gold", "pool gold"),
+        ] {
+            let parsed = read(CORE.as_bytes())
+                .and_then(|text| text.parse::<CoreFile>(&variable(&CORE, name, value).1));
+            assert_eq!(parsed.expect(name).0.settings.role().to_string(), role);
+        }
+        for (value, message) in [("[]", "apps is empty"), (r#"["demo"]"#, "would redirect")] {
+            let (_, overlay) = variable(&GATEWAY, "APPS", value);
+            let failure = validate(&GATEWAY, GATEWAY.as_bytes(), &overlay).expect_err(value);
+            assert!(failure.what.contains(message), "{failure}");
         }
     }
 

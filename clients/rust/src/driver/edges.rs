@@ -45,6 +45,8 @@ pub(super) struct Edges {
     configured: Vec<String>,
     /// Those that an edge has named last.
     named: Vec<String>,
+    /// The last [`NAMED_MAX`] named edges that refused the app. Later notices cannot name them again.
+    excluded: Vec<String>,
     /// The one that the client is at, or was at last.
     at: String,
     /// How long the last handshake with each took.
@@ -61,7 +63,22 @@ impl Edges {
 
     /// An edge names others.
     pub(super) fn name(&mut self, edges: Vec<String>) {
-        self.named = edges.into_iter().take(NAMED_MAX).collect();
+        self.named = edges
+            .into_iter()
+            .filter(|edge| !self.excluded.contains(edge))
+            .take(NAMED_MAX)
+            .collect();
+    }
+
+    /// Excludes the current edge from further attempts. Returns false, and keeps it, if the application has configured it.
+    pub(super) fn exclude_current(&mut self) -> bool {
+        if self.configured.contains(&self.at) {
+            return false;
+        }
+        self.named.retain(|edge| *edge != self.at);
+        self.excluded.insert(0, self.at.clone());
+        self.excluded.truncate(NAMED_MAX);
+        true
     }
 
     /// The edge that the client is at.

@@ -353,6 +353,21 @@ async fn a_drained_client_that_knows_no_other_edge_leaves_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_edge_of_other_apps_is_fatal_only_if_the_application_has_configured_it() {
+    let world = World::new();
+    let (net, [near, far], places) = two_edges(&world);
+    let restricted = net.edge("restricted", 2).0;
+    let mut busy = Busy::new(client_of(&net, &[&near, &far], 1)).await;
+    places[0].set(Door::Refuses);
+    world.drain("near", vec![restricted.clone()]);
+    until_at(&busy.client, "far").await;
+    busy.send().await;
+    let began = Instant::now();
+    assert!(Client::connect(client_of(&net, &[&restricted], 1)).await.is_err());
+    assert!(began.elapsed() < Duration::from_secs(2), "it was not retried");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_drained_client_has_its_next_link_before_it_leaves() {
     let world = World::new();
     let (net, [near, far], places) = two_edges(&world);

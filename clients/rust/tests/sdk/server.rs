@@ -61,6 +61,8 @@ pub struct World {
     pub lists_limited_ms: AtomicU32,
     /// While it is set, reads of the list are refused as unavailable.
     pub refuses_lists: AtomicBool,
+    /// The same for reads of hidden messages.
+    pub refuses_hidden: AtomicBool,
     /// Whether edges send `Capabilities`; without, they are of an older release.
     pub has_capabilities: AtomicBool,
     /// Display names and titles, by the name of the user, group or channel. A channel without one is unknown.
@@ -99,6 +101,7 @@ impl World {
             list_reads: watch::Sender::new(0),
             list_requests: Mutex::default(),
             lists_limited_ms: AtomicU32::new(0),
+            refuses_hidden: AtomicBool::new(false),
             refuses_lists: AtomicBool::new(false),
             has_capabilities: AtomicBool::new(false),
             display_names: Mutex::default(),
@@ -377,6 +380,12 @@ impl Connection {
         let _ = self.control.write_one(message.into().encode()).await;
     }
 
+    async fn refuse(&mut self, code: Code) -> Option<()> {
+        self.answer(Error::new(0, code, "not this one")).await;
+        self.link.close(u32::from(code.number()), "not this one");
+        None
+    }
+
     async fn handle(&mut self, message: Message) -> Option<()> {
         match message {
             Message::Hello(_) => {
@@ -388,12 +397,9 @@ impl Connection {
                 })
                 .await;
             }
-            Message::Authenticate(m) if m.token != TOKEN => {
-                self.answer(Error::new(0, Code::TokenInvalid, "not this one"))
-                    .await;
-                self.link
-                    .close(u32::from(Code::TokenInvalid.number()), "not this one");
-                return None;
+            Message::Authenticate(m) if m.token != TOKEN => return self.refuse(Code::TokenInvalid).await,
+            Message::Authenticate(_) if self.edge == "restricted" => {
+                return self.refuse(Code::AppUnknown).await;
             }
             Message::Authenticate(_) => self.open_session().await,
             Message::Send(m) => return self.send(m).await,
@@ -592,11 +598,15 @@ impl Connection {
             groups: vec![ListGroup::new(group, false, vec![row])],
             more: false,
             truncated: false,
+            partial: false,
         })
         .await;
     }
 
     async fn hidden(&mut self, read: ReadHidden) {
+        if self.world.refuses_hidden.load(Ordering::SeqCst) {
+            return self.unavailable(read.request).await;
+        }
         let seqs = self.world.hidden.lock().unwrap().clone();
         self.answer(Hidden {
             request: read.request,
