@@ -22,6 +22,7 @@ mod nodes;
 mod own_folder;
 mod push;
 mod replay;
+mod roles;
 mod s3;
 mod sdk;
 mod server_api;

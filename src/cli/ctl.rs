@@ -12,6 +12,7 @@ mod leaders;
 mod limits;
 mod members;
 mod node;
+mod pools;
 mod push;
 pub(super) mod shards;
 mod status;
@@ -45,6 +46,9 @@ pub enum CtlCommand {
     /// List, balance, move, add or close shards
     #[command(subcommand)]
     Shards(shards::ShardsCommand),
+    /// List pools of dedicated core nodes, and assign apps or groups to them
+    #[command(subcommand)]
+    Pools(pools::PoolsCommand),
     /// Show the progress of a rolling upgrade, or finish it
     Upgrade(upgrade::UpgradeArgs),
     /// Back up a running cluster to a directory or an S3-compatible store
@@ -95,6 +99,7 @@ pub async fn run(command: CtlCommand) -> Result<Exit, Failure> {
         CtlCommand::Leaders(args) => leaders::run(args).await,
         CtlCommand::Node(command) => node::run(command).await,
         CtlCommand::Shards(command) => shards::run(command).await,
+        CtlCommand::Pools(command) => pools::run(command).await,
         CtlCommand::Upgrade(args) => upgrade::run(args).await,
         CtlCommand::Backup(args) => backup::run(args).await,
         CtlCommand::Fetch(args) => fetch::run(args).await,

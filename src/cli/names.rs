@@ -1,6 +1,21 @@
-//! Lists of shards and core nodes in messages.
+//! Names of planes, shards and core nodes in messages.
 
-use throng_protocol::ids::{NodeId, ShardId};
+use throng_protocol::ids::{NodeId, PoolId, ShardId};
+use throng_protocol::placement::{DataPlane, Plane};
+
+/// `meta`, `management`, `message` or `session`.
+pub fn plane(plane: Plane) -> &'static str {
+    DataPlane::of(plane).map_or("meta", DataPlane::as_str)
+}
+
+/// The unit that a shard belongs to: `pool gold`, or `the message plane`.
+pub fn owner(of: Plane, pool: Option<&PoolId>) -> String {
+    match (of, pool) {
+        (_, Some(pool)) => format!("pool {pool}"),
+        (Plane::Meta, None) => "the meta shard".to_owned(),
+        (_, None) => format!("the {} plane", plane(of)),
+    }
+}
 
 /// `shard 101`, or `shards 101, 102`.
 pub fn shards(shards: &[ShardId]) -> String {

@@ -9,6 +9,7 @@ mod page;
 mod ports;
 pub mod push;
 mod supervisor;
+mod topology;
 mod web;
 
 use std::collections::BTreeMap;
@@ -21,6 +22,7 @@ use std::num::NonZero;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use throng_protocol::ids::PoolId;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
@@ -31,6 +33,7 @@ use self::demo::Demo;
 use self::layout::{LockedFolder, Process, Size};
 use self::push::Push;
 use self::supervisor::{Event, Plan, READY_TIMEOUT, Stop};
+use self::topology::{Planes, Topology};
 use super::admin::Admin;
 use super::cluster_file::{self, ClusterFile, NodeRecord};
 use super::config::{CoreFile, EdgeEntry, GatewayFile, NodeEntry, TlsFiles};
@@ -48,9 +51,15 @@ pub struct UpArgs {
     /// Directory for all data, logs and certificates; created if missing
     #[arg(long, default_value = "throng-data")]
     pub dir: PathBuf,
-    /// Number of core nodes
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=9))]
-    pub core_nodes: u8,
+    /// Number of core nodes, not counting those of --pool; by default 3, or 9 with --planes apart
+    #[arg(long, value_parser = clap::value_parser!(u8).range(1..=9))]
+    pub core_nodes: Option<u8>,
+    /// With `apart`, nodes 1-3 hold the management plane, 4-6 the message plane and 7-9 the session plane
+    #[arg(long, value_enum, default_value_t)]
+    pub planes: Planes,
+    /// Add a pool of three more core nodes with one message shard, for `throng ctl pools assign`
+    #[arg(long, value_name = "NAME", value_parser = PoolId::new)]
+    pub pool: Option<PoolId>,
     /// Place each shard on this many core nodes; a new cluster otherwise has every shard on every node
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(3..=9))]
     pub replicas: Option<u8>,
@@ -88,16 +97,7 @@ pub struct UpArgs {
 
 /// Runs until it is told to stop.
 pub async fn run(args: UpArgs) -> Result<Exit, Failure> {
-    if let Some(replicas) = args.replicas.filter(|replicas| *replicas > args.core_nodes) {
-        return Err(Failure::usage(
-            format!(
-                "{replicas} replicas need at least {replicas} core nodes, not {}",
-                args.core_nodes
-            ),
-            "--replicas",
-            "raise --core-nodes, or omit --replicas",
-        ));
-    }
+    let (topology, cores) = Topology::of(&args)?;
     let (mut signals, mut hangups) = (Signals::listen(args.supervised)?, Hangups::listen()?);
     let unused = super::config::for_nodes(std::env::vars_os().map(|(name, _)| name));
     if !unused.is_empty() {
@@ -107,7 +107,8 @@ pub async fn run(args: UpArgs) -> Result<Exit, Failure> {
         ));
     }
     let size = Size {
-        cores: args.core_nodes.into(),
+        cores,
+        topology,
         edges: args.edges.into(),
         session_shards: args.session_shards.into(),
     };
@@ -271,8 +272,9 @@ impl System {
             )
         })??;
         let admin = Admin::connect(&self.file).await?;
-        if let Some(replicas) = args.replicas {
-            balance::run(&admin, replicas.into(), &held.dir).await?;
+        let topology = &held.layout.topology;
+        if let Some(replicas) = args.replicas.or(topology.replicas()) {
+            balance::run(&admin, replicas.into(), topology.pool.as_ref(), &held.dir).await?;
         }
         app::register(&admin, held, &mut self.file).await?;
         let api = Arc::new(Api::new(&self.file, &held.dir)?);
@@ -457,11 +459,13 @@ fn file(held: &LockedFolder, tls: &Path) -> ClusterFile {
         server_api: process.server_api.map(url),
         dir: Some(held.dir.join(format!("{prefix}-{}", place + 1))),
     };
-    let cores = layout
-        .cores
-        .iter()
-        .enumerate()
-        .map(|(n, process)| record("core", n, process, &["management", "message"]));
+    let cores = layout.cores.iter().enumerate().map(|(n, process)| {
+        let roles = match layout.topology.role(n, layout.cores.len()).0 {
+            Some(planes) => planes.iter().map(|plane| plane.as_str()).collect(),
+            None => vec!["management", "message"],
+        };
+        record("core", n, process, &roles)
+    });
     let edges = layout
         .edges
         .iter()
@@ -516,7 +520,7 @@ fn plans(held: &LockedFolder, tls: &Path, args: &UpArgs, push: &Push) -> Result<
     };
     let edges: Vec<EdgeEntry> = layout.edges.iter().enumerate().map(edge).collect();
     let mut plans = Vec::new();
-    for node in &nodes {
+    for (index, node) in nodes.iter().enumerate() {
         let name = format!("core-{}", node.id);
         let mut file = CoreFile {
             id: node.id,
@@ -527,6 +531,7 @@ fn plans(held: &LockedFolder, tls: &Path, args: &UpArgs, push: &Push) -> Result<
             nodes: nodes.clone(),
             push: push.section.clone(),
         };
+        (file.settings.planes, file.settings.pool) = layout.topology.role(index, nodes.len());
         // A cluster starts with every shard on every node.
         file.settings.shards.replicas = nodes.len();
         file.settings.shards.message = layout.message_shards;

@@ -1,5 +1,6 @@
 //! Diagnoses cluster health from the processes' reports and suggests fixes. Pure.
 
+mod outages;
 mod quorums;
 
 use std::collections::BTreeSet;
@@ -8,6 +9,7 @@ use std::fmt;
 use throng_core::FAR_BEHIND;
 use throng_protocol::cluster::{NodeStatus, ShardStatus, ShardsReport, TooFar};
 
+pub use self::outages::Outage;
 pub use self::quorums::may_vote;
 use super::about::{self, About};
 use super::health::Health;

@@ -1,9 +1,13 @@
 //! Admin requests for the placement of shards.
 
+use std::collections::BTreeMap;
+
 use futures_util::future::join_all;
 use throng_protocol::cluster::{
     Hindrance, NodeRequest, NodesReply, NodesRequest, Reply, Request, ShardsChange, ShardsReport,
 };
+use throng_protocol::ids::NodeId;
+use throng_protocol::placement::NodeRole;
 
 use super::{Admin, STATUS_TIMEOUT, surprise};
 use crate::cli::failure::Failure;
@@ -40,15 +44,52 @@ impl Admin {
 
     /// The newest map of any reachable node, if it has a replication factor. Needs no quorum, and has no actual voters.
     pub async fn placed(&self) -> Option<ShardsReport> {
-        let request = Request::Node(NodeRequest::Nodes(NodesRequest::Placement));
-        let members = self.nodes.iter().filter(|(id, _)| !self.is_former(id.0));
-        let answers =
-            join_all(members.map(|(id, addr)| self.ask_node(*id, addr, &request, STATUS_TIMEOUT))).await;
-        let reports = answers.into_iter().filter_map(|answer| match answer {
-            Ok(Ok(Reply::Nodes(NodesReply::Shards(report)))) => Some(*report),
+        self.newest_placement()
+            .await
+            .filter(|report| report.placement.replicas.is_some())
+    }
+
+    /// The newest map of any reachable node, with the roles that the reachable nodes declare now. Needs no quorum.
+    pub async fn declared(&self) -> Option<ShardsReport> {
+        let (newest, replies) = tokio::join!(self.newest_placement(), self.ask_members(NodesRequest::Look));
+        let mut report = newest?;
+        for (node, reply) in replies {
+            if let NodesReply::Node(groups) = reply {
+                report.placement.roles.insert(node, groups.role);
+            }
+        }
+        report
+            .placement
+            .roles
+            .retain(|_, role| *role != NodeRole::default());
+        Some(report)
+    }
+
+    /// Each reachable node's local copy of the map.
+    pub async fn placements(&self) -> BTreeMap<NodeId, ShardsReport> {
+        let replies = self.ask_members(NodesRequest::Placement).await.into_iter();
+        let reports = replies.filter_map(|(node, reply)| match reply {
+            NodesReply::Shards(report) => Some((node, *report)),
             _ => None,
         });
-        let newest = reports.max_by_key(|report| report.map.version);
-        newest.filter(|report| report.placement.replicas.is_some())
+        reports.collect()
+    }
+
+    async fn newest_placement(&self) -> Option<ShardsReport> {
+        let reports = self.placements().await.into_values();
+        reports.max_by_key(|report| report.map.version)
+    }
+
+    /// Queries all members concurrently, and returns the replies that arrive in time.
+    async fn ask_members(&self, request: NodesRequest) -> Vec<(NodeId, NodesReply)> {
+        let request = &Request::Node(NodeRequest::Nodes(request));
+        let members = self.nodes.iter().filter(|(id, _)| !self.is_former(id.0));
+        let queries = members.map(|(id, addr)| async move {
+            match self.ask_node(*id, addr, request, STATUS_TIMEOUT).await {
+                Ok(Ok(Reply::Nodes(reply))) => Some((*id, reply)),
+                _ => None,
+            }
+        });
+        join_all(queries).await.into_iter().flatten().collect()
     }
 }

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use futures_util::future::join_all;
 use serde::Serialize;
-use throng_protocol::cluster::{ClusterNodes, NodeStanding, NodeStatus, SnapshotProgress};
+use throng_protocol::cluster::{ClusterNodes, NodeStanding, NodeStatus, ShardsReport, SnapshotProgress};
 use throng_protocol::ids::NodeId;
 
 use self::change::Change;
@@ -20,12 +20,13 @@ use crate::cli::admin::Admin;
 use crate::cli::cluster_file::ClusterFile;
 use crate::cli::failure::{Exit, Failure};
 use crate::cli::host_port::HostPort;
+use crate::cli::roles::{self, RoleFields};
 use crate::cli::tell;
 
 /// The subcommands of `throng ctl node`.
 #[derive(Debug, Clone, Subcommand)]
 pub enum NodeCommand {
-    /// List the core nodes and the progress of a membership change
+    /// List the core nodes, their planes or pool, and the progress of a membership change
     List(ListArgs),
     /// Add a started, empty core node and wait until it has replicated its shards
     Add(AddArgs),
@@ -206,14 +207,19 @@ fn is_moving(seen: &ClusterNodes) -> bool {
 
 async fn list(args: ListArgs) -> Result<Exit, Failure> {
     let admin = Admin::open(&args.cluster).await?;
-    let seen = admin.core_nodes().await?;
+    let (seen, declared) = tokio::join!(admin.core_nodes(), admin.declared());
+    let (seen, declared) = (seen?, declared.unwrap_or_default());
     let refills = refills(&admin, &seen).await;
     if args.json {
-        tell::say(serde_json::to_string(&Report::of(&seen, &refills)).unwrap_or_default());
+        tell::say(serde_json::to_string(&Report::of(&seen, &declared, &refills)).unwrap_or_default());
     } else {
         for node in &seen.nodes {
             let refill = refills.get(&node.node).map(Refill::text);
-            tell::say(line(node, &seen) + refill.as_deref().unwrap_or_default());
+            let role = roles::suffix(&declared.placement, node.node);
+            tell::say(line(node, &seen) + role.as_str() + refill.as_deref().unwrap_or_default());
+        }
+        for warning in roles::warnings(&declared) {
+            tell::note(format_args!("warning: {warning}"));
         }
     }
     let is_whole =
@@ -371,6 +377,7 @@ fn hindrance(seen: &ClusterNodes, node: NodeId) -> Option<(String, String)> {
 struct Report {
     shards: u32,
     nodes: Vec<NodeReport>,
+    warnings: Vec<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -382,6 +389,8 @@ struct NodeReport {
     /// In how many shards it has a vote.
     votes: u32,
     leads: u32,
+    #[serde(flatten)]
+    role: RoleFields,
     /// Its replicas that do not vote yet, if there are any.
     #[serde(skip_serializing_if = "Option::is_none")]
     waiting_replicas: Option<usize>,
@@ -401,13 +410,14 @@ struct SnapshotReport {
 }
 
 impl Report {
-    fn of(seen: &ClusterNodes, refills: &BTreeMap<NodeId, Refill>) -> Self {
+    fn of(seen: &ClusterNodes, declared: &ShardsReport, refills: &BTreeMap<NodeId, Refill>) -> Self {
         let node = |node: &NodeStanding| NodeReport {
             id: format!("core-{}", node.node),
             address: node.address.clone(),
             answers: node.answers,
             votes: node.votes,
             leads: node.leads,
+            role: RoleFields::of(&declared.placement, node.node),
             waiting_replicas: refills
                 .get(&node.node)
                 .map(|refill| refill.waiting_replicas)
@@ -427,6 +437,7 @@ impl Report {
         Self {
             shards: seen.shards,
             nodes: seen.nodes.iter().map(node).collect(),
+            warnings: roles::warnings(declared),
         }
     }
 }
@@ -510,7 +521,11 @@ mod tests {
             "; waiting replicas: 1; snapshot of shard 101 from core-1: 120.5 of 500.0 MB, 3 more queued"
         );
         let nodes = seen(vec![node(1, true, 15, true), node(4, true, 3, true)]);
-        let report = Report::of(&nodes, &BTreeMap::from([(NodeId(4), refill)]));
+        let report = Report::of(
+            &nodes,
+            &ShardsReport::default(),
+            &BTreeMap::from([(NodeId(4), refill)]),
+        );
         let report = serde_json::to_value(report).unwrap();
         assert!(report["nodes"][0].get("snapshot").is_none());
         assert_eq!(report["nodes"][1]["snapshot"]["received_bytes"], 120_500_000);

@@ -7,17 +7,18 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand, value_parser};
 use throng_protocol::cluster::{ShardsChange, ShardsReport};
-use throng_protocol::ids::{NodeId, ShardId};
+use throng_protocol::ids::{NodeId, PoolId, ShardId};
 use throng_protocol::placement::{Plane, SHARDS_PER_PLANE_MAX};
 use tokio::time::{Instant, sleep};
 
 use super::leaders::core_node;
+use super::pools;
 use crate::cli::admin::Admin;
 use crate::cli::failure::{Exit, Failure};
 use crate::cli::{names, tell};
 
 /// Polling interval for the progress of a change.
-const PAUSE: Duration = Duration::from_millis(200);
+pub(super) const PAUSE: Duration = Duration::from_millis(200);
 
 /// How long a change may show no progress before its cause is looked up: longer than a restart.
 const STALLED_AFTER: Duration = Duration::from_secs(10);
@@ -55,6 +56,9 @@ pub enum ShardsCommand {
         /// Number of message shards to add
         #[arg(long, value_name = "COUNT", value_parser = value_parser!(u32).range(1..=i64::from(SHARDS_PER_PLANE_MAX - 1)))]
         message: u32,
+        /// Put them on the nodes of this pool, and reserve them for its apps and groups
+        #[arg(long, value_name = "NAME", value_parser = PoolId::new)]
+        pool: Option<PoolId>,
     },
     /// Keep new channels off a message shard; its channels continue to work
     Close {
@@ -100,7 +104,7 @@ pub async fn run(command: ShardsCommand) -> Result<Exit, Failure> {
         closed,
     };
     match command {
-        ShardsCommand::List(args) => list(args).await,
+        ShardsCommand::List(args) => list(args, show::table, |report| show::json(report, report)).await,
         ShardsCommand::Balance { args, replicas } => {
             apply(args, |_| ShardsChange::Balance { replicas }).await
         }
@@ -113,9 +117,10 @@ pub async fn run(command: ShardsCommand) -> Result<Exit, Failure> {
             let (shard, from, to) = (ShardId(shard), NodeId(from), NodeId(to));
             apply(args, |_| ShardsChange::Move { shard, from, to }).await
         }
-        ShardsCommand::Add { args, message } => {
+        ShardsCommand::Add { args, message, pool } => {
             apply(args, |before| ShardsChange::Add {
                 total: message_shards(before).saturating_add(message),
+                pool,
             })
             .await
         }
@@ -157,17 +162,23 @@ pub(in crate::cli) async fn await_shards(
     }
 }
 
-async fn list(args: ListArgs) -> Result<Exit, Failure> {
+/// Prints the current placement in one of two formats.
+pub(super) async fn list(
+    args: ListArgs,
+    table: fn(&ShardsReport) -> String,
+    json: fn(&ShardsReport) -> String,
+) -> Result<Exit, Failure> {
     let report = Admin::open(&args.cluster).await?.shards().await?;
     tell::say(match args.json {
-        true => show::json(&report, &report),
-        false => show::table(&report),
+        true => json(&report),
+        false => table(&report),
     });
     show::warn(&report);
     Ok(Exit::Holds)
 }
 
-async fn apply(
+/// Plans or commits a change, waits for its end, and prints the result.
+pub(super) async fn apply(
     args: ChangeArgs,
     change: impl FnOnce(&ShardsReport) -> ShardsChange,
 ) -> Result<Exit, Failure> {
@@ -181,17 +192,24 @@ async fn apply(
         show::plan(&plan).iter().for_each(tell::say);
     }
     show::warn(&plan);
+    let to_json = |report: &ShardsReport| match change {
+        ShardsChange::Assign { .. } | ShardsChange::Dissolve(_) => pools::json(report),
+        _ => show::json(report, &plan),
+    };
     if args.dry_run {
         tell::say(match json {
-            true => show::json(&plan, &plan),
+            true => to_json(&plan),
             false => "dry run: the operation is possible; nothing was changed".to_owned(),
         });
         return Ok(Exit::Holds);
     }
     admin.remember(&cluster, |_| ());
     let after = await_shards(&admin, &change, plan.clone()).await?;
+    if matches!(change, ShardsChange::Assign { .. }) {
+        pools::await_map(&admin, &after).await?;
+    }
     if json {
-        tell::say(show::json(&after, &plan));
+        tell::say(to_json(&after));
     }
     let done = outcome(&change, &after)?;
     if !json {
@@ -201,7 +219,8 @@ async fn apply(
     Ok(Exit::Holds)
 }
 
-fn message_shards(report: &ShardsReport) -> u32 {
+/// The number of message shards, including those of pools.
+pub(in crate::cli) fn message_shards(report: &ShardsReport) -> u32 {
     let shards = report.map.shards.iter();
     shards.map(|shard| u32::from(shard.plane == Plane::Message)).sum()
 }
@@ -213,7 +232,9 @@ fn pending(change: &ShardsChange, report: &ShardsReport) -> Vec<ShardId> {
     match change {
         ShardsChange::Balance { .. } | ShardsChange::Add { .. } => moving.chain(forming).collect(),
         ShardsChange::Move { shard, .. } => moving.filter(|moving| moving == shard).collect(),
-        ShardsChange::SetClosed { .. } => Vec::new(),
+        ShardsChange::SetClosed { .. } | ShardsChange::Assign { .. } | ShardsChange::Dissolve(_) => {
+            Vec::new()
+        }
     }
 }
 
@@ -243,7 +264,7 @@ async fn stall_advice(admin: &Admin, change: &ShardsChange) -> String {
 }
 
 /// Describes a change that has ended. It fails if the cluster abandoned it, or another operator overrode it.
-fn outcome(change: &ShardsChange, after: &ShardsReport) -> Result<String, Failure> {
+pub(in crate::cli) fn outcome(change: &ShardsChange, after: &ShardsReport) -> Result<String, Failure> {
     let failed = |what: &str, next: &str| Failure {
         exit: Exit::Broken,
         ..Failure::new(what, "the cluster", next)
@@ -266,7 +287,7 @@ fn outcome(change: &ShardsChange, after: &ShardsReport) -> Result<String, Failur
                 names::nodes(&moved.ok_or_else(overridden)?.voters)
             ))
         }
-        ShardsChange::Add { total } => match message_shards(after) {
+        ShardsChange::Add { total, .. } => match message_shards(after) {
             count if count >= total => Ok(format!("the cluster has {count} message shards")),
             count => Err(failed(
                 &format!(
@@ -275,6 +296,11 @@ fn outcome(change: &ShardsChange, after: &ShardsReport) -> Result<String, Failur
                 "check `throng ctl status`, and add the missing number",
             )),
         },
+        ShardsChange::Assign { ref tenant, .. } => Ok(pools::destination(&after.placement, tenant)),
+        ShardsChange::Dissolve(ref pool) => Ok(format!(
+            "pool {pool} is dissolved, and its shards are shared and closed: run `throng ctl shards balance`, then remove its nodes \
+             or change their setting `pool`"
+        )),
         ShardsChange::SetClosed { shard, closed: true } => {
             Ok(format!("shard {shard} is closed to new channels"))
         }
@@ -286,7 +312,7 @@ fn outcome(change: &ShardsChange, after: &ShardsReport) -> Result<String, Failur
 
 #[cfg(test)]
 pub(in crate::cli) mod tests {
-    use throng_protocol::placement::{ClusterMap, NodeInfo};
+    use throng_protocol::placement::{ClusterMap, NodeInfo, NodeRole};
 
     use super::*;
 
@@ -308,7 +334,17 @@ pub(in crate::cli) mod tests {
         report
     }
 
-    /// The same while shard 101 moves from node 6 to node 1.
+    /// The same with nodes 4 to 6 and shard 101 in the pool `gold`.
+    pub fn pooled() -> ShardsReport {
+        let (mut report, gold) = (six_nodes(), PoolId::new("gold").unwrap());
+        report.placement.roles = [4, 5, 6]
+            .map(|id| (NodeId(id), NodeRole::Pool(gold.clone())))
+            .into();
+        report.placement.pools.insert(ShardId(101), gold);
+        report
+    }
+
+    /// The six nodes while shard 101 moves from node 6 to node 1.
     pub fn moving() -> ShardsReport {
         let mut report = six_nodes();
         report
@@ -333,7 +369,7 @@ pub(in crate::cli) mod tests {
         );
         for change in [
             moved,
-            ShardsChange::Add { total: 2 },
+            ShardsChange::Add { total: 2, pool: None },
             ShardsChange::Balance { replicas: Some(5) },
         ] {
             assert_eq!(outcome(&change, &six_nodes()).unwrap_err().exit, Exit::Broken);

@@ -5,9 +5,9 @@ use std::path::PathBuf;
 
 use futures_util::future::join_all;
 use serde::Serialize;
-use throng_protocol::cluster::ClusterIdentity;
+use throng_protocol::cluster::{ClusterIdentity, ShardsReport};
 use throng_protocol::ids::NodeId;
-use throng_protocol::placement::META_SHARD;
+use throng_protocol::placement::{META_SHARD, Placement};
 
 use super::shards::show;
 use crate::cli::about::About;
@@ -15,8 +15,9 @@ use crate::cli::admin::{Admin, NodeAnswer, REJOIN, Silence};
 use crate::cli::cluster_file::ClusterFile;
 use crate::cli::failure::{Exit, Failure};
 use crate::cli::health::{self, Health};
+use crate::cli::roles::{self, RoleFields};
 use crate::cli::tell;
-use crate::cli::verdict::{Core, Edge, Seen};
+use crate::cli::verdict::{Core, Edge, Outage, Seen};
 
 /// A recovery advances each log by at least 2^32 entries; no replica lags by half as many.
 const RECOVERY_GAP: u64 = 1 << 31;
@@ -62,6 +63,9 @@ struct NodeLine {
     /// Cause and remedy, if it has the data of another cluster or incarnation.
     wrong_data: Option<String>,
     leads: usize,
+    /// Absent if no node reports a map.
+    #[serde(flatten)]
+    role: Option<RoleFields>,
 }
 
 #[derive(Debug, Serialize)]
@@ -88,6 +92,10 @@ struct Status {
     problems: Vec<String>,
     /// The shards without a leader, including those of which no replica is reachable.
     unavailable_shards: Vec<u32>,
+    /// The same by plane and pool, once the cluster has a replication factor.
+    outages: Vec<serde_json::Value>,
+    /// Placements that defeat the isolation of planes or pools.
+    warnings: Vec<String>,
     /// How many more core nodes may fail, whichever they are.
     tolerated_failures: usize,
     /// What all nodes can do, as the core nodes know it.
@@ -167,17 +175,22 @@ fn mark_superseded(cores: &mut [Core]) {
 /// Shows it.
 pub async fn run(args: StatusArgs) -> Result<Exit, Failure> {
     let admin = Admin::open(&args.cluster).await?;
-    let mut seen = look(admin.file(), &admin).await;
+    let (mut seen, declared) = tokio::join!(look(admin.file(), &admin), admin.declared());
     // A node that has left the cluster is expected to be down, and counts for no quorum.
     let runs = |core: &Core| core.status.is_some() || core.untrusted.is_some() || core.stranger.is_some();
     seen.cores.retain(|core| !admin.is_former(core.id) || runs(core));
-    let mut status = status(&seen, admin.identity());
+    let mut status = status(&seen, declared.as_ref(), admin.identity());
     let former = admin.file().cores().filter(|(id, _)| admin.is_former(*id));
     status.not_members = former.map(|(_, node)| node.id.clone()).collect();
     if args.json {
         tell::say(serde_json::to_string(&status).unwrap_or_default());
     } else {
-        tell::say(text(&seen, &status, args.shards));
+        tell::say(text(
+            &seen,
+            &declared.unwrap_or_default().placement,
+            &status,
+            args.shards,
+        ));
     }
     // Edges come and go: what the code tells is whether the core is whole.
     let whole = status.unreachable.is_empty()
@@ -189,8 +202,9 @@ pub async fn run(args: StatusArgs) -> Result<Exit, Failure> {
     Ok(if whole { Exit::Holds } else { Exit::Broken })
 }
 
-fn status(seen: &Seen, identity: Option<ClusterIdentity>) -> Status {
+fn status(seen: &Seen, declared: Option<&ShardsReport>, identity: Option<ClusterIdentity>) -> Status {
     let verdict = seen.verdict();
+    let outages = seen.outages();
     let silent = seen.cores.iter().filter(|core| core.status.is_none());
     let shards = seen.cores.iter().flat_map(|core| {
         let shards = core.status.iter().flat_map(|status| &status.shards);
@@ -212,19 +226,25 @@ fn status(seen: &Seen, identity: Option<ClusterIdentity>) -> Status {
         shards: shards.collect(),
         serves: verdict.serves,
         verdict: verdict.text,
-        problems: verdict.problems,
+        problems: outages
+            .iter()
+            .map(ToString::to_string)
+            .chain(verdict.problems)
+            .collect(),
         unavailable_shards: seen.unavailable().iter().map(|shard| shard.0).collect(),
+        outages: outages.iter().map(Outage::json).collect(),
+        warnings: declared.map(roles::warnings).unwrap_or_default(),
         tolerated_failures: seen.tolerated_failures(),
         level: seen.cores.iter().filter_map(|core| core.about.level).max(),
         cluster_id: identity.map(|identity| identity.id().to_string()),
         incarnation: identity.map(ClusterIdentity::incarnation),
-        nodes: seen.cores.iter().map(node_line).collect(),
+        nodes: seen.cores.iter().map(|core| node_line(core, declared)).collect(),
         edges: seen.edges.iter().map(edge_line).collect(),
         not_members: Vec::new(),
     }
 }
 
-fn node_line(core: &Core) -> NodeLine {
+fn node_line(core: &Core, declared: Option<&ShardsReport>) -> NodeLine {
     NodeLine {
         id: core.name.clone(),
         address: core.address.clone(),
@@ -234,6 +254,7 @@ fn node_line(core: &Core) -> NodeLine {
         answers: core.status.is_some(),
         wrong_data: core.stranger.clone(),
         leads: core.leads(),
+        role: declared.map(|report| RoleFields::of(&report.placement, NodeId(core.id))),
     }
 }
 
@@ -256,9 +277,15 @@ fn edge_line(edge: &Edge) -> EdgeLine {
 }
 
 /// The verdict, what to do, and a line for each process.
-fn text(seen: &Seen, status: &Status, shards: bool) -> String {
+fn text(seen: &Seen, placement: &Placement, status: &Status, shards: bool) -> String {
     let mut lines = vec![status.verdict.clone()];
     lines.extend(status.problems.iter().map(|problem| format!("  {problem}")));
+    lines.extend(
+        status
+            .warnings
+            .iter()
+            .map(|warning| format!("  warning: {warning}")),
+    );
     if !status.not_members.is_empty() {
         lines.push(format!(
             "  not in the cluster: {}. To bring a node back, start it on an empty data directory and run `throng ctl node add`; to \
@@ -273,7 +300,8 @@ fn text(seen: &Seen, status: &Status, shards: bool) -> String {
         format!("{name:<8} {address:<22} {says}{region}")
     };
     for core in &seen.cores {
-        lines.push(row(&core.name, &core.address, &core.about, core.to_string()));
+        let state = format!("{core}{}", roles::suffix(placement, NodeId(core.id)));
+        lines.push(row(&core.name, &core.address, &core.about, state));
     }
     for edge in &seen.edges {
         lines.push(row(&edge.name, &edge.address, &edge.about, edge.to_string()));

@@ -1,9 +1,10 @@
-//! `throng up --replicas`: sets the replication factor before the cluster is announced.
+//! `throng up --replicas`, `--planes` and `--pool`: places the shards before the cluster is announced.
 
 use std::path::Path;
 use std::time::Duration;
 
-use throng_protocol::cluster::ShardsChange;
+use throng_protocol::cluster::{ShardsChange, ShardsReport};
+use throng_protocol::ids::PoolId;
 use tokio::time::{sleep, timeout};
 
 use super::raise_level;
@@ -15,8 +16,8 @@ use crate::cli::{ctl, tell};
 /// Between two attempts while the cluster refuses the change, as it does during an election.
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
-/// Balances the shards, unless the cluster has this replication factor already: a restart keeps an operator's moves.
-pub async fn run(admin: &Admin, replicas: u32, dir: &Path) -> Result<(), Failure> {
+/// Sets the replication factor and gives the pool a shard, unless that is done already: a restart keeps an operator's moves.
+pub async fn run(admin: &Admin, replicas: u32, pool: Option<&PoolId>, dir: &Path) -> Result<(), Failure> {
     let change = ShardsChange::Balance {
         replicas: Some(replicas),
     };
@@ -24,23 +25,38 @@ pub async fn run(admin: &Admin, replicas: u32, dir: &Path) -> Result<(), Failure
     if report.placement.replicas != Some(replicas) {
         raise_level(admin).await;
         tell::note(format_args!("placing each shard on {replicas} core nodes"));
-        let logs = dir.join("logs").display().to_string();
-        let mut failure = Failure::new(
-            "the shards could not be balanced",
-            logs,
-            "check the logs in that directory",
-        );
-        let committed = timeout(READY_TIMEOUT, async {
-            loop {
-                match admin.change_shards(&change, false).await? {
-                    Ok(report) => return Ok::<_, Failure>(report),
-                    Err(hindrance) => (failure.why, failure.next) = (Some(hindrance.what), hindrance.next),
-                }
-                sleep(RETRY_PAUSE).await;
-            }
-        })
-        .await;
-        report = committed.map_err(|_| failure)??;
+        report = commit(admin, &change, dir).await?;
     }
-    ctl::await_shards(admin, &change, report).await.map(drop)
+    let report = ctl::await_shards(admin, &change, report).await?;
+    if let Some(pool) = pool.filter(|pool| report.placement.pools.values().all(|own| own != *pool)) {
+        tell::note(format_args!("adding a message shard to pool {pool}"));
+        let change = ShardsChange::Add {
+            total: ctl::shards::message_shards(&report) + 1,
+            pool: Some(pool.clone()),
+        };
+        let plan = commit(admin, &change, dir).await?;
+        ctl::shards::outcome(&change, &ctl::await_shards(admin, &change, plan).await?)?;
+    }
+    Ok(())
+}
+
+/// Repeats a change until the cluster accepts it.
+async fn commit(admin: &Admin, change: &ShardsChange, dir: &Path) -> Result<ShardsReport, Failure> {
+    let logs = dir.join("logs").display().to_string();
+    let mut failure = Failure::new(
+        "the shards could not be placed",
+        logs,
+        "check the logs in that directory",
+    );
+    let committed = timeout(READY_TIMEOUT, async {
+        loop {
+            match admin.change_shards(change, false).await? {
+                Ok(report) => return Ok::<_, Failure>(report),
+                Err(hindrance) => (failure.why, failure.next) = (Some(hindrance.what), hindrance.next),
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+    })
+    .await;
+    committed.map_err(|_| failure)?
 }

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use super::ports;
+use super::topology::Topology;
 use crate::cli::cluster_file::write_private;
 use crate::cli::failure::Failure;
 use crate::cli::json;
@@ -59,12 +60,16 @@ pub struct Layout {
     /// Its session shards; absent in a folder of an older build.
     #[serde(default = "session_shards_before")]
     pub session_shards: u32,
+    /// The roles of the core nodes; absent in a directory of an older build.
+    #[serde(default)]
+    pub topology: Topology,
 }
 
 /// The requested size of a cluster.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub struct Size {
     pub cores: usize,
+    pub topology: Topology,
     pub edges: usize,
     /// Applies only to a new cluster.
     pub session_shards: u32,
@@ -75,6 +80,7 @@ impl Size {
     pub fn of(cores: usize, edges: usize) -> Self {
         Self {
             cores,
+            topology: Topology::default(),
             edges,
             session_shards: 8,
         }
@@ -169,7 +175,7 @@ pub fn hold(dir: &Path, size: Size, fresh: bool) -> Result<LockedFolder, Failure
     }
     own_folder::ignore_itself(&dir, own_folder::OF_CLUSTER);
     let layout = match read(&dir)? {
-        Some(layout) => grown(layout, &dir, size.cores, size.edges)?,
+        Some(layout) => grown(layout, &dir, &size)?,
         None => created(&dir, size)?,
     };
     Ok(LockedFolder {
@@ -259,15 +265,24 @@ fn read(dir: &Path) -> Result<Option<Layout>, Failure> {
 }
 
 /// An existing DIR: core nodes stay as they are, edges may be added.
-fn grown(mut layout: Layout, dir: &Path, cores: usize, edges: usize) -> Result<Layout, Failure> {
+fn grown(mut layout: Layout, dir: &Path, size: &Size) -> Result<Layout, Failure> {
+    let Size { cores, edges, .. } = *size;
+    let flags = layout.topology.flags(layout.cores.len());
+    if size.topology != layout.topology {
+        return Err(Failure::usage(
+            format!(
+                "this cluster was created with `{flags}`, not `{}`",
+                size.topology.flags(cores)
+            ),
+            dir.display().to_string(),
+            "pass the same flags, use another --dir, or start over with --fresh",
+        ));
+    }
     if cores != layout.cores.len() {
         return Err(Failure::usage(
             format!("this cluster has {} core nodes, not {cores}", layout.cores.len()),
             dir.display().to_string(),
-            format!(
-                "pass --core-nodes {}, or start over with --fresh",
-                layout.cores.len()
-            ),
+            format!("pass {flags}, or start over with --fresh"),
         ));
     }
     layout.edges.truncate(edges);
@@ -315,6 +330,7 @@ fn created(dir: &Path, size: Size) -> Result<Layout, Failure> {
         cores,
         edges,
         session_shards,
+        topology,
     } = size;
     let mut layout = Layout {
         format: FORMAT,
@@ -326,8 +342,9 @@ fn created(dir: &Path, size: Size) -> Result<Layout, Failure> {
         cores: Vec::new(),
         edges: Vec::new(),
         page: None,
-        message_shards: u32::try_from(cores).unwrap_or(u32::MAX),
+        message_shards: u32::try_from(topology.message_nodes(cores)).unwrap_or(u32::MAX),
         session_shards,
+        topology,
     };
     for _ in 0..cores {
         layout.cores.push(process(&layout)?);
@@ -436,7 +453,7 @@ mod tests {
         let mut older: serde_json::Value =
             serde_json::from_slice(&fs::read(&path).expect("read")).expect("JSON");
         assert_eq!(older["session_shards"], 8);
-        for key in ["message_shards", "session_shards"] {
+        for key in ["message_shards", "session_shards", "topology"] {
             older
                 .as_object_mut()
                 .expect("an object")
@@ -467,6 +484,18 @@ mod tests {
             hold(&path, Size::of(3, 1), false).expect_err("newer"),
             Failure::newer_format(&path, 2, FORMAT)
         );
+    }
+
+    #[test]
+    fn a_restart_needs_the_same_roles() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let mut size = Size::of(6, 1);
+        size.topology.pool = "gold".try_into().ok();
+        let first = hold(dir.path(), size.clone(), false).expect("held").layout;
+        assert_eq!(first.message_shards, 3);
+        let refused = hold(dir.path(), Size::of(6, 1), false).expect_err("other roles");
+        assert!(refused.what.contains("`--core-nodes 3 --pool gold`"), "{refused}");
+        assert_eq!(hold(dir.path(), size, false).expect("held").layout, first);
     }
 
     #[test]

@@ -10,8 +10,7 @@ use super::{REPLACE, Seen, no_answer};
 use crate::cli::names;
 
 /// No single store has all shards, and only running nodes can be backed up.
-const RECOVER: &str =
-    "If that data is lost, run `throng ctl backup` before you stop any node, then `throng ctl recover`";
+const RECOVER: &str = "If that data is lost, run `throng ctl backup --allow-missing` before you stop any node, then `throng ctl recover`";
 
 impl Seen {
     /// A copy without the replicas that are expected not to work: incoming, outgoing, and those of shards that are being formed.
@@ -178,7 +177,7 @@ mod tests {
 
     use super::*;
     use crate::cli::about::About;
-    use crate::cli::ctl::shards::tests::{moving, six_nodes};
+    use crate::cli::ctl::shards::tests::{moving, pooled, six_nodes};
     use crate::cli::verdict::Core;
 
     /// Every replica on a running node names the planned leader, and incoming ones wait.
@@ -235,6 +234,25 @@ mod tests {
             seen(six_nodes(), &[1, 2, 3]).unavailable(),
             [META_SHARD, ShardId(1)]
         );
+    }
+
+    #[test]
+    fn an_outage_is_attributed_to_its_plane_or_pool() {
+        let mut two_shards = six_nodes();
+        two_shards.map.shards.push(ShardInfo {
+            id: ShardId(102),
+            voters: [1, 2, 3].map(NodeId).to_vec(),
+            ..two_shards.map.shards[2].clone()
+        });
+        for (placed, start) in [
+            (six_nodes(), "the message plane is down: its channels"),
+            (two_shards, "the message plane is partly down: on shard 101, "),
+            (pooled(), "pool gold is down: its channels"),
+        ] {
+            let seen = seen(placed, &[4, 5]);
+            assert_eq!(seen.outages().len(), 1);
+            assert!(seen.outages()[0].to_string().starts_with(start), "{start}");
+        }
     }
 
     #[test]

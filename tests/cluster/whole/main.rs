@@ -45,6 +45,8 @@ mod package;
 mod pages;
 mod phone;
 mod policies;
+mod pool_outage;
+mod pools;
 mod profiles;
 mod push;
 mod python;

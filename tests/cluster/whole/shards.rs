@@ -36,7 +36,7 @@ impl Cluster<'_> {
     }
 
     /// Repeats a command until its output is accepted.
-    fn until(&self, command: &str, accept: impl Fn(&Output) -> bool) -> Output {
+    pub fn until(&self, command: &str, accept: impl Fn(&Output) -> bool) -> Output {
         let deadline = Instant::now() + START;
         loop {
             let output = self.run(command);
@@ -48,7 +48,7 @@ impl Cluster<'_> {
     }
 
     /// Runs a change. The cluster refuses it during an election, or if another change commits first.
-    fn change(&self, command: &str) -> Output {
+    pub fn change(&self, command: &str) -> Output {
         let output = self.until(command, |output| output.status.code() != Some(2));
         assert!(output.status.success(), "{command}: {output:?}");
         output
@@ -91,7 +91,7 @@ impl Cluster<'_> {
     }
 }
 
-fn parse(output: &Output) -> Value {
+pub fn parse(output: &Output) -> Value {
     serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"))
 }
 

@@ -60,7 +60,13 @@ impl Change {
             "all the data"
         };
         match self {
-            Self::Add(_) if seen.placed.is_some() => format!("core-{node} is a member and has its shards"),
+            Self::Add(_) if seen.placed.is_some() => match placed::idle_in_pool(seen, NodeId(node)) {
+                Some(pool) => format!(
+                    "core-{node} is a member of pool {pool}, and holds no shard yet: add the pool's other nodes, then give a new pool a \
+                     shard with `throng ctl shards add --message 1 --pool {pool}`"
+                ),
+                None => format!("core-{node} is a member and has its shards"),
+            },
             Self::Add(_) => format!(
                 "core-{node} has all the data and is a voter; run `throng ctl leaders spread` to give it shards to lead"
             ),
@@ -104,6 +110,10 @@ impl Change {
             .map(|placed| placed::is_joining(placed, NodeId(node)));
         let (what, next) = match self {
             Self::Cancel if is_joining == Some(true) => return Ok(()),
+            Self::Cancel if placed::idle_in_pool(seen, NodeId(node)).is_some() => (
+                "the node has no shard to receive, so it is a member already".to_owned(),
+                "use `throng ctl node remove`",
+            ),
             Self::Cancel if is_joining == Some(false) => (
                 "the node holds shards already, so it counts as a member".to_owned(),
                 "use `throng ctl node remove`, or undo a move with `throng ctl shards move`",

@@ -1,8 +1,8 @@
 //! Per-shard checks and progress of `throng ctl node` in a cluster with a replication factor.
 
 use throng_protocol::cluster::{ClusterNodes, NodeStanding, ShardsReport};
-use throng_protocol::ids::{NodeId, ShardId};
-use throng_protocol::placement::ShardInfo;
+use throng_protocol::ids::{NodeId, PoolId, ShardId};
+use throng_protocol::placement::{NodeRole, ShardInfo};
 
 use crate::cli::names;
 
@@ -48,6 +48,15 @@ pub fn progress(placed: &ShardsReport, node: &NodeStanding) -> Option<String> {
 pub fn is_joining(placed: &ShardsReport, node: NodeId) -> bool {
     let mut shards = shards_of(placed, node).peekable();
     shards.peek().is_some() && shards.all(|shard| placed.placement.is_incoming(shard.id, node))
+}
+
+/// The pool of a node that has no shard. Such a node joins without a move.
+pub fn idle_in_pool(seen: &ClusterNodes, node: NodeId) -> Option<&PoolId> {
+    let placed = seen.placed.as_ref()?;
+    match placed.placement.roles.get(&node)? {
+        NodeRole::Pool(pool) if shards_of(placed, node).next().is_none() => Some(pool),
+        _ => None,
+    }
 }
 
 /// Why a node may not be stopped, and the remedy. Other nodes may be down while each of its shards keeps a majority.

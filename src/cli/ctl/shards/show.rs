@@ -7,6 +7,7 @@ use throng_protocol::cluster::ShardsReport;
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::placement::{Plane, ShardInfo};
 
+use crate::cli::roles::{self, RoleFields};
 use crate::cli::{names, tell};
 
 /// A placement, with the steps of `plan`.
@@ -17,7 +18,8 @@ pub fn json(report: &ShardsReport, plan: &ShardsReport) -> String {
         let voters = ids(report.voters.get(&shard.id).map_or(&[], Vec::as_slice));
         json!({
             "shard": shard.id.0,
-            "plane": plane(shard.plane),
+            "plane": names::plane(shard.plane),
+            "pool": placement.pools.get(&shard.id),
             "nodes": ids(&shard.voters),
             "voters": voters,
             "leader": voters.first(),
@@ -33,19 +35,24 @@ pub fn json(report: &ShardsReport, plan: &ShardsReport) -> String {
         .iter()
         .map(|(node, zone)| (node.to_string(), zone.as_str()))
         .collect();
+    let nodes = report.map.nodes.iter();
+    let roles: BTreeMap<String, RoleFields> = nodes
+        .map(|node| (node.id.to_string(), RoleFields::of(placement, node.id)))
+        .collect();
     let object = json!({
         "version": report.map.version,
         "replicas": placement.replicas,
         "changing": placement.is_changing(),
         "shards": shards,
         "zones": zones,
+        "roles": roles,
         "plan": steps,
-        "warnings": zone_warning(report).as_slice(),
+        "warnings": warnings(report),
     });
     object.to_string()
 }
 
-/// One row per shard, followed by the changes in progress.
+/// One row per shard, followed by the roles and the changes in progress.
 pub fn table(report: &ShardsReport) -> String {
     let mut lines = vec![format!("{:<6} {:<11} {:<8} nodes", "shard", "plane", "leader")];
     for shard in &report.map.shards {
@@ -55,13 +62,31 @@ pub fn table(report: &ShardsReport) -> String {
             true => " (closed to new channels)",
             false => "",
         };
+        let pool = report.placement.pools.get(&shard.id);
+        let pool = pool.map(|pool| format!(" (pool {pool})")).unwrap_or_default();
         lines.push(format!(
-            "{:<6} {:<11} {leader:<8} {}{closed}",
+            "{:<6} {:<11} {leader:<8} {}{pool}{closed}",
             shard.id.0,
-            plane(shard.plane),
+            names::plane(shard.plane),
             names::nodes(&shard.voters)
         ));
     }
+    let mut roles: BTreeMap<String, Vec<NodeId>> = BTreeMap::new();
+    for node in report
+        .map
+        .nodes
+        .iter()
+        .filter(|_| !report.placement.roles.is_empty())
+    {
+        let role = report.placement.roles.get(&node.id);
+        let role = role.map_or_else(|| "all planes".to_owned(), ToString::to_string);
+        roles.entry(role).or_default().push(node.id);
+    }
+    lines.extend(
+        roles
+            .iter()
+            .map(|(role, nodes)| format!("nodes for {role}: {}", names::nodes(nodes))),
+    );
     lines.push(format!("map version {}: {}", report.map.version, factor(report)));
     lines.extend(plan(report).iter().map(|step| format!("in progress: {step}")));
     lines.join("\n")
@@ -83,9 +108,18 @@ pub fn plan(report: &ShardsReport) -> Vec<String> {
     steps(report).map(|step| step.text()).collect()
 }
 
-/// Warns on stderr if replicas share a zone.
+/// The warnings about zones, roles and unavailable pools.
+pub fn warnings(report: &ShardsReport) -> Vec<String> {
+    zone_warning(report)
+        .into_iter()
+        .chain(roles::warnings(report))
+        .chain(stranded_warning(report))
+        .collect()
+}
+
+/// Prints the [`warnings`] on stderr.
 pub fn warn(report: &ShardsReport) {
-    if let Some(warning) = zone_warning(report) {
+    for warning in warnings(report) {
         tell::note(format_args!("warning: {warning}"));
     }
 }
@@ -133,6 +167,17 @@ fn steps(report: &ShardsReport) -> impl Iterator<Item = Step<'_>> {
     }))
 }
 
+fn stranded_warning(report: &ShardsReport) -> Option<String> {
+    let shards = report.map.shards.iter().map(|shard| shard.id);
+    let shards: Vec<ShardId> = shards.filter(|shard| report.is_stranded(*shard)).collect();
+    (!shards.is_empty()).then(|| {
+        format!(
+            "no leader for pool {}, which cannot be used or moved meanwhile: see `throng ctl status`",
+            names::shards(&shards)
+        )
+    })
+}
+
 fn zone_warning(report: &ShardsReport) -> Option<String> {
     let replicas = report.placement.replicas? as usize;
     // A node without a zone is a zone of its own.
@@ -142,13 +187,31 @@ fn zone_warning(report: &ShardsReport) -> Option<String> {
             .map(|node| report.placement.zones.get(node).ok_or(*node));
         zones.collect::<BTreeSet<_>>().len()
     };
-    let nodes: Vec<NodeId> = report.map.nodes.iter().map(|node| node.id).collect();
-    let count = zones(&nodes);
-    if count < replicas {
-        return Some(format!(
-            "there are fewer zones ({count}) than replicas ({replicas}), so one zone holds several replicas of a shard: set `zone` on \
-             the core nodes, and run `throng ctl shards balance`"
-        ));
+    for shard in report
+        .map
+        .shards
+        .iter()
+        .filter(|shard| shard.plane != Plane::Meta)
+    {
+        let nodes = report.map.nodes.iter().map(|node| node.id);
+        let nodes: Vec<NodeId> = nodes
+            .filter(|node| report.placement.admits(*node, shard))
+            .collect();
+        let count = zones(&nodes);
+        // Too few nodes are a problem of roles, not of zones.
+        if count < replicas && nodes.len() >= replicas {
+            let scope = match report.placement.roles.is_empty() {
+                true => String::new(),
+                false => format!(
+                    " in {}",
+                    names::owner(shard.plane, report.placement.pools.get(&shard.id))
+                ),
+            };
+            return Some(format!(
+                "there are fewer zones ({count}) than replicas ({replicas}){scope}, so one zone holds several replicas of a shard: set \
+                 `zone` on the core nodes, and run `throng ctl shards balance`"
+            ));
+        }
     }
     let shares_zone = |shard: &&ShardInfo| zones(&shard.voters) < shard.voters.len().min(replicas);
     let shards: Vec<ShardId> = report
@@ -166,21 +229,12 @@ fn zone_warning(report: &ShardsReport) -> Option<String> {
     })
 }
 
-fn plane(plane: Plane) -> &'static str {
-    match plane {
-        Plane::Meta => "meta",
-        Plane::Management => "management",
-        Plane::Message => "message",
-        Plane::Session => "session",
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use throng_protocol::ids::Region;
 
     use super::*;
-    use crate::cli::ctl::shards::tests::{moving, six_nodes};
+    use crate::cli::ctl::shards::tests::{moving, pooled, six_nodes};
 
     #[test]
     fn a_plan_names_only_the_differences() {
@@ -201,6 +255,15 @@ mod tests {
                 "shard 102: create on core-2, core-3, core-6; leader core-6"
             ]
         );
+    }
+
+    #[test]
+    fn a_pool_needs_a_leader_and_enough_zones_of_its_own() {
+        let mut report = pooled();
+        report.placement.zones = [4, 5].map(|id| (NodeId(id), Region::new("a").unwrap())).into();
+        assert!(warnings(&report)[0].contains("fewer zones (2) than replicas (3) in pool gold"));
+        report.voters.remove(&ShardId(101));
+        assert!(warnings(&report)[1].starts_with("no leader for pool shard 101"));
     }
 
     #[test]
