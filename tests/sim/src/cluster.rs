@@ -17,6 +17,7 @@ use throng_gateway::{
 use throng_protocol::cluster::PeerId;
 use throng_protocol::ids::{EdgeId, NodeId, Region, ShardId};
 use throng_protocol::model::Level;
+use throng_protocol::placement::DataPlane;
 use throng_raft_store::sim_disk::Image;
 use throng_raft_store::{NodeStore, SimDisk};
 use throng_state::limits::Bounds;
@@ -91,8 +92,13 @@ pub struct Core {
     pub guest: Option<Arc<dyn Guest>>,
     /// Its failure domain, from its next start.
     pub zone: Option<Region>,
+    /// Overrides the setting `grant_lifetime_seconds`, from its next start.
+    pub grant_lifetime_s: Option<u32>,
+    /// The only plane that it holds; `None` for all.
+    plane: Option<DataPlane>,
     /// The cluster version at which it founds the cluster.
     initial_level: u16,
+    sweep_every: Duration,
     config: CoreConfig,
     node: Arc<Mutex<Slot<Arc<CoreNode>>>>,
 }
@@ -153,7 +159,10 @@ impl Core {
             has_declared_stale: false,
             guest: None,
             zone: None,
+            grant_lifetime_s: None,
+            plane: None,
             initial_level: crate::levels::initial(seed).number(),
+            sweep_every: SWEEP_EVERY,
             config: core_config(id),
             node: Arc::new(Mutex::new(Slot::Starting)),
         }
@@ -210,6 +219,25 @@ impl Core {
         core
     }
 
+    /// [One of `nodes` nodes](Self::one_of) that holds a single plane. Each plane has two shards.
+    pub fn of_plane(plane: DataPlane, nodes: u8, net: &Network, id: u8, seed: u64) -> Self {
+        let mut core = Self::one_of(nodes, net, id, seed);
+        core.plane = Some(plane);
+        core.config.shards.management = 2;
+        core.config.shards.session = 2;
+        core
+    }
+
+    /// Doubles its Raft timeouts and runs retention passes rarely, so that an idle minute takes less CPU time.
+    pub fn slow_down(&mut self) {
+        self.config.timings = Timings {
+            heartbeat_ms: 300,
+            election_min_ms: 800,
+            election_max_ms: 1_200,
+        };
+        self.sweep_every = Duration::from_secs(10);
+    }
+
     /// Starts the process.
     pub fn start(&mut self, net: &Network, now: Us) -> std::io::Result<()> {
         let clock = self.host.boot(now)?;
@@ -217,9 +245,13 @@ impl Core {
         // A node that was there before has died with its host.
         self.node = Arc::new(Mutex::new(Slot::Starting));
         let slot = Arc::clone(&self.node);
-        let (config, guest) = (self.config.clone(), self.guest.clone());
+        let (config, guest, sweep_every) = (self.config.clone(), self.guest.clone(), self.sweep_every);
         let mut settings = config.settings();
         settings.zone = self.zone.clone();
+        settings.planes = self.plane.map(|plane| vec![plane]);
+        if let Some(seconds) = self.grant_lifetime_s {
+            settings.grant_lifetime_seconds = seconds;
+        }
         settings.initial_level = Some(self.initial_level);
         self.host.spawn(async move {
             let peer = PeerId::Core(NodeId(id.into()));
@@ -236,7 +268,7 @@ impl Core {
                         store: NodeStore::in_memory(disk.store()).within(bounds),
                         endpoint: ClusterEndpoint::over(Arc::new(carrier), CLUSTER, peer),
                         observe: None,
-                        sweep_every: SWEEP_EVERY,
+                        sweep_every,
                     };
                     let started = CoreNode::start_on_with_settings(config, settings, parts).await;
                     started.map_err(|error| error.to_string())

@@ -1,7 +1,7 @@
 //! Scenarios: a load of their own on a simulated cluster, with measurements that must stay within bounds.
 //!
 //! Most check latency and throughput, which need a steady load and fixed faults; the seed still decides network delays, disk
-//! latencies and jitter. `hot`, `lists`, `notifications`, `push` and `scale_out` check safety under the seed's random faults.
+//! latencies and jitter. `hot`, `lists`, `notifications`, `planes`, `push` and `scale_out` check safety under the seed's random faults.
 
 use std::num::NonZeroU32;
 
@@ -10,6 +10,7 @@ pub(crate) mod hot;
 pub(crate) mod lists;
 mod noisy_neighbour;
 pub(crate) mod notifications;
+pub(crate) mod planes;
 pub(crate) mod push;
 mod push_limits;
 pub(crate) mod scale_out;
@@ -26,6 +27,8 @@ const ALL: &[Scenario] = &[
     lists::SCENARIO,
     noisy_neighbour::SCENARIO,
     notifications::SCENARIO,
+    planes::SCENARIO,
+    planes::GRANT_EXPIRY,
     push::SCENARIO,
     push_limits::SCENARIO,
     scale_out::SCENARIO,
@@ -35,7 +38,7 @@ const ALL: &[Scenario] = &[
 /// A scenario.
 #[derive(Debug, Clone, Copy)]
 pub struct Scenario {
-    /// The name of its file.
+    /// Its name on the command line.
     pub name: &'static str,
     /// Runs it. An error means that the script could not be completed.
     pub run: fn(Options, &mut Findings) -> anyhow::Result<()>,

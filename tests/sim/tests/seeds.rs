@@ -93,6 +93,16 @@ fn replicas_move_under_faults_without_losing_a_message() {
 }
 
 #[test]
+fn each_plane_fails_without_stopping_the_others() {
+    passes("planes");
+}
+
+#[test]
+fn an_undelivered_kick_takes_effect_when_the_grant_expires() {
+    passes("grant_expiry");
+}
+
+#[test]
 fn arguments_that_make_no_sense_are_a_usage_error() {
     assert_eq!(sim(&["--seeds", "many"]).status.code(), Some(2));
     assert_eq!(sim(&["--scenario", "unknown"]).status.code(), Some(2));

@@ -177,6 +177,10 @@ const ALLOWED: &[(&str, &str)] = &[
         "paces the clients of the scenario; the time is simulated",
     ),
     (
+        "tests/sim/src/scenario/planes.rs",
+        "paces the clients of the scenario; the time is simulated",
+    ),
+    (
         "tests/sim/src/scenario/push.rs",
         "paces the back end and the providers of the scenario; the time is simulated",
     ),
@@ -203,6 +207,10 @@ const ALLOWED: &[(&str, &str)] = &[
     (
         "tests/cluster/whole/mentions.rs",
         "asks again, before a deadline, for mentions on their way to an inbox, of which nothing tells",
+    ),
+    (
+        "tests/cluster/src/planes.rs",
+        "the length of an outage is the fault itself",
     ),
     (
         "tests/cluster/src/crash/strike.rs",

@@ -168,6 +168,7 @@ impl World {
         self.change_under(
             &ShardsChange::Add {
                 total: total.try_into()?,
+                pool: None,
             },
             aim,
             fault,
