@@ -36,6 +36,7 @@ mod meta;
 mod node;
 mod notifications;
 mod online;
+pub(crate) mod outage;
 mod preferences;
 mod profiles;
 pub(crate) mod push;
@@ -96,7 +97,7 @@ fn permitted(peer: PeerId, request: &Request) -> bool {
         Request::Notify(request) => notifications::permitted(peer, request),
         Request::Devices(request) => devices::permitted(peer, request),
         // An edge is ready when it reaches who leads.
-        Request::Node(NodeRequest::Leads) => !matches!(peer, PeerId::Core(_)),
+        Request::Node(NodeRequest::Leads | NodeRequest::GrantLifetime) => !matches!(peer, PeerId::Core(_)),
         // Core nodes and edges compare their clocks.
         Request::Node(NodeRequest::Clock) => peer != PeerId::Admin,
         Request::Node(
@@ -412,6 +413,7 @@ mod tests {
             (Request::Node(NodeRequest::RecordBackup), [false, false, true]),
             (leaders, [false, false, true]),
             (Request::Node(NodeRequest::Leads), [true, false, true]),
+            (Request::Node(NodeRequest::GrantLifetime), [true, false, true]),
             (lease, [false, true, false]),
             (Request::Node(NodeRequest::Clock), [true, true, false]),
             (Request::Meta(MetaRequest::Map), [true, true, true]),

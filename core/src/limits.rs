@@ -147,10 +147,6 @@ pub const SNAPSHOT_LEGACY_SPOOL_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long a receiver of an older release, which detects no stall, may take to verify and install a snapshot.
 pub const SNAPSHOT_LEGACY_INSTALL_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Milliseconds a grant is good for. Short, since it bounds what a grant is worth to who has
-/// stolen it from an edge; long enough that a session asks once per several hundred sends.
-pub const GRANT_TTL_MS: u64 = 5 * 60 * 1_000;
-
 /// How long a retention pass may use one timestamp; the next pass resumes with a later one.
 pub const SWEEP_ROUND_MAX: Duration = Duration::from_secs(5 * 60);
 
@@ -354,6 +350,12 @@ pub const CLOCK_UNCERTAINTY_MAX: Duration = Duration::from_millis(125);
 /// seconds. An election takes 1.2, and twice as long when its first votes are split.
 pub const LEASES_WITHOUT_LEADER: u32 = 5;
 
+/// Leases without heartbeats from a majority of its nodes after which a shard counts as down: six seconds, which outlasts a restart.
+pub const OUTAGE_LEASES: u32 = 10;
+
+/// The delay of a refusal for a shard that is down. It paces callers that retry at once, such as a backlog of push rounds.
+pub const OUTAGE_REFUSAL_DELAY: Duration = Duration::from_millis(250);
+
 /// How long a drain waits for one voter to take over a shard, in addition to the round trip. A transfer takes a few milliseconds.
 pub const EVACUATE_TIMEOUT: Duration = Duration::from_millis(250);
 
@@ -418,6 +420,9 @@ pub const REPLICAS_MIN: u32 = 3;
 
 /// Voters of the meta shard once shards are placed. The other nodes are learners, so its quorum does not grow with the cluster.
 pub const META_VOTERS_MAX: usize = 5;
+
+/// Most apps and groups that are assigned to pools. They are part of the placement record, which every change of shards rewrites.
+pub(crate) const POOL_TENANTS_MAX: usize = 1_000;
 
 /// How long a move waits for its planned leader once the voters are in place: time for several transfers. That node may be drained.
 pub const PLANNED_LEADER_TIMEOUT: Duration = Duration::from_secs(10);

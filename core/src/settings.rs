@@ -4,16 +4,18 @@
 //! them. Every layer reads the current values from `ShardContext::settings`, so this module imports none.
 
 use std::fmt;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::GroupLimits;
-use throng_protocol::ids::{NodeId, Region};
+use throng_protocol::ids::{NodeId, PoolId, Region};
 use throng_protocol::limits::{
-    BODY_BYTES_MAX, EXPANSION_KEYS_MAX, EXPANSION_VALUE_BYTES_MAX, MENTIONS_MAX, TARGETS_MAX,
+    BODY_BYTES_MAX, EXPANSION_KEYS_MAX, EXPANSION_VALUE_BYTES_MAX, GRANT_LIFETIME_DEFAULT_S, MENTIONS_MAX,
+    TARGETS_MAX,
 };
 use throng_protocol::model::Level;
-use throng_protocol::placement::SHARDS_PER_PLANE_MAX;
+use throng_protocol::placement::{DataPlane, NodeRole, SHARDS_PER_PLANE_MAX};
 use throng_protocol::settings;
 use throng_protocol::settings::{Kind, Value};
 use throng_raft_store::ShardTiming;
@@ -27,12 +29,19 @@ const LOG_BYTES_MIN: u64 = 1024 * 1024;
 /// Lowest rate of snapshot transfers: a chunk takes 4 s, well below the time after which a transfer counts as stalled.
 const SNAPSHOT_RATE_MIN: u64 = 64 * 1024;
 
+/// Lifetimes of a grant, in seconds: well above the tolerated clock skew, and at most that of a token.
+const GRANT_LIFETIMES_S: RangeInclusive<u32> = 60..=86_400;
+
 settings! {
     /// The settings of a core node, apart from its identity, addresses and certificates.
     #[non_exhaustive]
     pub struct CoreSettings {
         /// Whether clients may create groups. If false, only back ends can, through the Server API. Use the same value on all nodes.
         clients_create_groups: bool = true => Live;
+        /// How long a grant is accepted, in seconds, 60 to 86,400. Use the same value on all nodes.
+        ///
+        /// Without management, members can send and read for up to this time, and so can a user whose kick was not delivered.
+        grant_lifetime_seconds: u32 = GRANT_LIFETIME_DEFAULT_S => Live;
         /// The cluster version (level) of a new cluster. Unset: the newest. Use the same value on all nodes.
         ///
         /// A lower version lets edges of an older release connect, and keeps a rollback open until `throng ctl upgrade finish`.
@@ -42,6 +51,14 @@ settings! {
         ///
         /// `throng ctl shards balance` puts the replicas of a shard into different zones.
         zone: Option<Region> = None => Live, commented("\"zone-a\"");
+        /// The planes whose shards this node holds: any of "management", "message" and "session". Unset: all.
+        ///
+        /// It takes effect with `throng ctl shards balance`, or when the node is added.
+        planes: Option<Vec<DataPlane>> = None => Live, commented("[\"message\"]");
+        /// The pool to which this node is dedicated. It then holds only that pool's message shards. Unset: none.
+        ///
+        /// It takes effect like `planes`.
+        pool: Option<PoolId> = None => Live, commented("\"gold\"");
         /// The shards of a new cluster. Use the same values on its first nodes. A node that joins later takes them from the cluster.
         shards: InitialShards = InitialShards::default();
         /// Raft heartbeat and election timeouts. Use the same values on all nodes. The defaults suit round-trip times between core
@@ -188,6 +205,26 @@ impl Value for Preferred {
 }
 
 impl CoreSettings {
+    /// The role that `planes` and `pool` declare.
+    pub fn role(&self) -> NodeRole {
+        match (&self.pool, &self.planes) {
+            (Some(pool), _) => NodeRole::Pool(pool.clone()),
+            (None, Some(planes)) => NodeRole::Shared(planes.iter().copied().collect()),
+            (None, None) => NodeRole::default(),
+        }
+    }
+
+    fn check_role(&self) -> Result<(), String> {
+        match self.planes.as_deref() {
+            Some([]) => Err("planes is empty: list one or more, or remove the key to hold all".to_owned()),
+            Some(planes) if self.pool.is_some() && planes != [DataPlane::Message] => Err(
+                "planes must be [\"message\"] or unset, because a node of a pool holds only message shards"
+                    .to_owned(),
+            ),
+            _ => Ok(()),
+        }
+    }
+
     /// Validates the values. An error message begins with the key of the setting.
     pub fn check(&self) -> Result<(), String> {
         let limits = self.group_limits.limits().check();
@@ -196,6 +233,12 @@ impl CoreSettings {
             return Err(format!(
                 "initial_level is {level}, but must be 1 to {}",
                 Level::NEWEST
+            ));
+        }
+        if !GRANT_LIFETIMES_S.contains(&self.grant_lifetime_seconds) {
+            let (seconds, (min, max)) = (self.grant_lifetime_seconds, GRANT_LIFETIMES_S.into_inner());
+            return Err(format!(
+                "grant_lifetime_seconds is {seconds}, but must be {min} to {max}"
             ));
         }
         let shards = self.shards;
@@ -212,6 +255,7 @@ impl CoreSettings {
         if let Some((key, _)) = zero.into_iter().find(|(_, is_zero)| *is_zero) {
             return Err(format!("{key} must be 1 or more"));
         }
+        self.check_role()?;
         self.storage.check_sizes()?;
         for (plane, count) in [
             ("management", shards.management),

@@ -153,6 +153,10 @@ name!(
     /// lookup key.
     Region
 );
+name!(
+    /// The operator's name for a set of core nodes whose message shards are dedicated to some apps or groups.
+    PoolId
+);
 
 macro_rules! number {
     ($(#[$doc:meta])* $name:ident($inner:ty)) => {

@@ -4,15 +4,17 @@
 //! shards and shards to nodes. The map is plain data: the core's planner chooses the nodes, and rendezvous hashing breaks its ties.
 
 mod policy;
+mod role;
 
 use std::collections::BTreeMap;
 
 use sha2::{Digest, Sha256};
 
 use crate::device::TokenDigest;
-use crate::ids::{AppId, ChannelId, GroupId, NodeId, ShardId, UserId, UserNumber};
+use crate::ids::{AppId, ChannelId, GroupId, NodeId, PoolId, ShardId, UserId, UserNumber};
 
 pub use policy::Placement;
+pub use role::{DataPlane, NodeRole, Tenant};
 
 /// Slots of each plane. 4,096 slots let a cluster grow to hundreds of shards without re-hashing.
 pub const SLOTS: u16 = 4_096;
@@ -178,7 +180,7 @@ impl ClusterMap {
         self.shard_at(key.plane(), key.slot())
     }
 
-    /// The message shard for a new channel; `None` if all are closed.
+    /// The message shard for a new channel, in its tenant's pool or in none; `None` if all of those are closed.
     ///
     /// Once shards are added or closed, this is the open shard with the highest rendezvous weight. Before that it is the shard of the
     /// channel's slot, as in older releases.
@@ -193,9 +195,14 @@ impl ClusterMap {
         if placement.last_added.is_none() && placement.closed.is_empty() {
             return self.shard_at(Plane::Message, slot).map(|shard| shard.id);
         }
-        self.shard_ids(Plane::Message)
-            .filter(|shard| !placement.closed.contains(shard))
+        self.open_shards(placement, placement.pool_of(app, group))
             .max_by_key(|shard| weight(*shard, slot.0.into()))
+    }
+
+    /// The message shards of a pool, or of none, that accept new channels.
+    pub fn open_shards(&self, placement: &Placement, pool: Option<&PoolId>) -> impl Iterator<Item = ShardId> {
+        self.shard_ids(Plane::Message)
+            .filter(move |shard| !placement.closed.contains(shard) && placement.pools.get(shard) == pool)
     }
 
     /// The shards of a plane, ascending.

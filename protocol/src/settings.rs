@@ -7,7 +7,8 @@
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
-use crate::ids::Region;
+use crate::ids::{AppId, PoolId, Region};
+use crate::placement::DataPlane;
 
 /// Declares a configuration table: a struct with public fields, its `serde` form and its [`Value`] implementation.
 ///
@@ -303,15 +304,21 @@ scalars! {
     Text: String, PathBuf;
 }
 
-impl Value for Region {
-    fn kind() -> Kind {
-        Kind::Text
-    }
+macro_rules! names {
+    ($($type:ty),*) => {$(
+        impl Value for $type {
+            fn kind() -> Kind {
+                Kind::Text
+            }
 
-    fn to_toml(&self) -> Option<String> {
-        Some(format!("{:?}", self.as_str()))
-    }
+            fn to_toml(&self) -> Option<String> {
+                Some(format!("{:?}", self.as_str()))
+            }
+        }
+    )*};
 }
+
+names!(AppId, DataPlane, PoolId, Region);
 
 impl<T: Value> Value for Option<T> {
     fn kind() -> Kind {

@@ -8,6 +8,7 @@
 mod leader_call;
 mod local;
 mod plan;
+mod pool_plan;
 mod reconcile;
 mod regain;
 mod rejoin;
@@ -115,7 +116,9 @@ pub(crate) fn groups(cluster: &Cluster) -> NodeGroups {
     };
     let forming = state.iter().flat_map(|state| state.placement.forming.keys());
     let zone = cluster.settings().borrow().zone.clone();
+    let role = cluster.settings().borrow().role();
     NodeGroups {
+        role,
         takes_part: replicas.iter().all(takes_part) && cluster.missing_replicas().is_empty(),
         holds: cluster
             .replicas()
@@ -212,6 +215,12 @@ async fn change_members(
         (Some(new), Candidate::Answers(groups)) => Some((new.id, groups)),
         _ => None,
     };
+    if let Some(Err(hindrance)) = new
+        .as_ref()
+        .map(|(node, groups)| seen.check_new_role(*node, groups))
+    {
+        return Ok(NodesReply::Hindered(hindrance));
+    }
     seen.nodes
         .extend(new.clone().map(|(node, groups)| (node, Some(groups))));
     let mut placed = None;

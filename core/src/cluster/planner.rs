@@ -1,7 +1,7 @@
 //! The placement planner: assigns the replicas and then the leaders of each plane to nodes, as a minimum-cost flow. Pure.
 //!
-//! Its goals are strictly ordered: a shard's replicas in different zones, even counts per plane, fewest moves, even counts over all
-//! planes, and the rendezvous order.
+//! Node roles are hard constraints. The goals are strictly ordered: a shard's replicas in different zones, no majority of the meta
+//! shard's votes in one plane, even counts per plane, fewest moves, even counts over all planes, and the rendezvous order.
 
 mod flow;
 #[cfg(test)]
@@ -10,9 +10,9 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use throng_protocol::ids::{NodeId, Region};
-use throng_protocol::placement::{Plane, ShardInfo, rendezvous};
+use throng_protocol::placement::{Placement, Plane, ShardInfo, rendezvous};
 
-use crate::limits::META_VOTERS_MAX;
+use crate::limits::{META_VOTERS_MAX, REPLICAS_MIN};
 use flow::{Network, SINK, Vertex};
 
 /// The weights of the goals. No sum of costs reaches the next weight.
@@ -28,6 +28,8 @@ pub(super) struct Planner<'a> {
     pub zones: &'a BTreeMap<NodeId, Region>,
     /// The nodes that may keep replicas, but get no new ones.
     pub unavailable: &'a BTreeSet<NodeId>,
+    /// The roles of the nodes and the pools of the shards.
+    pub placement: &'a Placement,
     pub replicas: usize,
 }
 
@@ -74,20 +76,13 @@ impl Planner<'_> {
             })
             .sum()
         };
-        let count = match plane {
-            // An even number of voters tolerates no more failures than one less.
-            Plane::Meta => (self.nodes.len().saturating_sub(1) | 1).min(META_VOTERS_MAX),
-            _ => self.replicas,
-        };
-        let choices = shards.iter().map(|shard| {
-            let mut candidates = rendezvous(shard.id, self.nodes, self.nodes.len());
-            candidates.retain(|node| !self.unavailable.contains(node) || shard.voters.contains(node));
-            Choice {
-                candidates,
-                current: &shard.voters,
+        let voters = match shards {
+            [meta] if plane == Plane::Meta => vec![self.meta_voters(meta, |node| load(node, usize::MAX))?],
+            _ => {
+                let choices = shards.iter().map(|shard| self.choice(shard));
+                self.assign(choices.collect(), self.replicas, |node| load(node, usize::MAX))?
             }
-        });
-        let voters = self.assign(choices.collect(), count, |node| load(node, usize::MAX))?;
+        };
         let choices = shards.iter().zip(&voters).map(|(shard, voters)| Choice {
             candidates: voters.clone(),
             current: shard.voters.get(..1).unwrap_or_default(),
@@ -106,6 +101,113 @@ impl Planner<'_> {
                 }
             });
         Some(planned.collect())
+    }
+
+    fn choice<'s>(&self, shard: &'s ShardInfo) -> Choice<'s> {
+        let mut candidates = rendezvous(shard.id, self.nodes, self.nodes.len());
+        candidates.retain(|node| {
+            self.placement.admits(*node, shard)
+                && (!self.unavailable.contains(node) || shard.voters.contains(node))
+        });
+        Choice {
+            candidates,
+            current: &shard.voters,
+        }
+    }
+
+    /// A flow cannot spread over zones and planes at once, so its result is improved by swapping one or two voters at a time.
+    fn meta_voters(&self, meta: &ShardInfo, load: impl Fn(NodeId) -> i128) -> Option<Vec<NodeId>> {
+        let candidates = self.choice(meta).candidates;
+        // An even number of voters tolerates no more failures than one less.
+        let count = (candidates.len().saturating_sub(1) | 1).clamp(REPLICAS_MIN as usize, META_VOTERS_MAX);
+        let mut voters = self.assign(vec![self.choice(meta)], count, load)?.pop()?;
+        let cost = |voters: &Vec<NodeId>| {
+            let moves = voters.iter().filter(|node| !meta.voters.contains(node)).count();
+            (
+                self.zone_conflicts(voters),
+                self.role_excess(voters),
+                self.plane_excess(voters),
+                moves,
+            )
+        };
+        let swaps = |voters: &Vec<NodeId>| {
+            // Nodes that are alike cost the same, so one of each kind is tried.
+            let mut kinds = BTreeSet::new();
+            let outside = candidates.iter().filter(|node| {
+                let kind = (
+                    self.zones.get(node),
+                    self.placement.roles.get(node),
+                    meta.voters.contains(node),
+                );
+                !voters.contains(node) && kinds.insert(kind)
+            });
+            let pairs = outside.flat_map(|new| voters.iter().map(move |old| (old, new)));
+            let swap = |(old, new)| {
+                voters
+                    .iter()
+                    .filter(|node| *node != old)
+                    .chain([new])
+                    .copied()
+                    .collect()
+            };
+            pairs.map(swap).collect::<Vec<Vec<NodeId>>>()
+        };
+        loop {
+            let once = swaps(&voters);
+            match once
+                .iter()
+                .cloned()
+                .chain(once.iter().flat_map(swaps))
+                .min_by_key(cost)
+            {
+                Some(better) if cost(&better) < cost(&voters) => voters = better,
+                _ => {
+                    return Some(
+                        candidates
+                            .iter()
+                            .copied()
+                            .filter(|node| voters.contains(node))
+                            .collect(),
+                    );
+                }
+            }
+        }
+    }
+
+    /// The number of pairs of voters that share a zone.
+    fn zone_conflicts(&self, voters: &[NodeId]) -> usize {
+        let zones: Vec<&Region> = voters.iter().filter_map(|node| self.zones.get(node)).collect();
+        let earlier = |(index, zone)| zones.iter().take(index).filter(|other| *other == zone).count();
+        zones.iter().enumerate().map(earlier).sum()
+    }
+
+    /// The votes that the nodes of one declared role have beyond a minority. Beside nodes that hold all planes, some plane may
+    /// have a majority in any case, but its dedicated nodes need not.
+    fn role_excess(&self, voters: &[NodeId]) -> usize {
+        let roles = || voters.iter().filter_map(|node| self.placement.roles.get(node));
+        let votes = roles().map(|role| roles().filter(|other| *other == role).count());
+        votes.max().unwrap_or(0).saturating_sub(voters.len() / 2)
+    }
+
+    /// The votes that the nodes of each plane have beyond a minority, summed over the planes.
+    fn plane_excess(&self, voters: &[NodeId]) -> usize {
+        let excess = |plane| {
+            let holds = |node: &&NodeId| {
+                self.placement
+                    .roles
+                    .get(node)
+                    .is_none_or(|role| role.admits(plane, None))
+            };
+            voters
+                .iter()
+                .filter(holds)
+                .count()
+                .saturating_sub(voters.len() / 2)
+        };
+        [Plane::Management, Plane::Message, Plane::Session]
+            .map(excess)
+            .iter()
+            .sum()
     }
 
     /// Picks `count` candidates of each choice. Flow runs from a shard through one of its zones to a node.

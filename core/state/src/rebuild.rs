@@ -267,6 +267,8 @@ impl Remains {
         map.version = skip_ahead(map.version);
         let mut placement = Placement::default();
         (placement.closed, placement.last_added) = (self.placement.closed, self.placement.last_added);
+        (placement.pools, placement.tenants) = (self.placement.pools, self.placement.tenants);
+        placement.pools.retain(|shard, _| map.shard(*shard).is_some());
         let now_ms = incarnation::start_ms(incarnation.number().into());
         self.channels.keep_later_retention(&self.outboxes, &self.inboxes);
         self.channels.settle(&self.created, &self.inboxes, now_ms);

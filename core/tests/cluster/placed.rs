@@ -101,7 +101,7 @@ async fn a_channel_recreated_on_an_added_shard_has_fences_push_and_erasure() {
 
     let before: Vec<ShardId> = edge.map().await.shard_ids(Plane::Message).collect();
     let total = u32::try_from(before.len() + 1).unwrap();
-    let map = change(&cluster, ShardsChange::Add { total }).await;
+    let map = change(&cluster, ShardsChange::Add { total, pool: None }).await;
     for &shard in &before {
         change(&cluster, ShardsChange::SetClosed { shard, closed: true }).await;
     }

@@ -24,7 +24,7 @@ impl TestCluster {
         cluster
     }
 
-    async fn ask_shards(
+    pub async fn ask_shards(
         &self,
         change: Option<ShardsChange>,
         dry_run: bool,
@@ -138,7 +138,9 @@ async fn a_dead_node_is_replaced_by_one_that_learns_the_added_shards() {
     let mut cluster = TestCluster::placed(4).await;
     let mut writer = Writer::new(&cluster).await;
     writer.write(10).await;
-    let report = cluster.change_shards(ShardsChange::Add { total: 4 }).await;
+    let report = cluster
+        .change_shards(ShardsChange::Add { total: 4, pool: None })
+        .await;
     assert_eq!(report.map.shard(ShardId(104)).unwrap().voters.len(), 3);
     cluster.prepare_another();
     cluster.configs[4].shards.session = 3;
@@ -201,7 +203,13 @@ async fn refused_changes_and_dry_runs_leave_the_map_alone() {
             },
             "no replication factor",
         ),
-        (ShardsChange::Add { total: u32::MAX }, "98 are left"),
+        (
+            ShardsChange::Add {
+                total: u32::MAX,
+                pool: None,
+            },
+            "98 are left",
+        ),
         (close(1), "no message shard 1"),
         (close(102), "last open message shard"),
     ] {

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{ShardsChange, ShardsReport};
 use crate::encoding::Since;
 use crate::ids::{NodeId, Region, ShardId};
+use crate::placement::NodeRole;
 
 /// What is asked with [`NodeRequest::Nodes`](super::NodeRequest::Nodes).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -151,6 +152,9 @@ pub struct NodeGroups {
     /// The new shards that it leads and that are ready to enter the map.
     #[serde(with = "Since::<3>")]
     pub formed: Vec<ShardId>,
+    /// The role that its settings declare.
+    #[serde(with = "Since::<3>")]
+    pub role: NodeRole,
 }
 
 /// Who has a vote in a shard's group, as a node knows it.

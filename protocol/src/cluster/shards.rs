@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::encoding;
-use crate::ids::{NodeId, ShardId};
-use crate::placement::{ClusterMap, Placement};
+use crate::ids::{NodeId, PoolId, ShardId};
+use crate::placement::{ClusterMap, Placement, Tenant};
 
 /// A change of the shards or their replicas.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,8 +29,10 @@ pub enum ShardsChange {
     },
     /// Adds message shards.
     Add {
-        /// The number of message shards afterwards, so that a retry adds none.
+        /// The number of all message shards afterwards, so that a retry adds none.
         total: u32,
+        /// The pool of the new shards.
+        pool: Option<PoolId>,
     },
     /// Closes a message shard to new channels, or reopens it.
     SetClosed {
@@ -39,6 +41,15 @@ pub enum ShardsChange {
         /// Whether it is closed afterwards.
         closed: bool,
     },
+    /// Directs the new channels of an app or group to a pool.
+    Assign {
+        /// The app or group.
+        tenant: Tenant,
+        /// `None` removes its assignment.
+        pool: Option<PoolId>,
+    },
+    /// Turns the shards of a pool without tenants into closed shared ones. The next balance moves them off the pool's nodes.
+    Dissolve(PoolId),
 }
 
 /// The wanted and the actual placement of all shards. In the reply to a change or a dry run, the wanted one is the plan.
@@ -47,13 +58,27 @@ pub struct ShardsReport {
     /// The wanted voters of each shard.
     #[serde(with = "encoding::ClusterMap")]
     pub map: ClusterMap,
-    /// The placement record of that map.
+    /// The placement record of that map. Without a change, the meta leader reports the roles that the nodes declare now.
     pub placement: Placement,
     /// The actual voters of each shard that has a leader, the leader first.
     pub voters: BTreeMap<ShardId, Vec<NodeId>>,
 }
 
 impl ShardsReport {
+    /// Whether a shard is placed in a pool and has lost its quorum there.
+    pub fn is_stranded(&self, shard: ShardId) -> bool {
+        let Placement {
+            replicas,
+            pools,
+            moving,
+            ..
+        } = &self.placement;
+        replicas.is_some()
+            && pools.contains_key(&shard)
+            && !moving.contains_key(&shard)
+            && !self.voters.contains_key(&shard)
+    }
+
     /// Whether a node votes in exactly the shards in which the map wants it to.
     pub fn is_in_place(&self, node: NodeId) -> bool {
         self.map.shards.iter().all(|shard| {
@@ -61,7 +86,7 @@ impl ShardsReport {
                 .voters
                 .get(&shard.id)
                 .is_some_and(|voters| voters.contains(&node));
-            votes == shard.voters.contains(&node)
+            votes == shard.voters.contains(&node) || self.is_stranded(shard.id)
         })
     }
 }

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::ids::{NodeId, Region, ShardId};
+use super::{NodeRole, ShardInfo, Tenant};
+use crate::ids::{AppId, GroupId, NodeId, PoolId, Region, ShardId};
 
 /// The placement record. The meta shard commits it together with a map, whose version covers both.
 ///
@@ -24,9 +25,31 @@ pub struct Placement {
     pub last_added: Option<ShardId>,
     /// The message shards that get no new channels.
     pub closed: BTreeSet<ShardId>,
+    /// The nodes that do not have the default role, as of the last change.
+    pub roles: BTreeMap<NodeId, NodeRole>,
+    /// The message shards that belong to a pool.
+    pub pools: BTreeMap<ShardId, PoolId>,
+    /// The apps and groups whose new channels go to a pool.
+    pub tenants: BTreeMap<Tenant, PoolId>,
 }
 
 impl Placement {
+    /// The pool for a group's new channels. The group's own assignment overrides its app's.
+    pub fn pool_of(&self, app: &AppId, group: &GroupId) -> Option<&PoolId> {
+        [Some(group.clone()), None].into_iter().find_map(|group| {
+            let app = app.clone();
+            self.tenants.get(&Tenant { app, group })
+        })
+    }
+
+    /// Whether a node's role allows it a vote in a shard.
+    pub fn admits(&self, node: NodeId, shard: &ShardInfo) -> bool {
+        let pool = self.pools.get(&shard.id);
+        self.roles
+            .get(&node)
+            .map_or(pool.is_none(), |role| role.admits(shard.plane, pool))
+    }
+
     /// Whether a change is in progress.
     pub fn is_changing(&self) -> bool {
         !self.moving.is_empty() || !self.forming.is_empty()

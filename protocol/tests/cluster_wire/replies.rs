@@ -160,6 +160,7 @@ fn node() -> Vec<Reply> {
         }),
         Reply::DeliverFrom { expected: 4 },
         Reply::Delivered { count: 2 },
+        Reply::GrantLifetime { seconds: 3_600 },
         Reply::Removed {
             removed: 2,
             version: 9,
@@ -709,6 +710,7 @@ fn nodes() -> Vec<NodesReply> {
             zone: Some(crate::shards::zone()),
             shards: vec![ShardId(1), SHARD],
             formed: vec![ShardId(102)],
+            role: throng_protocol::placement::NodeRole::Pool(crate::shards::pool()),
         }),
         NodesReply::MapVersion(3),
         NodesReply::Drained(vec![SHARD]),

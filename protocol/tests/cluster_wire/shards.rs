@@ -2,7 +2,7 @@
 
 use throng_protocol::cluster::*;
 use throng_protocol::ids::*;
-use throng_protocol::placement::{ClusterMap, NodeInfo, Placement};
+use throng_protocol::placement::{ClusterMap, NodeInfo, NodeRole, Placement, Tenant};
 
 use crate::sample::Samples;
 use crate::values::*;
@@ -16,7 +16,15 @@ pub fn add(samples: &mut Samples) {
             from: NodeId(2),
             to: NodeId(4),
         },
-        ShardsChange::Add { total: 6 },
+        ShardsChange::Add {
+            total: 6,
+            pool: Some(pool()),
+        },
+        ShardsChange::Assign {
+            tenant: tenant(),
+            pool: Some(pool()),
+        },
+        ShardsChange::Dissolve(pool()),
         ShardsChange::SetClosed { shard, closed: true },
     ];
     samples.requests(changes, |change| {
@@ -52,6 +60,15 @@ pub fn add(samples: &mut Samples) {
     samples.messages(vec![LogEnd { term: 2, index: 20 }]);
 }
 
+pub fn pool() -> PoolId {
+    PoolId::new("gold").unwrap()
+}
+
+fn tenant() -> Tenant {
+    let (app, group) = (app(), Some(group()));
+    Tenant { app, group }
+}
+
 pub fn zone() -> Region {
     Region::new("zone-a").unwrap()
 }
@@ -64,6 +81,13 @@ pub fn report() -> Box<ShardsReport> {
     placement.forming.insert(ShardId(102), vec![NodeId(1)]);
     placement.last_added = Some(ShardId(102));
     placement.closed.insert(SHARD);
+    placement.roles = [
+        (NodeId(1), NodeRole::default()),
+        (NodeId(2), NodeRole::Pool(pool())),
+    ]
+    .into();
+    placement.pools.insert(SHARD, pool());
+    placement.tenants.insert(tenant(), pool());
     let node = NodeInfo {
         id: NodeId(1),
         address: "core-1:7600".into(),

@@ -88,7 +88,10 @@ pub async fn start_move(context: &Context, turn: u64, random: &mut StdRng) -> Re
 /// Starts to add a message shard; `false` if that is not possible now.
 pub async fn start_add(host: &dyn Host) -> Result<bool, Error> {
     let total = of_plane(&host.shards().await?.map, Plane::Message).count() as u32 + 1;
-    Ok(host.change_shards(ShardsChange::Add { total }).await?.is_ok())
+    Ok(host
+        .change_shards(ShardsChange::Add { total, pool: None })
+        .await?
+        .is_ok())
 }
 
 /// Keeps the senders going until the change is complete. The last `kept` messages are left for later faults.
@@ -115,7 +118,7 @@ pub async fn create_on_added_shard(
     };
     let old: Vec<ShardId> = of_plane(&host.shards().await?.map, Plane::Message).collect();
     let total = old.len() as u32 + 1;
-    apply(host, ShardsChange::Add { total }, patience).await?;
+    apply(host, ShardsChange::Add { total, pool: None }, patience).await?;
     for &shard in &old {
         apply(host, ShardsChange::SetClosed { shard, closed: true }, patience).await?;
     }

@@ -98,9 +98,12 @@ impl Survey {
         voters.into_iter()
     }
 
-    /// Whether every shard has a leader, and `node` votes in none.
+    /// Whether every shard has a leader or is stranded elsewhere, and `node` votes in none.
     pub fn is_without(&self, node: NodeId) -> bool {
-        self.groups().len() == self.map.shards.len() && self.voters().all(|voter| voter != node)
+        let mut stranded = self.stranded();
+        stranded.retain(|shard| !shard.voters.contains(&node));
+        self.groups().len() + stranded.len() == self.map.shards.len()
+            && self.voters().all(|voter| voter != node)
     }
 
     /// The obstacle to a feature that needs a higher cluster version.
@@ -149,7 +152,7 @@ impl Survey {
             version: self.map.version,
             shards: u32::try_from(self.map.shards.len()).unwrap_or(u32::MAX),
             nodes: nodes.into_iter().map(standing).collect(),
-            placed: self.placement.replicas.map(|_| Box::new(self.shards_report())),
+            placed: self.placement.replicas.map(|_| Box::new(self.declared_report())),
         }
     }
 
@@ -320,13 +323,13 @@ impl Survey {
     /// Checks that every Raft group matches the map, ignoring a pending change of the node `except`.
     pub(super) fn check_settled(&self, except: Option<NodeId>) -> Result<(), Hindrance> {
         let report = self.report();
-        let groups = self.groups();
+        let shards = self.shards_report();
         let leaderless: Vec<ShardId> = self
             .map
             .shards
             .iter()
             .map(|shard| shard.id)
-            .filter(|id| !groups.contains_key(id))
+            .filter(|id| !shards.voters.contains_key(id) && !shards.is_stranded(*id))
             .collect();
         if !leaderless.is_empty() {
             return Err(hindrance(

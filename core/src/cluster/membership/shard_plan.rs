@@ -3,15 +3,16 @@
 use std::collections::BTreeMap;
 
 use throng_protocol::cluster::{GroupMembers, Hindrance, ShardsChange, ShardsReport};
-use throng_protocol::ids::{NodeId, Region, ShardId};
+use throng_protocol::ids::{NodeId, PoolId, Region, ShardId};
 use throng_protocol::placement::{ClusterMap, Plane, SHARDS_PER_PLANE_MAX, ShardInfo, rendezvous};
 
-use super::plan::{Survey, hindrance, named};
+use super::plan::{Survey, concurrent_change, hindrance, named};
+use super::pool_plan;
 use crate::cluster::planner::Planner;
 use crate::limits::REPLICAS_MIN;
 use crate::text::{NAMED_MAX, list};
 
-type Checked = Result<(), Hindrance>;
+pub(super) type Checked = Result<(), Hindrance>;
 
 /// Whether two lists of distinct nodes are equal apart from their order.
 pub(super) fn same_nodes(one: &[NodeId], other: &[NodeId]) -> bool {
@@ -40,7 +41,11 @@ impl Survey {
         match *change {
             ShardsChange::Balance { replicas } => self.balance(&mut plan, replicas)?,
             ShardsChange::Move { shard, from, to } => self.move_replica(&mut plan, shard, from, to)?,
-            ShardsChange::Add { total } => self.add_shards(&mut plan, total)?,
+            ShardsChange::Add { total, ref pool } => self.add_shards(&mut plan, total, pool.as_ref())?,
+            ShardsChange::Assign { ref tenant, ref pool } => {
+                pool_plan::assign(&mut plan, tenant, pool.as_ref())?
+            }
+            ShardsChange::Dissolve(ref pool) => pool_plan::dissolve(&mut plan, pool)?,
             ShardsChange::SetClosed { shard, closed } => self.set_closed(&mut plan, shard, closed)?,
         }
         if plan.map != self.map || plan.placement != self.placement {
@@ -55,7 +60,12 @@ impl Survey {
             map,
             ..self.shards_report()
         };
+        let declared = self.roles(&plan.map).into_iter();
+        plan.placement
+            .roles
+            .extend(declared.filter(|(node, _)| !self.map.has(*node)));
         self.replan(&mut plan, replicas)?;
+        pool_plan::forget_former_roles(&mut plan);
         Ok(plan)
     }
 
@@ -75,12 +85,13 @@ impl Survey {
             return Ok(());
         }
         self.check_settled(None)?;
-        self.check_available(&self.ids())?;
+        self.check_available(&self.shared_nodes())?;
+        plan.placement.roles = self.roles(&self.map);
         self.replan(plan, replicas)
     }
 
     fn is_balanced(&self, replicas: u32) -> bool {
-        let planned = self.run_planner(&self.map, replicas, &self.map.shards, &[]);
+        let planned = self.run_planner(&self.declared_report(), replicas, &self.map.shards, &[]);
         planned.is_ok_and(|planned| planned == self.map.shards)
     }
 
@@ -90,8 +101,20 @@ impl Survey {
             voters: plan.voters.get(&shard.id).cloned().unwrap_or_default(),
             ..shard.clone()
         });
-        let actual: Vec<ShardInfo> = actual.collect();
-        plan.map.shards = self.run_planner(&plan.map, replicas, &actual, &[])?;
+        let actual: Vec<ShardInfo> = actual.filter(|shard| !plan.is_stranded(shard.id)).collect();
+        let stranded = self.stranded();
+        let stays = |node: &NodeId| plan.map.has(*node);
+        if let Some(shard) = stranded.iter().find(|shard| !shard.voters.iter().all(stays)) {
+            return Err(pool_plan::no_quorum(shard));
+        }
+        let mut constraints = plan.clone();
+        for shard in actual
+            .iter()
+            .filter(|shard| self.awaits_pool(plan, shard, replicas))
+        {
+            constraints.placement.pools.remove(&shard.id);
+        }
+        plan.map.shards = self.run_planner(&constraints, replicas, &actual, &stranded)?;
         plan.placement.replicas = Some(replicas);
         plan.placement.zones = self.zones(&plan.map);
         plan.placement.moving.clear();
@@ -101,12 +124,14 @@ impl Survey {
                 plan.placement.moving.insert(before.id, before.voters);
             }
         }
+        plan.map.shards.extend(stranded);
+        plan.map.shards.sort_by_key(|shard| shard.id);
         Ok(())
     }
 
     fn run_planner(
         &self,
-        map: &ClusterMap,
+        ShardsReport { map, placement, .. }: &ShardsReport,
         replicas: u32,
         shards: &[ShardInfo],
         fixed: &[ShardInfo],
@@ -121,8 +146,12 @@ impl Survey {
                 "add core nodes first: `throng ctl node add`",
             ));
         }
+        for shard in shards {
+            pool_plan::check_enough_nodes(placement, &nodes, shard, replicas)?;
+        }
         let unavailable = self.unavailable(&nodes);
         let planner = Planner {
+            placement,
             nodes: &nodes,
             zones: &self.zones(map),
             unavailable: &unavailable.iter().copied().collect(),
@@ -185,6 +214,7 @@ impl Survey {
             return Err(still_moving(&[shard]));
         }
         if !actual.contains(&to) {
+            pool_plan::check_target(&plan.placement, to, self.map.shard(shard))?;
             self.check_available(&[to])?;
         }
         self.check_majority(voters)?;
@@ -195,13 +225,15 @@ impl Survey {
         Ok(())
     }
 
-    fn add_shards(&self, plan: &mut ShardsReport, total: u32) -> Checked {
+    fn add_shards(&self, plan: &mut ShardsReport, total: u32, pool: Option<&PoolId>) -> Checked {
         let existing = self.message_shards().count() + self.placement.forming.len();
         let missing = total.saturating_sub(u32::try_from(existing).unwrap_or(u32::MAX));
-        if missing == 0 {
-            return Ok(());
-        }
         let last = self.message_shards().chain(self.placement.last_added).max();
+        if missing == 0 {
+            // A retry, unless another operator has added shards to another pool.
+            let is_same_pool = last.and_then(|last| self.placement.pools.get(&last)) == pool;
+            return is_same_pool.then_some(()).ok_or_else(concurrent_change);
+        }
         let last = last.map_or(SHARDS_PER_PLANE_MAX, |shard| shard.0);
         let room = (2 * SHARDS_PER_PLANE_MAX).saturating_sub(last);
         if missing > room {
@@ -212,16 +244,26 @@ impl Survey {
         }
         let nodes = self.ids();
         self.check_settled(None)?;
-        self.check_available(&nodes)?;
+        self.check_available(&self.shared_nodes())?;
         let everywhere = |id| ShardInfo {
             id,
             plane: Plane::Message,
             voters: rendezvous(id, &nodes, nodes.len()),
         };
         let mut added: Vec<ShardInfo> = (last + 1..=last + missing).map(ShardId).map(everywhere).collect();
-        if let Some(replicas) = self.placement.replicas {
-            added = self.run_planner(&self.map, replicas, &added, &self.map.shards)?;
+        if let Some(pool) = pool {
+            self.placement.replicas.ok_or_else(not_balanced)?;
+            pool_plan::check_known(&plan.placement, pool)?;
+            plan.placement
+                .pools
+                .extend(added.iter().map(|shard| (shard.id, pool.clone())));
         }
+        if let Some(replicas) = self.placement.replicas {
+            added = self.run_planner(plan, replicas, &added, &self.map.shards)?;
+        }
+        added
+            .iter()
+            .try_for_each(|shard| self.check_available(&shard.voters))?;
         plan.placement.forming = added.into_iter().map(|shard| (shard.id, shard.voters)).collect();
         plan.placement.last_added = Some(ShardId(last + missing));
         Ok(())
@@ -231,18 +273,12 @@ impl Survey {
         if self.message_shards().all(|known| known != shard) {
             return Err(unknown_shard("message shard", shard));
         }
-        let closed = &mut plan.placement.closed;
-        match is_closed {
-            true => closed.insert(shard),
-            false => closed.remove(&shard),
-        };
-        if self.message_shards().all(|known| closed.contains(&known)) {
-            return Err(hindrance(
-                format!("shard {shard} is the last open message shard, and new channels need one"),
-                "add or open another one first: `throng ctl shards add --message 1`",
-            ));
+        if is_closed {
+            plan.placement.closed.insert(shard);
+            return pool_plan::check_one_is_open(plan, shard);
         }
-        Ok(())
+        plan.placement.closed.remove(&shard);
+        pool_plan::check_may_open(plan, shard)
     }
 
     fn message_shards(&self) -> impl Iterator<Item = ShardId> {
@@ -278,7 +314,7 @@ impl Survey {
     }
 }
 
-fn not_balanced() -> Hindrance {
+pub(super) fn not_balanced() -> Hindrance {
     hindrance(
         "every core node holds every shard, because no replication factor was chosen yet",
         "choose one with `throng ctl shards balance --replicas 3`",

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use throng_protocol::cluster::{NodesReply, Refusal, ShardsChange, ShardsReport};
-use throng_protocol::ids::{NodeId, ShardId};
+use throng_protocol::ids::{AppId, NodeId, ShardId};
 use throng_protocol::placement::{META_SHARD, Plane, ShardInfo};
-use throng_state::Reply;
 use throng_state::command::{Command, MetaCommand};
+use throng_state::{Reply, query};
 use tokio::time::{Instant, sleep};
 
-use super::plan::{Survey, concurrent_change};
+use super::plan::{Survey, concurrent_change, hindrance};
 use super::shard_plan::same_nodes;
 use super::{commit, confirmed_state, survey};
 use crate::cluster::Cluster;
@@ -45,8 +45,15 @@ async fn attempt(
     let state = confirmed_state(cluster).await?;
     let seen = survey(cluster, &state).await;
     let plan = match change {
-        None => Ok(seen.shards_report()),
+        None => Ok(seen.declared_report()),
         Some(_) if !state.level.places_shards() => Err(seen.upgrade_unfinished("placing shards")),
+        Some(ShardsChange::Assign {
+            tenant,
+            pool: Some(_),
+        }) if !has_app(cluster, &tenant.app)? => Err(hindrance(
+            format!("the cluster has no app {}", tenant.app),
+            "`throng ctl app list` shows the apps",
+        )),
         Some(change) => seen.plan_shards(change),
     };
     let plan = match plan {
@@ -65,6 +72,13 @@ async fn attempt(
         );
     }
     Ok(Some(NodesReply::Shards(Box::new(plan))))
+}
+
+fn has_app(cluster: &Cluster, app: &AppId) -> Result<bool, Refusal> {
+    Ok(cluster
+        .replica(META_SHARD)?
+        .read(|view| query::app_keys(view, app))?
+        .is_some())
 }
 
 /// The command that puts a plan into effect.
@@ -160,9 +174,11 @@ fn progress(seen: &Survey, waiting: &mut BTreeMap<ShardId, Instant>, awaits_lead
         } else if keeps_waiting(id, FORMING_TIMEOUT) {
             plan.placement.forming.insert(id, voters);
         } else {
+            plan.placement.pools.remove(&id);
             tracing::warn!(shard = %id, "a new shard did not form in time and is abandoned: check its nodes, and add it again");
         }
     }
+    super::pool_plan::forget_former_roles(&mut plan);
     plan.map.shards.sort_by_key(|shard| shard.id);
     plan
 }

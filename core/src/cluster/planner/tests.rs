@@ -1,6 +1,7 @@
 //! The planner's goals, over all small clusters.
 
-use throng_protocol::placement::{ClusterMap, NodeInfo};
+use throng_protocol::ids::{PoolId, ShardId};
+use throng_protocol::placement::{ClusterMap, DataPlane, NodeInfo, NodeRole};
 
 use super::*;
 
@@ -33,6 +34,7 @@ fn with_planner<T>(nodes: u64, zones: u64, unavailable: &[u64], run: impl FnOnce
         nodes: &ids(nodes),
         zones: &ids(nodes).into_iter().filter_map(zone).collect(),
         unavailable: &unavailable.iter().copied().map(NodeId).collect(),
+        placement: &Placement::default(),
         replicas: 3,
     })
 }
@@ -131,4 +133,97 @@ fn an_unavailable_node_gets_no_new_replica() {
         with_planner(3, 0, &[3], |planner| planner.plan(&everywhere(2, 6), &[])),
         None
     );
+}
+
+#[test]
+fn roles_are_obeyed_and_no_plane_or_zone_has_a_majority_of_the_meta_shard() {
+    let gold = PoolId::new("gold").unwrap();
+    for (sizes, zones) in [
+        ([3, 3, 3], 0),
+        ([3, 3, 3], 3),
+        ([3, 12, 3], 3),
+        ([4, 9, 3], 0),
+        ([6, 3, 5], 4),
+    ] {
+        let planes = DataPlane::ALL.map(|plane| NodeRole::Shared([plane].into()));
+        let roles = planes
+            .iter()
+            .zip(sizes)
+            .flat_map(|(role, size)| vec![role.clone(); size]);
+        let mut placement = Placement::default();
+        placement.roles = (1..)
+            .map(NodeId)
+            .zip(roles.chain(vec![NodeRole::Pool(gold.clone()); 3]))
+            .collect();
+        placement.pools.insert(ShardId(104), gold.clone());
+        let (nodes, placement) = (placement.roles.len() as u64, &placement);
+        let with_roles = |shards: &[ShardInfo]| {
+            with_planner(nodes, zones, &[], |planner| {
+                Planner { placement, ..planner }.plan(shards, &[]).unwrap()
+            })
+        };
+        for start in [
+            everywhere(3, 4),
+            everywhere(nodes, 4),
+            plan(nodes, zones, &everywhere(nodes, 4)),
+        ] {
+            let planned = with_roles(&start);
+            assert_eq!(with_roles(&planned), planned);
+            for shard in &planned[1..] {
+                let wanted = match shard.id.0 {
+                    104 => NodeRole::Pool(gold.clone()),
+                    id => planes[id as usize / 100].clone(),
+                };
+                assert!(
+                    shard.voters.iter().all(|node| placement.roles[node] == wanted),
+                    "{shard:?}"
+                );
+            }
+            let meta = &planned[0].voters;
+            let mut votes = planes
+                .each_ref()
+                .map(|role| meta.iter().filter(|node| placement.roles[node] == *role).count());
+            votes.sort_unstable();
+            assert_eq!(votes, [1, 2, 2], "{sizes:?}: {meta:?}");
+            assert!((0..zones).all(|zone| meta.iter().filter(|node| node.0 % zones == zone).count() <= 2));
+        }
+    }
+}
+
+#[test]
+fn a_majority_that_only_two_swaps_remove_is_removed() {
+    let zones = "aaaaabbbc"
+        .chars()
+        .map(|zone| Region::new(&zone.to_string()).unwrap());
+    let role = |node: NodeId| NodeRole::Shared([DataPlane::ALL[(node.0 as usize - 1) / 3]].into());
+    let mut placement = Placement::default();
+    placement.roles = ids(9).into_iter().map(|node| (node, role(node))).collect();
+    let (zones, placement) = (&ids(9).into_iter().zip(zones).collect(), &placement);
+    let mut shards = everywhere(9, 3);
+    shards[0].voters = [4, 5, 7, 8, 9].map(NodeId).into();
+    with_planner(9, 0, &[], |planner| {
+        let planner = Planner {
+            zones,
+            placement,
+            ..planner
+        };
+        assert_eq!(
+            planner.plane_excess(&planner.plan(&shards, &[]).unwrap()[0].voters),
+            0
+        );
+    });
+}
+
+#[test]
+fn dedicated_nodes_get_no_majority_beside_nodes_that_hold_all_planes() {
+    let role = NodeRole::Shared([DataPlane::Management].into());
+    let mut placement = Placement::default();
+    placement.roles = ids(3).into_iter().map(|node| (node, role.clone())).collect();
+    let placement = &placement;
+    let planned = with_planner(8, 0, &[], |planner| {
+        Planner { placement, ..planner }
+            .plan(&everywhere(3, 3), &[])
+            .unwrap()
+    });
+    assert_eq!(planned[0].voters.iter().filter(|node| node.0 <= 3).count(), 2);
 }

@@ -1,9 +1,9 @@
 //! The placement record, and the generations of replicas.
 
 use throng_protocol::code::Code;
-use throng_protocol::ids::{NodeId, Region, ShardId};
+use throng_protocol::ids::{AppId, NodeId, PoolId, Region, ShardId};
 use throng_protocol::model::Level;
-use throng_protocol::placement::{Placement, Plane};
+use throng_protocol::placement::{NodeRole, Placement, Plane, Tenant};
 use throng_state::command::MetaCommand;
 use throng_state::testing::MapView;
 use throng_state::{Command, Reply, query};
@@ -21,6 +21,15 @@ pub fn placement() -> Placement {
     placement.forming.insert(ShardId(103), vec![NodeId(1)]);
     placement.last_added = Some(ShardId(103));
     placement.closed.insert(ShardId(102));
+    let pool = PoolId::new("gold").expect("valid");
+    let (app, group) = (AppId::new("shop").expect("valid"), None);
+    placement.roles = [
+        (NodeId(1), NodeRole::default()),
+        (NodeId(2), NodeRole::Pool(pool.clone())),
+    ]
+    .into();
+    placement.pools.insert(ShardId(101), pool.clone());
+    placement.tenants.insert(Tenant { app, group }, pool);
     placement
 }
 

@@ -476,6 +476,8 @@ fn the_placement_is_reset_and_a_shard_that_management_uses_enters_the_map() {
     let (mut backup, added, node) = (Backup::new(), ShardId(104), NodeId(1));
     let mut expected = Placement::default();
     expected.closed.insert(MESSAGE);
+    let Placement { pools, tenants, .. } = crate::placement::placement();
+    (expected.pools, expected.tenants) = (pools, tenants);
     let mut placement = Box::new(expected.clone());
     placement.replicas = Some(3);
     placement.moving.insert(MESSAGE, vec![node]);
