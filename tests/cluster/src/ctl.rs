@@ -12,7 +12,7 @@ use crate::process::Binary;
 use crate::system::System;
 
 /// The operator's command line for one system.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Ctl {
     binary: Binary,
     cluster: PathBuf,
@@ -21,9 +21,14 @@ pub struct Ctl {
 impl Ctl {
     /// Does not borrow the system, whose nodes can be killed meanwhile.
     pub fn of(system: &System) -> Self {
+        Self::new(system.binary(), system.cluster())
+    }
+
+    /// For the `cluster.json` in a directory.
+    pub fn new(binary: &Binary, cluster: PathBuf) -> Self {
         Self {
-            binary: system.binary().clone(),
-            cluster: system.cluster(),
+            binary: binary.clone(),
+            cluster,
         }
     }
 

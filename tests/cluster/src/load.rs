@@ -3,9 +3,10 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use sha2::{Digest, Sha256};
@@ -41,8 +42,22 @@ pub struct Load {
     /// The channels' names.
     pub channels: Vec<String>,
     clients: Vec<Client>,
+    timings: Arc<Mutex<Vec<Timing>>>,
     senders: JoinSet<()>,
     stop: watch::Sender<bool>,
+}
+
+/// The timing of an acked send, including its retries.
+#[derive(Debug, Clone, Copy)]
+pub struct Timing {
+    /// The index of its sender.
+    pub user: usize,
+    /// The index of its channel.
+    pub channel: usize,
+    /// The first attempt.
+    pub sent: Instant,
+    /// The arrival of the ack.
+    pub acked: Instant,
 }
 
 impl Load {
@@ -54,6 +69,20 @@ impl Load {
         channels: Vec<String>,
         seed: u64,
     ) -> Result<Self> {
+        let mut clients = Vec::new();
+        for user in 0..users {
+            clients.push(sdk::connect(binary, cluster, &format!("user-{user}"), user).await?);
+        }
+        Self::paced(clients, channels, PACE, seed).await
+    }
+
+    /// Like [`Self::start`], with the clients of `user-0`, `user-1` and so on. Each sends to each channel once per `pace`.
+    pub async fn paced(
+        clients: Vec<Client>,
+        channels: Vec<String>,
+        pace: Duration,
+        seed: u64,
+    ) -> Result<Self> {
         let group = GroupId::new(GROUP).context("naming the group")?;
         let names: Vec<ChannelId> = channels
             .iter()
@@ -62,12 +91,12 @@ impl Load {
         let mut load = Self {
             ledger: Arc::new(Ledger::new(channels.len())),
             channels,
-            clients: Vec::new(),
+            clients,
+            timings: Arc::default(),
             senders: JoinSet::new(),
             stop: watch::Sender::new(false),
         };
-        for user in 0..users {
-            let client = sdk::connect(binary, cluster, &format!("user-{user}"), user).await?;
+        for (user, client) in load.clients.iter().enumerate() {
             if user == 0 {
                 client.create_group(&group).await.context("making the group")?;
                 for name in &names {
@@ -79,7 +108,6 @@ impl Load {
             } else {
                 client.join(&group).await.context("joining")?;
             }
-            load.clients.push(client);
         }
         for (user, client) in load.clients.iter().enumerate() {
             for (channel, name) in names.iter().enumerate() {
@@ -90,12 +118,18 @@ impl Load {
                     group: group.clone(),
                     name: name.clone(),
                     ledger: Arc::clone(&load.ledger),
+                    timings: Arc::clone(&load.timings),
                     random: StdRng::seed_from_u64(seed ^ (user as u64) << 32 ^ channel as u64),
                 };
-                load.senders.spawn(sender.run(load.stop.subscribe()));
+                load.senders.spawn(sender.run(pace, load.stop.subscribe()));
             }
         }
         Ok(load)
+    }
+
+    /// The timings of all acked sends so far.
+    pub fn timings(&self) -> Vec<Timing> {
+        self.timings.lock().clone()
     }
 
     /// Waits until so many writes more have been acked in every channel.
@@ -123,12 +157,13 @@ struct Sender {
     group: GroupId,
     name: ChannelId,
     ledger: Arc<Ledger>,
+    timings: Arc<Mutex<Vec<Timing>>>,
     random: StdRng,
 }
 
 impl Sender {
-    async fn run(mut self, stop: watch::Receiver<bool>) {
-        let mut pace = interval(PACE);
+    async fn run(mut self, pace: Duration, stop: watch::Receiver<bool>) {
+        let mut pace = interval(pace);
         pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
         for message in 1.. {
             if *stop.borrow() {
@@ -137,9 +172,16 @@ impl Sender {
             pace.tick().await;
             let client_id = (self.user as u64) << 40 | message;
             let body = self.body(message);
+            let sent = Instant::now();
             if !self.send(client_id, &body).await {
                 return;
             }
+            self.timings.lock().push(Timing {
+                user: self.user,
+                channel: self.channel,
+                sent,
+                acked: Instant::now(),
+            });
         }
     }
 

@@ -6,6 +6,7 @@
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
 use clap::error::ErrorKind;
@@ -16,6 +17,8 @@ use throng_cluster::devices;
 use throng_cluster::leader_kill;
 use throng_cluster::linearizable;
 use throng_cluster::operate;
+use throng_cluster::planes;
+use throng_cluster::pools;
 use throng_cluster::process::Binary;
 use throng_cluster::raid;
 use throng_cluster::regions::{self, Phase};
@@ -88,6 +91,31 @@ enum Command {
     Devices(Devices),
     /// Undo a raid with one `ctl members remove` across slow links; measure outbox batches and kicks in another group
     Raid(Raid),
+    /// Kill each plane of a nine-node cluster under load; check every cell of the table in docs/operate/isolation.md
+    Planes(Planes),
+    /// Check that a pool stores its app's messages and no others, and that another app survives its loss
+    Pools(Pools),
+}
+
+#[derive(Debug, Args)]
+struct Planes {
+    /// Length of the management outage before the table is checked; the other outages last up to 30 s
+    #[arg(long, default_value_t = 360, value_parser = clap::value_parser!(u64).range(10..=3_000))]
+    outage_seconds: u64,
+    #[command(flatten)]
+    common: Common,
+}
+
+#[derive(Debug, Args)]
+struct Pools {
+    /// Messages that the pool's app sends, at least
+    #[arg(long, default_value_t = 20_000, value_parser = clap::value_parser!(u32).range(1..=200_000))]
+    messages: u32,
+    /// How long the other app sends after the pool's nodes are killed
+    #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(0..=3_000))]
+    outage_seconds: u64,
+    #[command(flatten)]
+    common: Common,
 }
 
 #[derive(Debug, Args)]
@@ -246,6 +274,8 @@ fn run(command: Command) -> Result<ExitCode> {
         }
         Command::Devices(args) => runtime.block_on(args.run()),
         Command::Raid(args) => runtime.block_on(args.run()),
+        Command::Planes(args) => runtime.block_on(args.run()),
+        Command::Pools(args) => runtime.block_on(args.run()),
     }
 }
 
@@ -328,6 +358,33 @@ impl Raid {
             dir: self.common.dir()?,
         };
         let report = raid::run(&orders).await?;
+        tell(&report, self.common.json, report.holds())
+    }
+}
+
+impl Planes {
+    async fn run(self) -> Result<ExitCode> {
+        let orders = planes::Orders {
+            binary: self.common.binary()?,
+            outage: Duration::from_secs(self.outage_seconds),
+            seed: self.common.seed,
+            dir: self.common.dir()?,
+        };
+        let report = planes::run(&orders).await?;
+        tell(&report, self.common.json, report.holds())
+    }
+}
+
+impl Pools {
+    async fn run(self) -> Result<ExitCode> {
+        let orders = pools::Orders {
+            binary: self.common.binary()?,
+            messages: self.messages.try_into()?,
+            outage: Duration::from_secs(self.outage_seconds),
+            seed: self.common.seed,
+            dir: self.common.dir()?,
+        };
+        let report = pools::run(&orders).await?;
         tell(&report, self.common.json, report.holds())
     }
 }

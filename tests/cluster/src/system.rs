@@ -35,7 +35,7 @@ pub const CORES: usize = 3;
 const CLUSTER: &str = "cluster";
 
 /// How long a process may take to say that it serves, on a busy machine.
-const READY: Duration = Duration::from_secs(60);
+pub(crate) const READY: Duration = Duration::from_secs(60);
 
 /// Ports of a system: those below the range that the kernel gives away, so that the address of a
 /// killed node is still free when it comes back.
@@ -94,14 +94,14 @@ pub struct System {
 
 /// The addresses of a system.
 #[derive(Debug, Clone, Copy)]
-struct Places {
+pub(crate) struct Places {
     ip: IpAddr,
     first: u16,
 }
 
 impl Places {
     /// An address on loopback of this process alone, and ports of this system alone.
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         static SYSTEMS: AtomicU16 = AtomicU16::new(0);
         let turn = SYSTEMS.fetch_add(1, Ordering::Relaxed) % SYSTEMS_MAX;
         let [_, high, middle, low] = std::process::id().to_be_bytes();
@@ -113,7 +113,7 @@ impl Places {
         }
     }
 
-    fn at(self, offset: usize) -> SocketAddr {
+    pub(crate) fn at(self, offset: usize) -> SocketAddr {
         SocketAddr::new(self.ip, self.first + offset as u16)
     }
 

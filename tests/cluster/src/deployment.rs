@@ -1,0 +1,222 @@
+//! A cluster whose processes have individual settings, such as planes and pools. Unlike [`crate::system`], it has no proxy.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result};
+use throng_client::{Client, ClientConfig, DeviceId, StaticToken};
+use tokio::time::{MissedTickBehavior, interval};
+
+use crate::ctl::Ctl;
+use crate::process::{Binary, Running};
+use crate::system::{Places, READY, blocking};
+use crate::{sdk, tell};
+
+/// The timeout of waits that normally take seconds.
+pub const PATIENCE: Duration = Duration::from_secs(90);
+
+/// The fewest with which one shard of a plane can fail alone.
+pub const SHARDS_PER_PLANE: u32 = 2;
+
+/// The number of edges.
+pub const EDGES: usize = 2;
+
+/// Port offsets, to which a process adds its id.
+const EDGE_PORTS: usize = 20;
+const API_PORTS: usize = 40;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The processes. Dropping it kills them.
+pub struct Deployment {
+    /// Each core node's own top-level settings as TOML, which apply at its next start.
+    pub roles: Vec<&'static str>,
+    /// Further tables of all core nodes.
+    tables: String,
+    binary: Binary,
+    dir: PathBuf,
+    places: Places,
+    cores: BTreeMap<usize, Running>,
+    edges: Vec<Running>,
+}
+
+/// An app's access to the cluster.
+#[derive(Clone)]
+pub struct App {
+    /// The directory of its `cluster.json`.
+    pub cluster: PathBuf,
+    pub binary: Binary,
+}
+
+impl Deployment {
+    /// Starts one core node per role. All of them hold every shard until the cluster is balanced.
+    pub fn start(binary: &Binary, dir: &Path, roles: Vec<&'static str>, tables: String) -> Result<Self> {
+        fs::create_dir_all(dir).context("creating the cluster's directory")?;
+        let ids: Vec<usize> = (1..=roles.len()).collect();
+        let mut deployment = Self {
+            roles,
+            tables,
+            binary: binary.clone(),
+            dir: dir.to_owned(),
+            places: Places::new(),
+            cores: BTreeMap::new(),
+            edges: Vec::new(),
+        };
+        deployment.start_cores(&ids)?;
+        Ok(deployment)
+    }
+
+    /// Starts those of the core nodes that are down, and waits until they are ready.
+    pub fn start_cores(&mut self, ids: &[usize]) -> Result<()> {
+        let count = SHARDS_PER_PLANE;
+        let mut shared = format!(
+            "data = '{}/core-{{id}}'\n[shards]\nmanagement = {count}\nmessage = {count}\nsession = {count}\n{}",
+            self.dir.display(),
+            self.tables
+        );
+        for id in 1..=self.roles.len() {
+            let (addr, api) = (self.places.at(id), self.places.at(API_PORTS + id));
+            writeln!(
+                shared,
+                "[[nodes]]\nid = {id}\naddr = '{addr}'\nserver_api = '{api}'"
+            )?;
+        }
+        for &id in ids {
+            if !self.cores.contains_key(&id) {
+                let core = self.spawn("core", id, &format!("{}\n{shared}", self.roles[id - 1]))?;
+                self.cores.insert(id, core);
+            }
+        }
+        self.cores.values_mut().try_for_each(await_ready)
+    }
+
+    /// Starts the edges, each with its own top-level settings.
+    pub fn start_edges(&mut self, settings: [&str; EDGES]) -> Result<()> {
+        for (id, own) in (1..).zip(settings) {
+            // An edge knows no other, so that its clients stay with it.
+            let listen = self.places.at(EDGE_PORTS + id);
+            let mut text = format!("{own}\n[[edges]]\nid = {id}\nlisten = '{listen}'\n");
+            for id in 1..=self.roles.len() {
+                writeln!(text, "[[nodes]]\nid = {id}\naddr = '{}'", self.places.at(id))?;
+            }
+            self.edges.push(self.spawn("gateway", id, &text)?);
+        }
+        self.edges.iter_mut().try_for_each(await_ready)
+    }
+
+    /// Kills core nodes with SIGKILL, and waits until they are gone.
+    pub fn kill(&mut self, ids: &[usize]) {
+        blocking(|| self.cores.retain(|id, _| !ids.contains(id)));
+    }
+
+    /// Registers an app.
+    pub async fn adopt(&self, name: &str) -> Result<App> {
+        let mut args = vec![
+            "adopt".to_owned(),
+            format!("--app={name}"),
+            format!("--tls={}/tls", self.dir.display()),
+        ];
+        for id in 1..=self.roles.len() {
+            args.push(format!("--core={id}={}", self.places.at(id)));
+            args.push(format!("--server-api={}", self.places.at(API_PORTS + id)));
+        }
+        args.extend((1..=EDGES).map(|id| format!("--edge={}", self.places.at(EDGE_PORTS + id))));
+        let app = App {
+            cluster: self.dir.join(name),
+            binary: self.binary.clone(),
+        };
+        app.ctl()
+            .run(&Vec::from_iter(args.iter().map(String::as_str)))
+            .await?;
+        Ok(app)
+    }
+
+    /// The directory of a core node's store.
+    pub fn store(&self, id: usize) -> PathBuf {
+        self.dir.join(format!("core-{id}/store"))
+    }
+
+    /// Kills all processes, and removes their data if the run has passed.
+    pub fn finish(self, has_passed: bool) -> Result<()> {
+        let dir = self.dir.clone();
+        drop(self);
+        if has_passed {
+            return fs::remove_dir_all(dir).context("removing the cluster's directory");
+        }
+        tell(format_args!("the nodes' data and logs are in {}", dir.display()));
+        Ok(())
+    }
+
+    fn spawn(&self, kind: &str, id: usize, settings: &str) -> Result<Running> {
+        let (config, dir) = (self.dir.join(format!("{kind}-{id}.toml")), self.dir.display());
+        let text = format!("id = {id}\ncluster = 'throng'\n{settings}[tls]\ndevelopment_ca = '{dir}/tls'\n");
+        fs::write(&config, text).context("writing a configuration")?;
+        let log = File::options()
+            .create(true)
+            .append(true)
+            .open(config.with_extension("log"));
+        let mut command = Command::new(self.binary.path());
+        command.args([kind, "--supervised", "--config"]).arg(config);
+        Running::start(command.stderr(log.context("opening a log")?))
+    }
+}
+
+impl App {
+    pub fn ctl(&self) -> Ctl {
+        Ctl::new(&self.binary, self.cluster.clone())
+    }
+
+    /// Runs an idempotent `throng ctl` command, again while it fails: changes of shards are refused during an election.
+    pub async fn operate(&self, args: &[&str]) -> Result<()> {
+        eventually(async || self.ctl().run(args).await.map(drop)).await
+    }
+
+    /// The configuration of a client that knows only the edge with this index, modulo their number.
+    pub fn config(&self, user: &str, edge: usize) -> Result<ClientConfig> {
+        let (edges, trust) = sdk::reach(&self.cluster)?;
+        let token = Arc::new(StaticToken(sdk::token(&self.binary, &self.cluster, user)?));
+        let edge = edges[edge % edges.len()].clone();
+        Ok(ClientConfig::new(
+            vec![edge],
+            trust,
+            token,
+            DeviceId::new("phone")?,
+        ))
+    }
+
+    /// Connects a client with [`Self::config`].
+    pub async fn connect(&self, user: &str, edge: usize) -> Result<Client> {
+        Ok(Client::connect(self.config(user, edge)?).await?)
+    }
+
+    /// Connects the users of a [`crate::load::Load`], one to each of `edges`.
+    pub async fn users(&self, edges: impl IntoIterator<Item = usize>) -> Result<Vec<Client>> {
+        let mut clients = Vec::new();
+        for (user, edge) in edges.into_iter().enumerate() {
+            clients.push(self.connect(&format!("user-{user}"), edge).await?);
+        }
+        Ok(clients)
+    }
+}
+
+/// Polls for a state of which there is no notification. Returns the last error after [`PATIENCE`].
+pub async fn eventually<T>(mut attempt: impl AsyncFnMut() -> Result<T>) -> Result<T> {
+    let (deadline, mut ticks) = (Instant::now() + PATIENCE, interval(POLL_INTERVAL));
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        ticks.tick().await;
+        let result = attempt().await;
+        if result.is_ok() || Instant::now() > deadline {
+            return result;
+        }
+    }
+}
+
+fn await_ready(process: &mut Running) -> Result<()> {
+    blocking(|| process.wait_once_for_line("ready", READY))
+}
