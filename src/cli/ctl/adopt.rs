@@ -196,7 +196,7 @@ fn observe(argument: &str, nodes: &mut [NodeRecord]) -> Result<(), Failure> {
         "expected a health address as node=host:port",
         format!("--observe {argument}"),
         format!(
-            "use the form --observe edge-1=127.0.0.1:7301; the nodes are {}, with edges numbered in the order of --edge",
+            "use the form --observe edge-1=127.0.0.1:7301; edges are numbered in the order of --edge, and the nodes are {}",
             known.join(", ")
         ),
     ))
