@@ -33,6 +33,14 @@ const ALLOWED: &[(&str, &str)] = &[
         "lets the checks of shown notifications run, also where none must follow; the clock is paused",
     ),
     (
+        "gateway/tests/edge/grants.rs",
+        "the clock is paused, and the age of a grant is the subject",
+    ),
+    (
+        "gateway/tests/edge/partial_lists.rs",
+        "the clock is paused, and the duration of an outage is the subject",
+    ),
+    (
         "gateway/tests/edge/hot.rs",
         "lets the window of an overload pass, which any traffic would prolong",
     ),
