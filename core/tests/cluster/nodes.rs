@@ -68,7 +68,13 @@ impl TestCluster {
 
     /// Makes a change, and waits until the groups of all shards have followed.
     pub async fn change_and_wait(&self, change: NodesChange, force: bool) {
-        self.change(change, force).await.unwrap();
+        until_async("no election hinders the change", async || {
+            let answer = self.change(change.clone(), force).await;
+            answer
+                .inspect_err(|hindrance| assert!(hindrance.what.contains("no leader"), "{hindrance:?}"))
+                .is_ok()
+        })
+        .await;
         until_async("the shards have followed the map", async || {
             match self.ask_nodes(NodesRequest::Survey).await {
                 NodesReply::Cluster(nodes) => nodes.changing().next().is_none(),

@@ -39,7 +39,7 @@ fn declare(cluster: &TestCluster, place: usize, planes: Option<DataPlane>, name:
 }
 
 /// An election may hinder the change first, for another reason.
-async fn assert_refused(cluster: &TestCluster, change: ShardsChange, cause: &str) {
+pub async fn assert_refused(cluster: &TestCluster, change: ShardsChange, cause: &str) {
     until_async(cause, async || {
         let answer = cluster.ask_shards(Some(change.clone()), false).await;
         answer.unwrap_err().what.contains(cause)

@@ -103,6 +103,8 @@ impl Town {
     }
 
     async fn empty(&mut self) {
+        // An election during the fill may have moved the leader.
+        self.cluster.lead(LEADER, self.hall.shard).await;
         self.cluster.kill(EMPTIED).await;
         std::fs::remove_dir_all(self.cluster.closed_store(EMPTIED).await).unwrap();
         start_node(&mut self.cluster, EMPTIED, &self.settings).await;

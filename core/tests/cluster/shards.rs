@@ -8,6 +8,7 @@ use throng_protocol::placement::META_SHARD;
 use throng_raft_store::{NodeStore, StoreOptions};
 
 use crate::emptied::{Writer, says};
+use crate::pools::assert_refused;
 use crate::support::{TestCluster, until, until_async};
 
 impl TestCluster {
@@ -169,14 +170,11 @@ async fn a_dead_node_is_replaced_by_one_that_learns_the_added_shards() {
         .await;
     cluster.kill(2).await;
     cluster.until_placed().await;
-    let too_few = cluster
-        .change(NodesChange::Remove(NodeId(2)), true)
-        .await
-        .unwrap_err();
-    assert!(
-        too_few.what.contains("3 replicas need 3 core nodes"),
-        "{too_few:?}"
-    );
+    until_async("the removal is refused for the node count", async || {
+        let removed = cluster.change(NodesChange::Remove(NodeId(2)), true).await;
+        removed.unwrap_err().what.contains("3 replicas need 3 core nodes")
+    })
+    .await;
     cluster.kill(1).await;
     writer.write(3).await;
 }
@@ -213,11 +211,13 @@ async fn refused_changes_and_dry_runs_leave_the_map_alone() {
         (close(1), "no message shard 1"),
         (close(102), "last open message shard"),
     ] {
-        let hindrance = cluster.ask_shards(Some(change), false).await.unwrap_err();
-        assert!(hindrance.what.contains(cause), "{hindrance:?}");
+        assert_refused(&cluster, change, cause).await;
     }
-    let plan = cluster.ask_shards(Some(balance(Some(3))), true).await.unwrap();
-    assert_eq!(plan.placement.replicas, Some(3));
+    until_async("the dry run returns its plan", async || {
+        let plan = cluster.ask_shards(Some(balance(Some(3))), true).await;
+        plan.is_ok_and(|plan| plan.placement.replicas == Some(3))
+    })
+    .await;
     let after = cluster.until_placed().await;
     assert_eq!((after.map, after.placement), (before.map, before.placement));
 }

@@ -148,7 +148,12 @@ impl<'a> Cluster<'a> {
     /// The command that moves a replica of a shard to a node without one.
     fn move_of(&self, shard: u64) -> Vec<String> {
         let voters = self.voters(shard);
-        let (from, to) = (voters[0], free_node(&voters));
+        // Moving whichever node leads shard 1 could put it on the same nodes as shard 101, which are killed later.
+        let from = match shard {
+            1 => *voters.iter().max().expect("voters"),
+            _ => voters[0],
+        };
+        let to = free_node(&voters);
         self.args(&format!(
             "ctl shards move {shard} --from {from} --to {to} --cluster @cluster"
         ))
