@@ -111,7 +111,9 @@ pub(super) async fn mark(
     };
     let read = ReadUpTo {
         position,
-        generation: 0,
+        // The cluster takes an unissued generation as current, and the SDK does not follow such a mark. Later positions
+        // therefore stay in generation 0, like those of another device that has missed the mark.
+        generation: if unread { 1_000_000 } else { 0 },
     };
     let holds = match unread {
         true => sdk.mark_unread(&group, &id, read).await?,

@@ -2,7 +2,7 @@
 //! nothing of the user's own, nothing that is for others, and nothing that is gone or hidden.
 //!
 //! Lists of all channels say the same. Who wants to read something again later has not read what comes after that place, whatever devices report
-//! that do not know of it yet; here none ever does, but for calls that the same device makes after its own mark.
+//! that do not know of it yet; here none ever does, but for calls that the same device makes before its own mark is answered.
 //!
 //! A list that is kept current may be some seconds old: it says what was so up to the last entry that it knows of. In the end it comes to know
 //! everything by itself.
@@ -76,12 +76,12 @@ fn all(run: &Run) -> impl Iterator<Item = UnreadAnswer<'_>> {
         })
 }
 
-/// Whether a read position follows a mark as unread of the same device. It is the later call, and wins.
+/// Whether a read position was queued behind a mark as unread of the same device. It is the later call, and wins.
 fn follows_own_mark(run: &Run, read: &Asked, channel: Channel) -> bool {
     run.ops.values().any(|mark| {
         matches!(mark.ask, Ask::MarkUnread { channel: of, .. } if of == channel)
             && mark.client == read.client
-            && mark.at_us <= read.at_us
+            && (mark.at_us..=mark.ends_us()).contains(&read.at_us)
     })
 }
 
