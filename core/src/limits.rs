@@ -475,3 +475,7 @@ pub const TOP_EXACT_REQUESTS: u64 = 1_024;
 
 /// Scopes that one such window tracks. When it is full, the quieter half or more is dropped.
 pub const TOP_SCOPES_MAX: usize = 4_096;
+
+/// The shortest time from a management proposal to its reply (commit wait). Joins and gains of access are dated in milliseconds, and a
+/// message of the same millisecond counts as earlier. On a fast disk, one sent after the reply would be neither unread nor pushed.
+pub const MANAGEMENT_COMMIT_WAIT: Duration = Duration::from_millis(1);

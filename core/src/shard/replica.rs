@@ -14,11 +14,13 @@ use throng_raft_store::{DigestOutcome, StateReader};
 use throng_state::command::MessageCommand;
 use throng_state::{ApplyError, Command, Reply, View, query};
 use tokio::sync::{Mutex, MutexGuard, Notify, watch};
+use tokio::time::{Instant, sleep_until};
 
 use super::crowd::Source;
 use super::observer::Observed;
 use super::queues::{Queues, flow_of};
 use crate::counters::Counters;
+use crate::limits::MANAGEMENT_COMMIT_WAIT;
 use crate::raft::{Position, ProposeError, ShardHandle};
 use crate::refusal::{accepted, refused};
 use crate::shard::change_log::ChangeLog;
@@ -168,7 +170,12 @@ impl Replica {
     /// Commits and applies a command.
     pub async fn propose(&self, command: Command) -> Result<Reply, Refusal> {
         let command = self.encode(&command)?;
-        self.commit(command).await
+        let earliest_reply = Instant::now() + MANAGEMENT_COMMIT_WAIT;
+        let reply = self.commit(command).await?;
+        if self.plane() == Plane::Management && Instant::now() < earliest_reply {
+            sleep_until(earliest_reply).await;
+        }
+        Ok(reply)
     }
 
     /// A command as the log is to hold it.

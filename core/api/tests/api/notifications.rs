@@ -215,6 +215,23 @@ async fn a_group_stays_large_and_its_successor_inherits_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_message_directly_after_a_join_is_unread_on_a_fast_disk() {
+    let in_memory = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir());
+    let world = World::start_in(in_memory.unwrap()).await;
+    world.town().await;
+    for user in (0..50).map(|number| format!("u{number}")) {
+        let (users, message) = (json!({"users": [user]}), json!({"sender": "ann", "text": "hi"}));
+        world.done("POST", "/v1/groups/town/members", users).await;
+        world
+            .done("POST", "/v1/groups/town/channels/hall/messages", message)
+            .await;
+        let path = format!("/v1/users/{user}/unread");
+        assert_eq!(world.done("GET", &path, Value::Null).await["unread"], 1, "{user}");
+    }
+    world.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_badge_counts_the_messages_that_the_level_admits() {
     let world = World::start().await;
     world.town().await;

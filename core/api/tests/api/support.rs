@@ -79,7 +79,10 @@ fn free_address() -> SocketAddr {
 
 impl World {
     pub async fn start() -> Self {
-        let folder = tempfile::tempdir().unwrap();
+        Self::start_in(tempfile::tempdir().unwrap()).await
+    }
+
+    pub async fn start_in(folder: TempDir) -> Self {
         let ca = DevCa::open(&folder.path().join("ca")).unwrap();
         let files = ca.node(PeerId::Core(ME), CLUSTER).unwrap();
         let node = CoreNode::start(CoreConfig {
