@@ -32,6 +32,8 @@ pub mod settings;
 pub mod sort;
 pub mod steady;
 pub mod timeline;
+#[doc(hidden)]
+pub mod vec_map;
 mod wire;
 
 /// The released path of [`encoding`].

@@ -8,13 +8,12 @@
 //! The cache does no IO and is independent of users and the UI; an application saves requests by fetching
 //! only the originals on screen.
 
-use std::collections::BTreeMap;
-
 use crate::ids::{ChannelId, ChannelNumber, Epoch, Seq};
 use crate::limits::PAGE_ENTRIES_MAX;
 use crate::message::Entry;
 use crate::model::EntryKind;
 use crate::timeline::Skip;
+use crate::vec_map::VecMap;
 
 /// Holes that stand for what a reader may not read: nothing is told of its changes.
 const WITHHELD: [u8; 2] = [4, 5];
@@ -69,7 +68,7 @@ impl HeldOriginal {
 
 /// A cache of quoted messages from other channels, keyed by position.
 #[derive(Debug, Clone, Default)]
-pub struct Originals(BTreeMap<(ChannelNumber, Epoch, Seq), HeldOriginal>);
+pub struct Originals(VecMap<(ChannelNumber, Epoch, Seq), HeldOriginal>);
 
 impl Originals {
     /// Processes entries of the channel `own`: records their cross-channel quotes and change notices.
@@ -87,7 +86,7 @@ impl Originals {
                 continue;
             }
             let key = (quote.number, quote.position.epoch, quote.position.seq);
-            let held = self.0.entry(key).or_insert_with(|| HeldOriginal {
+            let held = self.0.get_or_insert_with(key, || HeldOriginal {
                 channel: channel.clone(),
                 original: Original::NotRead,
                 version: Seq(0),

@@ -16,7 +16,6 @@ pub(crate) mod server_name;
 mod sinks;
 mod token;
 
-use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -31,6 +30,7 @@ use throng_protocol::session::client::{
     Answer, ClientEvent, ClientMachine, ClientMachineConfig, DisconnectReason, OpId,
     RequestError as MachineError,
 };
+use throng_protocol::vec_map::VecMap;
 use throng_transport::ClientEndpoint;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
@@ -133,7 +133,7 @@ pub(crate) enum Control {
 /// What handle and driver share.
 #[derive(Debug, Default)]
 pub(crate) struct Shared {
-    pub(crate) consumed: Mutex<BTreeMap<Key, Consumed>>,
+    pub(crate) consumed: Mutex<VecMap<Key, Consumed>>,
     pub(crate) restored: Mutex<Vec<PendingSend>>,
     pub(crate) signals: Listeners,
     pub(crate) typing: TypingThrottle,
@@ -144,9 +144,9 @@ pub(crate) struct Shared {
     pub(crate) removals: Removals,
     pub(crate) progress: Arc<Progress>,
     /// The channels that are on screens.
-    pub(crate) chats: Mutex<HashMap<Key, Weak<Followed>>>,
+    pub(crate) chats: Mutex<VecMap<Key, Weak<Followed>>>,
     /// Read positions that the driver has not taken over, by channel.
-    pub(crate) read: Mutex<BTreeMap<Key, Noted>>,
+    pub(crate) read: Mutex<VecMap<Key, Noted>>,
     /// The last activity report that the driver has not taken over.
     pub(crate) activity: Mutex<Option<bool>>,
 }
@@ -236,8 +236,8 @@ pub(crate) struct Driver {
     controls: mpsc::Receiver<Control>,
     shared: Arc<Shared>,
     watched: Watched,
-    replies: HashMap<OpId, Reply>,
-    sinks: BTreeMap<Key, Sink>,
+    replies: VecMap<OpId, Reply>,
+    sinks: VecMap<Key, Sink>,
     last_sink: u64,
     /// Subscriptions nobody listens to, not yet given up for want of room.
     abandoned: Vec<Key>,
@@ -245,7 +245,7 @@ pub(crate) struct Driver {
     stalled: bool,
     save_at: Option<Instant>,
     reports: Reports,
-    saved: HashMap<Key, Position>,
+    saved: VecMap<Key, Position>,
     token: Token,
     disconnect: Option<DisconnectReason>,
     edges: Edges,
@@ -301,15 +301,15 @@ impl Driver {
             controls,
             shared,
             watched,
-            replies: HashMap::new(),
-            sinks: BTreeMap::new(),
+            replies: VecMap::default(),
+            sinks: VecMap::default(),
             last_sink: 0,
             abandoned: Vec::new(),
             room: Arc::default(),
             stalled: false,
             save_at: None,
             reports: Reports::default(),
-            saved: HashMap::new(),
+            saved: VecMap::default(),
             token: Token::None,
             disconnect: None,
             next: Next::default(),

@@ -4,10 +4,10 @@
 //! scheduled. Here a call is enqueued before its first await, so the order holds across tasks, and a slow task cannot
 //! delay another task's call.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use throng_protocol::vec_map::VecMap;
 use tokio::sync::Notify;
 
 use crate::driver::Command;
@@ -29,7 +29,7 @@ struct Shared {
 #[derive(Debug, Default)]
 struct Calls {
     /// By the order of the calls: as many as there are callers, and those that were left.
-    waiting: BTreeMap<u64, Call>,
+    waiting: VecMap<u64, Call>,
     last: u64,
     left: usize,
     closed: bool,

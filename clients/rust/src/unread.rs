@@ -115,7 +115,7 @@ impl Client {
 
     fn note(&self, group: &GroupId, channel: &ChannelId, call: impl FnOnce(&mut Noted)) {
         let key = (group.clone(), channel.clone());
-        call(self.shared.read.lock().entry(key).or_default());
+        call(self.shared.read.lock().get_or_insert_with(key, Default::default));
         // Only wakes the driver: when it is awake already, it looks by itself.
         self.commands.leave(Command::Report);
     }

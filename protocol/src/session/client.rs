@@ -45,7 +45,7 @@ mod subscriptions;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
 
@@ -55,6 +55,7 @@ use crate::ids::{ChannelId, DeviceId, GroupId, SessionId};
 use crate::message::{
     self, Authenticate, Capabilities, Hello, Message, Pong, Request, RequestId, VERSIONS, Welcome,
 };
+use crate::vec_map::{VecMap, VecSet};
 
 pub use crate::message::SyncFrom;
 use activity::Activity;
@@ -220,13 +221,13 @@ pub struct ClientMachine {
     /// A connection that is to be left stays until the shell's next link is up.
     awaits_next: bool,
     next_request: RequestId,
-    in_flight: BTreeMap<RequestId, InFlight>,
+    in_flight: VecMap<RequestId, InFlight>,
     operations: Operations,
     subscriptions: Subscriptions,
     orphans: Orphans,
     keepalive: KeepAlive,
     activity: Activity,
-    timers: BTreeSet<(u64, Timer)>,
+    timers: VecSet<(u64, Timer)>,
     ack_at_ms: Option<u64>,
     paused: bool,
     jitter: Jitter,
@@ -249,13 +250,13 @@ impl ClientMachine {
             moves_first: false,
             awaits_next: false,
             next_request: 1,
-            in_flight: BTreeMap::new(),
+            in_flight: VecMap::default(),
             operations: Operations::default(),
             subscriptions: Subscriptions::default(),
             orphans: Orphans::default(),
             keepalive: KeepAlive::default(),
             activity: Activity::default(),
-            timers: BTreeSet::new(),
+            timers: VecSet::default(),
             ack_at_ms: None,
             paused: false,
             transmit: Frames::default(),

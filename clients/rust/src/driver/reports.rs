@@ -1,7 +1,6 @@
 //! Coalesced reporting of read positions: the latest one per channel, at most every five seconds. A position is retried
 //! until it is acknowledged, however long the outage.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use throng_protocol::cluster::ReadUpTo;
@@ -9,6 +8,7 @@ use throng_protocol::code::Class;
 use throng_protocol::ids::Position;
 use throng_protocol::message::{MarkRead, Message, UNSENT};
 use throng_protocol::session::client::{Answer, RequestError as MachineError};
+use throng_protocol::vec_map::{VecMap, VecSet};
 use tokio::time::Instant;
 
 use super::{Driver, Key, Reply};
@@ -154,9 +154,9 @@ impl Place {
 /// Places that users have read up to, by channel.
 #[derive(Debug, Default)]
 pub(super) struct Reports {
-    places: BTreeMap<Key, Place>,
+    places: VecMap<Key, Place>,
     /// The channels of which something waits and nothing is on its way, by when it goes.
-    queue: BTreeSet<(Instant, Key)>,
+    queue: VecSet<(Instant, Key)>,
     on_way: usize,
 }
 
@@ -184,7 +184,7 @@ impl Reports {
 
     /// Takes over what the application has said of a channel.
     fn take(&mut self, key: Key, noted: Noted) {
-        let place = self.places.entry(key.clone()).or_default();
+        let place = self.places.get_or_insert_with(key.clone(), Default::default);
         if let Some(generation) = noted.marked {
             place.mark_unread(generation);
             if let Some(due) = place.due.take() {

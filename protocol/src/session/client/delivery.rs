@@ -4,8 +4,6 @@
 //! pages that fill a gap. All three race. An entry is emitted after its predecessor and buffered until then;
 //! entries that exceed the buffer are fetched again. A gap is fetched after [`GAP_WAIT_MS`] without progress.
 
-use std::collections::BTreeMap;
-
 use throng_planted::planted;
 
 use super::orphans::Live;
@@ -19,6 +17,7 @@ use crate::code::{Class, Code};
 use crate::ids::{ChannelNumber, Epoch, Position, Seq, SessionId};
 use crate::limits::REORDER_ENTRIES_MAX;
 use crate::message::{self, ClientAck, Deliver, Entry};
+use crate::vec_map::VecMap;
 
 impl Subscription {
     /// Takes entries of the held epoch in, gives those out that come next. An entry comes next when
@@ -41,12 +40,12 @@ impl Subscription {
             }
             prev = seq;
         }
-        while let Some(first) = self.held.first_entry() {
-            if *first.key() <= position.seq {
-                first.remove();
-            } else if first.get().0 <= position.seq {
-                position.seq = *first.key();
-                out.push(first.remove().1);
+        while let Some((&seq, &(prev, _))) = self.held.first_key_value() {
+            if seq <= position.seq {
+                self.held.pop_first();
+            } else if prev <= position.seq {
+                position.seq = seq;
+                out.extend(self.held.pop_first().map(|(_, (_, entry))| entry));
             } else {
                 break;
             }
@@ -66,7 +65,7 @@ impl Subscription {
 }
 
 /// Keeps the lowest entries: they are emitted first, and a page brings the others again.
-fn hold(held: &mut BTreeMap<Seq, (Seq, Entry)>, must_reach: &mut Seq, prev: Seq, entry: Entry) {
+fn hold(held: &mut VecMap<Seq, (Seq, Entry)>, must_reach: &mut Seq, prev: Seq, entry: Entry) {
     held.insert(entry.seq, (prev, entry));
     if held.len() > REORDER_ENTRIES_MAX
         && let Some((seq, _)) = held.pop_last()

@@ -4,7 +4,7 @@
 //! independent. A command in flight when the connection ends is resent on the next one with the same
 //! `client_message_id` and `first_attempt_ms`, which is safe because operations are idempotent.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use super::line::{Line, OwnMarks};
 use super::rate_limits::Refusal;
@@ -15,6 +15,7 @@ use super::{
 use crate::code::{Class, Code};
 use crate::ids::{ChannelId, ClientMessageId, GroupId};
 use crate::message::{self, Asked, Message, Request, UNSENT};
+use crate::vec_map::{VecMap, VecSet};
 use throng_planted::planted;
 
 /// What a command does.
@@ -77,13 +78,13 @@ struct Operation {
 #[derive(Debug, Default)]
 pub(super) struct Operations {
     last_id: u64,
-    all: BTreeMap<OpId, Operation>,
-    ready: BTreeSet<OpId>,
-    pub(super) lines: BTreeMap<Line, VecDeque<OpId>>,
+    all: VecMap<OpId, Operation>,
+    ready: VecSet<OpId>,
+    pub(super) lines: VecMap<Line, VecDeque<OpId>>,
     /// The latest first.
     pub(super) own_marks: VecDeque<OwnMarks>,
     /// Those that were refused for the moment and are tried again.
-    refused: BTreeSet<OpId>,
+    refused: VecSet<OpId>,
 }
 
 impl Operations {
@@ -245,8 +246,7 @@ impl ClientMachine {
         for line in &lines {
             self.operations
                 .lines
-                .entry(line.clone())
-                .or_default()
+                .get_or_insert_with(line.clone(), Default::default)
                 .push_back(op);
         }
         let operation = Operation {

@@ -1,10 +1,11 @@
 //! Frames that have overtaken their `Subscribed`, which travels on another stream.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use crate::ids::{ChannelNumber, Seq};
 use crate::limits::{REORDER_ENTRIES_MAX, SUBSCRIPTIONS_MAX};
 use crate::message::{Audience, Deliver, Ended, Skipped};
+use crate::vec_map::VecMap;
 
 /// A frame of a running subscription.
 #[derive(Debug)]
@@ -49,9 +50,9 @@ pub(super) struct Orphans {
     waiting: VecDeque<Live>,
     entries: usize,
     /// What did not fit: the highest position of each channel.
-    lost: BTreeMap<ChannelNumber, Seq>,
+    lost: VecMap<ChannelNumber, Seq>,
     /// Ends of subscriptions that have not begun here yet.
-    ended: BTreeMap<ChannelNumber, Ended>,
+    ended: VecMap<ChannelNumber, Ended>,
 }
 
 impl Orphans {
@@ -71,7 +72,7 @@ impl Orphans {
             self.entries += live.weight();
             self.waiting.push_back(live);
         } else if self.lost.len() < SUBSCRIPTIONS_MAX || self.lost.contains_key(&channel) {
-            let lost = self.lost.entry(channel).or_default();
+            let lost = self.lost.get_or_insert_with(channel, Default::default);
             *lost = last.max(*lost);
         }
     }

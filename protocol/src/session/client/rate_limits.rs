@@ -117,7 +117,7 @@ impl ClientMachine {
         for (op, refusal) in self.operations.refusals() {
             add(refusal, &|| self.operations.task(op)?.intent());
         }
-        for ((group, channel), refusal) in &self.subscriptions.refused {
+        for ((group, channel), refusal) in self.subscriptions.refused.iter() {
             add(refusal, &|| {
                 Some(Intent {
                     group: group.clone(),

@@ -64,13 +64,12 @@ impl Subscription {
             return Vec::new();
         };
         let mut out = Vec::new();
-        while let Some(first) = self.held.first_entry() {
-            let (seq, prev) = (*first.key(), first.get().0);
+        while let Some((&seq, &(prev, _))) = self.held.first_key_value() {
             if seq <= position.seq {
-                first.remove();
+                self.held.pop_first();
             } else if prev < oldest || prev <= position.seq {
                 position.seq = seq;
-                out.push(first.remove().1);
+                out.extend(self.held.pop_first().map(|(_, (_, entry))| entry));
             } else {
                 break;
             }

@@ -4,7 +4,7 @@
 //! position. There is one subscription per channel; an application with several consumers copies the entries
 //! itself.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use throng_planted::planted;
 
@@ -22,6 +22,7 @@ use crate::limits::RESUME_POSITIONS_MAX;
 use crate::message::{
     self, Direction, Entry, History, Place, RequestId, Start, Subscribe, SubscribeOptions, Sync, Unsubscribe,
 };
+use crate::vec_map::{VecMap, VecSet};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Wire {
@@ -72,7 +73,7 @@ pub(super) struct Subscription {
     close_op: Option<OpId>,
     successor: Option<Intent>,
     /// Entries after a gap, with the entry before each.
-    pub(super) held: BTreeMap<Seq, (Seq, Entry)>,
+    pub(super) held: VecMap<Seq, (Seq, Entry)>,
     /// Entries up to here came and could not be held.
     pub(super) must_reach: Seq,
     /// Entries before it are gone by retention, as far as this connection has told.
@@ -103,7 +104,7 @@ impl Subscription {
             wanted: true,
             close_op: None,
             successor: None,
-            held: BTreeMap::new(),
+            held: VecMap::default(),
             must_reach: Seq(0),
             oldest: Seq(0),
             gap_at_ms: None,
@@ -149,20 +150,20 @@ impl Subscription {
 
 #[derive(Debug, Default)]
 pub(super) struct Subscriptions {
-    pub(super) all: BTreeMap<Key, Subscription>,
-    pub(super) by_number: BTreeMap<ChannelNumber, Key>,
-    pub(super) todo: BTreeSet<Key>,
+    pub(super) all: VecMap<Key, Subscription>,
+    pub(super) by_number: VecMap<ChannelNumber, Key>,
+    pub(super) todo: VecSet<Key>,
     resumes: VecDeque<(SubscribeOptions, Vec<Key>)>,
-    pub(super) dirty: BTreeSet<Key>,
+    pub(super) dirty: VecSet<Key>,
     /// Why those that are asked for again were refused last, and the rate limits that delay gap repairs.
-    pub(super) refused: BTreeMap<Key, Refusal>,
+    pub(super) refused: VecMap<Key, Refusal>,
 }
 
 impl Subscriptions {
     /// A new connection: what holds a position is resumed, the rest asked for one by one.
     pub(super) fn resume_all(&mut self) {
         self.resumes.clear();
-        for (key, subscription) in &self.all {
+        for (key, subscription) in self.all.iter() {
             if subscription.position.is_none() {
                 self.todo.insert(key.clone());
                 continue;
