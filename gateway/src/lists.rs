@@ -4,7 +4,8 @@
 //! group's new entries into `ListNews`, encoded once for all members on whom they have the same effect. For any other change, the
 //! client is notified to request some rows or its list.
 //!
-//! The edge holds no rows: its state grows with a session's groups and private channels, not with public channels.
+//! The edge holds no rows: its state grows with a session's super groups and their private channels. Capped groups are
+//! updated from the user's inbox instead of by polls.
 
 mod app_defaults;
 mod backlog;

@@ -13,11 +13,11 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use self::details::Details;
+use self::details::{Details, is_capped};
 pub use self::refresh::{Refresh, Taken};
 use self::row::Known;
 use self::tombstones::Tombstones;
-use crate::ids::{ChannelId, GroupId, ShardId};
+use crate::ids::{ChannelId, GroupId, ShardId, UserId};
 use crate::listing::{ListRow, RowLevel};
 use crate::message::{List, ListGroup, MarkAllRead, ReadList, UNSENT};
 use crate::notify::EffectiveLevel;
@@ -67,6 +67,7 @@ impl ChannelList {
             personal: false,
             only: Vec::new(),
             partial: self.accepts_partial,
+            inbox: true,
         }
     }
 
@@ -128,38 +129,68 @@ impl ChannelList {
             }
             BTreeMap::new()
         });
-        if list.others {
-            self.remove(|group, _| !list.all.contains(group));
-            self.groups.retain(|group, _| list.all.contains(group));
-        }
+        self.remove_groups(&list, &mut details);
         let is_stale = |group: &GroupId| list.partial && !list.all.contains(group);
+        if list.partial && !list.others || self.is_partial && !list.partial {
+            // Unchanged capped groups are not sent again after an outage.
+            for (_, rows) in self
+                .groups
+                .iter_mut()
+                .filter(|(group, _)| is_capped(&details, group))
+            {
+                rows.values_mut().for_each(|known| known.is_stale = list.partial);
+            }
+        }
         for mut changed in list.groups {
             let details = details.entry(changed.group.clone()).or_default();
-            if is_stale(&changed.group) {
+            if !changed.capped && is_stale(&changed.group) {
                 changed.level = details.level;
             }
+            // Not from a row request: the version says how the client holds a group.
+            (details.capped, details.peer) = (changed.capped, changed.peer.take());
             self.apply_group(changed, details);
-        }
-        for (_, rows) in self.groups.iter_mut().filter(|(group, _)| is_stale(group)) {
-            rows.values_mut().for_each(|known| known.is_stale = true);
         }
         if !list.more && !list.partial {
             // The version did not cover these channels, so the answer would name them if the user were still in them.
-            self.remove(|_, known| !known.is_confirmed());
+            self.remove_unconfirmed();
         }
-        details.retain(|group, details| {
-            let Some(rows) = self.groups.get(group) else {
-                return false;
-            };
-            details.titles.retain(|channel, _| rows.contains_key(channel));
-            details.levels.retain(|channel, _| rows.contains_key(channel));
-            true
-        });
+        // A page of a long list costs only its own rows.
+        if !list.more || list.partial {
+            for (group, rows) in &mut self.groups {
+                if !is_capped(&details, group) && is_stale(group) {
+                    rows.values_mut().for_each(|known| known.is_stale = true);
+                }
+                if let Some(details) = details.get_mut(group) {
+                    details.titles.retain(|channel, _| rows.contains_key(channel));
+                    details.levels.retain(|channel, _| rows.contains_key(channel));
+                }
+            }
+        }
         self.details = Some(details);
         (self.version, self.is_truncated, self.is_partial) = (list.version, list.truncated, list.partial);
         // It knows more than they did, or is of another cluster.
         self.news.clear();
         list.more
+    }
+
+    /// Replaces the groups that a response removes with tombstones.
+    fn remove_groups(&mut self, list: &List, details: &mut BTreeMap<GroupId, Details>) {
+        if !list.others && !list.reset && list.removed.is_empty() {
+            return;
+        }
+        self.groups.retain(|group, rows| {
+            let is_removed = match is_capped(details, group) {
+                true => list.reset || list.removed.contains(group),
+                false => list.others && !list.all.contains(group),
+            };
+            if is_removed {
+                for (channel, known) in rows {
+                    self.removed.add(group, channel, known.row.epoch);
+                }
+            }
+            !is_removed
+        });
+        details.retain(|group, _| self.groups.contains_key(group));
     }
 
     fn apply_group(&mut self, mut changed: ListGroup, details: &mut Details) {
@@ -232,10 +263,10 @@ impl ChannelList {
         known.is_some_and(|known| known.is_stale || known.row.is_placeholder())
     }
 
-    /// Replaces the matching rows with tombstones.
-    fn remove(&mut self, matches: impl Fn(&GroupId, &Known) -> bool) {
+    /// Replaces the unconfirmed rows with tombstones.
+    fn remove_unconfirmed(&mut self) {
         for (group, rows) in &mut self.groups {
-            for (channel, known) in rows.extract_if(.., |_, known| matches(group, known)) {
+            for (channel, known) in rows.extract_if(.., |_, known| !known.is_confirmed()) {
                 self.removed.add(group, &channel, known.row.epoch);
             }
         }
@@ -250,6 +281,11 @@ impl ChannelList {
     pub fn group_title(&self, group: &GroupId) -> Option<&str> {
         let title = self.details(group)?.title.as_str();
         (!title.is_empty()).then_some(title)
+    }
+
+    /// The other user of a direct chat in the list; `None` for any other group.
+    pub fn peer(&self, group: &GroupId) -> Option<&UserId> {
+        self.details(group)?.peer.as_ref()
     }
 
     /// The title of a channel in the list; `None` if it has none.

@@ -21,6 +21,7 @@ class ChannelList:
         self.user = user
         self.levels: dict[str, int] = {}
         """The level of each group in the list."""
+        self.capped: dict[str, bool] = {}
         self.rows: dict[Name, Row] = {}
         self.removed: dict[Name, int] = {}
         """The latest epoch of each channel that has left the list (LI-5.10-M11)."""
@@ -44,7 +45,14 @@ class ChannelList:
         self.rows.pop(name, None)
         self.removed[name] = max(epoch, self.removed.get(name, 0))
 
+    def _removes(self, fields: Fields, group: str) -> bool:
+        """LI-5.10-M2 and LI-5.10-M42."""
+        if self.capped.get(group):
+            return bool(fields["reset"] or group in fields["removed"])
+        return bool(fields["others"] and group not in fields["all"])
+
     def _list(self, fields: Fields) -> None:
+        self.levels = {group: level for group, level in self.levels.items() if not self._removes(fields, group)}
         rows: dict[Name, Row] = {}
         for changed in fields["groups"]:
             self.levels[changed["group"]] = changed["level"] or 4
@@ -56,8 +64,7 @@ class ChannelList:
                 rows[name].confirmed = self.rows[name].confirmed
                 self.rows[name] = rows[name]
             return
-        if fields["others"]:
-            self.levels = {group: level for group, level in self.levels.items() if group in fields["all"]}
+        self.capped |= {changed["group"]: changed["capped"] for changed in fields["groups"]}
         whole = {changed["group"] for changed in fields["groups"] if changed["whole"]}
         for name, row in list(self.rows.items()):
             is_stale = name[0] in whole or name[0] not in self.levels or not (row.confirmed or fields["more"])

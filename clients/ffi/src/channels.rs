@@ -62,6 +62,8 @@ pub struct ListRow {
     pub badge: u64,
     /// Whether a shard is down, so that the row has its last known values, or none.
     pub is_stale: bool,
+    /// The other user, if this is a direct chat.
+    pub peer: Option<String>,
 }
 
 impl From<ListItem<'_>> for ListRow {
@@ -83,6 +85,7 @@ impl From<ListItem<'_>> for ListRow {
             last: row.last.as_ref().map(Preview::from),
             notifications: item.level.into(),
             badge: item.badge,
+            peer: item.peer.map(|peer| peer.as_str().to_owned()),
             is_stale: item.stale,
         }
     }

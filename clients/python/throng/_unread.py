@@ -60,6 +60,8 @@ class Listed:
     """The channel's share of the badge count, which is the sum over all rows."""
     is_stale: bool = False
     """Whether a shard is down, so that the row has its last known values, or none."""
+    peer: str | None = None
+    """The other user, if this is a direct chat."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -142,7 +142,8 @@ impl Client {
     /// device, groups and channels gained or lost. Cancel-safe.
     ///
     /// The first call with a given list does not wait for a change. Updates are batched per second and arrive within
-    /// two seconds, unless the group has a longer update interval.
+    /// two seconds, unless the group has a longer update interval. Capped groups come in pages, newest first: a call
+    /// returns after each page, and the next call continues at once.
     pub async fn list_changed(&self, list: &mut ChannelList) -> Result<(), RequestError> {
         let Some((cursor, updates)) = self.shared.list_news.after(list.heard()).await else {
             return Err(RequestError::closed());
@@ -163,9 +164,15 @@ impl Client {
         while let Some(request) = list.request(&std::mem::take(&mut refresh)) {
             let is_general = request.only.is_empty();
             let response = self.ask(request).await?;
+            let has_capped = response.groups.iter().any(|group| group.capped);
             if !is_general {
                 list.apply_rows(response);
             } else if list.apply(response) {
+                if has_capped {
+                    // This cursor matches no update, so the next call sends a general request.
+                    list.has_heard(0);
+                    return Ok(());
+                }
                 refresh.add_all();
             }
         }

@@ -1,23 +1,13 @@
 //! A live view of the channel list, for user interfaces.
 
-use std::time::Duration;
-
 use throng_protocol::channel_list::ChannelList;
-use throng_protocol::code::{Class, Code};
-use throng_protocol::ids::GroupId;
+use throng_protocol::ids::{GroupId, UserId};
 use throng_protocol::listing::ListRow;
 use throng_protocol::notify::EffectiveLevel;
-use throng_protocol::session::client::LIMITED_WAIT_MS_MAX;
 
 use crate::client::Client;
 use crate::error::RequestError;
 use crate::store::StoreError;
-
-/// The pause after a temporary failure. Most attempts have already waited for the request deadline.
-const RETRY_AFTER: Duration = Duration::from_secs(1);
-
-/// The pause after a rate limit that has outlasted the request deadline. A client never waits longer for one (RL-8.2-S1).
-const RETRY_LIMITED_AFTER: Duration = Duration::from_millis(LIMITED_WAIT_MS_MAX as u64);
 
 /// The user's channel list, which [`Self::changed`] keeps current. Clones are updated independently.
 #[derive(Debug, Clone)]
@@ -34,6 +24,8 @@ pub struct ListItem<'a> {
     pub group: &'a GroupId,
     /// The group's title; empty if it has none.
     pub group_title: &'a str,
+    /// The other user, if this is a direct chat.
+    pub peer: Option<&'a UserId>,
     /// The channel's title; empty if it has none.
     pub title: &'a str,
     /// The channel's name, counts, read position and last message.
@@ -74,7 +66,7 @@ impl LiveList {
         self.list.badge()
     }
 
-    /// Whether the list is cut at a limit (1,000 groups or 10,000 channels), so that some channels are missing from the rows and the
+    /// Whether the list is cut at a limit (1,000 super groups or 10,000 of their channels), so that some channels are missing from the rows and the
     /// badge count.
     pub fn is_truncated(&self) -> bool {
         self.list.is_truncated()
@@ -94,14 +86,10 @@ impl LiveList {
     /// Waits for the next update; while offline or rate-limited, it keeps waiting. An error is final. Cancel-safe.
     pub async fn changed(&mut self) -> Result<(), RequestError> {
         self.list.accept_partial(true);
-        loop {
-            let pause = match self.client.list_changed(&mut self.list).await {
-                Err(error) if error.code == Some(Code::RateLimited) => RETRY_LIMITED_AFTER,
-                Err(error) if error.class == Class::Retryable => RETRY_AFTER,
-                outcome => return outcome,
-            };
-            tokio::time::sleep(pause).await;
+        while let Err(error) = self.client.list_changed(&mut self.list).await {
+            tokio::time::sleep(error.retry_pause().ok_or(error)?).await;
         }
+        Ok(())
     }
 
     /// Syncs the list with the cluster now, for example after a push notification. It fails rather than yield a partial list.
@@ -115,6 +103,7 @@ impl LiveList {
             group,
             group_title: self.list.group_title(group).unwrap_or_default(),
             title: self.list.title(group, &row.channel).unwrap_or_default(),
+            peer: self.list.peer(group),
             row,
             level: self.list.level(group, &row.channel),
             badge: self.list.channel_badge(group, &row.channel),

@@ -289,6 +289,7 @@ impl Reconciler {
                 only: Vec::new(),
                 // The rows of a missing shard come when it is back.
                 partial: true,
+                inbox: true,
             };
             let list = self.client.ask(read).await?;
             for changed in list.groups {

@@ -8,7 +8,7 @@ use throng_protocol::placement::Plane;
 use crate::upstream::Upstream;
 
 /// The missing shards of one attempt. The default leaves out none, so that the request fails with any shard.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Outage {
     accepts_partial: bool,
     pub shards: BTreeSet<ShardId>,

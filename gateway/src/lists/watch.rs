@@ -3,6 +3,7 @@
 
 mod admission;
 mod frames;
+mod inbox;
 mod notices;
 #[cfg(test)]
 mod tests;
@@ -21,6 +22,7 @@ use tokio::time::{Duration, Instant, sleep_until};
 pub(crate) use admission::ListAttempt;
 use admission::Prompt;
 use frames::Frames;
+use inbox::InboxProgress;
 use notices::Notices;
 pub(super) use turns::AllTurns;
 
@@ -43,6 +45,7 @@ pub(crate) struct Watch {
 struct State {
     /// The [salts](Watch::salt) of the followed groups, by their marks.
     groups: BTreeMap<u64, u64>,
+    inbox: InboxProgress,
     wanted: bool,
     /// The client takes personal updates.
     personal: bool,
@@ -250,11 +253,16 @@ impl Watch {
 
     /// Queues a `ListNews` of the group with this mark.
     pub(super) fn hear(&self, mark: u64, frame: &Bytes) {
+        self.queue_news(Some(mark), frame);
+    }
+
+    /// A capped group is not followed, and has no mark.
+    fn queue_news(&self, mark: Option<u64>, frame: &Bytes) {
         let mut state = self.state.lock();
-        if !state.wanted || !state.groups.contains_key(&mark) {
+        if !state.wanted || mark.is_some_and(|mark| !state.groups.contains_key(&mark)) {
             return;
         }
-        if !state.news.push(Some(mark), frame) {
+        if !state.news.push(mark, frame) {
             // One request replaces them all.
             state.news.retain_groups(|_| false);
             drop(state);

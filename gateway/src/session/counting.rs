@@ -36,7 +36,7 @@ impl Requests {
         self.reads_with(groups, false, by).await
     }
 
-    /// The same, optionally with the user's notification settings in these groups.
+    /// The same, optionally with the user's notification settings in these groups, and with `has_inbox`.
     pub(super) async fn reads_with(
         &self,
         groups: &[Membership],
@@ -47,7 +47,7 @@ impl Requests {
         let who = &self.member.who;
         let placed = PlacementKey::Session(&who.app, &who.user);
         let names = || groups.iter().map(|found| found.group.clone()).collect();
-        let mut settings = (with_settings && !groups.is_empty()).then(|| (who.number, names()));
+        let mut settings = with_settings.then(|| (who.number, names()));
         // A group without channels still has a level.
         let only_settings = (channels.is_empty() && settings.is_some()).then_some(&channels[..]);
         if (channels.is_empty() && settings.is_none()) || !self.shared.upstream.places(placed, by).await? {

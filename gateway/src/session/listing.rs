@@ -1,19 +1,23 @@
 //! A user's channel list (conversation list), in full or as an incremental sync from the client's version.
-//! The number of upstream requests does not depend on how much was missed.
+//! For super groups, the number of upstream requests does not depend on how much was missed. For capped groups, it does not depend on
+//! how many the user is in.
 
 mod admission;
+mod capped;
+mod position;
 mod response;
 mod rows;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use throng_protocol::cluster::{
-    ChannelPlace, ChannelRead, Counted, Coverage, GroupDigest, HeldRows, ListOwner, ListVersion, Membership,
-    Memberships, UserReads, group_asks, group_mark,
+    ChannelPlace, ChannelRead, Counted, Coverage, GroupDigest, GroupKind, HeldRows, ListOwner, ListVersion,
+    Membership, Memberships, Selection, UserReads, group_asks, group_mark,
 };
 use throng_protocol::ids::{GroupId, ShardId};
 use throng_protocol::limits::{LIST_GROUPS_MAX, LIST_ROWS_MAX};
 use throng_protocol::message::{List, ListGroup, Message, ReadList};
+use throng_protocol::notify::NotifyLevel;
 use throng_protocol::placement::{PlacementKey, Plane};
 use tokio::time::Duration;
 
@@ -24,6 +28,8 @@ use super::requests::{Answer, Requests, carry_out};
 use crate::lists::{Cause, Outage};
 use crate::refused::Refused;
 use crate::upstream::Deadline;
+use capped::CappedPart;
+pub(super) use position::InboxPosition;
 use response::{Page, changed_groups};
 
 carry_out! {
@@ -39,7 +45,18 @@ struct ListState {
     reads: UserReads,
     /// The levels of each group.
     levels: Vec<GroupLevels>,
+    app_default: Option<NotifyLevel>,
+    /// Whether the request has `inbox`.
+    uses_inbox: bool,
     outage: Outage,
+}
+
+/// The changes since the client's version.
+struct Changes {
+    groups: Vec<ListGroup>,
+    /// The rows that the client held of each group of the [`ListState`].
+    entries: Vec<(GroupDigest, HeldRows)>,
+    capped: CappedPart,
 }
 
 impl Requests {
@@ -50,6 +67,9 @@ impl Requests {
         if is_general && read.live {
             // Before anything is read: what changes meanwhile is told.
             watch.begin(read.personal);
+            if read.inbox {
+                watch.begin_inbox();
+            }
         }
         let is_live = watch.is_wanted();
         if is_general && is_live {
@@ -76,10 +96,13 @@ impl Requests {
     }
 
     async fn list(&self, read: &ReadList, is_live: bool, by: Deadline) -> Result<List, Refused> {
-        let known = self.own_version(&read.version).unwrap_or_default();
+        let (known, mut capped) = self.own_version(read);
         let (member, lists) = (&self.member, &self.shared.lists);
         let polls = lists.polls();
-        let state = self.list_state(read, is_live, by).await?;
+        let mut state = self.list_state(read, is_live, by).await?;
+        if read.inbox {
+            Box::pin(self.read_capped(read, &mut state, &mut capped, by)).await?;
+        }
         let ListState {
             groups,
             reads,
@@ -122,23 +145,27 @@ impl Requests {
             // The log of a new channel is about to be there.
             watch.note(Cause::User);
         }
-        let changed = changed_groups(&state, &counts, &same);
-        let entries = digests.into_iter().zip(held).collect();
-        Ok(self.response(read, &known, &state, counts, changed, entries))
+        let changes = Changes {
+            groups: changed_groups(&state, &counts, &same),
+            entries: digests.into_iter().zip(held).collect(),
+            capped,
+        };
+        Ok(self.response(read, &known, &state, counts, changes))
     }
 
-    /// Fits the changed groups into a response, and issues its version. `entries` has the rows that the client held of each group.
+    /// Fits the changed groups into a response, and issues its version.
     fn response(
         &self,
         read: &ReadList,
         known: &ListVersion,
         state: &ListState,
         counts: Counts,
-        changed: Vec<ListGroup>,
-        mut entries: Vec<(GroupDigest, HeldRows)>,
+        changes: Changes,
     ) -> List {
         let ListState { groups, outage, .. } = state;
-        let now_s = response::reference_time_s(&changed, self.core_now_ms());
+        let (changed, mut entries, mut capped) = (changes.groups, changes.entries, changes.capped);
+        let time_s = |groups: &[ListGroup]| response::reference_time_s(groups, self.core_now_ms());
+        let now_s = time_s(&changed).max(time_s(&capped.groups));
         let partial = outage.is_partial();
         let has_names =
             partial || !read.version.is_empty() && (known.owner().is_none() || !known.has_all(groups));
@@ -146,7 +173,7 @@ impl Requests {
             true => groups.iter().map(|found| found.group.clone()).collect(),
             false => Vec::new(),
         };
-        let page = Page::new(changed, &all, now_s);
+        let page = Page::new(changed, &all, capped.used, now_s);
         for (found, (_, held)) in groups.iter().zip(&mut entries) {
             *held = match !outage.lacks_reads && is_whole(found, &counts, outage) {
                 true => page.held(&found.group, *held),
@@ -170,16 +197,25 @@ impl Requests {
         };
         version.record(self.list_owner(), &entries);
         version.restrict(coverage);
+        let more = page.has_more() && !partial;
+        let mut encoded = capped.position.map_or_else(Vec::new, |mut position| {
+            position.is_paused = more && capped.used.bytes > 0;
+            position.encode()
+        });
+        encoded.extend(version.encode_in(self.shared.upstream.incarnation()));
+        capped.groups.extend(page.groups);
         List {
             request: read.request,
-            version: version.encode_in(self.shared.upstream.incarnation()).into(),
+            version: encoded.into(),
             now_s,
             others: has_names && coverage != Coverage::SomeGroups,
             all,
-            more: page.has_more() && !partial,
+            more: more || capped.more,
             truncated: state.is_truncated || entries.iter().any(|(_, held)| *held == HeldRows::Truncated),
             partial,
-            groups: page.groups,
+            groups: capped.groups,
+            removed: capped.removed,
+            reset: capped.reset,
         }
     }
 
@@ -189,9 +225,18 @@ impl Requests {
     }
 
     /// Decodes a version that this cluster has issued to this user. One of an older release may be another user's, so it does not count.
-    fn own_version(&self, bytes: &[u8]) -> Option<ListVersion> {
-        let version = ListVersion::decode_in(bytes, self.shared.upstream.incarnation())?;
-        (version.owner() == Some(self.list_owner())).then_some(version)
+    fn own_version(&self, read: &ReadList) -> (ListVersion, CappedPart) {
+        let (position, rest) = InboxPosition::split(&read.version);
+        let version = ListVersion::decode_in(rest, self.shared.upstream.incarnation())
+            .filter(|version| version.owner() == Some(self.list_owner()))
+            // Without `inbox`, only the whole list accounts for the capped groups that the client holds.
+            .filter(|_| read.inbox || position.is_none());
+        let capped = CappedPart {
+            reset: version.is_none() && !read.version.is_empty() && (read.inbox || position.is_some()),
+            position: position.filter(|_| version.is_some()),
+            ..CappedPart::default()
+        };
+        (version.unwrap_or_default(), capped)
     }
 
     /// Reads the management and session shards, and decides which message shards to leave out.
@@ -200,7 +245,7 @@ impl Requests {
         let mut outage = Outage::new(read.partial);
         let stored = async {
             let found = match read.only.is_empty() {
-                true => self.all_memberships(read.titles, &mut outage, by).await?,
+                true => self.all_memberships(read, &mut outage, by).await?,
                 false => {
                     self.named_memberships(&rows::by_group(read), read.titles, &mut outage, by)
                         .await?
@@ -208,14 +253,16 @@ impl Requests {
             };
             let map = upstream.map_by(by).await?;
             let home = map.shard_of(PlacementKey::Session(&member.who.app, &member.who.user));
-            let home = home.filter(|_| !found.groups.is_empty());
+            let needs_inbox = read.inbox && read.only.is_empty();
+            let home = home.filter(|_| needs_inbox || !found.groups.is_empty());
             let reads = match home.is_some_and(|home| outage.skips(upstream, Plane::Session, home.id)) {
                 true => UserReads::default(),
                 false => {
                     if let Some(home) = home {
                         self.require_shard(read, home.id)?;
                     }
-                    self.reads_with(&found.groups, with_levels, by).await?
+                    let with_settings = needs_inbox || with_levels && !found.groups.is_empty();
+                    self.reads_with(&found.groups, with_settings, by).await?
                 }
             };
             Ok::<_, Refused>((found, reads))
@@ -233,32 +280,59 @@ impl Requests {
                 .await)
         };
         let ((found, reads), app_default) = tokio::try_join!(stored, app_default)?;
-        let shards: BTreeSet<ShardId> = open_channels(&found.groups).map(|place| place.shard).collect();
+        self.check_message_shards(read, &found.groups, &mut outage)?;
+        let now_ms = self.core_now_ms();
+        if is_live
+            && with_levels
+            && let Some(expiry_ms) = reads.settings.next_expiry(now_ms)
+        {
+            member.watch.expires_in(Duration::from_millis(expiry_ms - now_ms));
+        }
+        Ok(ListState {
+            is_truncated: found.more,
+            ..self.state_of(read, found.groups, reads, app_default, outage)
+        })
+    }
+
+    /// Leaves out the groups' message shards that are down, or fails. A failure after `Lists::follow` would interrupt the session's
+    /// updates from the other shards.
+    fn check_message_shards(
+        &self,
+        read: &ReadList,
+        groups: &[Membership],
+        outage: &mut Outage,
+    ) -> Result<(), Refused> {
+        let shards: BTreeSet<ShardId> = open_channels(groups).map(|place| place.shard).collect();
         for shard in shards {
-            // A failure after `Lists::follow` would interrupt the session's updates from the other shards.
-            if !outage.skips(upstream, Plane::Message, shard) {
+            if !outage.skips(&self.shared.upstream, Plane::Message, shard) {
                 self.require_shard(read, shard)?;
             }
         }
+        Ok(())
+    }
+
+    fn state_of(
+        &self,
+        read: &ReadList,
+        groups: Vec<Membership>,
+        reads: UserReads,
+        app_default: Option<NotifyLevel>,
+        outage: Outage,
+    ) -> ListState {
         let now_ms = self.core_now_ms();
-        if is_live && let Some(expiry_ms) = reads.settings.next_expiry(now_ms) {
-            member.watch.expires_in(Duration::from_millis(expiry_ms - now_ms));
-        }
-        let levels = found
-            .groups
-            .iter()
-            .map(|found| match with_levels && !outage.lacks_reads {
-                true => GroupLevels::new(found, &reads.settings, app_default, now_ms),
-                false => GroupLevels::default(),
-            });
-        let levels = levels.collect();
-        Ok(ListState {
-            groups: found.groups,
-            is_truncated: found.more,
+        let levels = |found| match read.levels && !outage.lacks_reads {
+            true => GroupLevels::new(found, &reads.settings, app_default, now_ms),
+            false => GroupLevels::default(),
+        };
+        ListState {
+            levels: groups.iter().map(levels).collect(),
+            groups,
+            is_truncated: false,
             reads,
-            levels,
+            app_default,
+            uses_inbox: read.inbox,
             outage,
-        })
+        }
     }
 
     /// For each group, a digest of the state on which the client's rows depend. When it changes, the group is sent whole.
@@ -282,19 +356,61 @@ impl Requests {
         groups.iter().zip(levels).map(digest).collect()
     }
 
-    /// All groups of the user with their channels, as many as a list has; with `more` if that omits any.
+    /// The groups that a list takes from management, by name; with `more` if a limit omits any.
     async fn all_memberships(
         &self,
-        titles: bool,
+        read: &ReadList,
         outage: &mut Outage,
         by: Deadline,
     ) -> Result<Memberships, Refused> {
-        let detail = if titles { Detail::Titles } else { Detail::Channels };
+        let detail = Detail::of_list(read.titles);
+        let select = if read.inbox {
+            Selection::Super
+        } else {
+            Selection::All
+        };
+        let mut first = self.first_memberships(&select, detail, outage, by).await?;
+        if read.inbox {
+            // A group may have been capped after the shard had read its index.
+            first
+                .groups
+                .retain(|found| found.open.as_ref().is_none_or(|open| !open.kind.is_capped()));
+            return Ok(first);
+        }
+        let is_direct = |found: &Membership| {
+            found
+                .open
+                .as_ref()
+                .is_some_and(|open| open.kind == GroupKind::Direct)
+        };
+        if !first.more || !first.groups.iter().any(is_direct) {
+            return Ok(first);
+        }
+        // Direct chats only fill the room that the other groups leave.
+        let others = self
+            .first_memberships(&Selection::NoDirect, detail, outage, by)
+            .await?;
+        let mut groups = others.groups;
+        let rows = LIST_ROWS_MAX.saturating_sub(open_channels(&groups).count());
+        let room = rows.min(LIST_GROUPS_MAX - groups.len());
+        groups.extend(first.groups.into_iter().filter(is_direct).take(room));
+        groups.sort_unstable_by(|one, other| one.group.cmp(&other.group));
+        Ok(Memberships { groups, more: true })
+    }
+
+    /// The first of the selected groups with their channels, as many as a list has.
+    async fn first_memberships(
+        &self,
+        select: &Selection,
+        detail: Detail,
+        outage: &mut Outage,
+        by: Deadline,
+    ) -> Result<Memberships, Refused> {
         let mut groups: Vec<Membership> = Vec::new();
         loop {
             let after = groups.last().map(|last| last.group.clone());
             let found = self
-                .available_memberships(after, detail, LIST_GROUPS_MAX, outage, by)
+                .available_memberships(select, after, detail, LIST_GROUPS_MAX, outage, by)
                 .await?;
             groups.extend(found.groups);
             let is_full = groups.len() >= LIST_GROUPS_MAX || open_channels(&groups).count() >= LIST_ROWS_MAX;

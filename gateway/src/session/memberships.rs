@@ -1,9 +1,9 @@
 //! Lists a user's groups by scatter-gather: one query per management shard.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::try_join_all;
-use throng_protocol::cluster::{Memberships, NamedChannels, Reply, ShardRequest};
+use throng_protocol::cluster::{Membership, Memberships, NamedChannels, Reply, Selection, ShardRequest};
 use throng_protocol::ids::{GroupId, ShardId};
 use throng_protocol::limits::{GROUPS_LISTED_MAX, LIST_GROUPS_MAX};
 use throng_protocol::message::{Groups, Message, ReadGroups};
@@ -28,6 +28,19 @@ pub(super) enum Detail {
     Titles,
 }
 
+impl Detail {
+    pub fn of_list(titles: bool) -> Self {
+        if titles { Self::Titles } else { Self::Channels }
+    }
+}
+
+/// Which groups are fetched.
+#[derive(Debug, Clone, Copy)]
+enum Filter<'a> {
+    Groups(&'a Selection),
+    Channels(&'a NamedChannels),
+}
+
 impl Requests {
     pub(super) async fn read_groups(&self, read: ReadGroups) -> Result<Answer, Refused> {
         let by = Deadline::start();
@@ -50,13 +63,14 @@ impl Requests {
         limit: usize,
         by: Deadline,
     ) -> Result<Memberships, Refused> {
-        self.available_memberships(after, detail, limit, &mut Outage::default(), by)
+        self.available_memberships(&Selection::All, after, detail, limit, &mut Outage::default(), by)
             .await
     }
 
-    /// The same, without the shards that `outage` leaves out.
+    /// The same for some kinds of groups, and without the shards that `outage` leaves out.
     pub(super) async fn available_memberships(
         &self,
+        select: &Selection,
         after: Option<GroupId>,
         detail: Detail,
         limit: usize,
@@ -66,7 +80,8 @@ impl Requests {
         let upstream = &self.shared.upstream;
         let mut shards = upstream.shards_of(Plane::Management, by).await?;
         shards.retain(|shard| !outage.skips(upstream, Plane::Management, *shard));
-        let ask = |shard| self.memberships_on(shard, after.clone(), detail, limit, None, by);
+        let ask =
+            |shard| self.memberships_on(shard, after.clone(), detail, limit, Filter::Groups(select), by);
         let found = try_join_all(shards.into_iter().map(ask)).await?;
         Ok(Memberships::join(found, limit))
     }
@@ -88,13 +103,13 @@ impl Requests {
             }
         }
         shards.retain(|shard, _| !outage.skips(&self.shared.upstream, Plane::Management, *shard));
-        let detail = if titles { Detail::Titles } else { Detail::Channels };
+        let detail = Detail::of_list(titles);
         let ask = |(shard, only): (ShardId, NamedChannels)| async move {
             let (mut groups, mut after) = (Vec::new(), None);
             // An older node ignores `only`, and lists all groups in pages.
             loop {
                 let page = self
-                    .memberships_on(shard, after, detail, LIST_GROUPS_MAX, Some(&only), by)
+                    .memberships_on(shard, after, detail, LIST_GROUPS_MAX, Filter::Channels(&only), by)
                     .await?;
                 after = page.groups.last().map(|last| last.group.clone());
                 groups.extend(
@@ -114,16 +129,57 @@ impl Requests {
         })
     }
 
+    /// Those of the named groups that the user is in, with all accessible channels. Only the shards of these groups are queried.
+    pub(super) async fn selected_memberships(
+        &self,
+        names: BTreeSet<GroupId>,
+        titles: bool,
+        outage: &mut Outage,
+        by: Deadline,
+    ) -> Result<BTreeMap<GroupId, Membership>, Refused> {
+        let map = self.shared.upstream.map_by(by).await?;
+        let mut shards: BTreeMap<ShardId, BTreeSet<GroupId>> = BTreeMap::new();
+        for group in names {
+            if let Some(shard) = map.shard_of(PlacementKey::Group(&self.member.who.app, &group)) {
+                shards.entry(shard.id).or_default().insert(group);
+            }
+        }
+        shards.retain(|shard, _| !outage.skips(&self.shared.upstream, Plane::Management, *shard));
+        let read = |(shard, names): (ShardId, BTreeSet<GroupId>)| async move {
+            let (select, detail) = (Selection::Named(names), Detail::of_list(titles));
+            let (mut groups, mut after) = (Vec::new(), None);
+            loop {
+                let page = self
+                    .memberships_on(shard, after, detail, LIST_GROUPS_MAX, Filter::Groups(&select), by)
+                    .await?;
+                after = page.groups.last().map(|last| last.group.clone());
+                groups.extend(page.groups);
+                if !page.more || after.is_none() {
+                    return Ok::<_, Refused>(groups);
+                }
+            }
+        };
+        let groups = try_join_all(shards.into_iter().map(read))
+            .await?
+            .into_iter()
+            .flatten();
+        Ok(groups.map(|found| (found.group.clone(), found)).collect())
+    }
+
     async fn memberships_on(
         &self,
         shard: ShardId,
         after: Option<GroupId>,
         detail: Detail,
         limit: usize,
-        only: Option<&NamedChannels>,
+        filter: Filter<'_>,
         by: Deadline,
     ) -> Result<Memberships, Refused> {
         let who = &self.member.who;
+        let (select, only) = match filter {
+            Filter::Groups(select) => (select.clone(), None),
+            Filter::Channels(only) => (Selection::All, Some(only.clone())),
+        };
         let request = ShardRequest::Memberships {
             app: who.app.clone(),
             number: who.number,
@@ -131,7 +187,8 @@ impl Requests {
             limit: u32::try_from(limit).unwrap_or(u32::MAX),
             open: detail != Detail::Names,
             titles: detail == Detail::Titles,
-            only: only.cloned(),
+            only,
+            select,
         }
         .to(shard);
         self.shared.metrics.list_requests.inc();

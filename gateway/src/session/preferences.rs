@@ -6,6 +6,7 @@ use throng_protocol::ids::{Position, Seq, ShardId};
 use throng_protocol::message::{KeepChannel, KeptDraft, MarkAllRead, Message, ReadDraft};
 use throng_protocol::placement::PlacementKey;
 
+use super::listing::InboxPosition;
 use super::requests::{Answer, Requests, carry_out, done};
 use crate::refused::Refused;
 use crate::upstream::{Deadline, PageAsk};
@@ -66,7 +67,8 @@ impl Requests {
 
     pub(super) async fn mark_all_read(&self, mark: MarkAllRead) -> Result<Answer, Refused> {
         let by = Deadline::start();
-        let Some(version) = ListVersion::decode_in(&mark.version, self.shared.upstream.incarnation()) else {
+        let (position, version) = InboxPosition::split(&mark.version);
+        let Some(version) = ListVersion::decode_in(version, self.shared.upstream.incarnation()) else {
             let text = "invalid list version: use one returned by `List`";
             return Err(Refused::new(Code::InvalidField, text));
         };
@@ -84,6 +86,10 @@ impl Requests {
         }
         // A version from elsewhere may name places that are yet to come: what comes there is unread.
         let mut seen = version.shards;
+        for (shard, index) in position.into_iter().flat_map(InboxPosition::counted) {
+            let known = seen.entry(shard).or_default();
+            *known = index.max(*known);
+        }
         for (shard, index) in mark.news {
             // An update from a shard that has returned does not make its stale rows current.
             if coverage == Coverage::Complete || seen.contains_key(&shard) {

@@ -66,6 +66,7 @@ async fn listing(edge: &Edge, name: &str) -> Client {
         personal: false,
         only: Vec::new(),
         partial: false,
+        inbox: false,
     };
     assert_eq!(request(&mut client, list).await, None);
     client

@@ -20,6 +20,7 @@ async fn request_list(client: &mut Client) -> Message {
         personal: false,
         only: Vec::new(),
         partial: false,
+        inbox: false,
     };
     client.say(read).await;
     client.hear().await

@@ -8,6 +8,7 @@
 mod access;
 mod audience;
 mod bad_input;
+mod capped_lists;
 mod churn;
 mod client;
 mod delivery;

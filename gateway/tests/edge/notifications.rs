@@ -28,6 +28,7 @@ impl Client {
             personal: false,
             only: Vec::new(),
             partial: false,
+            inbox: false,
         })
         .await;
         loop {

@@ -49,6 +49,12 @@ fn management(edge: &Edge) -> ShardId {
     map.shard_of(PlacementKey::Group(&app(), &group())).unwrap().id
 }
 
+/// Returns when the edge has found the shard down.
+pub async fn take_down(edge: &Edge, shard: ShardId) {
+    edge.core.lists.lock().down.insert(shard);
+    sleep(DETECTION).await;
+}
+
 fn report_update(edge: &Edge, shard: ShardId, number: u64) {
     let mut update = ChannelUpdate::empty(channel(number), ChannelNumber(number), EPOCH, Seq(1));
     (update.head, update.private) = (Seq(2), shard == SECOND);
@@ -158,8 +164,7 @@ async fn a_list_is_partial_while_a_plane_is_down_and_complete_afterwards() {
         (SESSIONS, [true, true], vec![true, true], Err(Code::Unavailable)),
         (management, [true, true], vec![], Err(Code::Unavailable)),
     ] {
-        edge.core.lists.lock().down.insert(shard);
-        sleep(DETECTION).await;
+        take_down(&edge, shard).await;
         let began = Instant::now();
         old.sync().await;
         let strict = old.read(ChannelList::default().question()).await;

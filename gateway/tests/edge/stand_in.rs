@@ -32,6 +32,7 @@ use throng_transport::{ClusterConnection, ClusterEndpoint, ClusterTls, serve_rpc
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{Notify, oneshot, watch};
 
+pub use self::chats::Chats;
 use crate::client::in_time;
 use crate::held::Rounds;
 use crate::online::Presence;
@@ -42,6 +43,8 @@ use crate::virtual_time;
 mod answers;
 #[path = "stand_in/audience.rs"]
 mod audience;
+#[path = "stand_in/chats.rs"]
+mod chats;
 #[path = "stand_in/feeds.rs"]
 mod feeds;
 #[path = "stand_in/lists.rs"]

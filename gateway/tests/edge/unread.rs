@@ -103,6 +103,7 @@ async fn the_edge_filters_the_rows_of_a_node_that_ignores_the_named_channels() {
         personal: false,
         only: vec![(group(), channel(2))],
         partial: false,
+        inbox: false,
     })
     .await;
     let Message::List(list) = ann.hear().await else {

@@ -1,10 +1,10 @@
-//! The optional parts of a group's rows: titles and notification levels.
+//! The optional parts of a group's rows: titles, notification levels and its kind.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::ids::{ChannelId, GroupId};
+use crate::ids::{ChannelId, GroupId, UserId};
 use crate::listing::{ChannelLevels, ChannelTitles, RowLevel};
 use crate::message::ListGroup;
 use crate::notify::EffectiveLevel;
@@ -17,6 +17,13 @@ pub(super) struct Details {
     /// The level of the channels that have no entry in `levels`.
     pub level: EffectiveLevel,
     pub levels: ChannelLevels,
+    /// Whether the group came from the inbox.
+    pub capped: bool,
+    pub peer: Option<UserId>,
+}
+
+pub(super) fn is_capped(all: &BTreeMap<GroupId, Details>, group: &GroupId) -> bool {
+    all.get(group).is_some_and(|details| details.capped)
 }
 
 /// The details of a group, in a list that has any.

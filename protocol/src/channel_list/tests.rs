@@ -45,6 +45,8 @@ pub(super) fn answer(groups: &[(&str, bool, Vec<ListRow>)], all: Option<&[&str]>
         more: false,
         truncated: false,
         partial: false,
+        removed: Vec::new(),
+        reset: false,
     }
 }
 
@@ -419,4 +421,57 @@ fn a_partial_list_removes_no_group_and_no_unconfirmed_row() {
     assert!(list.is_stale(&town(), &channel("a")) && !list.is_stale(&city, &channel("a")));
     list.apply(answer(&[], Some(&["city"])));
     assert_eq!(shown(&list), "city/a ");
+}
+
+/// Adds a direct chat with Bob to a response.
+fn with_chat(name: &str, mut response: List) -> List {
+    response.groups.push(ListGroup {
+        capped: true,
+        peer: UserId::new("bob").ok(),
+        ..ListGroup::new(GroupId::new(name).unwrap(), true, vec![row("chat", 1, 5)])
+    });
+    response
+}
+
+#[test]
+fn a_stored_capped_group_is_removed_only_by_name_or_by_a_reset() {
+    let [one, town] = ["one", "town"].map(|name| GroupId::new(name).unwrap());
+    let mut list = ChannelList::default();
+    list.apply(with_chat(
+        "one",
+        answer(&[("town", true, vec![row("a", 0, 1)])], None),
+    ));
+    let mut list: ChannelList = postcard::from_bytes(&postcard::to_allocvec(&list).unwrap()).unwrap();
+    list.apply(with_chat("two", answer(&[], Some(&["town"]))));
+    assert_eq!(shown(&list), "one/chat two/chat town/a ");
+    assert_eq!(list.peer(&one).map(UserId::as_str), Some("bob"));
+    list.apply(List {
+        removed: vec![one.clone(), town],
+        ..answer(&[], None)
+    });
+    assert_eq!(
+        (shown(&list).as_str(), list.peer(&one)),
+        ("two/chat town/a ", None)
+    );
+    list.apply(List {
+        reset: true,
+        ..with_chat("three", answer(&[], None))
+    });
+    assert_eq!(shown(&list), "three/chat town/a ");
+}
+
+#[test]
+fn capped_groups_are_stale_only_while_their_changes_are_unknown() {
+    let mut list = ChannelList::default();
+    list.apply(with_chat("one", answer(&[], None)));
+    let chat = ChannelId::new("chat").unwrap();
+    for (partial, others, is_stale) in [(true, true, false), (true, false, true), (false, false, false)] {
+        list.apply(List {
+            partial,
+            others,
+            ..with_chat("two", answer(&[], None))
+        });
+        let stale = ["one", "two"].map(|name| list.is_stale(&GroupId::new(name).unwrap(), &chat));
+        assert_eq!(stale, [is_stale, false]);
+    }
 }

@@ -131,6 +131,12 @@ pub struct UserReads {
     /// The user's notification settings; empty unless they were requested.
     #[serde(with = "Since::<3>")]
     pub settings: Box<UserSettings>,
+    /// If settings were requested: whether the user's inbox was ever written. The lists of other users need not read theirs.
+    #[serde(with = "Since::<3>")]
+    pub has_inbox: bool,
+    /// The log index of the user's last `ReadAll`.
+    #[serde(with = "Since::<3>")]
+    pub all_changed: u64,
 }
 
 /// A channel whose unread messages are to be counted.

@@ -6,7 +6,7 @@ use super::fields::{Fields, position};
 use super::table::{Builder, Payload, Table, optional_string, strings};
 use super::{DecodeError, RequestId};
 use crate::cluster::{KeepChange, ReadUpTo};
-use crate::ids::{ChannelId, GroupId, Position, ShardId};
+use crate::ids::{ChannelId, GroupId, Position, ShardId, UserId};
 use crate::limits::{
     DRAFT_BYTES_MAX, LIST_GROUPS_MAX, LIST_NAMED_MAX, LIST_NEWS_SHARDS_MAX, LIST_ROWS_MAX,
     LIST_VERSION_BYTES_MAX,
@@ -62,6 +62,8 @@ pub struct ReadList {
     pub only: Vec<ChannelName>,
     /// Whether the client accepts a partial list while shards are down.
     pub partial: bool,
+    /// Whether the client takes capped groups from the inbox: newest first, and without a limit.
+    pub inbox: bool,
 }
 
 /// A channel and its group.
@@ -84,6 +86,10 @@ pub struct ListGroup {
     pub level: EffectiveLevel,
     /// The levels of the other rows. Must be empty unless levels were requested.
     pub channel_levels: ChannelLevels,
+    /// With `inbox`: whether it is a capped group, which `others` does not remove.
+    pub capped: bool,
+    /// With `inbox`: the other user of a direct chat.
+    pub peer: Option<UserId>,
 }
 
 impl ListGroup {
@@ -97,6 +103,8 @@ impl ListGroup {
             channel_titles: ChannelTitles::new(),
             level: EffectiveLevel::default(),
             channel_levels: ChannelLevels::new(),
+            capped: false,
+            peer: None,
         }
     }
 }
@@ -122,6 +130,10 @@ pub struct List {
     pub truncated: bool,
     /// Whether shards are down: rows may be placeholders, and groups that `all` does not name are stale.
     pub partial: bool,
+    /// Groups to remove before `groups` are applied, if the client holds them as capped.
+    pub removed: Vec<GroupId>,
+    /// Whether to remove all groups held as capped before `groups` are applied.
+    pub reset: bool,
 }
 
 /// See [`Message::KeepChannel`](super::Message::KeepChannel).
@@ -256,6 +268,7 @@ impl Table for ReadList {
             levels: t.levels(),
             personal: t.personal(),
             only: read_names(&fields, "only", t.only())?,
+            inbox: t.inbox(),
             partial: t.partial(),
         })
     }
@@ -269,6 +282,7 @@ impl Table for ReadList {
             levels: self.levels,
             personal: self.personal,
             only: build_names(b, &self.only),
+            inbox: self.inbox,
             partial: self.partial,
         };
         let table = v1::ReadList::create(b, &args);
@@ -286,9 +300,12 @@ impl Table for List {
             let reason = format!("{count} groups are over the limit of {LIST_GROUPS_MAX}");
             return Err(fields.error("groups", reason));
         }
-        let mut all = Vec::with_capacity(named);
-        for name in t.all().iter().flatten() {
-            all.push(fields.name("all", Some(name), GroupId::new)?);
+        let (mut all, mut removed) = (Vec::new(), Vec::new());
+        for (field, given, names) in [("all", t.all(), &mut all), ("removed", t.removed(), &mut removed)] {
+            fields.at_most(field, given.map_or(0, |given| given.len()), LIST_GROUPS_MAX)?;
+            for name in given.iter().flatten() {
+                names.push(fields.name(field, Some(name), GroupId::new)?);
+            }
         }
         let mut groups = Vec::with_capacity(t.groups().map_or(0, |groups| groups.len()));
         let mut rows_in_all = 0;
@@ -310,6 +327,11 @@ impl Table for List {
                 channel_titles,
                 level: fields.effective_level(told.level(), told.rule(), told.until_ms())?,
                 channel_levels,
+                capped: told.capped(),
+                peer: match told.peer() {
+                    None | Some("") => None,
+                    peer => Some(fields.name("peer", peer, UserId::new)?),
+                },
             });
         }
         Ok(Self {
@@ -321,6 +343,8 @@ impl Table for List {
             groups,
             more: t.more(),
             truncated: t.truncated(),
+            removed,
+            reset: t.reset(),
             partial: t.partial(),
         })
     }
@@ -337,6 +361,8 @@ impl Table for List {
                 level: if is_default { 0 } else { told.level.level.number() },
                 rule: told.level.rule.number(),
                 until_ms: told.level.until_ms,
+                capped: told.capped,
+                peer: optional_string(b, told.peer.as_ref().map_or("", UserId::as_str)),
             };
             v1::ListGroup::create(b, &args)
         };
@@ -351,6 +377,8 @@ impl Table for List {
             groups: Some(b.create_vector(&groups)),
             more: self.more,
             truncated: self.truncated,
+            removed: strings(b, self.removed.iter().map(GroupId::as_str)),
+            reset: self.reset,
             partial: self.partial,
         };
         let table = v1::List::create(b, &args);

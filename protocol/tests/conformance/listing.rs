@@ -94,12 +94,42 @@ fn list(groups: Vec<ListGroup>, all: Option<&[&str]>, more: bool) -> Message {
         more,
         truncated: false,
         partial: false,
+        removed: Vec::new(),
+        reset: false,
     }
     .into()
 }
 
 pub fn samples() -> Vec<Sample> {
-    [asked(), told(), kept(), titled(), leveled(), personal()].concat()
+    [asked(), told(), kept(), titled(), leveled(), personal(), capped()].concat()
+}
+
+fn capped() -> Vec<Sample> {
+    let read = ReadList {
+        request: 31,
+        ..throng_protocol::channel_list::ChannelList::default().question()
+    };
+    let chat = ListGroup {
+        capped: true,
+        peer: UserId::new("bob").ok(),
+        ..ListGroup::new(named("~direct~1~2"), true, vec![row("chat", None)])
+    };
+    let Message::List(page) = list(vec![chat], None, true) else {
+        unreachable!("a list");
+    };
+    let with = |removed, reset| {
+        List {
+            removed,
+            reset,
+            ..page.clone()
+        }
+        .into()
+    };
+    vec![
+        ("read_list_with_inbox", read.into()),
+        ("list_of_capped_groups", with(vec![named("crew")], false)),
+        ("list_reset", with(Vec::new(), true)),
+    ]
 }
 
 fn personal() -> Vec<Sample> {
@@ -113,6 +143,7 @@ fn personal() -> Vec<Sample> {
         personal,
         only,
         partial: false,
+        inbox: false,
     };
     let response = |version: &'static [u8], truncated| List {
         request: 31,
@@ -124,6 +155,8 @@ fn personal() -> Vec<Sample> {
         more: false,
         truncated,
         partial: false,
+        removed: Vec::new(),
+        reset: false,
     };
     let run = |seq, removes, more, named| NewsItem {
         mentions_all: named,
@@ -214,6 +247,7 @@ fn leveled() -> Vec<Sample> {
         personal: false,
         only: Vec::new(),
         partial: false,
+        inbox: false,
     };
     let groups = leveled_groups().map(|(group, _)| group).to_vec();
     vec![
@@ -260,6 +294,7 @@ fn titled() -> Vec<Sample> {
         personal: false,
         only: Vec::new(),
         partial: false,
+        inbox: false,
     };
     let mut town = ListGroup::new(named("town"), true, rows());
     town.title = "The Town".to_owned();
@@ -287,6 +322,7 @@ fn asked() -> Vec<Sample> {
         personal: false,
         only: Vec::new(),
         partial: false,
+        inbox: false,
     };
     let live = ReadList {
         live: true,
@@ -452,7 +488,7 @@ pub fn fields(message: &Message) -> Option<Json> {
     Some(match message {
         Message::ReadList(m) => json!({
             "request": long(m.request), "version": hex(&m.version), "live": m.live, "titles": m.titles, "levels": m.levels,
-            "personal": m.personal, "only": names(&m.only), "partial": m.partial,
+            "personal": m.personal, "only": names(&m.only), "partial": m.partial, "inbox": m.inbox,
         }),
         Message::ListChanged(m) => json!({"channels": names(&m.channels)}),
         Message::List(m) => {
@@ -462,6 +498,7 @@ pub fn fields(message: &Message) -> Option<Json> {
                     "level": level.map_or(0, |level| level.level.number()), "rule": told.level.rule.number(),
                     "until_ms": long(told.level.until_ms),
                     "group": told.group.as_str(), "whole": told.whole, "title": told.title,
+                    "capped": told.capped, "peer": told.peer.as_ref().map_or("", UserId::as_str),
                     "rows": hex(&pack(&told.rows, &told.channel_titles, &told.channel_levels, m.now_s)),
                 })
             };
@@ -469,7 +506,7 @@ pub fn fields(message: &Message) -> Option<Json> {
                 "request": long(m.request), "version": hex(&m.version), "now_s": long(m.now_s), "others": m.others,
                 "all": m.all.iter().map(GroupId::as_str).collect::<Vec<_>>(),
                 "groups": m.groups.iter().map(told).collect::<Vec<_>>(), "more": m.more, "truncated": m.truncated,
-                "partial": m.partial,
+                "partial": m.partial, "removed": m.removed, "reset": m.reset,
             })
         }
         Message::KeepChannel(m) => {

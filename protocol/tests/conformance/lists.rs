@@ -66,6 +66,8 @@ pub fn list(unread: u64, mentions: u64) -> Message {
         more: false,
         truncated: false,
         partial: false,
+        removed: Vec::new(),
+        reset: false,
     }
     .into()
 }
@@ -386,6 +388,46 @@ fn late() -> Vec<Sample> {
                 edited_twice,
                 news(20, 21, Vec::new(), Some(last(20, "first edit"))),
             ],
+        ),
+    ]
+}
+
+/// A response with whole groups, each with whether it is capped.
+fn page(groups: &[(&str, bool)], change: impl FnOnce(&mut List)) -> Message {
+    let Message::List(mut page) = list(1, 0) else {
+        unreachable!("a list");
+    };
+    let template = page.groups.remove(0);
+    page.groups.extend(groups.iter().map(|(name, capped)| ListGroup {
+        group: GroupId::new(name).expect("valid"),
+        capped: *capped,
+        ..template.clone()
+    }));
+    change(&mut page);
+    page.into()
+}
+
+pub fn capped_samples() -> Vec<Sample> {
+    let first = || page(&[("crew", true), ("den", true), ("town", false)], |_| ());
+    let others = || page(&[], |list| list.others = true);
+    let names = || {
+        ["crew", "town"]
+            .map(|name| GroupId::new(name).expect("valid"))
+            .to_vec()
+    };
+    let removed = || page(&[], |list| list.removed = names());
+    let swapped = page(&[("town", true), ("crew", false)], |_| ());
+    let reset = page(&[("den", true)], |list| (list.reset, list.more) = (true, true));
+    vec![
+        ("others_keeps_capped_groups", vec![first(), others()]),
+        ("removed_keeps_super_groups", vec![first(), removed()]),
+        (
+            "a_group_has_the_kind_of_its_last_response",
+            vec![first(), swapped, removed(), others()],
+        ),
+        (
+            "reset_precedes_the_groups",
+            vec![first(), reset, page(&[("club", true)], |_| ())],
         ),
     ]
 }

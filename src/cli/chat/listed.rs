@@ -96,6 +96,8 @@ mod tests {
                 more: false,
                 truncated,
                 partial,
+                removed: Vec::new(),
+                reset: false,
             });
             assert_eq!(lines(&list)[0].contains("cut at its limit"), truncated);
             assert_eq!(lines(&list)[0].contains("unavailable"), partial);

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use throng_client::{ChannelList, Client, GroupId};
+use throng_client::{ChannelId, ChannelList, Client, GroupId, NotifyLevel, NotifyScope, Position, ReadUpTo};
 use throng_cluster::sdk::{connect, visit};
 use tokio::time::timeout;
 
@@ -41,6 +41,12 @@ impl<'a> Member<'a> {
         this.laptop.list_changed(&mut this.list).await.expect("answered");
         this.call("PUT", "", json!({"creator": "ann"}));
         this
+    }
+
+    /// Makes the group a capped one, whose changes pass through the inbox.
+    fn capped(self) -> Self {
+        self.call("PATCH", "", json!({"members_max": 9}));
+        self
     }
 
     fn call(&self, method: &str, path: &str, body: Value) {
@@ -190,6 +196,60 @@ async fn channels(mut member: Member<'_>) {
     member.until_rows("channel deleted", &[]).await;
 }
 
+async fn kinds(mut member: Member<'_>) {
+    member.add_to("");
+    member.call("PUT", "/channels/hall", json!({}));
+    for (count, cap) in (1..).zip([Some(9), None, Some(9)]) {
+        member.call("PATCH", "", json!({"members_max": cap}));
+        member.call("POST", "/channels/hall/messages", json!({"text": "hello"}));
+        member
+            .until("kind changed", |list, _| list.unread().0 == count)
+            .await;
+    }
+    details(member).await;
+}
+
+async fn conversation(mut member: Member<'_>) {
+    member.add_to("");
+    member.call("PUT", "/channels/hall", json!({}));
+    let (group, hall) = (member.group.clone(), ChannelId::new("hall").expect("valid"));
+    let unread = |count| move |list: &ChannelList, _: &GroupId| list.badge() == count;
+    let ack = member.phone.send(&group, &hall, "first").await.expect("stored");
+    let position = Position {
+        epoch: ack.epoch,
+        seq: ack.seq,
+    };
+    // Messages need no request, once the notifications of the setup have passed.
+    let mut count = 0;
+    loop {
+        let version = member.list.version().clone();
+        count += 1;
+        member.phone.send(&group, &hall, "own").await.expect("stored");
+        member.call("POST", "/channels/hall/messages", json!({"text": "hello"}));
+        member.until("sent", unread(count)).await;
+        if *member.list.version() == version {
+            break;
+        }
+        assert!(count < 20, "every message caused a list request");
+    }
+    member.laptop.mark_all_read(&member.list).await.expect("marked");
+    member.until("all read", unread(0)).await;
+    let read = ReadUpTo::in_current_generation(position);
+    member
+        .phone
+        .mark_unread(&group, &hall, read)
+        .await
+        .expect("marked");
+    member.until("marked as unread", unread(count)).await;
+    let muted = Some(NotifyLevel::None.into());
+    member
+        .phone
+        .set_notifications(NotifyScope::Group(&group), muted)
+        .await
+        .expect("set");
+    member.until("muted", unread(0)).await;
+}
+
 async fn erasure(mut member: Member<'_>) {
     let previews = |list: &ChannelList, sender: &str| {
         let mut last = list
@@ -231,6 +291,12 @@ async fn every_change_on_a_management_shard_reaches_a_live_list() {
         async { access(member("access").await).await },
         async { details(member("details").await).await },
         async { channels(member("channels").await).await },
+        async { roles(member("capped-roles").await.capped()).await },
+        async { user_groups(member("capped-teams").await.capped()).await },
+        async { access(member("capped-access").await.capped()).await },
+        async { channels(member("capped-channels").await.capped()).await },
+        async { conversation(member("conversation").await.capped()).await },
+        async { kinds(member("kinds").await).await },
     );
     // Alone, because its call blocks for a second.
     erasure(member("erasure").await).await;

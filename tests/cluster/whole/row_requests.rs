@@ -41,6 +41,7 @@ fn general(version: &Bytes) -> ReadList {
         personal: false,
         only: Vec::new(),
         partial: false,
+        inbox: false,
     }
 }
 
@@ -253,6 +254,8 @@ async fn a_row_request_omits_closed_and_missing_channels_alike(folder: &Path, ha
             more: false,
             truncated: false,
             partial: false,
+            removed: Vec::new(),
+            reset: false,
         };
         assert_eq!(list, expected, "{name:?}");
     }

@@ -88,3 +88,19 @@ async fn a_live_list_waits_out_the_budget_even_beyond_the_request_deadline() {
     assert!(began.elapsed() >= Duration::from_secs(8));
     assert_eq!((requests(&world), list.rows().len()), (vec![0, 0], 1));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_live_list_shows_each_page_of_capped_groups() {
+    let (world, (group, channel)) = (World::new(), names());
+    world.append(&group, &channel, 3, 10);
+    let net = Net::new(&world);
+    let (address, _edge) = net.edge("edge-1", 20);
+    let client = Client::connect(client_of(&net, &[&address], 7)).await.unwrap();
+    let (mut list, patience) = (client.channel_list().unwrap(), Duration::from_secs(1));
+    for more in [true, true, false] {
+        world.pages_lists.store(more, Ordering::SeqCst);
+        timeout(patience, list.changed()).await.unwrap().unwrap();
+        assert_eq!((list.rows().len(), requests(&world)), (1, vec![0]));
+    }
+    assert!(timeout(patience, list.changed()).await.is_err());
+}

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::limits::LIST_NEWS_WAITING_BYTES_MAX;
 
-/// A frame, and for a `ListNews` the mark of its group.
+/// A frame, and for the `ListNews` of a followed group its mark.
 type Entry = (Option<u64>, Bytes);
 
 #[derive(Debug, Default)]

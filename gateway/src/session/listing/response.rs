@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use throng_protocol::cluster::{ChannelPlace, Counted, HeldRows};
 use throng_protocol::ids::GroupId;
-use throng_protocol::limits::{LIST_ROWS_MAX, LIST_VERSION_BYTES_MAX};
+use throng_protocol::limits::{LIST_GROUPS_MAX, LIST_ROWS_MAX, LIST_VERSION_BYTES_MAX};
 use throng_protocol::listing::{ListRow, pack};
 use throng_protocol::message::ListGroup;
 use throng_protocol::notify::EffectiveLevel;
@@ -29,6 +29,14 @@ pub(super) fn changed_groups(
     counts: &Counts,
     same: &BTreeSet<&GroupId>,
 ) -> Vec<ListGroup> {
+    let mut changed = build_groups(state, counts, same);
+    changed.sort_by_cached_key(|group| group.rows.iter().map(rank).min());
+    limit_contents(&mut changed);
+    changed
+}
+
+/// The same in the order of `state`, and with the content of every last message.
+pub(super) fn build_groups(state: &ListState, counts: &Counts, same: &BTreeSet<&GroupId>) -> Vec<ListGroup> {
     let (mut changed, mut number) = (Vec::new(), 0);
     for (found, levels) in state.groups.iter().zip(&state.levels) {
         let mut group = ListGroup::new(found.group.clone(), !same.contains(&found.group), Vec::new());
@@ -48,16 +56,15 @@ pub(super) fn changed_groups(
             number += 1;
         }
         if group.whole || !group.rows.is_empty() {
-            group.title = found
-                .open
-                .as_ref()
-                .map(|open| open.title.clone())
-                .unwrap_or_default();
+            if let Some(open) = &found.open {
+                group.title.clone_from(&open.title);
+                if state.uses_inbox {
+                    (group.capped, group.peer) = (open.kind.is_capped(), open.peer.clone());
+                }
+            }
             changed.push(group);
         }
     }
-    changed.sort_by_cached_key(|group| group.rows.iter().map(rank).min());
-    limit_contents(&mut changed);
     changed
 }
 
@@ -81,7 +88,15 @@ fn limit_contents(groups: &mut [ListGroup]) {
 }
 
 /// The bytes of a response that its groups and group names may take.
-const ROOM: usize = LIST_BYTES_MAX - LIST_VERSION_BYTES_MAX;
+pub(super) const ROOM: usize = LIST_BYTES_MAX - LIST_VERSION_BYTES_MAX;
+
+/// The share of a response that capped groups have taken.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Used {
+    pub bytes: usize,
+    pub rows: usize,
+    pub groups: usize,
+}
 
 /// As many groups as one response has room for.
 #[derive(Debug, Default)]
@@ -95,12 +110,13 @@ pub(super) struct Page {
 
 impl Page {
     /// Fills a response that also lists the names `all`.
-    pub fn new(groups: Vec<ListGroup>, all: &[GroupId], now_s: u64) -> Self {
-        let mut bytes: usize = all.iter().map(|group| group.as_str().len() + 12).sum();
-        let (mut page, mut rows) = (Self::default(), 0);
+    pub fn new(groups: Vec<ListGroup>, all: &[GroupId], used: Used, now_s: u64) -> Self {
+        let mut bytes = used.bytes + all.iter().map(name_size).sum::<usize>();
+        let (mut page, mut rows) = (Self::default(), used.rows);
         for mut group in groups {
             let (size, count) = (size(&group, now_s), group.rows.len());
-            if bytes + size <= ROOM && rows + count <= LIST_ROWS_MAX {
+            let has_room = used.groups + page.groups.len() < LIST_GROUPS_MAX;
+            if has_room && bytes + size <= ROOM && rows + count <= LIST_ROWS_MAX {
                 bytes += size;
                 rows += count;
                 page.groups.push(group);
@@ -143,8 +159,13 @@ pub(super) fn reference_time_s(groups: &[ListGroup], now_ms: u64) -> u64 {
     times.fold(now_ms / 1_000, u64::max)
 }
 
+/// The bytes of a name in `all` or `removed`.
+pub(super) fn name_size(group: &GroupId) -> usize {
+    group.as_str().len() + 12
+}
+
 /// The bytes of a group in a `List`.
-fn size(group: &ListGroup, now_s: u64) -> usize {
+pub(super) fn size(group: &ListGroup, now_s: u64) -> usize {
     let title = match group.title.len() {
         0 => 0,
         // With its offset, length and padding.
@@ -159,6 +180,7 @@ fn size(group: &ListGroup, now_s: u64) -> usize {
     pack(&group.rows, &group.channel_titles, &group.channel_levels, now_s).len()
         + group.group.as_str().len()
         + title
+        + group.peer.as_ref().map_or(0, |peer| peer.as_str().len() + 16)
         + level
         + 32
 }
@@ -257,7 +279,7 @@ mod tests {
         let mut group = group("town", 2_000);
         let titled = |row: &ListRow| (row.channel.clone(), "t".repeat(TITLE_BYTES_MAX));
         group.channel_titles = group.rows.iter().map(titled).collect();
-        let page = Page::new(vec![group], &[], 0);
+        let page = Page::new(vec![group], &[], Used::default(), 0);
         let sent = &page.groups[0];
         assert_eq!(page.held(&sent.group, HeldRows::Unknown), HeldRows::Complete);
         assert_eq!(sent.rows.len(), 2_000);
@@ -273,22 +295,34 @@ mod tests {
     fn a_group_that_loses_rows_stays_truncated_until_it_is_sent_whole() {
         let groups = vec![group("town", LIST_ROWS_MAX + 1), group("city", 1)];
         let [town, city] = [0, 1].map(|at| groups[at].group.clone());
-        let first = Page::new(groups, &[], 0);
+        let first = Page::new(groups, &[], Used::default(), 0);
         assert!(first.has_more());
         assert_eq!(first.held(&town, HeldRows::Unknown), HeldRows::Truncated);
         assert_eq!(first.held(&city, HeldRows::Complete), HeldRows::Unknown);
-        let later = Page::new(vec![group("town", 1)], &[], 0);
+        let later = Page::new(vec![group("town", 1)], &[], Used::default(), 0);
         assert_eq!(later.held(&town, HeldRows::Truncated), HeldRows::Truncated);
         assert_eq!(later.held(&town, HeldRows::Unknown), HeldRows::Complete);
+    }
+
+    #[test]
+    fn capped_groups_count_towards_the_groups_of_a_frame() {
+        let groups = (0..LIST_GROUPS_MAX).map(|number| group(&format!("g{number}"), 1));
+        let used = Used {
+            bytes: 100,
+            rows: 1,
+            groups: 1,
+        };
+        let page = Page::new(groups.collect(), &[], used, 0);
+        assert_eq!((page.groups.len(), page.has_more()), (LIST_GROUPS_MAX - 1, true));
     }
 
     #[test]
     fn group_names_defer_a_group_instead_of_truncating_it() {
         let name = |number: usize| GroupId::new(&format!("{number:060}")).unwrap();
         let all: Vec<GroupId> = (0..1_000).map(name).collect();
-        let with_names = Page::new(vec![group("town", LIST_ROWS_MAX)], &all, 0);
+        let with_names = Page::new(vec![group("town", LIST_ROWS_MAX)], &all, Used::default(), 0);
         assert!(with_names.groups.is_empty() && with_names.has_more());
-        let next = Page::new(vec![group("town", LIST_ROWS_MAX)], &[], 0);
+        let next = Page::new(vec![group("town", LIST_ROWS_MAX)], &[], Used::default(), 0);
         assert_eq!(next.groups[0].rows.len(), LIST_ROWS_MAX);
     }
 }

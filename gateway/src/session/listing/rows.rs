@@ -47,6 +47,8 @@ impl Requests {
             more: false,
             truncated: false,
             partial,
+            removed: Vec::new(),
+            reset: false,
         })
     }
 }

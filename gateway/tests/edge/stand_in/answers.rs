@@ -42,6 +42,12 @@ impl State {
         if let Some(answer) = self.lists.lock().answer(&request) {
             return answer;
         }
+        let map = self.map.lock().clone();
+        if let Some(chats) = &mut self.lists.lock().chats
+            && let Some(reply) = chats.answer(&request, &map)
+        {
+            return Ok(reply);
+        }
         self.limits.check(&request)?;
         match request {
             Request::Meta(request) => self.of_meta(request),
@@ -231,6 +237,8 @@ impl State {
             ShardRequest::Groups { .. }
             | ShardRequest::Listed { .. }
             | ShardRequest::Deletion { .. }
+            | ShardRequest::Blocks(_)
+            | ShardRequest::Inbox(_)
             | ShardRequest::Inventory(_) => Ok(Reply::Done),
             ShardRequest::GroupChanges { .. } => Ok(Reply::GroupChanges {
                 index: 1,
@@ -333,6 +341,8 @@ impl State {
                 title: String::new(),
                 defaults: Default::default(),
                 list_interval_s: 0,
+                kind: Default::default(),
+                peer: None,
             }),
         };
         Ok(Reply::Memberships(Memberships {

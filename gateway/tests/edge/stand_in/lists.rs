@@ -21,6 +21,8 @@ pub struct Lists {
     pub reads: usize,
     /// The indexes of the last `ReadAll`.
     pub read_all: Vec<(ShardId, u64)>,
+    /// Replaces the default groups.
+    pub chats: Option<super::Chats>,
 }
 
 impl Lists {

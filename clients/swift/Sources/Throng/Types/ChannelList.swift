@@ -35,6 +35,8 @@ public struct ListedChannel: Hashable, Sendable {
     public private(set) var badge: UInt64 = 0
     /// Whether a shard is down, so that the row has its last known values, or none.
     public private(set) var isStale = false
+    /// The other user, if this is a direct chat.
+    public private(set) var peer: String?
 
     /// Creates a row for a preview or a test.
     public init(
@@ -64,6 +66,7 @@ public struct ListedChannel: Hashable, Sendable {
         notifications = EffectiveLevel(native.notifications)
         badge = native.badge
         isStale = native.isStale
+        peer = native.peer
     }
 }
 

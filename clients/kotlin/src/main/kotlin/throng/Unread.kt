@@ -29,6 +29,8 @@ data class ListedChannel(
     val badge: Long = 0,
     /** Whether a shard is down, so that the row has its last known values, or none. */
     val isStale: Boolean = false,
+    /** The other user, if this is a direct chat. */
+    val peer: String? = null,
 ) {
     @Deprecated(FOR_COMPILED_CALLERS, level = DeprecationLevel.HIDDEN)
     constructor(
