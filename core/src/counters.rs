@@ -31,6 +31,10 @@ pub(crate) struct Counters {
     pub outbox_sent: Counter,
     /// Requests that carried outbox records, including failed ones.
     pub outbox_round_trips: Counter,
+    /// Inbox references that session shards have confirmed.
+    pub references_sent: Counter,
+    /// Requests that carried inbox references, including failed ones.
+    pub reference_batches: Counter,
     /// Pages and stretches of logs read for edges and back ends.
     pub pages_read: Counter,
     /// Bytes of their entries.

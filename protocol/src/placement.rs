@@ -45,6 +45,13 @@ pub enum Plane {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Slot(pub u16);
 
+impl Slot {
+    /// Which of a plane's `shards` holds the slot: shard i of n holds the slots `[i * SLOTS / n, (i + 1) * SLOTS / n)`.
+    pub fn shard_index(self, shards: usize) -> usize {
+        usize::from(self.0) * shards / usize::from(SLOTS)
+    }
+}
+
 /// The key of something placed on a shard.
 #[derive(Debug, Clone, Copy)]
 pub enum PlacementKey<'a> {
@@ -227,9 +234,7 @@ impl ClusterMap {
         if of_plane.is_empty() {
             return None;
         }
-        // Contiguous ranges of slots: shard i of n holds slots [i * SLOTS / n, (i + 1) * SLOTS / n).
-        let place = usize::from(slot.0) * of_plane.len() / usize::from(SLOTS);
-        of_plane.get(place).copied()
+        of_plane.get(slot.shard_index(of_plane.len())).copied()
     }
 
     /// Users by their session shards; none while there are no such shards.

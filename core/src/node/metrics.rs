@@ -45,6 +45,8 @@ pub(super) struct Metrics {
     halted: Gauge,
     unavailable_remote_shards: Gauge,
     stalled_shards: Gauge,
+    journal_shards: Gauge,
+    journal_lag: Gauge<f64, AtomicU64>,
     push_unserved_shards: Gauge,
     ready: Gauge,
     leader_shards: Gauge,
@@ -87,6 +89,10 @@ impl Metrics {
         self.leader_shards.set(count(|replica| replica.leads));
         self.failed_shards.set(count(|replica| replica.failed));
         self.stalled_shards.set(count(|replica| replica.stalled));
+        self.journal_shards.set(count(|replica| replica.has_journal));
+        let led = replicas.iter().filter(|replica| replica.leads);
+        let lag = led.map(|replica| replica.journal_lag).max().unwrap_or_default();
+        self.journal_lag.set(lag.as_secs_f64());
         for replica in replicas {
             let labels = vec![("shard".to_owned(), replica.shard.to_string())];
             let gauge = |index: u64| i64::try_from(index).unwrap_or(i64::MAX);
@@ -184,6 +190,7 @@ impl Metrics {
         let mut registry = Registry::default();
         self.register_requests(&mut registry);
         self.register_rate_limits(&mut registry);
+        self.register_diffusion(&mut registry);
         self.register_pages(&mut registry);
         self.register_feeds(&mut registry);
         self.register_store(&mut registry);
@@ -290,6 +297,29 @@ impl Metrics {
             "throng_core_rate_limit_evictions",
             "Token buckets dropped for lack of room before they were full",
             limits.evictions.clone(),
+        );
+    }
+
+    fn register_diffusion(&self, r: &mut Registry) {
+        r.register(
+            "throng_core_inbox_references",
+            "Inbox references sent as the leader of a message shard, and confirmed",
+            self.counters.references_sent.clone(),
+        );
+        r.register(
+            "throng_core_inbox_batches",
+            "Requests that carried inbox references",
+            self.counters.reference_batches.clone(),
+        );
+        r.register(
+            "throng_core_inbox_lag_seconds",
+            "Duration of the longest current backlog of inbox references, of the message shards this node leads",
+            self.journal_lag.clone(),
+        );
+        r.register(
+            "throng_core_inbox_journal_shards",
+            "Replicas whose journal has inbox references that are not yet sent or trimmed",
+            self.journal_shards.clone(),
         );
     }
 

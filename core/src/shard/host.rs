@@ -19,7 +19,7 @@ use tokio_util::task::TaskTracker;
 
 use super::observer::{LogListener, Observed, ShardObserver};
 use super::replica::Replica;
-use super::{ShardContext, ShardEnv, compaction, drafts, outbox, purge, retention};
+use super::{ShardContext, ShardEnv, compaction, diffusion, drafts, outbox, purge, retention};
 use crate::raft::{GroupParts, LogHolds, RaftServer, ShardHandle, Transport};
 
 /// Why a replica did not start.
@@ -332,13 +332,11 @@ impl ShardHost {
         let plane = hosted.replica.plane();
         if plane != Plane::Meta {
             hosted.spawn(outbox::run(context(), Arc::clone(env), replica()));
-        }
-        // The other planes have nothing to purge.
-        if matches!(plane, Plane::Management | Plane::Message) {
             hosted.spawn(purge::run(context(), replica()));
         }
         if plane == Plane::Message {
             hosted.spawn(retention::run(context(), replica()));
+            hosted.spawn(diffusion::run(context(), Arc::clone(env), replica()));
         }
         if plane == Plane::Session {
             hosted.spawn(drafts::run(context(), Arc::clone(env), replica()));

@@ -11,6 +11,7 @@ pub(crate) mod dedupe;
 mod deliver;
 pub(crate) mod erase;
 pub(crate) mod fence;
+pub(crate) mod journal;
 pub(crate) mod last;
 pub(crate) mod lived;
 pub(crate) mod mention;
@@ -22,6 +23,7 @@ mod quote;
 pub(crate) mod recount;
 pub(crate) mod retention;
 pub(crate) mod rights;
+mod roster;
 pub(crate) mod signal;
 mod sums;
 pub(crate) mod unquote;
@@ -60,6 +62,7 @@ pub(crate) fn apply(at: &At<'_>, command: &MessageCommand, effects: &mut Effects
         } => deliver::deliver(at, *source, *number, delivery, effects),
         MessageCommand::Append(message) => append::append(at, message, effects),
         MessageCommand::Change(change) => change::change(at, change, effects),
+        MessageCommand::TrimJournal { through } => journal::trim(at.view, *through, effects),
         MessageCommand::Purge => purge::purge(at, effects),
         MessageCommand::OutboxAcked { target, through } => {
             outbox::acknowledge(at.view, *target, *through, effects)

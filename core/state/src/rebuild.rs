@@ -11,6 +11,7 @@
 mod channels;
 mod erasures;
 pub mod incarnation;
+mod rosters;
 mod tokens;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,6 +26,7 @@ use throng_protocol::placement::{
 use self::channels::Channels;
 use self::erasures::Erasures;
 use self::incarnation::{ClockError, HighWater, Incarnation};
+use self::rosters::Rosters;
 use self::tokens::Tokens;
 use crate::codec::DecodeError;
 use crate::command::{ClusterKey, MessageCommand};
@@ -32,8 +34,8 @@ use crate::effect::Effects;
 use crate::outbox::Delivery;
 use crate::record::{
     ChannelCounterRecord, ClusterKeyRecord, FencesRecord, GenerationRecord, GoneGroupRecord, GroupRecord,
-    InboxRecord, LeaseHeadRecord, LogRecord, MapRecord, NumberStockRecord, OutboxRecord, OutgoingRecord,
-    PlacementRecord, Record as _, TailRecord,
+    InboxRecord, LeaseHeadRecord, LevelRecord, LogRecord, MapRecord, NumberStockRecord, OutboxRecord,
+    OutgoingRecord, PlacementRecord, Record as _, TailRecord,
 };
 use crate::{ApplyError, Command, Effect, keys};
 
@@ -103,6 +105,7 @@ pub struct Remains {
     /// The id of the first cluster key.
     first_key: Option<u32>,
     channels: Channels,
+    rosters: Rosters,
     outboxes: BTreeMap<Way, OutboxRecord>,
     inboxes: BTreeMap<Way, u64>,
     /// Groups that management knows, and those that message shards know.
@@ -120,6 +123,7 @@ impl Remains {
     /// Takes a record of a shard into account. The meta shard comes first.
     pub fn add(&mut self, shard: ShardId, key: &[u8], value: &[u8]) -> Result<(), ApplyError> {
         self.channels.add(shard, key, value)?;
+        self.rosters.add(key, value)?;
         let high = &mut self.high_water;
         match keys::table(key) {
             keys::MAP => self.map = Some(MapRecord::decode(key, value)?.map),
@@ -282,6 +286,7 @@ impl Remains {
             version: incarnation.first_counter(),
             epoch: Epoch(incarnation.number() + u32::from(self.channels.has_obsolete())),
             channels: self.channels,
+            rosters: self.rosters,
             first_key: self.first_key,
             keys,
             outboxes: self.outboxes,
@@ -308,6 +313,7 @@ pub struct Rebuild {
     /// The epoch of every group and channel.
     epoch: Epoch,
     channels: Channels,
+    rosters: Rosters,
     first_key: Option<u32>,
     /// The cluster keys to write.
     keys: Vec<ClusterKey>,
@@ -424,6 +430,7 @@ impl Rebuild {
             ),
             keys::FENCES => put.put(key, &self.all_void()),
             keys::DEVICE | keys::TOKEN_OWNER => self.tokens.rewrite(key, value, put)?,
+            keys::INBOX_BLOCK => self.inbox_block(key, value, put)?,
             keys::GROUP_SETTINGS => self.group_settings(key, value, put)?,
             // The floor stands for all of them.
             keys::FENCE | keys::FENCED_USER => put.delete(key),
@@ -536,7 +543,11 @@ impl Rebuild {
 
     /// What a shard has besides, whatever was there before: what it has told others and heard of them, and what only others know.
     pub fn added(&self, level: Level, shard: ShardId) -> Vec<Effect> {
-        let mut effects = Effects::at(level);
+        let mut effects = Effects::at(self.rosters.level(shard, level));
+        if effects.level() > level {
+            let level = effects.level().number();
+            effects.put(keys::level(), &LevelRecord { level });
+        }
         self.put_counters(shard, &mut effects);
         for ((source, target), outbox) in &self.outboxes {
             if *source == shard {
@@ -558,6 +569,7 @@ impl Rebuild {
             effects.put(keys::gone_group(app, group), &GoneGroupRecord { version, epoch });
         }
         self.put_logs(shard, &mut effects);
+        self.put_rosters(shard, &mut effects);
         effects.into_changes()
     }
 

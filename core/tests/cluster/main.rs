@@ -6,6 +6,7 @@ mod arrivals;
 mod basics;
 mod deletion;
 mod devices;
+mod diffusion;
 mod emptied;
 mod erasure;
 mod far;

@@ -17,7 +17,7 @@ use crate::effect::Effects;
 use crate::keys::Key;
 use crate::limits::{CLOCK_SLACK_MS, EXPIRED_PER_APPEND_MAX, LEADERS_APART_MS};
 use crate::outcome::{Outcome, Stop};
-use crate::record::{EntryRecord, LogRecord, SentRecord, TailRecord, read, read_present};
+use crate::record::{EntryRecord, JournalRecord, LogRecord, SentRecord, TailRecord, read, read_present};
 use crate::{ApplyError, Effect, Reply, View, keys};
 
 /// Something that is to become an entry.
@@ -248,6 +248,9 @@ impl NextEntry {
         effects.put(self.sent_key, &sent);
         self.keys.store(effects);
         unread::note(at.view, channel, seq, &entry, effects)?;
+        if self.log.capped {
+            JournalRecord::of_entry(self.tail.head, &entry).write(at.view, at.index, channel, effects)?;
+        }
         self.tail.append(channel, entry, sent.lived_ms, effects);
         Ok(seq)
     }

@@ -3,8 +3,10 @@
 use throng_protocol::code::Code;
 use throng_protocol::ids::{GroupRef, ShardId};
 
+use super::roster::Impact;
 use super::{At, access, fence, open, quote, retention as retained, unquote};
 use crate::effect::Effects;
+use crate::erasure::Batch;
 use crate::outbox::{self, Delivery};
 use crate::outcome::{Outcome, Stop};
 
@@ -18,7 +20,21 @@ pub(super) fn deliver(
     effects: &mut Effects,
 ) -> Outcome {
     outbox::await_turn(at.view, source, number)?;
+    match Impact::of(at.view, delivery)? {
+        None => take(at, delivery, effects)?,
+        Some(impact) => {
+            let mut batch = Batch::new(at.view, effects);
+            batch.run(|_, effects| take(at, delivery, effects))?;
+            batch.run(|after, effects| Ok(impact.write(at, after, effects)?))?;
+        }
+    }
+    Ok(outbox::taken(source, number, effects))
+}
+
+/// The effects of a delivery that are the same for both kinds of group.
+fn take(at: &At<'_>, delivery: &Delivery, effects: &mut Effects) -> Outcome<()> {
     match delivery {
+        Delivery::Roster(_) => {}
         Delivery::OpenChannel {
             info,
             epoch,
@@ -54,7 +70,7 @@ pub(super) fn deliver(
         }
         Delivery::Tokens(_) => return Err(Stop::refused(Code::Internal, "tokens are for session shards")),
     }
-    Ok(outbox::taken(source, number, effects))
+    Ok(())
 }
 
 /// Takes what shards tell each other of messages that are quoted across channels.

@@ -18,8 +18,8 @@ use crate::limits::{Bounds, LAST_LOOKED_MAX};
 use crate::outbox::everybody;
 use crate::outcome::Outcome;
 use crate::record::{
-    ChangedRecord, DoomedRecord, EntryRecord, FenceRecord, LogRecord, MentionRecord, Record, RewrittenRecord,
-    TailRecord, read, read_present,
+    ChangedRecord, DoomedRecord, EntryRecord, FenceRecord, JournalRecord, LogRecord, MentionRecord, Record,
+    RewrittenRecord, TailRecord, read, read_present,
 };
 use crate::{ApplyError, View, keys};
 
@@ -132,7 +132,7 @@ impl Scrub<'_> {
             }
             // A deletion updates previews by itself.
             if let Some(log) = log.as_ref().filter(|_| after.sender != entry.sender && !deletes) {
-                outdate_previews(view, log, seq, entry, effects)?;
+                outdate_previews(view, self.index, log, seq, entry, effects)?;
             }
             Ok(())
         })?;
@@ -201,15 +201,20 @@ impl Scrub<'_> {
 /// Notifies the live lists that may show an entry, with the name of its sender, as the channel's last message.
 fn outdate_previews(
     view: &dyn View,
+    index: u64,
     log: &LogRecord,
     seq: Seq,
     entry: &EntryRecord,
     effects: &mut Effects,
 ) -> Outcome<()> {
     let channel = log.info.number;
-    let TailRecord { spoken, .. } = read_present(view, &keys::tail(channel))?;
+    let TailRecord { spoken, head, .. } = read_present(view, &keys::tail(channel))?;
     if entry.kind != EntryKind::Message || spoken.0.saturating_sub(seq.0) >= LAST_LOOKED_MAX as u64 {
         return Ok(());
+    }
+    if log.capped {
+        let readers = JournalRecord::of_entry(head, entry).only;
+        JournalRecord::of_row(head, readers).write(view, index, channel, effects)?;
     }
     let change = if seq < spoken {
         ListChange::For(Whom::hiding(channel, &[spoken]))

@@ -28,6 +28,8 @@ pub(super) fn open_channel(
         retention: Retention::FOREVER,
         private,
         badges: Vec::new(),
+        capped: false,
+        swept_index: 0,
     };
     let existing = read::<LogRecord>(view, &keys::log(info.number))?;
     match existing.filter(|_| !planted!("inbox_repeat_applied")) {

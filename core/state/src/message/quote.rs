@@ -21,8 +21,8 @@ use crate::limits::{QUOTED_CHANNELS_MAX, QUOTES_PENDING_MAX};
 use crate::outbox::{self, Delivery, Slot};
 use crate::outcome::{Outcome, Stop};
 use crate::record::{
-    ChangedRecord, EntryRecord, LogRecord, QuotedByRecord, QuotesRecord, Record, TailRecord, corrupt, read,
-    read_present,
+    ChangedRecord, EntryRecord, JournalRecord, LogRecord, QuotedByRecord, QuotesRecord, Record, TailRecord,
+    corrupt, read, read_present,
 };
 use crate::{ApplyError, View, keys};
 
@@ -259,9 +259,9 @@ impl News<'_> {
         };
         for &channel in channels {
             let log = read::<LogRecord>(at.view, &keys::log(channel))?;
-            if log.is_none_or(|log| log.info.app != *app || log.info.group != *group) {
+            let Some(log) = log.filter(|log| log.info.app == *app && log.info.group == *group) else {
                 continue;
-            }
+            };
             let mut tail: TailRecord = read_present(at.view, &keys::tail(channel))?;
             let entry = EntryRecord {
                 ts: tail.last_ts.advance(Ts::from_millis(self.at_ms)),
@@ -276,6 +276,9 @@ impl News<'_> {
                 qualities: Some(Box::new(KeptQualities::quoting(self.original.clone()))),
                 body: bytes::Bytes::new(),
             };
+            if log.capped {
+                JournalRecord::of_entry(tail.head, &entry).write(at.view, at.index, channel, effects)?;
+            }
             tail.append(channel, entry, 0, effects);
         }
         Ok(())

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use throng_planted::planted;
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, Seq, Ts};
-use throng_protocol::model::{ChannelInfo, KeptQualities, Retention};
+use throng_protocol::model::{KeptQualities, Retention};
 
 use super::At;
 use super::lived::KeyTime;
@@ -26,7 +26,8 @@ use crate::effect::Effects;
 use crate::limits::{SWEPT_CHANNELS_MAX, SWEPT_ENTRIES_MAX, SWEPT_RECORDS_MAX};
 use crate::outcome::{Outcome, Stop};
 use crate::record::{
-    EntryRecord, EntryStamp, LogRecord, QuotesRecord, RetainedRecord, TailRecord, corrupt, read, read_present,
+    EntryRecord, EntryStamp, JournalRecord, LogRecord, QuotesRecord, RetainedRecord, TailRecord, corrupt,
+    read, read_present,
 };
 use crate::{ApplyError, Effect, Reply, View, keys, level};
 
@@ -83,8 +84,7 @@ pub(crate) fn is_due(view: &dyn View, channel: ChannelNumber, now_ms: u64) -> Re
 struct Log<'a> {
     view: &'a dyn View,
     channel: ChannelNumber,
-    info: ChannelInfo,
-    retention: Retention,
+    record: LogRecord,
     tail: TailRecord,
     /// The leader's time. Age is judged by it and not by the log's, which a clock that was ahead for a moment has moved
     /// for good.
@@ -106,8 +106,7 @@ impl<'a> Log<'a> {
         Ok(Some(Self {
             view,
             channel,
-            info: log.info,
-            retention: log.retention,
+            record: log,
             at: Ts::from_millis(now_ms),
             now,
             keys: KeyTime::at(view, level::read(view)?, now_ms, now)?,
@@ -131,14 +130,14 @@ impl<'a> Log<'a> {
     /// Whether the oldest of the entries that are `kept` is to go now.
     fn goes(&self, ts: Ts, kept: &Kept) -> bool {
         let entries = kept.entries + u64::from(planted!("sweep_takes_one_more"));
-        !self.retention.keeps(ts, self.at) || !self.retention.holds(entries, kept.bytes)
+        !self.record.retention.keeps(ts, self.at) || !self.record.retention.holds(entries, kept.bytes)
     }
 
     fn is_due(&self) -> Result<bool, ApplyError> {
         if self.has_stubs() && self.keys.is_due(&self.tail) {
             return Ok(true);
         }
-        if self.retention == Retention::FOREVER {
+        if self.record.retention == Retention::FOREVER {
             return Ok(!self.has_stubs());
         }
         if self.tail.oldest > self.tail.head {
@@ -163,7 +162,7 @@ impl<'a> Log<'a> {
         }
         let expired = seqs(before.expired, self.tail.expired);
         let removed = self.remove(most.saturating_sub(expired), unquoted, effects)?;
-        if self.retention == Retention::FOREVER && !self.has_stubs() {
+        if self.record.retention == Retention::FOREVER && !self.has_stubs() {
             effects.delete(keys::retained(self.channel));
         }
         if self.tail.oldest != before.oldest {
@@ -181,6 +180,10 @@ impl<'a> Log<'a> {
             let (channel, head) = (self.channel, self.tail.head);
             // Feeds tell what is kept.
             effects.push(Effect::Advanced { channel, head });
+            if self.record.capped {
+                effects.put(keys::log(channel), &self.record);
+                JournalRecord::of_row(head, None).write(self.view, index, channel, effects)?;
+            }
         }
         Ok(expired.saturating_add(removed))
     }
@@ -219,12 +222,13 @@ impl<'a> Log<'a> {
             if effects.level().counts_unread() {
                 self.tail.gone = entry.counted;
             }
+            self.record.swept_index = entry.index;
             if self.tail.tallies(seq) {
                 uncounted.forget(seq, &entry, effects)?;
             }
             self.tail.bytes = self.tail.bytes.saturating_sub(entry.size());
             self.tail.news = self.tail.news.saturating_sub(u64::from(entry.is_news()));
-            mention::forget_swept(&self.info.app, &self.info.group, &entry, effects);
+            mention::forget_swept(&self.record.info.app, &self.record.info.group, &entry, effects);
             if planted!("sweep_forgets_keys") {
                 let (sender, id) = (entry.sender_number, entry.client_message_id);
                 effects.delete(keys::sent(self.channel, sender, id));

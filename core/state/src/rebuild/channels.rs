@@ -126,6 +126,11 @@ impl Channels {
         self.managed.contains_key(&channel)
     }
 
+    /// The members on a channel's access list, ascending, with the start of each membership.
+    pub fn listed(&self, channel: ChannelNumber) -> &[(UserNumber, u64)] {
+        self.listed.get(&channel).map_or(&[], Vec::as_slice)
+    }
+
     /// Whether a channel's log exists, or an outbox record will open it.
     pub fn has_log(&self, channel: ChannelNumber) -> bool {
         self.logs.contains_key(&channel) || self.opening.contains_key(&channel)
@@ -144,8 +149,8 @@ impl Channels {
                     effects.put(key, channel);
                 }
             }
-            // Written again from management's lists.
-            keys::LET_IN => effects.delete(key),
+            // Written again from management's lists and members.
+            keys::LET_IN | keys::ROSTER | keys::AUDIENCE | keys::JOURNAL => effects.delete(key),
             keys::DELETED_CHANNELS => {
                 let mut list = DeletedChannelsRecord::decode(key, value)?;
                 list.channels.retain(|channel| !self.exists(*channel));
@@ -192,10 +197,8 @@ impl Rebuild {
     /// Writes the logs of a message shard as management has them, and deletes the others.
     pub(super) fn put_logs(&self, shard: ShardId, effects: &mut Effects) {
         let channels = &self.channels;
-        for (number, channel) in &channels.managed {
-            if channel.info.shard == shard && !channels.opening.contains_key(number) {
-                self.put_log(channel, effects);
-            }
+        for log in self.logs_on(shard) {
+            self.put_log(&log, effects);
         }
         let obsolete = channels.logs.values();
         let obsolete = obsolete.filter(|log| log.info.shard == shard && !channels.exists(log.info.number));
@@ -206,34 +209,56 @@ impl Rebuild {
             if channels.deleting.contains(&info.number) {
                 // The outbox records before the deletion need the log.
                 let epoch = self.epoch_of(info.number);
-                effects.put(keys::log(info.number), &LogRecord { epoch, ..log.clone() });
+                effects.put(
+                    keys::log(info.number),
+                    &LogRecord {
+                        epoch,
+                        capped: false,
+                        ..log.clone()
+                    },
+                );
             } else {
                 delete_log(info, index, effects);
             }
         }
     }
 
-    fn put_log(&self, channel: &ChannelRecord, effects: &mut Effects) {
-        let (info, number) = (&channel.info, channel.info.number);
+    fn put_log(&self, log: &LogRecord, effects: &mut Effects) {
+        let (info, number) = (&log.info, log.info.number);
         effects.put(keys::fences(&info.app, &info.group), &self.all_void());
         if !self.channels.has_log(number) {
             effects.put(keys::tail(number), &empty_tail(effects.level()));
         }
-        if channel.retention != Retention::FOREVER {
+        if log.retention != Retention::FOREVER {
             effects.put(keys::retained(number), &RetainedRecord {});
         }
-        for (user, since) in self.channels.listed.get(&number).into_iter().flatten() {
+        for (user, since) in self.channels.listed(number) {
             effects.put(keys::let_in(number, *user), &ListedRecord::of(*since));
         }
-        let log = LogRecord {
-            info: info.clone(),
+        effects.put(keys::log(number), log);
+    }
+
+    /// The recovered logs of a message shard, without those that an outbox record will open.
+    pub(super) fn logs_on(&self, shard: ShardId) -> impl Iterator<Item = LogRecord> {
+        let managed = self.channels.managed.values().map(|channel| &channel.info);
+        let open = managed
+            .filter(move |info| info.shard == shard && !self.channels.opening.contains_key(&info.number));
+        open.filter_map(|info| self.log(info.number))
+    }
+
+    /// The recovered log of a channel, if the channel exists.
+    pub(super) fn log(&self, number: ChannelNumber) -> Option<LogRecord> {
+        let channel = self.channels.managed.get(&number)?;
+        Some(LogRecord {
+            info: channel.info.clone(),
             epoch: self.epoch,
             archived: channel.archived,
             retention: channel.retention,
             private: channel.access.private,
             badges: channel.access.badges(),
-        };
-        effects.put(keys::log(number), &log);
+            capped: self.rosters.is_capped(&channel.info),
+            swept_index: self.channels.logs.get(&number).map_or(0, |log| log.swept_index),
+        })
     }
 }
 

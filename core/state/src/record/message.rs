@@ -22,6 +22,12 @@ pub struct LogRecord {
     pub private: u64,
     /// Roles and user groups on its access list, ascending.
     pub badges: Vec<Badge>,
+    /// Whether its group is capped, so that its changes are journaled.
+    #[serde(with = "Since::<3>")]
+    pub capped: bool,
+    /// The log index of the last entry that retention removed while the group was capped; 0 for none.
+    #[serde(with = "Since::<3>")]
+    pub swept_index: u64,
 }
 
 /// Message: a channel that does not keep everything, or of which stubs of removed entries are left: sweeps look at

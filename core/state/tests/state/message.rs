@@ -53,6 +53,8 @@ fn a_channel_opens_with_an_empty_log() {
                 put(
                     keys::log(C),
                     &LogRecord {
+                        capped: false,
+                        swept_index: 0,
                         retention: Retention::FOREVER,
                         badges: Vec::new(),
                         private: 0,

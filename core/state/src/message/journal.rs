@@ -1,0 +1,109 @@
+//! The journal of changes to capped groups: a change data capture log from which the leader derives inbox references.
+//!
+//! A change writes one record, whatever the size of the group. Its recipients follow from the channel's audience, which is versioned by
+//! log index, so they do not depend on when the leader reads the journal. The start of the journal is the stored cursor.
+
+use throng_protocol::cluster::inbox::{InboxState, JournalPosition};
+use throng_protocol::ids::{ChannelNumber, Seq, UserNumber};
+
+use crate::effect::Effects;
+use crate::limits::JOURNAL_SCAN_MAX;
+use crate::outcome::Outcome;
+use crate::record::{AudienceRecord, EntryRecord, JournalRecord, Record, corrupt, read, read_present};
+use crate::{ApplyError, Effect, Reply, View, keys};
+
+impl JournalRecord {
+    /// The record of an entry that follows `prev`.
+    pub(super) fn of_entry(prev: Seq, entry: &EntryRecord) -> Self {
+        let targeted = entry.qualities.as_deref().filter(|_| entry.is_for_some());
+        let only = targeted.map(|options| [&options.target_numbers[..], &[entry.sender_number]].concat());
+        Self {
+            head: prev.next(),
+            ..Self::of_row(prev, only)
+        }
+    }
+
+    /// The record of a change that affects list rows and appends nothing.
+    pub(crate) fn of_row(head: Seq, only: Option<Vec<UserNumber>>) -> Self {
+        Self {
+            prev: head,
+            head,
+            only,
+            new_audience: false,
+        }
+    }
+
+    /// Adds the record to the journal.
+    pub(super) fn write(
+        mut self,
+        view: &dyn View,
+        index: u64,
+        ChannelNumber(channel): ChannelNumber,
+        effects: &mut Effects,
+    ) -> Result<(), ApplyError> {
+        let key = keys::journal(JournalPosition { index, channel });
+        // A step of an erasure changes a channel several times.
+        if let Some(earlier) = read::<Self>(view, &key)? {
+            self.prev = earlier.prev;
+            self.only = self.only.zip(earlier.only).map(|(mut users, more)| {
+                users.extend(more);
+                users.sort_unstable();
+                users.dedup();
+                users
+            });
+        }
+        effects.put(key, &self);
+        effects.push(Effect::Journaled);
+        Ok(())
+    }
+}
+
+/// The next records after a position.
+pub(crate) fn scan(
+    view: &dyn View,
+    after: JournalPosition,
+) -> Result<Vec<(JournalPosition, JournalRecord)>, ApplyError> {
+    let (from, to) = keys::journal_after(after);
+    let mut records = Vec::new();
+    for (key, value) in view.scan(&from, &to, JOURNAL_SCAN_MAX)? {
+        let position = keys::journal_position(&key);
+        let position = position.ok_or_else(|| corrupt(&key, "the key has no valid position".to_owned()))?;
+        records.push((position, JournalRecord::decode(&key, &value)?));
+    }
+    Ok(records)
+}
+
+/// The audience of a channel just before a log index.
+pub(crate) fn audience_before(
+    view: &dyn View,
+    channel: ChannelNumber,
+    index: u64,
+) -> Result<Option<AudienceRecord>, ApplyError> {
+    let found = view.scan_back(&keys::audience(channel, 0), &keys::audience(channel, index), 1)?;
+    found
+        .first()
+        .map(|(key, value)| AudienceRecord::decode(key, value))
+        .transpose()
+}
+
+/// Removes the next records up to a position, and the audiences that they superseded.
+pub(super) fn trim(view: &dyn View, through: JournalPosition, effects: &mut Effects) -> Outcome {
+    let mut records = scan(view, JournalPosition::default())?;
+    records.retain(|(position, _)| *position <= through);
+    for (position, record) in &records {
+        effects.delete(keys::journal(*position));
+        if record.new_audience {
+            let channel = ChannelNumber(position.channel);
+            let key = keys::audience(channel, position.index);
+            if let Some((superseded, _)) = view.scan_back(&keys::audience(channel, 0), &key, 1)?.pop() {
+                effects.delete(superseded);
+            }
+            if read_present::<AudienceRecord>(view, &key)?.state != InboxState::Active {
+                effects.delete(key);
+            }
+        }
+    }
+    Ok(Reply::Purged {
+        more: records.len() == JOURNAL_SCAN_MAX,
+    })
+}
