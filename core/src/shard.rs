@@ -6,8 +6,10 @@
 pub(crate) mod change_log;
 mod compaction;
 mod crowd;
+mod diffusion;
 mod drafts;
 mod host;
+pub(crate) mod inbox_updates;
 mod leader_task;
 mod observer;
 mod outbox;

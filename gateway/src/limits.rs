@@ -387,6 +387,21 @@ pub(crate) const USER_READS_MAX: usize = 16;
 /// Shards asked at once where one user was mentioned: all of a usual cluster, and not all of a very large one.
 pub(crate) const MENTION_READS_MAX: usize = 32;
 
+/// Rows of an inbox that one `ReadInbox` covers: as many as its response has items.
+pub(crate) const INBOX_PAGE_ROWS: u32 = throng_protocol::limits::INBOX_ITEMS_MAX as u32;
+
+/// Bytes of entries that it requests from each message shard. They share one frame, and the excess is read again.
+pub(crate) const INBOX_SHARD_BYTES: u32 = 64 * 1024;
+
+/// How long it waits for the reference of a kick or deletion, which usually takes 100 ms.
+pub(crate) const INBOX_REMOVAL_WAIT: Duration = Duration::from_millis(700);
+
+/// Its cost in [`PLACES_RATE`]: 50 pages a second.
+pub(crate) const INBOX_READ_PLACES: u32 = 4;
+
+/// Bytes of `InboxNews` that wait for a slow client, after which a hint replaces further ones.
+pub(crate) const INBOX_NEWS_BYTES_MAX: usize = 256 * 1024;
+
 /// Wait before a failed read of a page is tried again.
 pub(crate) const PAGE_RETRY: Duration = Duration::from_millis(200);
 
@@ -463,6 +478,9 @@ pub(crate) const LIST_BYTES_MAX: usize = 176 * 1024;
 
 /// Rows of a list that say what their last message says: three screens of a phone.
 pub(crate) const LIST_CONTENTS_MAX: usize = 50;
+
+/// Channels after which a response computes no further capped group. More rows with previews would not fit in it.
+pub(crate) const LIST_CAPPED_ROWS_MAX: usize = 1_000;
 
 /// How often message shards are asked what has changed, and a client is told that its list has: a list that is a second old is current for a
 /// person.

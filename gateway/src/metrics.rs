@@ -3,6 +3,7 @@
 mod audience;
 mod certificates;
 mod core_nodes;
+mod inbox;
 mod lists;
 mod modes;
 mod pages;
@@ -31,6 +32,7 @@ use pages::PageCounts;
 use rate_limits::RateLimitCounts;
 use times::Durations;
 
+use inbox::InboxCounts;
 pub(crate) use lists::ListCounts;
 pub(crate) use modes::BusyChannel;
 pub(crate) use rate_limits::LimitOutcome;
@@ -114,6 +116,7 @@ pub(crate) struct Metrics {
     shed: Family<[(&'static str, &'static str); 1], Counter>,
     pub list_requests: Counter,
     pub lists: ListCounts,
+    pub inbox: InboxCounts,
     /// Delivery modes, skipping and the busiest channels.
     pub modes: ModeCounts,
     certificates: Certificates,
@@ -316,10 +319,11 @@ impl Metrics {
         );
         r.register(
             "list_requests",
-            "Requests to core nodes for lists, groups and unread counts of users",
+            "Requests to core nodes for lists, inboxes, groups and unread counts of users",
             m.list_requests.clone(),
         );
         m.lists.register(r);
+        m.inbox.register(r);
     }
 
     fn register_state(&self, r: &mut Registry) {

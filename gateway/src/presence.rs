@@ -3,6 +3,7 @@
 //!
 //! Presence is independent of subscriptions, which [`crate::channels`] handles.
 
+mod inbox;
 mod lane;
 mod online;
 mod users;
@@ -22,6 +23,7 @@ use crate::directory::Identity;
 use crate::lists::Watch;
 use crate::session::Outbox;
 use crate::upstream::Upstream;
+pub(crate) use inbox::{ChangedRow, InboxChange};
 use lane::Lane;
 use online::Online;
 

@@ -37,6 +37,7 @@ pub(super) async fn hide(
         channel,
         epoch,
         seqs,
+        inbox: Some((number, claims.group)),
     };
     match replica.propose(Command::Session(command)).await? {
         StateReply::Done => {

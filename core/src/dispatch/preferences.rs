@@ -32,6 +32,7 @@ pub(super) async fn keep(
         user,
         channel,
         change,
+        inbox: Some((number, group.clone())),
     };
     match replica.propose(Command::Session(command)).await? {
         StateReply::Done => {

@@ -44,8 +44,8 @@ pub(super) async fn mark_read(ctx: &Context, shard: ShardId, reads: Vec<UserRead
         stored.extend((!is_erased).then_some(read));
     }
     let names: Vec<_> = stored
-        .iter_mut()
-        .map(|read| (read.number, read.name.take()))
+        .iter()
+        .map(|read| (read.number, read.name.clone()))
         .collect();
     let read = |read: UserRead| command::UserRead {
         app: read.app,
@@ -54,6 +54,7 @@ pub(super) async fn mark_read(ctx: &Context, shard: ShardId, reads: Vec<UserRead
         position: read.read.position,
         generation: read.read.generation,
         back: read.back,
+        inbox: read.name.map(|(group, _)| (read.number, group)),
     };
     let reads = stored.into_iter().map(read).collect();
     match replica
@@ -164,6 +165,10 @@ pub(super) async fn reads(
         })?;
         yield_now().await;
     }
+    let has_inbox = match &settings {
+        Some((number, _)) => replica.read(|view| query::inbox_version(view, *number))? > 0,
+        None => false,
+    };
     let settings = match settings {
         Some((number, groups)) => {
             Box::new(read_settings(&replica, of.app, number, &groups, &channels).await?)
@@ -175,6 +180,8 @@ pub(super) async fn reads(
         all: all.shards,
         channels: reads,
         settings,
+        has_inbox,
+        all_changed: all.changed,
     }))
 }
 

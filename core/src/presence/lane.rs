@@ -1,7 +1,9 @@
 //! One presence lane: an edge's online users of a session shard in one direction, and events for those users in the other.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use throng_protocol::cluster::inbox::{INBOX_SINCE, InboxUpdate};
 use throng_protocol::cluster::{
     self, ADDRESS_BYTES_MAX, DEVICE_READS_PER_FRAME, PRESENCE_BEAT, PeerId, PresenceEvent, PresenceRequest,
     Refusal, SIGN_OUTS_SINCE,
@@ -10,11 +12,13 @@ use throng_protocol::ids::{ShardId, UserNumber};
 use throng_protocol::placement::Plane;
 use throng_state::query;
 use throng_transport::cluster::{LaneReadError, LaneReader, LaneWriteError, LaneWriter};
+use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::registry::{EdgePresence, Presence};
 use crate::cluster::Cluster;
-use crate::limits::SIGN_OUTS_BATCH;
+use crate::limits::{INBOX_HINTS_BATCH, SIGN_OUTS_BATCH};
+use crate::shard::inbox_updates::Lagged;
 use crate::shard::replica::Replica;
 
 /// Why a lane ended before its edge finished it.
@@ -42,6 +46,8 @@ struct Users<'a> {
     edge_presence: Arc<EdgePresence>,
     /// What they count for in the metrics.
     counted: i64,
+    /// The online users who may have missed an inbox update, and get a hint.
+    unhinted: BTreeSet<UserNumber>,
 }
 
 impl<'a> Users<'a> {
@@ -53,6 +59,7 @@ impl<'a> Users<'a> {
             shard,
             edge_presence: presence.open(shard, edge),
             counted: 0,
+            unhinted: BTreeSet::new(),
         }
     }
 }
@@ -90,6 +97,7 @@ pub(crate) async fn serve(
         .await?;
     let mut users = Users::new(cluster, presence, replica.shard(), edge);
     let edge_presence = Arc::clone(&users.edge_presence);
+    let inbox_updates = replica.inbox_updates().subscribe();
     let mut leadership = replica.handle().watch_leadership();
     let mut beat_at = Instant::now() + PRESENCE_BEAT;
     loop {
@@ -99,6 +107,15 @@ pub(crate) async fn serve(
                 None => return Ok(()),
             },
             () = edge_presence.wait_for_events() => users.signal(&mut writer, version).await?,
+            update = inbox_updates.next() => match update {
+                Ok(update) => write_inboxes(&mut writer, version, edge_presence.share_of(&update)).await?,
+                Err(Lagged) => users.unhinted.extend(edge_presence.users()),
+            },
+            () = std::future::ready(()), if !users.unhinted.is_empty() => {
+                let hints = users.next_hints(&replica).map_err(|_| PresenceError::Stopped)?;
+                write_inboxes(&mut writer, version, hints).await?;
+                yield_now().await;
+            }
             // Fails only when the replica has stopped, and leads no more.
             changed = leadership.changed() => if changed.is_err() || !leads(&replica).await {
                 return Ok(());
@@ -113,6 +130,18 @@ pub(crate) async fn serve(
             }
         }
     }
+}
+
+async fn write_inboxes(
+    writer: &mut LaneWriter,
+    version: u16,
+    update: InboxUpdate,
+) -> Result<(), LaneWriteError> {
+    if update.users.is_empty() || version < INBOX_SINCE {
+        return Ok(());
+    }
+    let event = PresenceEvent::Inbox(Box::new(update));
+    writer.write_one(cluster::encode_at(&event, version)).await
 }
 
 /// Whether this node leads a shard, and can say so in time: its edges take a lane for dead that is silent for longer.
@@ -135,8 +164,15 @@ impl Users<'_> {
                 // After `enter`, so that a concurrent sign-out is either in the state or finds the user online.
                 self.queue_sign_outs(replica, &users)
                     .map_err(|_| PresenceError::Stopped)?;
+                let entered = users.iter().filter(|user| self.edge_presence.is_online(**user));
+                self.unhinted.extend(entered);
             }
-            PresenceRequest::Offline { users } => self.edge_presence.leave(&users),
+            PresenceRequest::Offline { users } => {
+                self.edge_presence.leave(&users);
+                for user in &users {
+                    self.unhinted.remove(user);
+                }
+            }
             PresenceRequest::Activity { active, idle } => self.edge_presence.set_activity(&active, &idle),
             PresenceRequest::Read(reads) => {
                 self.presence
@@ -168,6 +204,18 @@ impl Users<'_> {
                 Ok(())
             })
         })
+    }
+
+    /// The inbox versions of the next unhinted users. Any later change finds them online.
+    fn next_hints(&mut self, replica: &Replica) -> Result<InboxUpdate, Refusal> {
+        let users = std::iter::from_fn(|| self.unhinted.pop_first()).take(INBOX_HINTS_BATCH);
+        let mut versions: Vec<(UserNumber, u64)> = replica.read(|view| {
+            users
+                .map(|user| Ok((user, query::inbox_version(view, user)?)))
+                .collect()
+        })?;
+        versions.retain(|(_, version)| *version > 0);
+        Ok(InboxUpdate::hints(versions))
     }
 
     /// Hands over all signals that wait.

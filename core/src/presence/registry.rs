@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 use parking_lot::{Mutex, RwLock};
+use throng_protocol::cluster::inbox::InboxUpdate;
 use throng_protocol::cluster::{DeviceRead, DeviceReads, EdgePlace, FedSignal, OnlineAt, PeerId, RowChange};
 use throng_protocol::ids::{GroupId, ShardId, UserNumber};
 use tokio::sync::Notify;
@@ -104,6 +105,24 @@ impl EdgePresence {
     /// How many users are online at the edge.
     pub fn count(&self) -> usize {
         self.online.read().len()
+    }
+
+    /// Whether a user is online at the edge.
+    pub fn is_online(&self, user: UserNumber) -> bool {
+        self.online.read().contains(&user)
+    }
+
+    /// The users who are online at the edge, ascending.
+    pub fn users(&self) -> Vec<UserNumber> {
+        let mut users: Vec<UserNumber> = self.online.read().iter().copied().collect();
+        users.sort_unstable();
+        users
+    }
+
+    /// The part of an inbox update that concerns them.
+    pub fn share_of(&self, update: &InboxUpdate) -> InboxUpdate {
+        let online = self.online.read();
+        update.restricted_to(|user| online.contains(&user))
     }
 
     /// Those of some users who are online at the edge, each once.

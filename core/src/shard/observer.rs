@@ -9,6 +9,8 @@ use throng_raft_store::{Notice, Observer};
 use tokio::sync::watch;
 
 use super::change_log::ChangeLog;
+use super::diffusion::JournalSignals;
+use super::inbox_updates::InboxUpdates;
 use super::outbox::OutboxSignals;
 use crate::counters::Counters;
 
@@ -28,7 +30,9 @@ pub(crate) trait LogListener: Debug + Send + Sync {
 #[derive(Debug)]
 pub(super) struct Observed {
     pub outbox: OutboxSignals,
+    pub journal: Arc<JournalSignals>,
     pub changes: Arc<ChangeLog>,
+    pub inboxes: Arc<InboxUpdates>,
     /// The applied index. The channel closes when the state machine is dropped.
     pub applied: watch::Receiver<u64>,
     /// The last index of the most recently installed snapshot; 0 if there was none.
@@ -40,7 +44,9 @@ pub(super) struct Observed {
 pub(super) struct ShardObserver {
     listener: Arc<dyn LogListener>,
     outbox: OutboxSignals,
+    journal: Arc<JournalSignals>,
     changes: Arc<ChangeLog>,
+    inboxes: Arc<InboxUpdates>,
     applied: watch::Sender<u64>,
     installed: Arc<AtomicU64>,
     counters: Counters,
@@ -51,14 +57,18 @@ impl ShardObserver {
         let (sender, applied) = watch::channel(0);
         let observed = Observed {
             outbox: OutboxSignals::default(),
+            journal: Arc::default(),
             changes: Arc::default(),
+            inboxes: Arc::default(),
             applied,
             installed: Arc::default(),
         };
         let observer = Self {
             listener,
             outbox: observed.outbox.clone(),
+            journal: Arc::clone(&observed.journal),
             changes: Arc::clone(&observed.changes),
+            inboxes: Arc::clone(&observed.inboxes),
             applied: sender,
             installed: Arc::clone(&observed.installed),
             counters,
@@ -80,6 +90,8 @@ impl Observer for ShardObserver {
                 }
                 Notice::Listed { .. } => {}
                 Notice::Outbox(_) => self.outbox.added(),
+                Notice::Inbox(update) => self.inboxes.publish(*update),
+                Notice::Journaled => self.journal.added(),
             }
         }
         self.applied.send_replace(index);
@@ -89,7 +101,9 @@ impl Observer for ShardObserver {
         self.installed.store(index, Ordering::Relaxed);
         self.listener.shard_reset(shard);
         self.changes.replaced(index);
+        self.inboxes.reset();
         self.outbox.added();
+        self.journal.added();
         self.applied.send_replace(index);
     }
 }

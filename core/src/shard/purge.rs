@@ -1,5 +1,5 @@
 //! Incremental purge of deleted data that is too large for one command, run by the shard's leader. The same steps backfill the
-//! by-user index of memberships that predate level 2.
+//! by-user index of memberships that predate level 2. On a session shard, they remove the expired tombstones of inboxes.
 //!
 //! The remaining work is replicated state, so any later leader resumes where this one stopped. A step that is proposed twice
 //! removes the next records.
@@ -7,9 +7,8 @@
 use std::sync::Arc;
 
 use throng_protocol::placement::Plane;
-use throng_state::Reply as StateReply;
-use throng_state::command::{Command, ManagementCommand, MessageCommand};
-use throng_state::query;
+use throng_state::command::{Command, InboxCommand, ManagementCommand, MessageCommand, SessionCommand};
+use throng_state::{ApplyError, Reply as StateReply, View, query};
 use tokio::time::sleep;
 
 use super::ShardContext;
@@ -25,10 +24,12 @@ pub(super) async fn run(context: Arc<ShardContext>, replica: Arc<Replica>) {
 /// Purges in steps, and polls for more work when none is left. Returns only if the replica has failed.
 async fn lead(context: &ShardContext, replica: &Replica) {
     loop {
-        let Ok(has_work) = replica.read(|view| query::is_doomed(view, replica.plane())) else {
+        let Ok(next) = replica.read(|view| next_step(view, replica.plane(), context.clock.now_ms())) else {
             return;
         };
-        if has_work && step(replica).await {
+        if let Some(command) = next
+            && step(replica, command).await
+        {
             context.counters.purges.inc();
             sleep(PURGE_PAUSE).await;
         } else {
@@ -37,12 +38,22 @@ async fn lead(context: &ShardContext, replica: &Replica) {
     }
 }
 
+/// The command of the next step, if there is work.
+fn next_step(view: &dyn View, plane: Plane, now_ms: u64) -> Result<Option<Command>, ApplyError> {
+    Ok(match plane {
+        Plane::Session => {
+            let is_due = query::inbox_expiry_ms(view)?.is_some_and(|due_ms| due_ms <= now_ms);
+            let expire = InboxCommand::Expire { proposed_ms: now_ms };
+            is_due.then_some(Command::Session(SessionCommand::Inbox(expire)))
+        }
+        _ if !query::is_doomed(view, plane)? => None,
+        Plane::Message => Some(Command::Message(MessageCommand::Purge)),
+        _ => Some(Command::Management(ManagementCommand::Purge)),
+    })
+}
+
 /// Removes the next records; whether there may be more.
-async fn step(replica: &Replica) -> bool {
-    let command = match replica.plane() {
-        Plane::Message => Command::Message(MessageCommand::Purge),
-        _ => Command::Management(ManagementCommand::Purge),
-    };
+async fn step(replica: &Replica, command: Command) -> bool {
     match replica.propose(command).await {
         Ok(StateReply::Purged { more }) => more,
         Ok(other) => {

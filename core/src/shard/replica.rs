@@ -2,6 +2,7 @@
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use throng_protocol::cluster::{Refusal, ShardStatus};
@@ -17,6 +18,8 @@ use tokio::sync::{Mutex, MutexGuard, Notify, watch};
 use tokio::time::{Instant, sleep_until};
 
 use super::crowd::Source;
+use super::diffusion::{JournalSignals, has_journal};
+use super::inbox_updates::InboxUpdates;
 use super::observer::Observed;
 use super::queues::{Queues, flow_of};
 use crate::counters::Counters;
@@ -49,6 +52,8 @@ pub(crate) struct ReplicaGauges {
     pub leads: bool,
     pub failed: bool,
     pub stalled: bool,
+    pub has_journal: bool,
+    pub journal_lag: Duration,
 }
 
 /// A command in its log encoding.
@@ -138,6 +143,11 @@ impl Replica {
     /// What wakes and follows the sender of this shard's outboxes.
     pub fn outbox(&self) -> &OutboxSignals {
         &self.observed.outbox
+    }
+
+    /// The wake-ups and the lag of the senders of inbox references.
+    pub(super) fn journal(&self) -> &JournalSignals {
+        &self.observed.journal
     }
 
     /// Reads the applied state of one moment.
@@ -349,6 +359,11 @@ impl Replica {
         self.reader.digest(index)
     }
 
+    /// The publisher of inbox changes.
+    pub fn inbox_updates(&self) -> &InboxUpdates {
+        &self.observed.inboxes
+    }
+
     /// The recent changes.
     pub fn changes(&self) -> &ChangeLog {
         &self.observed.changes
@@ -380,6 +395,8 @@ impl Replica {
             leads: self.handle.leadership().leads,
             failed: self.failure().is_some(),
             stalled: self.stall().is_some(),
+            has_journal: has_journal(self),
+            journal_lag: self.journal().lag(),
         }
     }
 

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::Affected;
+use throng_protocol::cluster::inbox::InboxUpdate;
 use throng_protocol::ids::{AppId, ChannelId, ChannelNumber, Epoch, GroupId, Seq, ShardId};
 use throng_protocol::model::Level;
 
@@ -53,6 +54,10 @@ pub enum Effect {
     },
     /// An outbox record was added; the leader sends it until it is acknowledged.
     Outbox(Outgoing),
+    /// Inboxes have changed; the leader sends that to the edges of their users.
+    Inbox(Box<InboxUpdate>),
+    /// A journal record was added; the leader sends its inbox references.
+    Journaled,
     /// Compute a [digest](crate::digest) of the state as of this command.
     Digest,
 }
@@ -136,6 +141,11 @@ impl Effects {
     /// Asks for anything else.
     pub(crate) fn push(&mut self, effect: Effect) {
         self.effects.push(effect);
+    }
+
+    /// The effects so far.
+    pub(crate) fn as_slice(&self) -> &[Effect] {
+        &self.effects
     }
 
     /// The list without a reply, for what is no command.

@@ -5,6 +5,7 @@
 pub(crate) mod erase;
 mod forget;
 pub(crate) mod hidden;
+pub(crate) mod inbox;
 mod kept;
 mod mentions;
 mod notifications;
@@ -44,6 +45,7 @@ pub(crate) fn apply(
             number,
             delivery,
         } => deliver(view, index, bounds, *source, *number, delivery, effects),
+        SessionCommand::Inbox(command) => inbox::apply(view, index, command, effects),
         SessionCommand::Forget(step) => forget::step(view, step, effects),
         SessionCommand::ChangeNotifySettings(command) => notifications::change(view, command, effects),
         SessionCommand::Read { reads } => reading::read(view, index, reads, effects),
@@ -55,13 +57,20 @@ pub(crate) fn apply(
             user,
             channel,
             change,
-        } => kept::keep(view, index, UserRef { app, user }, *channel, change, effects),
+            inbox: key,
+        } => {
+            if kept::keep(view, index, UserRef { app, user }, *channel, change, effects)? {
+                inbox::bump(view, [(key, *channel)], effects)?;
+            }
+            Ok(Reply::Done)
+        }
         SessionCommand::Hide {
             app,
             user,
             channel,
             epoch,
             seqs,
+            inbox: key,
         } => {
             let log = LogRef {
                 channel: *channel,
@@ -78,6 +87,7 @@ pub(crate) fn apply(
             if effects.level().tracks_lists() {
                 kept::touch(view, index, UserRef { app, user }, *channel, effects)?;
             }
+            inbox::bump(view, [(key, *channel)], effects)?;
             Ok(Reply::Done)
         }
     }

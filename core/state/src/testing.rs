@@ -82,6 +82,8 @@ impl MapView {
             | Effect::Fenced { .. }
             | Effect::Listed { .. }
             | Effect::Outbox(_)
+            | Effect::Inbox(_)
+            | Effect::Journaled
             | Effect::Digest => {}
         }
     }

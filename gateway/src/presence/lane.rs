@@ -212,6 +212,7 @@ impl Lane {
                 PresenceEvent::Rows(rows) => rows.iter().for_each(|row| self.online.row_changed(row)),
                 PresenceEvent::SignedOut(users) => self.online.signed_out(&users),
                 PresenceEvent::Read(reads) => reads.iter().for_each(|told| self.online.tell_read(told, None)),
+                PresenceEvent::Inbox(update) => self.online.inboxes_changed(&update),
                 PresenceEvent::Leading => {}
                 PresenceEvent::Opened => {
                     return Err(Over::Broken("the lane was opened twice".to_owned()));

@@ -5,11 +5,13 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use throng_fanout::{Signal, WorkerNumber};
+use throng_protocol::cluster::inbox::InboxUpdate;
 use throng_protocol::cluster::{DeviceRead, DeviceReads, RowChange};
 use throng_protocol::ids::{SessionId, UserNumber};
 use throng_protocol::message::{ListRead, Message};
 use tokio::sync::Notify;
 
+use super::InboxChange;
 use super::users::{Untold, Users};
 use crate::cache::Cache;
 use crate::limits::SIGN_OUTS_CACHED_MAX;
@@ -151,6 +153,15 @@ impl Online {
                 Some(frame) if session.has_personal_list() => session.list_read(frame),
                 _ => session.row_changed(group, channel),
             }
+        }
+    }
+
+    /// Passes the changes of inboxes to their users' sessions.
+    pub fn inboxes_changed(&self, update: &InboxUpdate) {
+        for user in &update.users {
+            let change = InboxChange::of(update, user);
+            let sessions: Vec<Arc<Outbox>> = self.users.lock().of(user.user).cloned().collect();
+            sessions.iter().for_each(|session| session.inbox_changed(&change));
         }
     }
 

@@ -9,8 +9,8 @@ use throng_protocol::rate::Bucket;
 use throng_protocol::session::server::ServerRequest;
 
 use crate::limits::{
-    ATTENTION_RATE, FEW_USERS, FRAMES_RATE, GROUP_SIGNALS_RATE, PLACES_RATE, SETTING_WRITES_RATE,
-    SIGNALS_RATE, TYPING_RATE,
+    ATTENTION_RATE, FEW_USERS, FRAMES_RATE, GROUP_SIGNALS_RATE, INBOX_READ_PLACES, PLACES_RATE,
+    SETTING_WRITES_RATE, SIGNALS_RATE, TYPING_RATE,
 };
 
 /// Frame types that ask for nothing but attention: ping, pong, error.
@@ -50,9 +50,12 @@ impl Budget {
     pub fn request(&mut self, now_ms: u64, request: &ServerRequest) -> u64 {
         let places = match request {
             ServerRequest::Subscribe(_) | ServerRequest::Unsubscribe(_) => 1,
+            ServerRequest::ReadInbox(_) => INBOX_READ_PLACES,
             ServerRequest::Resume(resume) => u32::try_from(resume.places.len()).unwrap_or(u32::MAX),
             ServerRequest::ReadMembers(_)
             | ServerRequest::ReadProfiles(_)
+            | ServerRequest::OpenDirect(_)
+            | ServerRequest::ReadBlocks(_)
             | ServerRequest::ReadGroupProfile(_)
             | ServerRequest::ReadNotifications(_)
             | ServerRequest::ReadDevices(_) => 1,
@@ -63,6 +66,7 @@ impl Budget {
             | ServerRequest::SetGroupProfile(_)
             | ServerRequest::SetNotifications(_)
             | ServerRequest::SetQuietHours(_)
+            | ServerRequest::SetBlock(_)
             | ServerRequest::RegisterDevice(_)
             | ServerRequest::RemoveDevice(_) => {
                 return self.writes.get_or_insert_default().setting_writes.owe(
@@ -174,6 +178,10 @@ mod tests {
             (find(0), 1),
             (find(MEMBERS_MAX), MEMBERS_MAX),
             (online, 40),
+            (
+                ServerRequest::ReadInbox(Default::default()),
+                INBOX_READ_PLACES as usize,
+            ),
         ] {
             let mut budget = Budget::default();
             let first_delayed = (0..=PLACES_RATE.burst).position(|_| budget.request(0, &request) > 0);

@@ -5,6 +5,7 @@
 //! responses. It still detects a drain and a closed link.
 
 use std::sync::Arc;
+use std::task::Poll;
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
@@ -14,7 +15,7 @@ use throng_protocol::limits::{
     AUTHENTICATE_TIMEOUT_MS, BODY_BYTES_MAX, IDEMPOTENCY_WINDOW_MS, PING_INTERVAL_MS, REQUESTS_IN_FLIGHT_MAX,
     SUBSCRIPTIONS_MAX,
 };
-use throng_protocol::message::{Done, ListChanged, Service, Welcome};
+use throng_protocol::message::{Done, InboxNews, ListChanged, Service, Welcome};
 use throng_protocol::session::server::{Reason, ServerEvent, ServerRequest, ServerSession};
 use throng_transport::{FrameReadError, FrameReader, FrameWriter, Link, Step};
 use tokio::sync::watch;
@@ -181,6 +182,7 @@ impl Connection {
             () = revoked(&mut self.key) => self.key_removed(),
             outcome = next_outcome(&mut self.work) => self.outcomes(outcome),
             () = at(wake) => self.wake(),
+            news = inbox_news(self.requests.as_ref()) => self.inbox_changed(news),
             told = news(watch) => match told {
                 Told::Ask(channels) => self.session.rows_changed(ListChanged { channels }),
                 Told::News(frames) => self.session.list_news(frames),
@@ -289,6 +291,15 @@ impl Connection {
         if let Some(notice) = session.and_then(|session| self.shared.profiles.take_notice(session)) {
             self.session.profiles_changed(notice);
         }
+    }
+
+    fn inbox_changed(&mut self, news: InboxNews) {
+        let metrics = &self.shared.metrics.inbox;
+        match news.after == news.version {
+            true => metrics.hints.inc(),
+            false => metrics.news.inc(),
+        };
+        self.session.inbox_news(news);
     }
 
     fn flooded(&mut self) {
@@ -575,6 +586,13 @@ async fn news(watch: Option<Arc<Watch>>) -> Told {
         Some(watch) => watch.next().await,
         None => std::future::pending().await,
     }
+}
+
+/// Waits for a change of the user's inbox; never returns unless the client has requested them.
+fn inbox_news(requests: Option<&Requests>) -> impl Future<Output = InboxNews> {
+    std::future::poll_fn(move |context| {
+        requests.map_or(Poll::Pending, |requests| requests.member.inbox.poll_next(context))
+    })
 }
 
 /// Waits for the revocation of the session's token; never returns before the session is open.

@@ -11,6 +11,7 @@ use throng_protocol::rate_limit::Limited;
 use throng_transport::Link;
 
 use super::admission::Retries;
+use super::inbox::LiveInbox;
 use super::outbox::Outbox;
 use crate::channels::Channel;
 use crate::directory::Identity;
@@ -56,6 +57,7 @@ pub(super) struct Member {
     pub outbox: Arc<Outbox>,
     /// What the client is to hear of the list.
     pub watch: Arc<Watch>,
+    pub inbox: LiveInbox,
     pub retries: Mutex<Retries>,
     pub shared: Arc<Shared>,
     slot: ConnectionSlot,
@@ -100,6 +102,7 @@ impl Member {
             login,
             outbox: Outbox::new(Arc::clone(&shared), worker, link, seat, me.clone()),
             watch: shared.lists.watch(),
+            inbox: LiveInbox::default(),
             retries: Mutex::default(),
             shared,
             slot,

@@ -26,6 +26,7 @@ use super::queue::Queue;
 use crate::channels::{Channel, Receiver};
 use crate::limits::{BULK_PRIORITY, PAGE_RETRY, TURN_BYTES};
 use crate::lists::{Cause, Revocation, Watch};
+use crate::presence::InboxChange;
 use crate::refused::Refused;
 use crate::shared::Shared;
 use crate::upstream::{Deadline, PageAsk, jittered};
@@ -121,6 +122,14 @@ impl Outbox {
     pub fn row_changed(&self, group: &GroupId, channel: &ChannelId) {
         if let Some(member) = self.member.upgrade() {
             member.watch.note_row(Cause::User, group, channel);
+        }
+    }
+
+    /// The user's inbox has changed.
+    pub fn inbox_changed(&self, change: &InboxChange<'_>) {
+        if let Some(member) = self.member.upgrade() {
+            member.inbox.push(change);
+            member.watch.inbox_changed(change);
         }
     }
 

@@ -11,7 +11,7 @@ use throng_protocol::model::KeptQualities;
 use crate::limits::{ENTRY_OVERHEAD, PAGE_FRAME_BYTES};
 
 /// Bytes an entry takes in a frame for a reader, rounded up. Where a frame ends says nothing of what is for others.
-fn weight(entry: &Entry, reader: UserNumber) -> usize {
+pub(super) fn weight(entry: &Entry, reader: UserNumber) -> usize {
     if !entry.is_for(reader) {
         return ENTRY_OVERHEAD;
     }

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use throng_protocol::cluster::inbox::InboxRequest;
 use throng_protocol::cluster::{
     By, Change, ChannelRequest, FenceRequest, Grant, GroupRequest, NotifyRequest, ProfileRequest, Refusal,
     Request, ShardRequest, UserRequest,
@@ -52,6 +53,10 @@ pub(super) fn cost_of(request: &Request) -> usize {
             ShardRequest::Append(append) => {
                 append.body.len() + append.qualities.as_ref().map_or(0, |kept| kept.push_text.len())
             }
+            ShardRequest::Inbox(request) => match &**request {
+                InboxRequest::Missed { ranges, .. } => page(ranges.len()),
+                _ => 0,
+            },
             ShardRequest::Change(change) => match &change.change.said {
                 Change::Modify { body, .. } => body.len(),
                 _ => 0,
@@ -150,8 +155,14 @@ fn shard_flow(request: &ShardRequest) -> Option<Flow> {
         ShardRequest::Typing(report) => {
             Some(grant_flow(report.typists.first()?.grant.as_ref()?)?.low_if(true))
         }
+        ShardRequest::Inbox(request) => match &**request {
+            InboxRequest::Read { app, .. } => Some(Flow::app(app)),
+            InboxRequest::Missed { ranges, .. } => grant_flow(&ranges.first()?.grant),
+            InboxRequest::Store { .. } => None,
+        },
         ShardRequest::Mentions { grant, .. } => grant_flow(grant),
         ShardRequest::Unread { groups } => grant_flow(&groups.first()?.grant),
+        ShardRequest::Blocks(query) => Some(Flow::app(&query.app)),
         ShardRequest::Memberships { app, .. }
         | ShardRequest::Groups { app, .. }
         | ShardRequest::Deletion { app, .. } => Some(Flow::app(app)),

@@ -82,6 +82,14 @@ impl ClusterIdentity {
         self.incarnation
     }
 
+    /// The short form that inbox cursors carry.
+    pub fn inbox_origin(self) -> super::inbox::InboxOrigin {
+        super::inbox::InboxOrigin {
+            cluster: std::array::from_fn(|at| self.id.0[at]),
+            incarnation: std::array::from_fn(|at| self.fingerprint[at]),
+        }
+    }
+
     /// Whether this incarnation began with a disaster recovery.
     pub fn is_recovered(self) -> bool {
         self.incarnation > FIRST_INCARNATION

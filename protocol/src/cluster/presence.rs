@@ -173,6 +173,9 @@ pub enum PresenceEvent {
     SignedOut(Vec<(UserNumber, u64)>),
     /// Changed rows in the lists of online users. Edges that do not speak [`ROW_CHANGES_SINCE`] get `Listed` instead.
     Rows(Vec<RowChange>),
+    /// Changes of online users' inboxes, in commit order. Hints follow each `Online`, and replace changes that were dropped. Only to
+    /// edges that speak [`INBOX_SINCE`](super::inbox::INBOX_SINCE).
+    Inbox(Box<super::inbox::InboxUpdate>),
 }
 
 /// What stands for a group in news of lists: short, and the same on every node. A group that has the mark of another one is asked about too

@@ -46,6 +46,7 @@ pub fn add(samples: &mut Samples) {
         PresenceEvent::Listed(vec![NUMBER]),
         PresenceEvent::Read(device_reads()),
         PresenceEvent::SignedOut(vec![(NUMBER, 9)]),
+        PresenceEvent::Inbox(Box::new(crate::inbox::update())),
         PresenceEvent::Rows(vec![RowChange {
             user: NUMBER,
             channel: (group(), channel()),

@@ -62,6 +62,10 @@ pub enum Notice {
     },
     /// An outbox record was added.
     Outbox(Outgoing),
+    /// Users' inboxes have changed.
+    Inbox(Box<throng_protocol::cluster::inbox::InboxUpdate>),
+    /// A record was added to the journal of capped groups.
+    Journaled,
 }
 
 /// Is told what was applied. Called from Raft's tasks: it must be short and must not block.
@@ -191,6 +195,8 @@ impl StateMachine {
                     pass.notices.push(Notice::Listed { app, group, change })
                 }
                 Effect::Outbox(outgoing) => pass.notices.push(Notice::Outbox(outgoing)),
+                Effect::Journaled => pass.notices.push(Notice::Journaled),
+                Effect::Inbox(update) => pass.notices.push(Notice::Inbox(update)),
                 Effect::Digest => wants_digest = true,
             }
         }

@@ -14,6 +14,7 @@ pub(crate) fn release(batch: &mut Batch<'_>, subjects: &[Marked<'_>]) -> Outcome
     for Marked { subject, tombstone } in subjects.iter().filter(|marked| !marked.tombstone.released) {
         let mut ranges = keys::of_session_user(&subject.app, &subject.user);
         ranges.extend(keys::settings_of_user(subject.number));
+        ranges.extend(keys::inbox_of_user(subject.number));
         batch.run(|view, effects| {
             purge::remove(view, &mut ranges, PURGED_MAX, effects)?;
             let tombstone = ErasedRecord {

@@ -9,9 +9,9 @@ use super::forget;
 use crate::effect::Effects;
 use crate::outcome::{Outcome, Stop};
 use crate::record::{ChannelMarkRecord, KeptChannelRecord, read};
-use crate::{ApplyError, Reply, View, keys};
+use crate::{ApplyError, View, keys};
 
-/// Makes a change.
+/// Applies a change, and returns whether it had an effect.
 pub(super) fn keep(
     view: &dyn View,
     index: u64,
@@ -19,7 +19,7 @@ pub(super) fn keep(
     channel: ChannelNumber,
     change: &KeepChange,
     effects: &mut Effects,
-) -> Outcome {
+) -> Outcome<bool> {
     if forget::is_deleted(view, channel)? {
         return Err(Stop::refused(Code::ChannelUnknown, "the channel was deleted"));
     }
@@ -42,7 +42,7 @@ pub(super) fn keep(
         record.changed = index;
         put(&key, &record, effects);
     }
-    Ok(Reply::Done)
+    Ok(record != held)
 }
 
 /// Takes note that a list shows something else of a channel now.

@@ -10,7 +10,7 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, GroupId};
 use throng_protocol::notify::{CHANNEL_SETTINGS_MAX, GroupSettings, NotifyLevel, NotifySetting};
 
-use super::forget;
+use super::{forget, inbox};
 use crate::command::ChangeNotifySettings;
 use crate::effect::Effects;
 use crate::limits::NOTIFY_EXPIRY_MS_MAX;
@@ -39,6 +39,13 @@ pub(super) fn change(view: &dyn View, command: &ChangeNotifySettings, effects: &
             let mut settings = InGroup::read(view, command, group, *since)?;
             if settings.set(*channel, setting)? {
                 settings.store(effects);
+                match channel {
+                    Some(channel) => {
+                        let key = Some((command.number, group.clone()));
+                        inbox::bump(view, [(&key, *channel)], effects)?;
+                    }
+                    None => inbox::bump_group(view, command.number, group, effects)?,
+                }
             }
         }
     }

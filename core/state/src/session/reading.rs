@@ -18,6 +18,7 @@ use crate::{Reply, View, keys};
 /// Takes note of places; answers with those that hold.
 pub(super) fn read(view: &dyn View, index: u64, reads: &[UserRead], effects: &mut Effects) -> Outcome {
     let (mut changed, mut answer) = (BTreeMap::new(), Vec::with_capacity(reads.len()));
+    let mut bumped = Vec::new();
     for read in reads {
         let key = keys::read_up_to(&read.app, &read.user, read.channel);
         // A view is as of the last command: it does not know what this one has done.
@@ -32,6 +33,7 @@ pub(super) fn read(view: &dyn View, index: u64, reads: &[UserRead], effects: &mu
                 ..holds
             };
             changed.insert(key, changed_now);
+            bumped.push((&read.inbox, read.channel));
         }
         answer.push(ReadUpTo {
             position: holds.position,
@@ -41,6 +43,7 @@ pub(super) fn read(view: &dyn View, index: u64, reads: &[UserRead], effects: &mu
     for (key, record) in changed {
         effects.put(key, &record);
     }
+    super::inbox::bump(view, bumped, effects)?;
     Ok(Reply::Read(answer))
 }
 

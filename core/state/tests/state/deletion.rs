@@ -26,6 +26,7 @@ fn keep(of: u64, channel: u64) -> Command {
         user: user(of),
         channel: ChannelNumber(channel),
         change: KeepChange::Draft(Bytes::from(format!("draft in {channel}"))),
+        inbox: None,
     })
 }
 

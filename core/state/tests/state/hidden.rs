@@ -20,6 +20,7 @@ pub fn hide(number: u64, channel: u64, epoch: u32, seqs: &[u64]) -> Command {
         channel: ChannelNumber(channel),
         epoch: Epoch(epoch),
         seqs: seqs.iter().copied().map(Seq).collect(),
+        inbox: None,
     })
 }
 

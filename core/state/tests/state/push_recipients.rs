@@ -59,6 +59,7 @@ fn mark(channel: u64, seq: u64, back: bool) -> Command {
         position: position(seq),
         generation: 0,
         back,
+        inbox: None,
     };
     Command::Session(SessionCommand::Read { reads: vec![read] })
 }
@@ -108,6 +109,7 @@ fn positions_and_settings_are_those_of_the_requested_channels_and_epochs() {
         user: user(3),
         channel: ChannelNumber(1),
         change: KeepChange::Hide(position(5)),
+        inbox: None,
     };
     for command in [
         mark(1, 4, false),

@@ -541,6 +541,7 @@ fn reading_goes_forward_unless_messages_are_marked_as_unread_again() {
         },
         generation,
         back,
+        inbox: None,
     };
     let mut holds = |reads: Vec<UserRead>| {
         let reply = shard.reply(&Command::Session(SessionCommand::Read { reads }));

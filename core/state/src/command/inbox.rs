@@ -1,0 +1,25 @@
+//! The commands of users' inboxes.
+
+use serde::{Deserialize, Serialize};
+use throng_protocol::cluster::inbox::ReferenceBatch;
+use throng_protocol::ids::{GroupId, UserNumber};
+
+/// The user's number and the channel's group, which locate the inbox row that a command bumps.
+pub type InboxKey = Option<(UserNumber, GroupId)>;
+
+/// A change of the inboxes on a session shard.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum InboxCommand {
+    /// Stores references, unless the watermark is not the expected one. Answer: `Done` in both cases.
+    Store {
+        /// The references.
+        batch: ReferenceBatch,
+        /// The leader's clock when it proposed this, Unix milliseconds.
+        proposed_ms: u64,
+    },
+    /// Purges the oldest tombstones that are due. Answer: `Purged`.
+    Expire {
+        /// The leader's clock when it proposed this, Unix milliseconds.
+        proposed_ms: u64,
+    },
+}
