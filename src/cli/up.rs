@@ -182,9 +182,15 @@ async fn pass_on(hangups: &mut Hangups, to_nodes: &watch::Sender<()>, held: &Loc
 }
 
 /// Finishes the upgrade of a directory that an older release created; a new cluster needs none. The next start retries a failure.
-async fn raise_level(admin: &Admin) {
+async fn raise_level(admin: &Admin, app_id: &str) {
+    let was_older = matches!(admin.has_client_features().await, Ok(false));
     let why = match admin.finish_upgrade(Vec::new(), Vec::new()).await {
-        Ok(versions) if versions.level >= versions.newest => return,
+        Ok(versions) if versions.level >= versions.newest => {
+            if was_older {
+                app::upgrade(admin, app_id).await;
+            }
+            return;
+        }
         Ok(versions) => {
             let away: Vec<String> = versions
                 .holding_back()
@@ -274,7 +280,7 @@ impl System {
         let admin = Admin::connect(&self.file).await?;
         let topology = &held.layout.topology;
         if let Some(replicas) = args.replicas.or(topology.replicas()) {
-            balance::run(&admin, replicas.into(), topology.pool.as_ref(), &held.dir).await?;
+            balance::run(&admin, replicas.into(), topology.pool.as_ref(), held).await?;
         }
         app::register(&admin, held, &mut self.file).await?;
         let api = Arc::new(Api::new(&self.file, &held.dir)?);
@@ -287,7 +293,7 @@ impl System {
         )
         .await?;
         self.announce(&held.dir, push);
-        let raising = raise_level(&admin);
+        let raising = raise_level(&admin, &held.layout.app_id);
         tokio::pin!(raising);
         let mut is_raised = false;
         let mut polls = tokio::time::interval(web::CERTIFICATE_POLL);

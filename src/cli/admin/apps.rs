@@ -69,21 +69,28 @@ impl Admin {
         self.app_keys(app).await
     }
 
-    /// Lets an app's clients set profiles and titles. Does nothing below the cluster version that stores them.
-    pub async fn enable_client_profiles(&self, app: &str) -> Result<(), Failure> {
-        let level = match self
+    /// Whether the cluster version has the settings of [`Self::enable_client_features`].
+    pub async fn has_client_features(&self) -> Result<bool, Failure> {
+        match self
             .ask(NodeRequest::Upgrade(UpgradeRequest::Level).into())
             .await?
         {
-            Reply::Upgrade(UpgradeReply::Level(level)) => Level::new(level),
-            other => return Err(surprise(&other)),
-        };
-        if level.is_some_and(|level| !level.stores_profiles()) {
+            Reply::Upgrade(UpgradeReply::Level(level)) => {
+                Ok(Level::new(level).is_none_or(|level| level.stores_profiles()))
+            }
+            other => Err(surprise(&other)),
+        }
+    }
+
+    /// Lets an app's clients set profiles and titles, and open direct chats. Does nothing below the cluster version that has them.
+    pub async fn enable_client_features(&self, app: &str) -> Result<(), Failure> {
+        if !self.has_client_features().await? {
             return Ok(());
         }
         let update = AppSettingsUpdate {
             clients_set_profiles: Some(true),
             clients_set_titles: Some(true),
+            direct_chats: Some(true),
             ..AppSettingsUpdate::default()
         };
         self.update_settings(app, update).await

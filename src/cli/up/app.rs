@@ -8,6 +8,16 @@ use crate::cli::cluster_file::ClusterFile;
 use crate::cli::failure::Failure;
 use crate::cli::{tell, token};
 
+/// Gives the app of an upgraded directory the settings of a new one, which the web app needs.
+pub async fn upgrade(admin: &Admin, app: &str) {
+    if let Err(failure) = admin.enable_client_features(app).await {
+        tell::note(format_args!(
+            "clients cannot set profiles or open direct chats until the app's settings allow it: {}",
+            failure.what
+        ));
+    }
+}
+
 /// Registers the app if the cluster has never had it, and writes `cluster.json` with a current token key.
 pub async fn register(admin: &Admin, held: &LockedFolder, file: &mut ClusterFile) -> Result<(), Failure> {
     let is_first = !held.layout.api_key_given;
@@ -22,7 +32,7 @@ pub async fn register(admin: &Admin, held: &LockedFolder, file: &mut ClusterFile
     file.follow_keys(keys.as_deref().unwrap_or_default());
     let api_key = file.api_key.as_deref().and_then(Key::parse);
     if let Some(key) = api_key.filter(|_| is_first && keys.is_some()) {
-        admin.enable_client_profiles(&file.app_id).await?;
+        admin.enable_client_features(&file.app_id).await?;
         admin.add_api_key(&file.app_id, key.kept()).await?;
         layout::key_is_given(held)?;
     }

@@ -7,6 +7,7 @@ use throng_protocol::cluster::{ShardsChange, ShardsReport};
 use throng_protocol::ids::PoolId;
 use tokio::time::{sleep, timeout};
 
+use super::layout::LockedFolder;
 use super::raise_level;
 use super::supervisor::READY_TIMEOUT;
 use crate::cli::admin::Admin;
@@ -17,13 +18,19 @@ use crate::cli::{ctl, tell};
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 /// Sets the replication factor and gives the pool a shard, unless that is done already: a restart keeps an operator's moves.
-pub async fn run(admin: &Admin, replicas: u32, pool: Option<&PoolId>, dir: &Path) -> Result<(), Failure> {
+pub async fn run(
+    admin: &Admin,
+    replicas: u32,
+    pool: Option<&PoolId>,
+    held: &LockedFolder,
+) -> Result<(), Failure> {
+    let dir = &held.dir;
     let change = ShardsChange::Balance {
         replicas: Some(replicas),
     };
     let mut report = admin.shards().await?;
     if report.placement.replicas != Some(replicas) {
-        raise_level(admin).await;
+        raise_level(admin, &held.layout.app_id).await;
         tell::note(format_args!("placing each shard on {replicas} core nodes"));
         report = commit(admin, &change, dir).await?;
     }

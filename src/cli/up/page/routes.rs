@@ -174,6 +174,8 @@ impl BackEnd {
     }
 
     /// `POST /direct`: creates a closed group of two, whose name is the same whichever of them starts it.
+    ///
+    /// Only the page of release `524a827` calls it. The current one sends `OpenDirect`.
     pub async fn direct(&self, DirectRequest { user, with }: DirectRequest) -> Result<Value, Refusal> {
         check_name("user", UserId::new(&user))?;
         check_name("user", UserId::new(&with))?;
