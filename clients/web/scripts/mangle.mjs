@@ -12,17 +12,17 @@ const MEMBER = /^(?: {2}| +readonly )(?:readonly |static |async |get )*(\w+)[(<:
  * with a variable or a property of the DOM. None may be in a released or stored type, a message to the worker, or used on a built-in object.
  */
 const LISTED = `acknowledged addOrDrop admit advance alive applyRows attempt base begin big calls carrier complete confirmed connected convert deliver delivered
-  evict evicted fetch firstHeardAt follower follows greet hasGap hasLost heading heard hold hooks invalidate isInTransit isOriginal isOver isReceiving isRestart
+  evict evicted fetch firstHeardAt follower follows greet hasGap hasLost heading heard hold hooks invalidate isInTransit isLong isOriginal isOver isReceiving isRestart
   keep keepFrom keepOnly latest limited load loads lost mark outgoingChanged over pipe processed queue received release removes report restored
-  resume retain retry rowQuestion run setAudience settings slot stop transferMs typedAt typingState unanswered`.split(/\s+/);
-const OTHER_ENTRY = /^(notifications|push|react)\b/;
+  resume retain rowQuestion run setAudience settings slot stop transferMs typedAt typingState unanswered`.split(/\s+/);
+const OTHER_ENTRY = /^(inbox|notifications|push|react)\b/;
 const SOURCES = readdirSync('src', { recursive: true }).filter((file) => file.endsWith('.ts'));
 
 const read = (file) => readFileSync(`src/${file}`, 'utf8').replace(/\/\*.*?\*\/|(^| )\/\/[^\n]*/gms, '');
 
 /** Terser's generator of names. Two frequent letters compress better than one rare letter. */
 export const shortNames = {
-  get: (index) => LETTERS[index % FREQUENT] + (index < FREQUENT ? '' : shortNames.get(Math.floor(index / FREQUENT) - 1)),
+  get: (index) => (index < FREQUENT ? '' : shortNames.get(Math.floor(index / FREQUENT) - 1)) + LETTERS[index % FREQUENT],
 };
 
 /** Compiles a source, and renames these properties. */
@@ -46,8 +46,8 @@ async function privateNames(source) {
 }
 
 /**
- * A pattern of the members of the classes that index.ts does not export. It omits a name that has any other declaration or is in a string, since
- * it may be public, stored or on the wire, and one that another entry point uses.
+ * A pattern of the marked members, and those of the classes that index.ts does not export. It omits a name that has any other declaration or is in a
+ * string, since it may be public, stored or on the wire, and one that another entry point uses.
  */
 export function internalMembers() {
   const exported = new Set(read('index.ts').match(/\w+/g));
@@ -66,10 +66,13 @@ export function internalMembers() {
     reserved.push(...(words ?? []));
   }
   for (const word of reserved) members.delete(word);
-  return new RegExp(`^(${[...members].join('|')})$`);
+  return new RegExp(`^(${[...members].join('|')}|\\w+\\$)$`);
 }
 
-/** A pattern of `LISTED`. Throws if one of them is a field of the protocol, in a string, or used by another entry point. */
+/**
+ * The esbuild options that mark `LISTED` with a `$`, so that Terser names them along with the others.
+ * Throws if one of them is a field of the protocol, in a string, or used by another entry point.
+ */
 export function listedMembers() {
   const pattern = new RegExp(`^(${LISTED.join('|')})$`);
   for (const file of SOURCES) {
@@ -79,7 +82,7 @@ export function listedMembers() {
       ?.find((word) => pattern.test(word));
     if (name) throw new Error(`src/${file} needs the name ${name}: remove it from LISTED`);
   }
-  return pattern;
+  return { mangleProps: pattern, mangleCache: Object.fromEntries(LISTED.map((name) => [name, `${name}$`])) };
 }
 
 /** An esbuild plugin for private members. Every module gets the same few letters, which compress well. */

@@ -13,14 +13,15 @@ const sharedClasses = {
   setup: (build) => build.onResolve({ filter: /\/(errors|list)\.ts$/ }, () => ({ path: '@throng/client', external: true })),
 };
 /** Modules with a similar vocabulary are adjacent, because gzip looks back only 32 KiB. It saves 1.5%. Others go before their first importer. */
-const ORDER = `wire/schema errors levels wire/encoding wire/rows wire/checks wire/flat wire/frames updates addresses carriers store edges arguments
-  abort session connection queues reactions model settings collections list originals reading kept sweep listing stream receiving follow device
-  follows writes outbox history profiles chat timeline quotes signals removed channel host subscription groups`.split(/\s+/);
+const ORDER = `wire/flat wire/encoding wire/rows wire/checks errors arguments addresses wire/frames wire/schema levels carriers store session connection
+  edges updates abort reactions model settings collections list reading kept sweep listing receiving follow originals queues stream writes outbox
+  history profiles device follows quotes signals removed channel groups subscription host timeline chat`.split(/\s+/);
 const ordered = `${ORDER.map((name) => `import './${name}.ts';`).join('')} export * from './index.ts';`;
 const ENTRIES = {
-  index: { stdin: { contents: ordered, resolveDir: 'src', sourcefile: 'ordered.js' }, ignoreAnnotations: true, mangleProps: listedMembers() },
+  index: { stdin: { contents: ordered, resolveDir: 'src', sourcefile: 'ordered.js' }, ignoreAnnotations: true, ...listedMembers() },
   worker: { entryPoints: ['src/worker.ts'] },
   notifications: { entryPoints: ['src/notifications/index.ts'], plugins: [manglePrivate, sharedClasses] },
+  inbox: { entryPoints: ['src/inbox/index.ts'], plugins: [sharedClasses] },
   push: { entryPoints: ['src/push/index.ts'], plugins: [sharedClasses] },
 };
 const properties = { regex: internalMembers(), nth_identifier: shortNames };

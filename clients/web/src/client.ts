@@ -26,8 +26,10 @@ import { type Signal, type SignalOptions, signalOf, TYPING } from './signals.ts'
 import { memoryStore, type Store, USER } from './store.ts';
 import { Pipe, type Stream } from './stream.ts';
 import { feed, type SubscribeOptions, type Subscription, subscribe } from './subscription.ts';
+import { EDGE_RULES, type Rules } from './wire/checks.ts';
+import { defineTables } from './wire/flat.ts';
 import type { Message } from './wire/frames.ts';
-import type { Ack, Audience, Fields, Messages, Responses, Signalled } from './wire/schema.ts';
+import type { Ack, Audience, Fields, InboxNews, Messages, Responses, Signalled, Tables } from './wire/schema.ts';
 import { change, DELETE, extension, type ModifyOptions, modification, RECALL, type SendOptions, type Sent } from './writes.ts';
 
 /** Client configuration. */
@@ -70,6 +72,8 @@ export interface ClientEvents {
   profiles: ProfileChange;
   /** A problem with the setup or a background call that the client works around. Without a listener it goes to the console. */
   warning: string;
+  /** @internal */
+  InboxNews: InboxNews;
 }
 
 /** The events that a stream of signals or profile changes buffers for a slow consumer. */
@@ -565,6 +569,15 @@ export class Client {
   }
 
   /**
+   * Adds the frames of an optional entry point to the codec, which that bundle cannot import.
+   * @internal
+   */
+  defineFrames(layouts: Tables, rules?: Rules): void {
+    defineTables(layouts);
+    Object.assign(EDGE_RULES, rules);
+  }
+
+  /**
    * A stream that ends with the client.
    * @internal
    */
@@ -633,6 +646,7 @@ export class Client {
     else if (name === 'ListChanged') this.listing.invalidate(fields);
     else if (name === 'ListRead') this.listing.hasRead(fields);
     else if (name === 'ListNews') this.listing.take(fields);
+    else if (name === 'InboxNews') this.emit(name, fields);
     else if (name === 'ProfilesChanged') this.profilesChanged(fields);
     else if (name === 'Signalled') {
       const signal = signalOf(fields);

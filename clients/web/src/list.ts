@@ -13,6 +13,8 @@ export interface Listed extends Omit<Row, 'last'>, RowLevel {
   group: string;
   /** The group's title; empty if it has none. */
   groupTitle: string;
+  /** The other user of a direct chat, to show in place of its names; empty for any other group. */
+  peer: string;
   last: LastMessage | undefined;
   /** The row's share of {@link ChannelList.badge}: the unread messages that its level admits, or 0 if it is hidden. */
   badge: number;
@@ -24,6 +26,11 @@ export interface Listed extends Omit<Row, 'last'>, RowLevel {
   unconfirmed?: true;
 }
 
+/** A row without the fields that the list derives. */
+type NewRow = Omit<Listed, 'badge' | 'peer'>;
+
+/** With more groups a list is long: sorting or saving it at each update would take quadratic time in a burst. */
+const SHORT_GROUPS_MAX = 500;
 /** Tombstones kept per list. They only have to outlast updates that are in flight: the `ListChanged` that follows corrects any others. */
 const TOMBSTONES_MAX = 256;
 /** Updates kept for replay while a `ReadList` is in flight. One batch has up to 1,000, one per group. After more the client asks again. */
@@ -38,6 +45,7 @@ const EMPTY = {
   ...DEFAULT_LEVEL,
   title: '',
   groupTitle: '',
+  peer: '',
   private: false,
   pinned: false,
   hidden: false,
@@ -76,6 +84,8 @@ export interface Kept {
   titles?: Map<string, string> | undefined;
   /** The levels of groups. Absent if `version` covers no levels. */
   levels?: Map<string, EffectiveLevel> | undefined;
+  /** The groups that are held as capped, each with its peer or an empty name. */
+  capped?: Map<string, string>;
   isTruncated?: boolean;
 }
 
@@ -94,6 +104,7 @@ export class ChannelList {
   /** @internal Whether a channel was removed since this flag was last cleared. */
   hasLost = false;
   private groups = new Map<string, Map<string, Listed>>();
+  private capped = new Map<string, string>();
   private titles: Kept['titles'];
   private levels: Kept['levels'];
   /** The optional parts that the last request has asked for, and whether it starts over to get them. */
@@ -112,7 +123,12 @@ export class ChannelList {
 
   /** @internal The list as of the last response, for persistence. */
   get kept(): Kept {
-    return { version: this.version, groups: this.groups, titles: this.titles, levels: this.levels, isTruncated: this.isTruncated };
+    return { version: this.version, groups: this.groups, titles: this.titles, levels: this.levels, capped: this.capped, isTruncated: this.isTruncated };
+  }
+
+  /** @internal */
+  get isLong(): boolean {
+    return this.groups.size > SHORT_GROUPS_MAX;
   }
 
   /** @internal Restores a persisted list. */
@@ -121,6 +137,7 @@ export class ChannelList {
     this.groups = kept.groups;
     this.titles = kept.titles;
     this.levels = kept.levels;
+    this.capped = kept.capped ?? new Map();
     this.isTruncated = kept.isTruncated ?? false;
     for (const row of this.all) this.put(upgrade(row));
     this.isSorted = false;
@@ -132,7 +149,7 @@ export class ChannelList {
     // Unchanged rows are not sent again, so a list without titles or levels starts over (LI-5.10-S3). Its rows stay until the answer.
     const isRestart = (titles && !this.titles) || (levels && !this.levels);
     this.asked = { titles, levels, isRestart };
-    return { version: isRestart ? undefined : this.version, live: true, titles, levels, personal: true, partial: true };
+    return { version: isRestart ? undefined : this.version, live: true, titles, levels, personal: true, partial: true, inbox: true };
   }
 
   /** @internal Like `question`, for the wanted rows and `applyRows`; `undefined` if it takes a general request. */
@@ -140,35 +157,45 @@ export class ChannelList {
     const only = [...this.wanted.values()];
     if (only.length === 0 || only.length > NAMED_MAX) return undefined;
     this.record();
-    return { only, titles: this.asked.titles, levels: this.asked.levels, partial: true };
+    return { only, titles: this.asked.titles, levels: this.asked.levels, partial: true, inbox: true };
   }
 
   /** @internal Applies a response. Returns whether to refetch immediately. */
   apply(said: List): boolean {
-    const before = this.all;
-    const isUnavailable = (group: string): boolean => said.partial && !said.all.includes(group);
+    const carried = said.groups.map(({ group }) => group);
+    // A page in the middle of a long list costs only its own rows.
+    const affectsAll = !said.more || said.partial || said.others || said.reset || this.isPartial || this.asked.isRestart;
+    const affected = affectsAll ? [...this.groups.keys()] : [...carried, ...said.removed];
+    const before = affected.flatMap((group) => [...(this.groups.get(group)?.values() ?? [])]);
+    const isUnavailable = (group: string): boolean =>
+      said.partial && !(this.capped.has(group) ? said.others || carried.includes(group) : said.all.includes(group));
     // A row with epoch 0 is a placeholder for the one that the client has.
     const received = rowsOf(said).map((row) => (row.epoch ? row : { ...(this.get(row.group, row.channel) ?? row), groupTitle: row.groupTitle, stale: true }));
-    if (this.asked.isRestart && !said.partial) this.groups.clear();
     this.titles = this.asked.titles ? (this.titles ?? new Map()) : undefined;
     this.levels = this.asked.levels ? (this.levels ?? new Map()) : undefined;
-    if (said.others) for (const group of this.groups.keys()) if (!said.all.includes(group)) this.groups.delete(group);
+    for (const group of affected) {
+      const isRemoved = this.capped.has(group) ? said.reset || said.removed.includes(group) : said.others && !said.all.includes(group);
+      if (isRemoved || (this.asked.isRestart && !said.partial)) for (const part of [this.groups, this.titles, this.levels, this.capped]) part?.delete(group);
+    }
     for (const told of said.groups) {
       const rows = (!told.whole && this.groups.get(told.group)) || new Map<string, Listed>();
       const { group, title: groupTitle } = told;
       for (const row of rows.values()) if (row.groupTitle !== groupTitle) rows.set(row.channel, { ...row, groupTitle });
       this.groups.set(group, rows);
       this.titles?.set(group, groupTitle);
+      if (told.capped) this.capped.set(group, told.peer);
+      else this.capped.delete(group);
       if (!isUnavailable(group)) this.levels?.set(group, levelOf(told));
     }
     for (const row of received) this.replace(row);
-    for (const row of this.all) if (isUnavailable(row.group)) this.put({ ...row, stale: true });
-    for (const part of [this.titles, this.levels]) for (const group of part?.keys() ?? []) if (!this.groups.has(group)) part?.delete(group);
+    if (said.partial) for (const row of this.all) if (isUnavailable(row.group)) this.put({ ...row, stale: true });
     this.isSorted = false;
     for (const row of before) {
       const now = this.get(row.group, row.channel);
       // The version did not cover an unconfirmed channel, so the answer would name it if the user were still in it.
       if (!now || (now.unconfirmed && !said.more && !said.partial)) this.remove(row);
+      // Unchanged capped groups are not sent again after an outage.
+      else if (now.stale && now.epoch && !said.partial && this.capped.has(now.group)) this.put({ ...now, stale: false });
     }
     this.version = said.version;
     this.heard.clear();
@@ -302,14 +329,14 @@ export class ChannelList {
   }
 
   /** Stores a new row with its badge. */
-  private put(row: Omit<Listed, 'badge'>): void {
+  private put(row: NewRow): void {
     const admitted = { all: row.unread, mentions: row.mentions, named: Math.min(row.named, row.mentions), none: 0 };
-    this.groups.get(row.group)?.set(row.channel, { ...row, badge: row.hidden ? 0 : admitted[row.level] });
+    this.groups.get(row.group)?.set(row.channel, { ...row, peer: this.capped.get(row.group) ?? '', badge: row.hidden ? 0 : admitted[row.level] });
     this.isSorted = false;
   }
 
   /** Stores a row that is not derived from the previous one. */
-  private replace(row: Omit<Listed, 'badge'>): void {
+  private replace(row: NewRow): void {
     this.forget(row);
     this.put(row);
   }
@@ -371,7 +398,7 @@ function upgrade(row: Omit<Listed, 'title' | 'groupTitle' | 'stale' | keyof RowL
   return { ...EMPTY, ...row, stale: !row.epoch };
 }
 
-function rowsOf({ groups, now_s }: List): Omit<Listed, 'badge'>[] {
+function rowsOf({ groups, now_s }: List): NewRow[] {
   return groups.flatMap((told) =>
     unpack(told.rows, Number(now_s), levelOf(told)).map((row) => ({ ...row, group: told.group, groupTitle: told.title, counted: row.head, stale: false })),
   );

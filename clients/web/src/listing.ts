@@ -13,6 +13,10 @@ import type { ListChanged, ListNews } from './wire/schema.ts';
 const SOON_MS = 60_000;
 /** A list of thousands of rows is not saved at each update. */
 const SAVE_AFTER_MS = 2_000;
+/** The changes of a long list within this time are one event, because listeners sort and render all of it. */
+const NOTIFY_AFTER_MS = 100;
+/** An edge that serves this frame type has levels. Only the entry point for notifications defines its name. */
+const READ_NOTIFICATIONS = 78;
 /** The key of the list in the store. */
 const LIST = 'list';
 
@@ -23,17 +27,20 @@ export class Listing {
   private readonly sweep: Sweep;
   private isAsking = false;
   private isStale = false;
-  private isSaving = false;
+  /** Between the pages of a list, a missing channel may still follow. */
+  private isPaging = false;
+  private readonly saveSoon = this.coalesced(SAVE_AFTER_MS, () => this.save());
+  private readonly notifySoon = this.coalesced(NOTIFY_AFTER_MS, () => this.notify());
 
   constructor(
     private readonly client: Client,
-    private readonly changed: () => void,
+    private readonly notify: () => void,
   ) {
     this.sweep = new Sweep(client);
     this.restored = client.store.get(LIST).then((kept) => {
       if (!kept) return;
       client.list.restore(kept as Kept);
-      changed();
+      notify();
     });
   }
 
@@ -54,7 +61,7 @@ export class Listing {
     let { version, news } = client.list;
     // Before the first list the user has seen none, and means everything that exists now.
     for (let more = version.length === 0; more; )
-      ({ version, more } = await client.request('ReadList', { version, live: true, titles: true, levels: true, personal: true }, options));
+      ({ version, more } = await client.request('ReadList', { version, live: true, titles: true, levels: true, personal: true, inbox: true }, options));
     await client.request('MarkAllRead', { version, news }, options);
   }
 
@@ -63,7 +70,7 @@ export class Listing {
     if (this.outdatesStore(news)) this.saveSoon();
     this.ask(list.take(news, userNumber));
     this.applyRetention();
-    if (list.hasLost) this.forget();
+    if (list.hasLost && !this.isPaging) this.forget();
     this.changed();
   }
 
@@ -84,13 +91,13 @@ export class Listing {
   }
 
   private async fetch(): Promise<void> {
-    const { list, store, channels, connection, settings } = this.client;
+    const { list, channels, connection, settings } = this.client;
     let isGeneral = false;
     // Each attempt decides anew: a new connection needs a general request, and its edge may know no other.
     const read = (session: Session) => {
       const rows = isGeneral || this.isStale ? undefined : list.rowQuestion();
       [isGeneral, this.isStale] = [!rows, false];
-      return session.ask('ReadList', rows ?? list.question(session.supports('ReadGroupProfile'), session.supports('ReadNotifications')));
+      return session.ask('ReadList', rows ?? list.question(session.supports('ReadGroupProfile'), session.capabilities.includes(READ_NOTIFICATIONS)));
     };
     this.isAsking = true;
     try {
@@ -103,14 +110,15 @@ export class Listing {
         // Applied also when more has changed meanwhile: in a busy group something always has.
         const isMore = isGeneral ? list.apply(answer) : list.applyRows(answer);
         this.isStale ||= isMore;
+        this.isPaging = answer.more;
         // Hiding a message changes the row of its channel, and there is no other notification. A stale row changes again when its shard is back.
         const hasChanged = (one: Channel): boolean => rows.get(one) !== list.get(one.group, one.name) && !list.get(one.group, one.name)?.stale;
         this.sweep.add([...rows.keys()].filter((one) => one.removed.isWatched && hasChanged(one)));
         this.applyRetention();
         this.changed();
       }
-      // Not awaited: a change that is announced meanwhile would be missed.
-      void store.set(LIST, list.kept);
+      if (list.isLong) this.saveSoon();
+      else this.save();
       // A partial list may lack channels that the user still has.
       if (list.hasLost || !list.isPartial) this.forget();
       settings.repair();
@@ -151,13 +159,26 @@ export class Listing {
     });
   }
 
-  private saveSoon(): void {
-    if (this.isSaving) return;
-    const { list, host, store } = this.client;
-    this.isSaving = true;
-    host.after(SAVE_AFTER_MS, () => {
-      this.isSaving = false;
-      void store.set(LIST, list.kept);
-    });
+  private changed(): void {
+    if (this.client.list.isLong) this.notifySoon();
+    else this.notify();
+  }
+
+  /** Not awaited: a change that is announced meanwhile would be missed. */
+  private save(): void {
+    void this.client.store.set(LIST, this.client.list.kept);
+  }
+
+  /** Returns a function that runs `action` after `ms`, once for all calls until then. */
+  private coalesced(ms: number, action: () => void): () => void {
+    let isScheduled = false;
+    return () => {
+      if (isScheduled) return;
+      isScheduled = true;
+      this.client.host.after(ms, () => {
+        isScheduled = false;
+        action();
+      });
+    };
   }
 }

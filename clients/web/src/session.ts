@@ -46,7 +46,8 @@ export const FRAME_TRANSFER_MS = FRAME_BYTES_MAX / BYTES_PER_MS_MIN;
 /** A shorter transfer fits into the ordinary timeouts. */
 const LONG_TRANSFER_MS = 1_000;
 /** Requests whose response, or a delivery ahead of it, may be a frame of any size. */
-const LARGE_RESPONSES = /^(History|Sync|Changes|ReadMessages|ReadExpansion|ReadList|Subscribe|ReadMembers|FindMembers|ReadProfiles|ReadGroupProfile)$/;
+const LARGE_RESPONSES =
+  /^(History|Sync|Changes|ReadMessages|ReadExpansion|ReadList|ReadInbox|Subscribe|ReadMembers|FindMembers|ReadProfiles|ReadGroupProfile)$/;
 /** Every edge serves the requests up to this frame type. It lists later ones in `Capabilities`. */
 const BASE_KIND_MAX = 66;
 
@@ -80,7 +81,8 @@ export class Session {
   private said: WireError | undefined;
   /** By how much the edge's clock is ahead of this one, milliseconds. */
   private ahead = 0;
-  private capabilities: number[] = [];
+  /** The later requests that the edge serves, by frame type. */
+  capabilities: number[] = [];
   welcome!: Welcome;
 
   private constructor(

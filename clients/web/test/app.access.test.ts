@@ -46,6 +46,7 @@ async function furnish(name: string, longest: string): Promise<Group> {
   const first = await group.say('general', 'Bob Miller', 'See **this**, `code` and https://example.com/docs\n```\nlet x = 1;\n```');
   await Promise.all([
     api('PUT', `../users/${name}/devices/${longest}`, { provider: 'apns', token: name }),
+    api('PUT', `../users/${name}/blocks/${longest}`),
     group.api('PATCH', `channels/${longest}/profile`, { topic: longest }),
     group.api('POST', `channels/general/messages/${first}/expansion`, { by: name, set: { [`👍/${name}`]: '', '🎉/Bob Miller': '' } }),
     group.say('general', longest, `@${name} مرحبا`, { mentions, quote: { place: first } }),
@@ -132,6 +133,8 @@ async function tourSidebar(user: User, group: Group, check: Check): Promise<void
   await check('quiet-hours', '.days');
   await openAccount(user, 'Devices');
   await check('devices', '.devices li');
+  await openAccount(user, 'Blocked users');
+  await check('blocks', '.groups li');
   await user.click('a[title=Mentions]');
   await check('mentions', '.excerpt');
 }

@@ -63,9 +63,8 @@ for (const width of WIDTHS) {
     await user.sees('.hint', 'open a second window');
     for (const [typed, sentence] of Object.entries({
       '  ': 'at least one letter',
-      ['é'.repeat(15)]: 'too long',
+      ['é'.repeat(33)]: 'too long',
       'a\u200bb': 'invisible',
-      'a & b': '“&”',
       All: '“all”',
     })) {
       await submit(user, 'name', typed);
@@ -211,7 +210,7 @@ scene('two people share groups and channels', async ({ context, width, ann, bob:
     await bob.sees('main h1', 'secret');
     await openMembers(bob);
     await openMember(bob, ann.name);
-    assert.deepEqual(await textsOf(bob, '[role=menuitem]'), ['Message', 'Remove from channel']);
+    assert.deepEqual(await textsOf(bob, '[role=menuitem]'), ['Message', 'Remove from channel', 'Block']);
     await dismiss(bob);
     await bob.press('Close', '.panel');
     await choose(bob, 'Channel actions', 'Leave channel', 'Leave');
@@ -238,7 +237,7 @@ scene('two people share groups and channels', async ({ context, width, ann, bob:
   await context.test('a member can start a direct chat, but not moderate', async () => {
     await openMembers(bob);
     await openMember(bob, ann.name);
-    assert.deepEqual(await textsOf(bob, '[role=menuitem]'), ['Message']);
+    assert.deepEqual(await textsOf(bob, '[role=menuitem]'), ['Message', 'Block']);
     await bob.press('Message');
     await bob.sees('main h1', ann.name);
     await bob.send('just us');
@@ -298,7 +297,7 @@ scene('the member panel', async ({ context, width, ann, bob, group }) => {
 
   await context.test('lets a moderator mute, unmute and kick', async () => {
     await openMember(ann, bob);
-    assert.deepEqual(await textsOf(ann, '[role=menuitem]'), ['Message', 'Mute', 'Kick']);
+    assert.deepEqual(await textsOf(ann, '[role=menuitem]'), ['Message', 'Mute', 'Kick', 'Block']);
     await choose(ann, 'Mute', 'Apply');
     await ann.sees('.toast', 'is muted');
     await assert.rejects(group.say('general', bob, 'hello'), /muted/);
@@ -388,11 +387,8 @@ scene('the sidebar', async ({ context, width, ann, bob, group }) => {
     await notifies(ann, [`New message in general · ${group.name}`]);
     await group.say('general', bob, 'a mention', mentioning(ann));
     await has(ann, `${rowOf('general', group.name)} .mentions`);
-    const chat = encodeURIComponent(`${ann.name} & ${bob}`);
-    await api('PUT', chat, { creator: bob });
-    await api('POST', `${chat}/members`, { users: [ann.name] });
-    await api('PUT', `${chat}/channels/direct`);
-    await api('POST', `${chat}/channels/direct/messages`, { sender: bob, text: 'hello' });
+    const { group: chat } = await api<{ group: string }>('PUT', `../direct/${ann.name}/${bob}`);
+    await api('POST', `${chat}/channels/chat/messages`, { sender: bob, text: 'hello' });
     await has(ann, `.row[aria-label="${bob}, 1 unread"]`);
     await notifies(ann, [`You were mentioned in general · ${group.name}`, `New message from ${bob}`]);
   });

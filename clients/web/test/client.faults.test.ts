@@ -125,9 +125,31 @@ test('marking as unread is noticed in a recreated channel', { timeout: 60_000 },
   const position = new ReadPosition(client, { group: 'town', channel: 'a' });
   for (row of [row, { epoch: 2, generation: 0 }, { epoch: 2, generation: 1 }]) {
     const groups = [
-      { level: 0, rule: 0, until_ms: 0n, group: 'town', title: '', whole: true, rows: Uint8Array.of(0, 0, 1, 97, row.epoch, 5, 1, 0, 0, 0, row.generation) },
+      {
+        level: 0,
+        rule: 0,
+        until_ms: 0n,
+        group: 'town',
+        title: '',
+        capped: false,
+        peer: '',
+        whole: true,
+        rows: Uint8Array.of(0, 0, 1, 97, row.epoch, 5, 1, 0, 0, 0, row.generation),
+      },
     ];
-    client.list.apply({ request: 0n, version: new Uint8Array(), now_s: 0n, others: false, all: [], groups, more: false, truncated: false, partial: false });
+    client.list.apply({
+      request: 0n,
+      version: new Uint8Array(),
+      now_s: 0n,
+      others: false,
+      all: [],
+      groups,
+      more: false,
+      truncated: false,
+      partial: false,
+      removed: [],
+      reset: false,
+    });
     position.advance(row.epoch, 5);
     await position.report();
   }

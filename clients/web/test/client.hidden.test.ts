@@ -13,7 +13,11 @@ const LIMIT = { timeout: 60_000 };
 /** A list that names channels with one-letter names. */
 function list(request: bigint, names: string): Partial<List> {
   const rows = Uint8Array.from([...names].flatMap((name) => [0, 0, 1, name.charCodeAt(0), 1, 2, 1, 0, 0, 0, 0]));
-  return { request, version: Buffer.from('1'), groups: names ? [{ level: 0, rule: 0, until_ms: 0n, group: 'town', title: '', whole: true, rows }] : [] };
+  return {
+    request,
+    version: Buffer.from('1'),
+    groups: names ? [{ level: 0, rule: 0, until_ms: 0n, group: 'town', title: '', capped: false, peer: '', whole: true, rows }] : [],
+  };
 }
 
 /** Stores two messages of each channel, as a page that has finished its checks. */

@@ -61,7 +61,7 @@ function town(): { kick(isListed: boolean, code: number): void; rejoin(): void; 
       say('List', {
         request: fields.request,
         version: Buffer.from('1'),
-        groups: [{ level: 0, rule: 0, until_ms: 0n, group: 'town', title: '', whole: true, rows }],
+        groups: [{ level: 0, rule: 0, until_ms: 0n, group: 'town', title: '', capped: false, peer: '', whole: true, rows }],
       });
     }
     if (name === 'ReadHidden') say('Hidden', { request: fields.request, epoch: 1 });

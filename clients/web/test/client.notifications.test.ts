@@ -45,8 +45,20 @@ class Scene extends EventEmitter {
 /** The group is at `named`. Its channel `a` has 5 unread messages, of which 3 are mentions and 2 name the user. */
 function list(): List {
   const rows = Uint8Array.of(0x80, 2, 0, 1, 97, 1, 9, 1, 5, 3, 0, 0, 2, 5, 0, 2);
-  const groups = [{ group: 'town', title: '', whole: true, rows, level: 2, rule: 5, until_ms: 0n }];
-  return { request: 0n, version: Buffer.from('v'), now_s: 0n, others: false, all: [], groups, more: false, truncated: false, partial: false };
+  const groups = [{ group: 'town', title: '', capped: false, peer: '', whole: true, rows, level: 2, rule: 5, until_ms: 0n }];
+  return {
+    request: 0n,
+    version: Buffer.from('v'),
+    now_s: 0n,
+    others: false,
+    all: [],
+    groups,
+    more: false,
+    truncated: false,
+    partial: false,
+    removed: [],
+    reset: false,
+  };
 }
 
 /** One message after `from` that mentions everybody. */

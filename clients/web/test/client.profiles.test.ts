@@ -150,7 +150,9 @@ test('a list that an older release has stored is shown, and then replaced by one
     if (name === 'Authenticate') say('Capabilities', { requests: REQUESTS });
     if (name !== 'ReadList') return;
     const whole = requests.push(fields) === 1;
-    const groups = [{ level: 0, rule: 0, until_ms: 0n, group: 'town', whole, title: whole ? 'Town' : 'City', rows: whole ? rows : new Uint8Array() }];
+    const groups = [
+      { level: 0, rule: 0, until_ms: 0n, capped: false, peer: '', group: 'town', whole, title: whole ? 'Town' : 'City', rows: whole ? rows : new Uint8Array() },
+    ];
     say('List', { request: fields.request, version: Buffer.from('new'), groups });
   });
   const client = open(t, { store });

@@ -16,7 +16,7 @@ afterEach(() => {
 });
 
 /** Has clients connect to edges that answer by a function. It also hears `Authenticate`, and may return `true` to open no session. */
-export function edge(answer: (asked: Message, say: Say, url: string) => unknown): void {
+export function edge(answer: (asked: Message, say: Say, url: string) => unknown, capabilities?: number[]): void {
   class Socket {
     binaryType = '';
     onopen = (): void => {};
@@ -34,6 +34,7 @@ export function edge(answer: (asked: Message, say: Say, url: string) => unknown)
       };
       const asked = decodeAny(frame);
       if (!asked || asked.name === 'Hello') return;
+      if (capabilities && asked.name === 'Authenticate') say('Capabilities', { requests: capabilities });
       const isRefused = answer(asked, say, this.url) === true;
       if (isRefused) setImmediate(() => this.onclose({ code: 1_000, reason: '' }));
       else if (asked.name === 'Authenticate')

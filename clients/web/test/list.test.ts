@@ -9,8 +9,32 @@ import { ANN, connect, edge, type Say, until, watched } from './edge.ts';
 
 /** A list with the channel `a`, which ends at `head` and has no unread messages. */
 function list(head: number, version: string): List {
-  const groups = [{ group: 'town', title: '', level: 0, rule: 0, until_ms: 0n, whole: true, rows: Uint8Array.of(0, 0, 1, 97, 1, head, 1, 0, 0, 0, 0) }];
-  return { request: 0n, version: Buffer.from(version), now_s: 0n, others: false, all: [], groups, more: false, truncated: false, partial: false };
+  const groups = [
+    {
+      group: 'town',
+      title: '',
+      level: 0,
+      rule: 0,
+      until_ms: 0n,
+      whole: true,
+      capped: false,
+      peer: '',
+      rows: Uint8Array.of(0, 0, 1, 97, 1, head, 1, 0, 0, 0, 0),
+    },
+  ];
+  return {
+    request: 0n,
+    version: Buffer.from(version),
+    now_s: 0n,
+    others: false,
+    all: [],
+    groups,
+    more: false,
+    truncated: false,
+    partial: false,
+    removed: [],
+    reset: false,
+  };
 }
 
 /** One message of another user after `from`, in the channel with this one-letter name. */
@@ -266,4 +290,57 @@ test('a list request above the edge’s budget is repeated, and is no rate limit
   say('ListChanged', {});
   await reaches(7);
   assert.deepEqual([limits, requests.map(({ live }) => live)], [[], [true, true, true]]);
+});
+
+/** A response with the direct chats with these users, each in a group of that name. */
+function chats(peers: string[], more: Partial<List> = {}): List {
+  const page = list(6, 'chats');
+  return { ...page, groups: peers.flatMap((peer) => page.groups.map((town) => ({ ...town, group: peer, capped: true, peer }))), ...more };
+}
+
+test('a stored chat keeps its peer and its kind', () => {
+  const [held, later] = [new ChannelList(), new ChannelList()];
+  held.apply(chats(['bob', 'cy']));
+  later.restore(structuredClone(held.kept));
+  later.apply(chats([], { others: true }));
+  later.apply(chats([], { removed: ['cy'], more: true }));
+  later.take({ ...personal(6), group: 'bob' }, ANN);
+  assert.deepEqual(
+    later.all.map(({ peer, unread }) => [peer, unread]),
+    [['bob', 1]],
+  );
+});
+
+test('chats are stale only while a partial list cannot vouch for them', () => {
+  const held = new ChannelList();
+  const staleAfter = (page: List): string[] => {
+    held.apply(page);
+    return held.all.filter((row) => row.stale).map((row) => row.peer);
+  };
+  held.apply(chats(['bob', 'cy']));
+  assert.deepEqual(staleAfter(chats([], { partial: true, others: true })), []);
+  assert.deepEqual(staleAfter(chats(['bob'], { partial: true })), ['cy']);
+  assert.deepEqual(staleAfter(chats([], { more: true })), []);
+});
+
+test('5,000 chats show their first page at once, and a message in each causes few events and no request', async (t) => {
+  const pages = Array.from({ length: 25 }, (_, page) => Array.from({ length: 200 }, (_, at) => `user ${page} ${at}`));
+  let [reads, say]: [number, Say] = [0, () => {}];
+  edge(({ name, fields }, reply) => {
+    say = reply;
+    if (name === 'Ping') say('Pong', fields);
+    // The removed name is longer than a key, which has the same field in entries.
+    if (name === 'ReadList' && fields.inbox)
+      say('List', chats(pages[reads++] ?? [], { request: fields.request, more: reads < pages.length, removed: ['x'.repeat(64)] }));
+  });
+  const client = connect();
+  t.after(() => client.close());
+  const sizes: number[] = [];
+  client.on('list', (list) => sizes.push(list.snapshot.length));
+  const reaches = (is: () => unknown): Promise<void> => until((listener) => client.on('list', listener), is);
+  await reaches(() => client.list.isCurrent);
+  for (const group of pages.flat()) say('ListNews', { ...personal(6), group });
+  await reaches(() => client.list.badge === 5_000);
+  assert.deepEqual([sizes[0], sizes.at(-1), reads], [200, 5_000, pages.length]);
+  assert.ok(sizes.length <= pages.length + 2, `${sizes.length} events`);
 });

@@ -132,7 +132,7 @@ test('what a window cannot send or keep is not lost', TIMEOUT, async (t) => {
   await ann.sees('only for you');
   await ann.until('nothing that is unread', () => document.title === 'throng');
   await ann.opens('general');
-  await ann.until('messages that are kept', isStored, 'kept', '^messages .*&');
+  await ann.until('messages that are kept', isStored, 'kept', '^messages ~direct~');
   await ann.page.reload();
   for (let place = 1; place <= UNSEEN; place += 1) await bob.writes(`news ${place}`);
   await ann.until('all of it in the list', (count) => document.title === `(${count}) @${count} throng`, UNSEEN);

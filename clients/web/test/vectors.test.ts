@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { type InboxEvent, InboxReceiver } from '../src/inbox/receiver.ts';
 import type { EffectiveLevel } from '../src/levels.ts';
 import { ChannelList } from '../src/list.ts';
 import { entriesOf } from '../src/model.ts';
@@ -40,7 +41,7 @@ function frame(data: Uint8Array): Message | undefined {
   return decodeAny(first);
 }
 
-function judged(part: string, judge: (vector: Json) => void): void {
+function judged(part: string, judge: (vector: Json) => void | Promise<void>): void {
   for (const file of readdirSync(join(folder, part))) {
     for (const vector of JSON.parse(readFileSync(join(folder, part, file), 'utf8'))) {
       test(`${part}/${file}: ${vector.name}`, () => judge(vector));
@@ -188,6 +189,47 @@ judged('lists', ({ steps, user }) => {
     if (only.length > 0 && ask !== 'now') ask = 'rows';
     assert.deepEqual({ ask, only: ask === 'rows' ? only : [], rows: known }, { only: [], ...step.known }, `after step ${number}`);
   });
+});
+
+function shownInbox(event: InboxEvent): string {
+  if (event.type === 'cursor') return `cursor ${event.cursor}`;
+  if (event.type === 'entry') return `entry ${event.channel} ${event.entry.seq}`;
+  if (event.type === 'gone') return `gone ${event.channel} ${event.from.seq} ${event.to.seq}`;
+  return `ended ${event.channel} ${event.position.seq} ${event.uncapped ? 'uncapped' : 'removed'}`;
+}
+
+/** Completes a frame of an inbox vector. A negative seq is an entry that is targeted at others. */
+function inboxFrame(name: 'Inbox' | 'InboxNews' | 'Page', { cursor = '', items = [], ...fields }: Json): Json {
+  const withEntries = (part: Json): Json => ({
+    ...part,
+    entries: part.entries?.map((seq: number) => ({ seq: Math.abs(seq), sender: 'bob', hole: seq < 0 ? 5 : 0 })),
+  });
+  const all = { ...withEntries(fields), channel: fields.number, cursor: unhex(cursor), items: items.map((item: Json) => withEntries({ group: 'g', ...item })) };
+  return frame(encodeFrame(name, all))?.fields;
+}
+
+judged('inbox', async ({ start, steps }) => {
+  const outputs: string[] = [];
+  let respond: (response?: Json) => void = () => {};
+  const request = (output: string): Promise<Json> =>
+    new Promise((resolve) => {
+      outputs.push(output);
+      respond = resolve;
+    });
+  const receiver = new InboxReceiver({ read: (cursor) => request(`read ${hex(cursor)}`), sync: ({ channel, seq }) => request(`sync ${channel} ${seq}`) });
+  void request(`read ${start}`).then(async (first) => {
+    for await (const event of receiver.events(first)) outputs.push(shownInbox(event));
+  });
+  for (const [number, step] of steps.entries()) {
+    if (step.inbox) respond(inboxFrame('Inbox', step.inbox));
+    else if (step.page) respond(inboxFrame('Page', step.page));
+    else if (step.refused) respond();
+    else if (step.news) receiver.push(inboxFrame('InboxNews', step.news));
+    else if (step.reconnect) receiver.hint();
+    // The receiver runs on microtasks alone.
+    await new Promise(setImmediate);
+    assert.deepEqual(outputs.splice(0), step.then, `after step ${number}`);
+  }
 });
 
 function judgeDecision({ hex, now_ms, day, minute, message, effective, current, notify, rule }: Json): void {

@@ -70,7 +70,7 @@ export function Mentions(): ReactElement {
           const isUnread = row && countsOf(row).mentions > 0 && entry.seq > readOf(row);
           return (
             <div key={`${keyOf(place)}\n${entry.seq}`} className="mentioned">
-              <Excerpt place={place} entry={entry} where={row && labelOf(row, client.user)} />
+              <Excerpt place={place} entry={entry} where={row && labelOf(row)} />
               {isUnread && <span className="dot" role="img" aria-label="unread" />}
             </div>
           );

@@ -1,7 +1,7 @@
 // The screens that greet a user: sign-in, and the pane that shows while no channel is open.
 import { AppWindow, Compass, Plus } from 'lucide-react';
 import { type ReactElement, useEffect, useRef } from 'react';
-import { checkPlainName, isSameName } from './format.ts';
+import { checkName, isSameName } from './format.ts';
 import { Name } from './people/Name.tsx';
 import { BrowseGroups, CreateGroup } from './sidebar/GroupDialogs.tsx';
 import { AppError, enter, isDemo } from './site.ts';
@@ -12,16 +12,13 @@ import { Field, useSubmit } from './ui/Form.tsx';
 import { openOverlay } from './ui/Overlay.tsx';
 import { useLoad } from './ui/useLoad.ts';
 
-/** Two names must fit into the name of a direct chat. */
-const USER_BYTES_MAX = 28;
-
 export function SignIn(): ReactElement {
   const form = useRef<HTMLFormElement>(null);
   const input = (): HTMLInputElement => form.current?.querySelector('input') as HTMLInputElement;
   const demo = useLoad(isDemo);
   const recent = useStore(recentUsers);
   const { onSubmit, isBusy, error } = useSubmit(async (fields) => {
-    const typed = checkPlainName(fields('name'), USER_BYTES_MAX);
+    const typed = checkName(fields('name'));
     // User names are case-sensitive, and phones capitalize the first letter.
     const user = recent.includes(typed) ? typed : (recent.find((name) => isSameName(name, typed)) ?? typed);
     if (/^(all|everyone)$|[@,]/i.test(user)) throw new AppError('A name cannot be “all” or “everyone”, or contain “@” or a comma.');

@@ -11,6 +11,7 @@ import { Mentions } from './Mentions.tsx';
 import { useBadgeTitle, useDesktopNotifications } from './notifications/alerts.ts';
 import { deviceName, useDevice } from './notifications/device.ts';
 import { useLocalMutes } from './notifications/mutes.ts';
+import { useBlockSync } from './people/direct.ts';
 import { ensureProfile } from './people/person.ts';
 import { usePush } from './push/usePush.ts';
 import { Sidebar } from './sidebar/Sidebar.tsx';
@@ -62,6 +63,7 @@ function Background(): null {
   useLocalMutes();
   useDevice();
   usePush();
+  useBlockSync();
   useEffect(() => syncDrafts(client), [client]);
   useEffect(() => void ensureProfile(client, signedIn.get()), [client]);
   useEffect(() => void resumeSending(client), [client]);

@@ -1,6 +1,6 @@
 // Formats times and counts in the user's locale, and formats and validates names.
 import type { Listed } from '@throng/client';
-import { AppError, partner } from './site.ts';
+import { AppError } from './site.ts';
 
 const clock = new Intl.DateTimeFormat(undefined, { timeStyle: 'short' });
 const shortDate = new Intl.DateTimeFormat(undefined, { month: 'short', day: 'numeric' });
@@ -38,7 +38,7 @@ export function countdownOf(ms: number): string {
 export const plural = (count: number, noun: string): string => `${count.toLocaleString()} ${noun}${count === 1 ? '' : 's'}`;
 
 /** The name of a channel as plain text. */
-export const labelOf = (row: Listed, user: string): string => partner(row, user) ?? `${row.title || row.channel} · ${row.groupTitle || row.group}`;
+export const labelOf = (row: Listed): string => row.peer || `${row.title || row.channel} · ${row.groupTitle || row.group}`;
 
 export const byteLength = (text: string): number => new TextEncoder().encode(text).length;
 
@@ -56,16 +56,10 @@ export const isSameName = (one: string, other: string): boolean => one.toLowerCa
 const INVISIBLE = /(?!\u200c|\u200d|\ufe0f)[\p{Cc}\p{Default_Ignorable_Code_Point}]/u;
 
 /** Normalizes a name that the user has typed, or throws the reason why it is not valid. */
-export function checkName(typed: string, bytesMax: number = NAME_BYTES_MAX): string {
+export function checkName(typed: string): string {
   const name = typed.normalize().replace(/\s+/g, ' ').trim();
   if (!/[\p{L}\p{N}\p{S}]/u.test(name)) throw new AppError('Enter a name with at least one letter.');
   if (INVISIBLE.test(name)) throw new AppError('This name contains invisible characters.');
-  if (byteLength(name) > bytesMax) throw new AppError('This name is too long.');
+  if (byteLength(name) > NAME_BYTES_MAX) throw new AppError('This name is too long.');
   return name;
-}
-
-/** Like {@link checkName}, for users and groups: `&` is reserved for the names of direct chats. */
-export function checkPlainName(typed: string, bytesMax?: number): string {
-  if (typed.includes('&')) throw new AppError('This name cannot contain “&”.');
-  return checkName(typed, bytesMax);
 }

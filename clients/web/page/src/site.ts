@@ -70,13 +70,3 @@ export const createPrivateChannel = (user: string, place: Place, members: string
 
 /** Changes the access list of a private channel. */
 export const changeAccess = (user: string, place: Place, add: string[], remove: string[]): Promise<unknown> => call('/access', { user, ...place, add, remove });
-
-/** Creates the direct chat of two users, unless it exists. It is a closed group named `ann & bob`. */
-export const direct = (user: string, other: string): Promise<Place> => call('/direct', { user, with: other });
-
-/** The other user of a direct chat; `undefined` for any other channel. */
-export function partner({ group, channel }: Place, user: string): string | undefined {
-  if (channel !== 'direct') return undefined;
-  if (group.startsWith(`${user} & `)) return group.slice(user.length + 3);
-  return group.endsWith(` & ${user}`) ? group.slice(0, -user.length - 3) : undefined;
-}

@@ -5,7 +5,7 @@ import type { Client } from '../client.ts';
 import { SHARED_DEVICE } from '../device.ts';
 import type { ThrongError } from '../errors.ts';
 import type { Level } from '../levels.ts';
-import type { Fields, SetNotifications } from '../wire/schema.ts';
+import { type Fields, NOTIFICATION_TABLES, type SetNotifications } from '../wire/schema.ts';
 import { Activity } from './activity.ts';
 import { checked, devicesWrong, notificationsWrong } from './checks.ts';
 import { type Device, type DeviceOptions, deviceFromWire, deviceToWire, nameToWire, type WebPushSubscription } from './devices.ts';
@@ -30,6 +30,7 @@ export class Notifier {
 
   /** @internal */
   constructor(private readonly client: Client) {
+    client.defineFrames(NOTIFICATION_TABLES);
     this.activity = new Activity(client);
   }
 

@@ -20,7 +20,7 @@ const MEMBERS_CURSOR_BYTES_MAX = 512;
 const LINE_BYTES_MAX = 256;
 const SEQS_MAX = 300;
 
-const NAMES = ['group', 'channel', 'channel_name', 'default_channel', 'user', 'sender'];
+const NAMES = ['group', 'channel', 'channel_name', 'default_channel', 'user', 'sender', 'peer'];
 /** The most bytes of a string, or of each string in a vector. */
 const TEXTS: Record<string, number> = {
   edge: TEXT_BYTES_MAX,
@@ -56,12 +56,13 @@ export function check(name: string, fields: Fields): Wrong {
 export function common(table: string, fields: Fields): Wrong {
   for (const [field, value] of Object.entries(fields)) {
     if (typeof value === 'string') {
-      const mayLack = field === 'default_channel' || (field === 'channel' && table === 'Signalled');
+      const mayLack = field === 'default_channel' || field === 'peer' || (field === 'channel' && table === 'Signalled');
       if (NAMES.includes(field) && !(mayLack && value === '') && !isName(value)) return field;
       if (size(value) > (TEXTS[field] ?? Number.POSITIVE_INFINITY)) return field;
     } else if (Array.isArray(value)) {
       for (const item of value) {
-        const wrong = typeof item === 'string' ? itemWrong(field, item) && field : common(field, item);
+        // In a `List`, `removed` has names like `all`, and not keys.
+        const wrong = typeof item === 'string' ? itemWrong(table === 'List' ? 'all' : field, item) && field : common(field, item);
         if (wrong) return wrong;
       }
     } else if (field === 'body' && value.length > (table.startsWith('Signal') ? TEXT_BYTES_MAX : BODY_BYTES_MAX)) return field;
@@ -94,7 +95,8 @@ const column = <T>(all: Fields[], field: string): T[] => all.map((one) => one[fi
 const sorted = (names: string[]): boolean => areNames(names, 100) && names.every((name, at) => sortsAfter(bytes(name), bytes(names[at - 1] ?? '')));
 export const areNames = (names: string[], most: number): boolean => names.length <= most && names.every(isName);
 
-const EDGE_RULES: Rules = {
+/** An optional entry point adds the rules of its frames. */
+export const EDGE_RULES: Rules = {
   Subscribed: ({ start }) => typeof start === 'number',
   Fenced: ({ pending }) => pending.length > 100,
   Mentioned: ({ mentions }) => mentions.length > 50,

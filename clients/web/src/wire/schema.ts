@@ -542,6 +542,7 @@ export interface ReadList {
   personal: boolean;
   only: ChannelName[];
   partial: boolean;
+  inbox: boolean;
 }
 
 export interface ChannelName {
@@ -557,6 +558,8 @@ export interface ListGroup {
   level: number;
   rule: number;
   until_ms: bigint;
+  capped: boolean;
+  peer: string;
 }
 
 export interface List {
@@ -569,6 +572,8 @@ export interface List {
   more: boolean;
   truncated: boolean;
   partial: boolean;
+  removed: string[];
+  reset: boolean;
 }
 
 export interface KeepChannel {
@@ -837,6 +842,69 @@ export interface Online {
   states: Uint8Array;
 }
 
+export interface ReadInbox {
+  request: bigint;
+  cursor: Uint8Array;
+  from_start: boolean;
+  live: boolean;
+}
+
+export interface InboxItem {
+  group: string;
+  channel: string;
+  number: bigint;
+  epoch: number;
+  prev: bigint;
+  head: bigint;
+  oldest: bigint;
+  entries: Entry[];
+  more: boolean;
+  state: number;
+}
+
+export interface Inbox {
+  request: bigint;
+  cursor: Uint8Array;
+  version: bigint;
+  more: boolean;
+  items: InboxItem[];
+}
+
+export interface InboxNews {
+  after: bigint;
+  version: bigint;
+  cursor: Uint8Array;
+  items: InboxItem[];
+}
+
+export interface OpenDirect {
+  request: bigint;
+  user: string;
+}
+
+export interface Direct {
+  request: bigint;
+  group: string;
+  channel: string;
+}
+
+export interface SetBlock {
+  request: bigint;
+  user: string;
+  blocked: boolean;
+}
+
+export interface ReadBlocks {
+  request: bigint;
+  after: bigint;
+}
+
+export interface Blocks {
+  request: bigint;
+  users: string[];
+  next: bigint;
+}
+
 /** All messages, by the names of their frame types. */
 export interface Messages {
   Hello: Hello;
@@ -928,6 +996,14 @@ export interface Messages {
   Audience: Audience;
   ReadOnline: ReadOnline;
   Online: Online;
+  ReadInbox: ReadInbox;
+  Inbox: Inbox;
+  InboxNews: InboxNews;
+  OpenDirect: OpenDirect;
+  Direct: Direct;
+  SetBlock: SetBlock;
+  ReadBlocks: ReadBlocks;
+  Blocks: Blocks;
 }
 
 /** The requests that have one response, with its type. */
@@ -977,6 +1053,10 @@ export interface Responses {
   RemoveDevice: Done;
   SetActivity: Done;
   ReadOnline: Online;
+  ReadInbox: Inbox;
+  OpenDirect: Direct;
+  SetBlock: Done;
+  ReadBlocks: Blocks;
 }
 
 /** The fields of a message to send. An absent one has its default, and a number may stand for a bigint. */
@@ -986,8 +1066,42 @@ type Input<Value> = Value extends bigint ? bigint | number : Value extends (infe
 /** The values of enums, in order. */
 export const ENUMS: Record<string, string[]> = {"Start":["Resumed","Head","FullEpoch","FullAhead","FullFence","FullRetention"],"Direction":["After","Before"],"ErrorClass":["Retryable","Redirect","Fatal"]};
 
-/** The table of each frame type, on the line with its number: the name, and the fields with their types. The default name is request, the default type ulong. */
-export const FRAMES = `;\
+/**
+ * The table of each frame type, at the index of its number, and the tables that occur only within others. A table is its name, and the fields with
+ * their types. The default name is request, the default type ulong.
+ */
+export type Tables = [frames: string, nested: string];
+
+export const NOTIFICATION_TABLES: Tables = [
+`;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;\
+ReadNotifications,,group:s,channel:s;\
+Notifications,,channel_level:y,channel_until_ms,group_level:y,group_until_ms,channel_default:y,group_default:y,app_default:y,large_group:b,global_level:y,global_until_ms,quiet_hours:@QuietHours,level:y,rule:y,until_ms;\
+SetNotifications,,group:s,channel:s,level:y,until_ms,as_default:b;\
+SetQuietHours,,hours:@QuietHours;\
+RegisterDevice,,name:s,provider:s,token:s,p256dh:[y,auth:[y,language:s,hide_previews:b;\
+ReadDevices,;\
+Devices,,devices:[@ListedDevice;\
+RemoveDevice,,name:s;\
+SetActivity,,active:b`,
+`QuietHours,days:y,start:h,end:h,zone:s,level:y;\
+ListedDevice,name:s,provider:s,token_hint:s,language:s,hide_previews:b,seen_ms`,
+];
+
+export const INBOX_TABLES: Tables = [
+`;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;\
+ReadInbox,,cursor:[y,from_start:b,live:b;\
+Inbox,,cursor:[y,version,more:b,items:[@InboxItem;\
+InboxNews,after,version,cursor:[y,items:[@InboxItem;\
+OpenDirect,,user:s;\
+Direct,,group:s,channel:s;\
+SetBlock,,user:s,blocked:b;\
+ReadBlocks,,after;\
+Blocks,,users:[s,next`,
+`InboxItem,group:s,channel:s,number,epoch:i,prev,head,oldest,entries:[@Entry,more:b,state:y`,
+];
+
+export const MAIN_TABLES: Tables = [
+`;\
 Hello,versions:[h,client:s;\
 HelloOk,version:h,edge:s,server_time_ms;\
 Authenticate,token:s,device:s,opens:[@Intent,capabilities:b;\
@@ -1021,8 +1135,7 @@ Changes,,group:s,channel:s,epoch:i,from,to,since;\
 ReadExpansion,,group:s,channel:s,epoch:i,seq,after:s;\
 Expansion,,channel,epoch:i,seq,version,keys:[s,values:[s,more:b;\
 ReadMessages,,group:s,channel:s,epoch:i,seqs:[l;\
-QuerySend,,group:s,channel:s,client_message_id;\
-;\
+QuerySend,,group:s,channel:s,client_message_id;;\
 Signal,,group:s,channel:s,users:[s,content_type:s,priority:y,body:[y;\
 Signalled,group:s,channel:s,sender:s,sender_number,sent_ms,content_type:s,body:[y;\
 ReadMentions,,group:s,since:s,newer:b,limit:i;\
@@ -1045,8 +1158,8 @@ ReadUnread,,group:s,after_name:s;\
 Unread,,channels:[@UnreadChannel,more:b;\
 ReadTotals,,after_name:s;\
 Totals,,groups:[@GroupTotal,more:b;\
-ReadList,,version:[y,live:b,titles:b,levels:b,personal:b,only:[@ChannelName,partial:b;\
-List,,version:[y,now_s,others:b,all:[s,groups:[@ListGroup,more:b,truncated:b,partial:b;\
+ReadList,,version:[y,live:b,titles:b,levels:b,personal:b,only:[@ChannelName,partial:b,inbox:b;\
+List,,version:[y,now_s,others:b,all:[s,groups:[@ListGroup,more:b,truncated:b,partial:b,removed:[s,reset:b;\
 KeepChannel,,group:s,channel:s,change:y,epoch:i,seq,draft:[y;\
 ReadDraft,,group:s,channel:s;\
 KeptDraft,,draft:[y;\
@@ -1064,24 +1177,12 @@ SetProfile,,fields:y,display_name:s,avatar_url:s,data:s;\
 ReadGroupProfile,,group:s,channels:[s,watch:b;\
 GroupProfile,,title:s,topic:s,channels:[@ChannelProfile;\
 SetGroupProfile,,group:s,channel:s,fields:y,title:s,topic:s;\
-ProfilesChanged,users:[s,groups:[s,all:b;\
-ReadNotifications,,group:s,channel:s;\
-Notifications,,channel_level:y,channel_until_ms,group_level:y,group_until_ms,channel_default:y,group_default:y,app_default:y,large_group:b,global_level:y,global_until_ms,quiet_hours:@QuietHours,level:y,rule:y,until_ms;\
-SetNotifications,,group:s,channel:s,level:y,until_ms,as_default:b;\
-SetQuietHours,,hours:@QuietHours;\
-RegisterDevice,,name:s,provider:s,token:s,p256dh:[y,auth:[y,language:s,hide_previews:b;\
-ReadDevices,;\
-Devices,,devices:[@ListedDevice;\
-RemoveDevice,,name:s;\
-SetActivity,,active:b;\
+ProfilesChanged,users:[s,groups:[s,all:b;;;;;;;;;;\
 Skipped,channel,epoch:i,prev,seq,reason:y,messages:i,changed:[l,revalidate:b;\
 Audience,channel,typists:[@Typist,typing:i,viewers:i;\
-ReadOnline,,group:s,users:[s;\
-;\
-Online,,states:[y`;
-
-/** The tables that occur only within others. */
-export const NESTED = `Intent,group:s,channel:s;\
+ReadOnline,,group:s,users:[s;;\
+Online,,states:[y`,
+`Intent,group:s,channel:s;\
 Quote,channel:s,number,epoch:i,seq;\
 Qualities,content_type:s,quote:@Quote,mention_all:b,mentioned_roles:[s,mentioned_user_groups:[s,mentioned_users:[s,uncounted:b,targets:[s,priority:y;\
 Entry,seq,ts,kind:y,sender:s,sender_number,client_message_id,body:[y,target,version,hole:y,keys:[s,values:[s,removed:[s,keys_elsewhere:b,counted,qualities:@Qualities;\
@@ -1091,11 +1192,10 @@ ListedChannel,channel:s,number,private:b,archived:b;\
 UnreadChannel,channel:s,number,epoch:i,head,oldest,unread,read_epoch:i,read_seq,generation:i,mentions;\
 GroupTotal,group:s,unread,mentions;\
 ChannelName,group:s,channel:s;\
-ListGroup,group:s,whole:b,rows:[y,title:s,level:y,rule:y,until_ms;\
+ListGroup,group:s,whole:b,rows:[y,title:s,level:y,rule:y,until_ms,capped:b,peer:s;\
 NewsIndex,shard:i,index;\
 Member,user:s,number,roles:[s;\
 Profile,user:s,display_name:s,avatar_url:s,data:s;\
 ChannelProfile,channel:s,title:s,topic:s;\
-QuietHours,days:y,start:h,end:h,zone:s,level:y;\
-ListedDevice,name:s,provider:s,token_hint:s,language:s,hide_previews:b,seen_ms;\
-Typist,user:s,user_number,sent_ms`;
+Typist,user:s,user_number,sent_ms`,
+];

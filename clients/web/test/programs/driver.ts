@@ -1,6 +1,7 @@
 // The driver of the SDK scenario (docs/develop/sdk-scenario.md): maps JSON lines to the public API, without logic of its own.
 import { readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
+import { block, blocked, inbox, openDirect, unblock } from '../../src/inbox/index.ts';
 import {
   type Chat,
   Client,
@@ -76,6 +77,7 @@ interface Request {
   active: boolean;
   allow_skip?: boolean;
   shown: string[];
+  from_beginning?: boolean;
 }
 
 const [path = '', user = '', token = ''] = process.argv.slice(2);
@@ -128,9 +130,10 @@ const pageOf = ({ mentions, next, more }: MentionPage): object => ({
   more,
 });
 
-const rowOf = ({ group, channel, groupTitle, title, unread, mentions, pinned, draft, read, last, level, rule, badge }: Listed): object => ({
+const rowOf = ({ group, channel, groupTitle, title, peer, unread, mentions, pinned, draft, read, last, level, rule, badge }: Listed): object => ({
   ...{ group, channel, title, unread, mentions, pinned, draft, level, rule, badge },
   group_title: groupTitle,
+  peer: peer || null,
   read_seq: read,
   last_text: last?.content?.text ?? null,
 });
@@ -277,6 +280,19 @@ const OPERATIONS: Record<string, (r: Request) => unknown> = {
   remove_device: (r) => notifications.removeDevice(r.name),
   set_active: (r) => notifications.setActive(r.active),
   sign_out: () => notifications.signOut(),
+  open_direct: (r) => openDirect(client, r.user),
+  block: (r) => block(client, r.user),
+  unblock: (r) => unblock(client, r.user),
+  blocked: () => blocked(client),
+  async inbox(r) {
+    void forward(await inbox(client, { from: r.cursor ?? (r.from_beginning ? 'beginning' : 'now') }), (event) => {
+      const line = { event: `inbox_${event.type}`, inbox: r.name };
+      if (event.type === 'cursor') return { ...line, cursor: event.cursor };
+      const located = { ...line, group: event.group, channel: event.channel };
+      if (event.type === 'entry') return { ...located, entry: entryOf(event.entry) };
+      return event.type === 'ended' ? { ...located, uncapped: event.uncapped } : located;
+    });
+  },
   badge: () => client.list.badge,
   is_list_truncated: () => client.list.isTruncated,
   is_list_partial: () => client.list.isPartial,

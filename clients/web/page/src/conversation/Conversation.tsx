@@ -1,5 +1,6 @@
 // An open channel: header, log, composer and the side panel.
 import type { Position, ThrongError } from '@throng/client';
+import { isDirect } from '@throng/client/inbox';
 import { useAudience, useChannelList, useChat, useClient } from '@throng/client/react';
 import { AppWindow, UserPlus } from 'lucide-react';
 import { type DragEvent, type ReactElement, type ReactNode, useCallback, useEffect, useLayoutEffect, useMemo, useRef, useState } from 'react';
@@ -7,10 +8,11 @@ import { attach } from '../composer/Attachments.tsx';
 import { Composer } from '../composer/Composer.tsx';
 import { describe, explain, LOST_ACCESS } from '../errors.ts';
 import { plural } from '../format.ts';
+import { peerOf } from '../people/direct.ts';
 import { AddMembers, MemberPanel } from '../people/MemberPanel.tsx';
 import { Name } from '../people/Name.tsx';
 import { usePerson } from '../people/person.ts';
-import { type Place, partner } from '../site.ts';
+import type { Place } from '../site.ts';
 import { hrefOf, route } from '../state/route.ts';
 import { signedIn } from '../state/session.ts';
 import { openOverlay } from '../ui/Overlay.tsx';
@@ -41,8 +43,8 @@ export function Conversation({ group, channel, message }: Place & { message: Pos
   const row = client.list.get(group, channel);
   const wasListed = useRef(false);
   wasListed.current ||= row !== undefined;
-  const other = partner(place, signedIn.get());
-  const label = usePerson(other ?? '').label || `#${row?.title || channel}`;
+  const peer = peerOf(group, row);
+  const label = usePerson(peer ?? '').label || (peer === '' ? 'Direct chat' : `#${row?.title || channel}`);
 
   const reader = useReader(place, message);
 
@@ -67,7 +69,7 @@ export function Conversation({ group, channel, message }: Place & { message: Pos
   return (
     <>
       <main className={panel ? 'conversation with-panel' : 'conversation'} onDragOver={onDrag} onDrop={onDrag}>
-        <Header scope={scope} row={row} panel={panel} setPanel={setPanel} />
+        <Header scope={scope} row={row} label={label} panel={panel} setPanel={setPanel} />
         {error ? (
           <Closed scope={scope} error={error} wasListed={wasListed.current} />
         ) : (
@@ -75,11 +77,11 @@ export function Conversation({ group, channel, message }: Place & { message: Pos
             scope={scope}
             reader={reader}
             linked={message?.seq}
-            intro={<Intro place={place} isPrivate={row?.private ?? false} label={label} other={other} />}
+            intro={peer === undefined ? <Intro place={place} isPrivate={row?.private ?? false} label={label} /> : <ChatIntro peer={peer} label={label} />}
           />
         )}
         <Composer place={place} access={access} label={label} box={box} onSent={() => reader.showEnd()} />
-        <Audience place={place} showsViewers={!other} />
+        <Audience place={place} showsViewers={peer === undefined} />
       </main>
       {panel === 'Members' && <MemberPanel scope={scope} isPrivate={row?.private ?? false} onClose={closePanel} />}
       {panel === 'Search' && <SearchPanel place={place} onClose={closePanel} />}
@@ -98,21 +100,28 @@ function useReader(place: Place, message: Position | undefined): Reader {
   return reader;
 }
 
-function Intro({ place, isPrivate, label, other }: { place: Place; isPrivate: boolean; label: string; other: string | undefined }): ReactElement {
+function ChatIntro({ peer, label }: { peer: string; label: string }): ReactElement {
   return (
     <div className="intro">
-      <h2>{other ? <Name user={other} /> : <bdi>Welcome to {label}</bdi>}</h2>
-      <p>
-        {other
-          ? 'This is the start of your direct chat.'
-          : `This is the start of the channel. ${isPrivate ? 'Only its members can see it.' : 'Each window of this app can be another user.'}`}
-      </p>
-      {!other && isPrivate && (
+      <h2>{peer ? <Name user={peer} /> : label}</h2>
+      <p>This is the start of your direct chat.</p>
+    </div>
+  );
+}
+
+function Intro({ place, isPrivate, label }: { place: Place; isPrivate: boolean; label: string }): ReactElement {
+  return (
+    <div className="intro">
+      <h2>
+        <bdi>Welcome to {label}</bdi>
+      </h2>
+      <p>This is the start of the channel. {isPrivate ? 'Only its members can see it.' : 'Each window of this app can be another user.'}</p>
+      {isPrivate && (
         <button type="button" className="button" onClick={() => openOverlay(<AddMembers place={place} />)}>
           <UserPlus size={16} /> Add people
         </button>
       )}
-      {!other && !isPrivate && (
+      {!isPrivate && (
         <button type="button" className="button" onClick={openSecondWindow}>
           <AppWindow size={16} /> Open a second window
         </button>
@@ -136,6 +145,7 @@ function Closed({ scope, error, wasListed }: { scope: MessageScope; error: Thron
     client.chat(group, channel).close();
     if (!matchMedia('(pointer: coarse)').matches) scope.focusComposer();
   };
+  if (isDirect(group)) return <p className="closed">This direct chat is not available to you.</p>;
   return (
     <div className="closed">
       <p>{(wasListed && LOST_ACCESS[error.code]) || describe(error)}</p>

@@ -6,13 +6,15 @@ import type { MouseEvent, ReactElement, ReactNode } from 'react';
 import { TOPIC_CHARS_MAX } from '../format.ts';
 import { describeLevel, isMuted, isMutedByChoice, levelOf, untilOf } from '../notifications/levels.ts';
 import { localMutes, unmute } from '../notifications/mutes.ts';
+import { blockedUsers, ERASED_USER, peerOf } from '../people/direct.ts';
 import { noteMemberChange, useMemberCount } from '../people/members.ts';
 import { Avatar, Name } from '../people/Name.tsx';
 import type { Scope } from '../people/PersonCard.tsx';
 import { channelActions, openChannelLevel } from '../sidebar/channelActions.ts';
-import { type Place, partner } from '../site.ts';
+import type { Place } from '../site.ts';
 import { goHome } from '../state/route.ts';
-import { signedIn, useEntry } from '../state/session.ts';
+import { useEntry } from '../state/session.ts';
+import { useStore } from '../state/store.ts';
 import { Field, FormDialog } from '../ui/Form.tsx';
 import { IconButton } from '../ui/IconButton.tsx';
 import { anchorOf, openMenu } from '../ui/Menu.tsx';
@@ -25,15 +27,19 @@ interface Props {
   scope: Scope;
   /** `undefined` if the user is not in the channel. */
   row: Listed | undefined;
+  /** The conversation's name as plain text. */
+  label: string;
   panel: PanelName | undefined;
   setPanel: (panel: PanelName | undefined) => void;
 }
 
-export function Header({ scope: { place, permissions }, row, panel, setPanel }: Props): ReactElement {
+export function Header({ scope: { place, permissions }, row, label, panel, setPanel }: Props): ReactElement {
   const client = useClient();
   const topic = useChannelProfile(place.group, place.channel).data?.topic ?? '';
-  const other = partner(place, signedIn.get());
-  const count = useMemberCount(place.group, row?.private === false && !other && permissions.includes('list_members'));
+  const peer = peerOf(place.group, row);
+  const isChat = peer !== undefined;
+  const isBlocked = useStore(blockedUsers).includes(peer ?? '');
+  const count = useMemberCount(place.group, row?.private === false && !isChat && permissions.includes('list_members'));
   const Icon = row?.private ? Lock : Hash;
   const toggle = (name: PanelName): { 'aria-pressed': boolean; onClick: () => void } => ({
     'aria-pressed': panel === name,
@@ -56,23 +62,21 @@ export function Header({ scope: { place, permissions }, row, panel, setPanel }: 
         ),
     };
     if (row)
-      openMenu(anchorOf(event), 'Channel actions', [
-        topic !== '' && showTopic,
-        !other && permissions.includes('manage') && editTopic,
-        ...channelActions(client, row),
-      ]);
+      openMenu(anchorOf(event), 'Channel actions', [topic !== '' && showTopic, permissions.includes('manage') && editTopic, ...channelActions(client, row)]);
   };
   return (
     <header className="bar">
       <IconButton icon={ArrowLeft} label="Back" className="back" onClick={goHome} />
-      {other ? <Avatar user={other} /> : <Icon size={18} />}
+      {isChat ? <Avatar user={peer} /> : <Icon size={18} />}
       <div className="heading">
-        <h1>{other ? <Name user={other} /> : <bdi>{row?.title || place.channel}</bdi>}</h1>
-        {other ? (
+        <h1>{peer ? <Name user={peer} /> : <bdi>{isChat ? label : row?.title || place.channel}</bdi>}</h1>
+        {peer && peer !== ERASED_USER && (
           <p>
-            @<bdi>{other}</bdi>
+            @<bdi>{peer}</bdi>
+            {isBlocked && ' · blocked'}
           </p>
-        ) : (
+        )}
+        {!isChat && (
           <p title={topic}>
             <bdi>{row?.groupTitle || place.group}</bdi>
             {topic && ' · '}
@@ -81,7 +85,7 @@ export function Header({ scope: { place, permissions }, row, panel, setPanel }: 
         )}
       </div>
       {row && <MutedButton row={row} />}
-      {row && !other && (
+      {row && !isChat && (
         <button type="button" className="icon-button" title="Members" {...toggle('Members')}>
           <Users size={18} />
           <span className="visually-hidden">Members</span>
@@ -99,7 +103,7 @@ function MutedButton({ row }: { row: Listed }): ReactNode {
   useEntry(localMutes, row);
   if (isMutedByChoice(row))
     return <IconButton icon={BellOff} label={`Muted${untilOf(levelOf(row))}; unmute`} onClick={() => unmute(client, row).catch(showError)} />;
-  return isMuted(row) && <IconButton icon={BellOff} label={`Notifications: ${describeLevel(row)}`} onClick={() => openChannelLevel(client, row)} />;
+  return isMuted(row) && <IconButton icon={BellOff} label={`Notifications: ${describeLevel(row)}`} onClick={() => openChannelLevel(row)} />;
 }
 
 function TopicDialog({ place, topic }: { place: Place; topic: string }): ReactElement {

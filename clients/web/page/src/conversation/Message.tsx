@@ -1,6 +1,7 @@
 // One message in the log, stored or pending.
 
 import { type Entry, type Outgoing, text } from '@throng/client';
+import { isDirect } from '@throng/client/inbox';
 import { useClient } from '@throng/client/react';
 import { CornerUpRight, Ellipsis, SmilePlus } from 'lucide-react';
 import { type MouseEvent, memo, type ReactElement } from 'react';
@@ -151,7 +152,7 @@ export function PendingMessage({ message, isContinued, isNext, scope }: PendingP
       {!refused && <Delay place={scope.place} isNext={isNext} onCancel={() => cancel().catch(showError)} />}
       {refused && (
         <div className="refusal" role="alert">
-          Not sent. {REFUSED[code ?? ''] ?? sentenceFor(code)}
+          Not sent. {code === 'forbidden' && isDirect(scope.place.group) ? 'You were blocked.' : (REFUSED[code ?? ''] ?? sentenceFor(code))}
           {code !== 'message_too_large' && (
             <button type="button" className="link" onClick={() => outbox.again(key).catch(showError)}>
               Retry

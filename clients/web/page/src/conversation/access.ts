@@ -1,5 +1,6 @@
 // The user's permissions in a channel, and the reason if the user cannot write there.
 import type { Permission, Rights } from '@throng/client';
+import { isDirect } from '@throng/client/inbox';
 import { useChat, useClient, useConnectionState } from '@throng/client/react';
 import { useCallback, useEffect, useRef, useState } from 'react';
 import { sentenceFor } from '../errors.ts';
@@ -55,7 +56,8 @@ export function useAccess({ group, channel }: Place): Access {
   if (error) restriction = sentenceFor(error.code);
   else if (isArchived) restriction = sentenceFor('channel_archived');
   else if (rights.mutedUntil) restriction = `A moderator has muted you until ${deadlineOf(rights.mutedUntil)}.`;
-  else if (!rights.permissions.includes('send')) restriction = 'You do not have permission to write in this group.';
+  else if (!rights.permissions.includes('send'))
+    restriction = isDirect(group) ? 'This user has blocked you, so you cannot write here.' : 'You do not have permission to write in this group.';
 
   const refusals = outgoing.filter(({ refused }) => refused).length;
   // biome-ignore lint/correctness/useExhaustiveDependencies: a refusal is a sign that the values are stale

@@ -15,19 +15,17 @@ interface Props {
   /** Absent for the whole group. */
   channel?: string | undefined;
   title: string;
-  /** A direct chat has no moderator, though one of its users has created it. */
-  isDirect?: boolean;
 }
 
 export const openLevelDialog = (props: Props): void => openOverlay(<LevelDialog {...props} />);
 
-function LevelDialog({ group, channel, title, isDirect = false }: Props): ReactElement {
+function LevelDialog({ group, channel, title }: Props): ReactElement {
   const client = useClient();
   const api = notifier(client);
   const { data, error } = useLoad(useCallback(() => Promise.all([api.notifications({ group, channel }), client.rights(group)]), [api, client, group, channel]));
   const [settings, rights] = data ?? [];
   const [own, shared] = channel ? [settings?.channel, settings?.channelDefault] : [settings?.group, settings?.groupDefault];
-  const mayManage = !isDirect && rights?.permissions.includes('manage');
+  const mayManage = rights?.permissions.includes('manage');
   const inherited = effectiveLevel({ ...settings, [channel ? 'channel' : 'group']: undefined, global: undefined });
   const save = async (fields: Fields): Promise<void> => {
     if (!settings) return;

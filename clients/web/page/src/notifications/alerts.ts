@@ -5,7 +5,6 @@ import { useChannelList, useClient } from '@throng/client/react';
 import { useEffect } from 'react';
 import { labelOf } from '../format.ts';
 import { isPushOn } from '../push/registration.ts';
-import { partner } from '../site.ts';
 import { hasAttention } from '../state/attention.ts';
 import { navigate } from '../state/route.ts';
 import { keyOf } from '../state/session.ts';
@@ -16,15 +15,14 @@ import { localMutes } from './mutes.ts';
 import { quietHoursReader } from './quiet.ts';
 
 /** The part of a row's badge that is meant for the user: mentions, and all of a direct chat. */
-const personalOf = (row: Listed, user: string): number => Math.min(badgeOf(row), countsOf(row)[partner(row, user) ? 'unread' : 'mentions']);
+const personalOf = (row: Listed): number => Math.min(badgeOf(row), countsOf(row)[row.peer ? 'unread' : 'mentions']);
 
 export function useBadgeTitle(): void {
-  const { user } = useClient();
   const rows = useChannelList().filter((row) => row.badge > 0);
   useStore(localMutes.store);
   useStore(readHere.store);
   const badge = rows.reduce((sum, row) => sum + badgeOf(row), 0);
-  const personal = rows.reduce((sum, row) => sum + personalOf(row, user), 0);
+  const personal = rows.reduce((sum, row) => sum + personalOf(row), 0);
   useEffect(() => {
     document.title = [badge > 0 && `(${badge})`, personal > 0 && `@${personal}`, 'throng'].filter(Boolean).join(' ');
   }, [badge, personal]);
@@ -81,9 +79,9 @@ async function announce(client: Client, { row, mentions }: Arrival, quietHours: 
   };
   const isAdmitted = mentions === 0 ? admits('ordinary') : admits('mention') || (admits('named') && (await isNamed()));
   if (!isAdmitted || !mayNotify()) return;
-  const lead = partner(row, client.user) ? 'New message from' : row.mentions > 0 ? 'You were mentioned in' : 'New message in';
+  const lead = row.peer ? 'New message from' : row.mentions > 0 ? 'You were mentioned in' : 'New message in';
   // Browsers on phones throw: they show notifications only from a service worker.
-  const notification = new Notification(`${lead} ${labelOf(row, client.user)}`, { tag: `${client.user}\n${keyOf(row)}`, icon: '/icon.svg' });
+  const notification = new Notification(`${lead} ${labelOf(row)}`, { tag: `${client.user}\n${keyOf(row)}`, icon: '/icon.svg' });
   notification.onclick = () => {
     focus();
     navigate(row);

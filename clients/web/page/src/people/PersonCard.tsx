@@ -4,12 +4,13 @@ import { useClient } from '@throng/client/react';
 import { LockKeyhole, MessageCircle, MicOff, Pencil, UserMinus } from 'lucide-react';
 import type { ReactElement } from 'react';
 import { explain } from '../errors.ts';
-import { changeAccess, direct, type Place, partner } from '../site.ts';
-import { navigate } from '../state/route.ts';
+import { changeAccess, type Place } from '../site.ts';
+import { useStore } from '../state/store.ts';
 import { confirm, FormDialog } from '../ui/Form.tsx';
 import { Menu, type MenuItems } from '../ui/Menu.tsx';
 import { Modal, openOverlay } from '../ui/Overlay.tsx';
 import { showNotice } from '../ui/Toasts.tsx';
+import { blockAction, blockedUsers, ERASED_USER, startChat } from './direct.ts';
 import { noteMemberChange } from './members.ts';
 import { Avatar, Name } from './Name.tsx';
 import { ProfileDialog } from './ProfileDialog.tsx';
@@ -36,6 +37,7 @@ export function openPerson(anchor: DOMRect, user: string, scope: Scope): void {
 
 function PersonCard({ anchor, user, scope }: { anchor: DOMRect; user: string; scope: Scope }): ReactElement {
   const client = useClient();
+  useStore(blockedUsers);
   const own: MenuItems = [{ label: 'Edit profile', icon: Pencil, run: () => openOverlay(<ProfileDialog />) }];
   return (
     <Modal label={user} className="popover" anchor={anchor}>
@@ -58,15 +60,14 @@ const moderated = (user: string, action: Promise<unknown>): Promise<unknown> =>
     .catch(explain('forbidden', 'The creator of the group and other moderators cannot be kicked or muted.'));
 
 function actionsOn(client: Client, user: string, { place, permissions }: Scope): MenuItems {
-  if (partner(place, client.user)) return [{ label: 'Message', icon: MessageCircle, run: () => navigate(place) }];
   const { group, channel } = place;
   const kick = (): Promise<void> => moderated(user, client.kick(group, user)).then(noteMemberChange);
   const remove = (): Promise<void> => changeAccess(client.user, place, [], [user]).then(noteMemberChange);
-  const canRemove = client.list.get(group, channel)?.private === true;
+  const row = client.list.get(group, channel);
   return [
-    { label: 'Message', icon: MessageCircle, run: async () => navigate(await direct(client.user, user)) },
+    row?.peer !== user && user !== ERASED_USER && { label: 'Message', icon: MessageCircle, run: () => startChat(client, user) },
     permissions.includes('mute') && { label: 'Mute', icon: MicOff, run: () => openOverlay(<MuteDialog group={group} user={user} />) },
-    canRemove && {
+    row?.private === true && {
       label: 'Remove from channel',
       icon: LockKeyhole,
       isDangerous: true,
@@ -78,6 +79,7 @@ function actionsOn(client: Client, user: string, { place, permissions }: Scope):
       isDangerous: true,
       run: () => confirm(`Kick ${user}?`, 'They are removed from the group, and can join again if it is open.', 'Kick', kick),
     },
+    blockAction(client, user),
   ];
 }
 

@@ -1,11 +1,12 @@
 // The user's own name and avatar, with the settings of this window.
 import type { Client } from '@throng/client';
 import { useClient } from '@throng/client/react';
-import { AppWindow, Bell, Keyboard, LogOut, Monitor, MonitorSmartphone, Moon, Pencil, Settings, Sun } from 'lucide-react';
+import { AppWindow, Ban, Bell, Keyboard, LogOut, Monitor, MonitorSmartphone, Moon, Pencil, Settings, Sun } from 'lucide-react';
 import type { MouseEvent, ReactElement } from 'react';
 import { DevicesDialog } from '../notifications/DevicesDialog.tsx';
 import { signOut } from '../notifications/device.ts';
 import { GlobalDialog } from '../notifications/GlobalDialog.tsx';
+import { BlockedDialog } from '../people/BlockedDialog.tsx';
 import { Avatar, Name } from '../people/Name.tsx';
 import { ProfileDialog } from '../people/ProfileDialog.tsx';
 import { signedIn } from '../state/session.ts';
@@ -29,6 +30,7 @@ function openSettings(client: Client, event: MouseEvent): void {
     { label: 'Edit profile', icon: Pencil, run: () => openOverlay(<ProfileDialog />) },
     { label: 'Notifications', icon: Bell, run: () => openOverlay(<GlobalDialog />) },
     { label: 'Devices', icon: MonitorSmartphone, run: () => openOverlay(<DevicesDialog />) },
+    { label: 'Blocked users', icon: Ban, run: () => openOverlay(<BlockedDialog />) },
     theme.get() !== 'Light' && { label: 'Light theme', icon: Sun, run: () => theme.set('Light') },
     theme.get() !== 'Dark' && { label: 'Dark theme', icon: Moon, run: () => theme.set('Dark') },
     theme.get() !== 'System' && { label: 'System theme', icon: Monitor, run: () => theme.set('System') },

@@ -3,12 +3,13 @@ import type { Client } from '@throng/client';
 import { useClient } from '@throng/client/react';
 import { type ReactElement, useCallback, useRef, useState } from 'react';
 import { describe, explain } from '../errors.ts';
-import { checkName, checkPlainName, isSameName, plural, TOPIC_CHARS_MAX } from '../format.ts';
+import { checkName, isSameName, plural, TOPIC_CHARS_MAX } from '../format.ts';
+import { startChat } from '../people/direct.ts';
 import { Tile } from '../people/Name.tsx';
 import { PeopleField, resolveNames } from '../people/PeopleField.tsx';
 import { hueOf } from '../people/person.ts';
 import { hasWords, wordsOf } from '../search.ts';
-import { AppError, allowMemberList, createPrivateChannel, direct, openGroups, partner } from '../site.ts';
+import { AppError, allowMemberList, createPrivateChannel, openGroups } from '../site.ts';
 import { navigate } from '../state/route.ts';
 import { confirm, Field, type Fields, FormDialog, namesIn } from '../ui/Form.tsx';
 import { Dialog, openOverlay } from '../ui/Overlay.tsx';
@@ -108,7 +109,7 @@ export function CreateGroup(): ReactElement {
   const attempted = useRef('');
   // Each step is idempotent, so submitting again completes a group that a failure has left unfinished.
   const create = async (fields: Fields): Promise<void> => {
-    const [group, topic] = [checkPlainName(fields('name')), fields('topic').trim()];
+    const [group, topic] = [checkName(fields('name')), fields('topic').trim()];
     if (group !== attempted.current && (await isTaken(client, group))) throw new AppError(GROUP_EXISTS);
     attempted.current = group;
     await client.createGroup(group).catch(explain('already_exists', GROUP_EXISTS));
@@ -153,10 +154,10 @@ export function CreateChannel({ group }: { group: string }): ReactElement {
 
 export function StartDirectChat(): ReactElement {
   const client = useClient();
-  const groups = client.list.snapshot.filter((row) => !partner(row, client.user)).map((row) => row.group);
+  const groups = client.list.snapshot.filter((row) => !row.peer).map((row) => row.group);
   const start = async (fields: Fields): Promise<void> => {
     const [other = ''] = await resolveNames(client, groups, [checkName(fields('name').replace(/^\s*@/, ''))]);
-    navigate(await direct(client.user, other));
+    await startChat(client, other);
   };
   return (
     <FormDialog title="New direct message" action="Open" submit={start}>

@@ -12,9 +12,8 @@ import { badgeOf, levelOf } from '../notifications/levels.ts';
 import { localMutes } from '../notifications/mutes.ts';
 import { Avatar, Name } from '../people/Name.tsx';
 import { usePerson } from '../people/person.ts';
-import { partner } from '../site.ts';
 import { navigate, urlOf } from '../state/route.ts';
-import { signedIn, useEntry } from '../state/session.ts';
+import { useEntry } from '../state/session.ts';
 import { countsOf, readHere } from '../state/unread.ts';
 import { IconButton } from '../ui/IconButton.tsx';
 import { Link } from '../ui/Link.tsx';
@@ -63,7 +62,6 @@ export function SectionRow({ section, tabIndex, onToggle }: { section: Section; 
 
 export const ChannelRow = memo(function ChannelRow({ row, isOpen, tabIndex }: { row: Listed; isOpen: boolean; tabIndex: number }): ReactElement {
   const client = useClient();
-  const user = signedIn.get();
   useEntry(localMutes, row);
   const { level } = levelOf(row);
   const isMuted = level === 'none';
@@ -72,11 +70,10 @@ export const ChannelRow = memo(function ChannelRow({ row, isOpen, tabIndex }: { 
   const { unread } = countsOf(row);
   // Only the counts that the title sums up are in colour.
   const mentions = level === 'named' ? badgeOf(row) : countsOf(row).mentions;
-  const other = partner(row, user);
   const Icon = row.private ? Lock : Hash;
   const hasDraft = !isOpen && (draft ? draft.text.trim() !== '' : row.draft);
   const facts = [
-    labelOf(row, user),
+    labelOf(row),
     unread > 0 && `${unread} unread`,
     mentions > 0 && plural(mentions, 'mention'),
     LEVEL_FACTS[level],
@@ -98,10 +95,10 @@ export const ChannelRow = memo(function ChannelRow({ row, isOpen, tabIndex }: { 
       onClick={(event) => (event.target as Element).closest('a') ?? navigate(row)}
       onContextMenu={onContextMenu}
     >
-      {other ? <Avatar user={other} /> : <Icon size={18} />}
+      {row.peer ? <Avatar user={row.peer} /> : <Icon size={18} />}
       <Link className="title" aria-current={isOpen ? 'page' : undefined} tabIndex={tabIndex} to={row}>
-        {other ? <Name user={other} /> : <bdi>{row.title || row.channel}</bdi>}
-        {row.pinned && !other && <bdi className="where">{row.groupTitle || row.group}</bdi>}
+        {row.peer ? <Name user={row.peer} /> : <bdi>{row.title || row.channel}</bdi>}
+        {row.pinned && !row.peer && <bdi className="where">{row.groupTitle || row.group}</bdi>}
         {isMuted && <BellOff size={12} />}
       </Link>
       <time title={row.stale ? 'May be out of date' : undefined}>
@@ -113,7 +110,7 @@ export const ChannelRow = memo(function ChannelRow({ row, isOpen, tabIndex }: { 
       </span>
       <span className="badges">
         {mentions > 0 && <b className="mentions">@{capped(mentions)}</b>}
-        {unread > mentions && <b className={other ? 'count direct' : 'count'}>{capped(unread)}</b>}
+        {unread > mentions && <b className={row.peer ? 'count direct' : 'count'}>{capped(unread)}</b>}
       </span>
     </div>
   );

@@ -4,9 +4,8 @@ import { AtSign, CheckCheck, Clock, Compass, MessageCircle, Plus, UsersRound } f
 import { type KeyboardEvent, type ReactElement, type RefObject, useEffect, useMemo, useRef, useState } from 'react';
 import { flushSync } from 'react-dom';
 import { isMuted } from '../notifications/levels.ts';
-import { partner } from '../site.ts';
 import { navigate, route } from '../state/route.ts';
-import { keyOf, signedIn, storeName } from '../state/session.ts';
+import { keyOf, storeName } from '../state/session.ts';
 import { persisted, Store, stringsOf, useStore } from '../state/store.ts';
 import { countsOf, readHere } from '../state/unread.ts';
 import { IconButton } from '../ui/IconButton.tsx';
@@ -38,17 +37,15 @@ export function Sidebar(): ReactElement {
   const [filter, setFilter] = useState('');
   const [collapsedStore] = useState(() => persisted(localStorage, `${storeName()}\ncollapsed`, stringsOf));
   const collapsed = useStore(collapsedStore);
-  const user = signedIn.get();
-  const profiles = useProfiles(filter ? rows.flatMap((row) => partner(row, user) ?? []).slice(0, PROFILES_MAX) : []).data;
+  const profiles = useProfiles(filter ? rows.flatMap((row) => row.peer || []).slice(0, PROFILES_MAX) : []).data;
   const items = useMemo(
     () =>
       itemsOf(
-        findRows(rows, user, filter, profiles),
-        user,
+        findRows(rows, filter, profiles),
         filter ? [] : collapsed,
         (row) => keyOf(row) === openKey || (row.mentions > 0 && row.badge > 0 && !isMuted(row)),
       ),
-    [rows, user, filter, profiles, collapsed, openKey],
+    [rows, filter, profiles, collapsed, openKey],
   );
   const toggle = (key: string): void => collapsedStore.set(collapsed.includes(key) ? collapsed.filter((other) => other !== key) : [...collapsed, key]);
 

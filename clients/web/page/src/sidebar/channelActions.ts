@@ -4,7 +4,8 @@ import { Bell, BellOff, BellRing, CheckCheck, Link2, LogOut, MailWarning, Pin, P
 import { openLevelDialog } from '../notifications/LevelDialog.tsx';
 import { isMuted, isMutedByChoice, LEVEL_NAMES } from '../notifications/levels.ts';
 import { mute, unmute } from '../notifications/mutes.ts';
-import { changeAccess, partner } from '../site.ts';
+import { blockAction } from '../people/direct.ts';
+import { changeAccess } from '../site.ts';
 import { navigate, route, urlOf } from '../state/route.ts';
 import { countsOf, isCounted } from '../state/unread.ts';
 import { confirm } from '../ui/Form.tsx';
@@ -31,9 +32,8 @@ async function muteChannel(client: Client, { group, channel, level, rule }: List
   if (rule === 'channel_setting') showNotice(`The mute replaces your choice “${LEVEL_NAMES[level]}”. Afterwards, the default applies.`);
 }
 
-export function openChannelLevel(client: Client, row: Listed): void {
-  const other = partner(row, client.user);
-  openLevelDialog({ group: row.group, channel: row.channel, title: other ?? (row.title || row.channel), isDirect: other !== undefined });
+export function openChannelLevel(row: Listed): void {
+  openLevelDialog({ group: row.group, channel: row.channel, title: row.peer || row.title || row.channel });
 }
 
 export function channelActions(client: Client, row: Listed): MenuItems {
@@ -51,8 +51,9 @@ export function channelActions(client: Client, row: Listed): MenuItems {
     isMutedByChoice(row) && { label: 'Unmute', icon: BellRing, run: () => unmute(client, place) },
     !isMuted(row) && { label: 'Mute for 1 hour', icon: BellOff, run: () => muteChannel(client, row, HOUR_MS) },
     !isMuted(row) && { label: 'Mute until I unmute', icon: BellOff, run: () => muteChannel(client, row) },
-    { label: 'Notifications', icon: Bell, run: () => openChannelLevel(client, row) },
-    !partner(place, client.user) && { label: 'Copy link', icon: Link2, run: () => copy(urlOf(place), 'Link copied.') },
+    { label: 'Notifications', icon: Bell, run: () => openChannelLevel(row) },
+    !row.peer && { label: 'Copy link', icon: Link2, run: () => copy(urlOf(place), 'Link copied.') },
+    row.peer !== '' && blockAction(client, row.peer),
     row.private && {
       label: 'Leave channel',
       icon: LogOut,

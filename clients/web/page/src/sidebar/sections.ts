@@ -1,8 +1,7 @@
-// Arranges the channel list into sections: pinned channels, direct chats, and one for each group.
+// Arranges the channel list into sections: pinned channels, direct chats (newest first), and one for each group.
 import type { Listed, Profile } from '@throng/client';
 import { labelOf } from '../format.ts';
 import { hasWords, wordsOf } from '../search.ts';
-import { partner } from '../site.ts';
 import { keyOf } from '../state/session.ts';
 
 export interface Section {
@@ -20,19 +19,22 @@ export type Item = Section | { kind: 'channel'; key: string; row: Listed };
 /** Channels with these names lead their group. The rest are alphabetical, so that rows stay in place while messages arrive. */
 const LEADING = ['welcome', 'general'];
 
+/** More direct chats than this follow the groups, which they would otherwise push out of reach. */
+const LEADING_CHATS_MAX = 20;
+
 const compare = (one: string, other: string): number => Number(one > other) - Number(one < other);
 
 const rankOf = ({ channel, title }: Listed): string => (LEADING.includes(channel) ? `\0${LEADING.indexOf(channel)}` : (title || channel).toLowerCase());
 
 /** The rows that match a filter. A direct chat is also found by the other user's display name. */
-export function findRows(rows: readonly Listed[], user: string, filter: string, profiles: ReadonlyMap<string, Profile> | undefined): readonly Listed[] {
+export function findRows(rows: readonly Listed[], filter: string, profiles: ReadonlyMap<string, Profile> | undefined): readonly Listed[] {
   const words = wordsOf(filter);
   if (words.length === 0) return rows;
-  return rows.filter((row) => hasWords(`${labelOf(row, user)} ${profiles?.get(partner(row, user) ?? '')?.displayName ?? ''}`, words));
+  return rows.filter((row) => hasWords(`${labelOf(row)} ${profiles?.get(row.peer)?.displayName ?? ''}`, words));
 }
 
 /** A collapsed section still shows the rows for which `stays` holds. */
-export function itemsOf(rows: readonly Listed[], user: string, collapsed: readonly string[], stays: (row: Listed) => boolean): Item[] {
+export function itemsOf(rows: readonly Listed[], collapsed: readonly string[], stays: (row: Listed) => boolean): Item[] {
   const section = (key: string, title: string, group?: string): Section => ({
     kind: 'section',
     key,
@@ -44,14 +46,14 @@ export function itemsOf(rows: readonly Listed[], user: string, collapsed: readon
   const [pinned, direct] = [section('pinned', 'Pinned'), section('direct', 'Direct messages')];
   const groups = new Map<string, Section>();
   for (const row of rows) {
-    const own = partner(row, user) ? direct : (groups.get(row.group) ?? section(`group ${row.group}`, row.groupTitle || row.group, row.group));
+    const own = row.peer ? direct : (groups.get(row.group) ?? section(`group ${row.group}`, row.groupTitle || row.group, row.group));
     if (own.group) groups.set(row.group, own);
     (row.pinned ? pinned : own).rows.push(row);
   }
   const sorted = [...groups.values()].sort((one, other) => compare(one.title.toLowerCase(), other.title.toLowerCase()));
   for (const one of [pinned, ...sorted]) one.rows.sort((first, second) => compare(rankOf(first), rankOf(second)));
-  return [...[pinned, direct].filter((one) => one.rows.length > 0), ...sorted].flatMap((one) => [
-    one,
-    ...one.rows.filter((row) => !one.isCollapsed || stays(row)).map((row): Item => ({ kind: 'channel', key: keyOf(row), row })),
-  ]);
+  const sections = direct.rows.length > LEADING_CHATS_MAX ? [pinned, ...sorted, direct] : [pinned, direct, ...sorted];
+  return sections
+    .filter((one) => one.group || one.rows.length > 0)
+    .flatMap((one) => [one, ...one.rows.filter((row) => !one.isCollapsed || stays(row)).map((row): Item => ({ kind: 'channel', key: keyOf(row), row }))]);
 }
