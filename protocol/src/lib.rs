@@ -15,6 +15,7 @@ pub mod encoding;
 pub mod fair;
 pub mod frame;
 pub mod ids;
+pub mod inbox;
 pub mod limits;
 pub mod listing;
 pub mod mentions;

@@ -211,7 +211,19 @@ pub const AUDIENCE_BYTES_MAX: usize = 300;
 /// Most users in one presence request: a page of members.
 pub const ONLINE_USERS_MAX: usize = 100;
 
-/// FlatBuffers verifier: nesting of tables. The schema's deepest is 4.
+/// Most items in an `Inbox` or `InboxNews`: about 44 KiB with the longest names.
+pub const INBOX_ITEMS_MAX: usize = 200;
+
+/// Most entries in all those items. Each has up to three tables, which keeps the frame within [`VERIFIER_TABLES_MAX`].
+pub const INBOX_ENTRIES_MAX: usize = 256;
+
+/// Longest inbox cursor in bytes: over twenty bytes for each of 1,024 message shards.
+pub const INBOX_CURSOR_BYTES_MAX: usize = 24 * 1024;
+
+/// Most users in a `Blocks`: about 75 KiB with the longest names.
+pub const BLOCKS_LISTED_MAX: usize = 1_000;
+
+/// FlatBuffers verifier: nesting of tables. The schema's deepest is 5.
 pub const VERIFIER_DEPTH_MAX: usize = 8;
 
 /// FlatBuffers verifier: tables in one payload: a page's entries with their qualities and quotes, and

@@ -12,9 +12,13 @@ mod channel;
 #[macro_use]
 mod device;
 #[macro_use]
+mod direct;
+#[macro_use]
 mod group;
 #[macro_use]
 mod hidden;
+#[macro_use]
+mod inbox;
 #[macro_use]
 mod listing;
 #[macro_use]
@@ -61,8 +65,10 @@ pub use change::*;
 pub use channel::*;
 pub use decode::DecodeError;
 pub use device::*;
+pub use direct::*;
 pub use group::*;
 pub use hidden::*;
+pub use inbox::*;
 pub use intent::Intent;
 pub use kinds::{Ask, Asked, CarryOut, Message, Request};
 pub use listing::*;
@@ -83,6 +89,7 @@ pub use subscription::*;
 pub use unread::*;
 pub use version::*;
 
+pub use crate::cluster::inbox::InboxState;
 pub use crate::cluster::{Anchor, Direction};
 pub use crate::model::{EntryKind, Hole, Mentions, OnlineState, Qualities, Quote};
 

@@ -37,6 +37,9 @@ CHANNELS_LISTED_MAX = 100
 GROUPS_LISTED_MAX = 100
 RIGHTS_MAX = 32
 INTENTS_MAX = 16
+INBOX_ITEMS_MAX = 200
+INBOX_CURSOR_BYTES_MAX = 24_576
+BLOCKS_LISTED_MAX = 1_000
 TEXTS = {"since": CURSOR_BYTES_MAX, "next": CURSOR_BYTES_MAX, "client": TEXT_BYTES_MAX, "edge": TEXT_BYTES_MAX, "reason": TEXT_BYTES_MAX, "message": TEXT_BYTES_MAX}
 REQUESTS = {
     "CreateGroup", "CreateChannel", "Join", "Leave", "Send", "Subscribe", "Unsubscribe", "Sync", "History", "Resume",
@@ -45,7 +48,7 @@ REQUESTS = {
     "MarkRead", "ReadUnread", "ReadTotals", "ReadList", "KeepChannel", "ReadDraft", "MarkAllRead",
     "ReadMembers", "FindMembers", "ReadProfiles", "SetProfile", "ReadGroupProfile", "SetGroupProfile",
     "ReadNotifications", "SetNotifications", "SetQuietHours", "RegisterDevice", "ReadDevices", "RemoveDevice", "SetActivity",
-    "ReadOnline",
+    "ReadOnline", "ReadInbox", "OpenDirect", "SetBlock", "ReadBlocks",
 }
 # Requests that name a place in a log by a position or by a time stamp.
 BY_TS = {"Subscribe", "Sync", "History", "Resume"}
@@ -158,6 +161,11 @@ def check(schema, name: str, fields: dict):
         refuse("invalid_field", "users")
     if name == "Online" and len(fields["states"]) // 2 > ONLINE_USERS_MAX:
         refuse("invalid_field", "states")
+    if name in ("ReadInbox", "Inbox", "InboxNews"):
+        if len(fields["cursor"]) // 2 > INBOX_CURSOR_BYTES_MAX or len(fields.get("items", [])) > INBOX_ITEMS_MAX:
+            refuse("invalid_field", "cursor or items")
+    if name == "Blocks" and not (len(fields["users"]) <= BLOCKS_LISTED_MAX and all(map(_is_name, fields["users"]))):
+        refuse("invalid_field", "users")
     if name == "Change":
         _check_change(fields, refuse)
     if name == "Changes" and not 0 <= int(fields["to"]) - int(fields["from"]) < CHANGES_RANGE_MAX:
@@ -200,7 +208,11 @@ def check(schema, name: str, fields: dict):
     if name == "List":
         for group in fields["all"]:
             _check_name("all", group, refuse)
+        for group in fields["removed"]:
+            _check_name("removed", group, refuse)
         for told in fields["groups"]:
+            if told["peer"]:
+                _check_name("peer", told["peer"], refuse)
             _check_name("group", told["group"], refuse)
             if len(told["title"].encode()) > listing.TITLE_BYTES_MAX:
                 refuse("invalid_field", "title")
@@ -254,8 +266,8 @@ def check(schema, name: str, fields: dict):
             refuse("invalid_field", "permissions")
         for role in fields["roles"]:
             _check_name("roles", role, refuse)
-    if name in ("Deliver", "Page"):
-        seqs = [int(entry["seq"]) for entry in fields["entries"]]
+    for batch in [fields] if name in ("Deliver", "Page") else fields.get("items", []):
+        seqs = [int(entry["seq"]) for entry in batch["entries"]]
         if any(later <= earlier for earlier, later in zip(seqs, seqs[1:])):
             refuse("invalid_field", "entries do not ascend")
         if name == "Deliver" and (not seqs or seqs[0] <= int(fields["prev"])):

@@ -511,7 +511,7 @@ impl Table for Page {
     }
 }
 
-fn entries<'a>(b: &mut Builder<'a>, entries: &[Entry]) -> Entries<'a> {
+pub(super) fn entries<'a>(b: &mut Builder<'a>, entries: &[Entry]) -> Entries<'a> {
     let tables: Vec<_> = entries
         .iter()
         .map(|entry| {

@@ -374,6 +374,7 @@ impl ClientMachine {
             Message::ListNews(news) => self.events.push_back(ClientEvent::ListNews(news)),
             Message::ListRead(read) => self.events.push_back(ClientEvent::ListRead(read)),
             Message::ProfilesChanged(changed) => self.events.push_back(ClientEvent::ProfilesChanged(changed)),
+            Message::InboxNews(news) => self.events.push_back(ClientEvent::InboxNews(news)),
             Message::Service(service) => self.handle_service(now_ms, service),
             Message::Drain(drain) => {
                 if self.phase == Phase::Open {

@@ -350,6 +350,13 @@ impl ServerSession {
         }
     }
 
+    /// Sends a live change of the user's inbox.
+    pub fn inbox_news(&mut self, news: message::InboxNews) {
+        if self.is_open() {
+            self.transmit(&news.into());
+        }
+    }
+
     /// Ends the connection for an error that is not about one request.
     pub fn close(&mut self, code: Code, text: impl Into<String>) {
         self.close_with(code, message::Error::new(0, code, text));

@@ -11102,6 +11102,7 @@ impl<'a> ReadList<'a> {
   pub const VT_PERSONAL: ::flatbuffers::VOffsetT = 14;
   pub const VT_ONLY: ::flatbuffers::VOffsetT = 16;
   pub const VT_PARTIAL: ::flatbuffers::VOffsetT = 18;
+  pub const VT_INBOX: ::flatbuffers::VOffsetT = 20;
 
   #[inline]
   pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
@@ -11116,6 +11117,7 @@ impl<'a> ReadList<'a> {
     builder.add_request(args.request);
     if let Some(x) = args.only { builder.add_only(x); }
     if let Some(x) = args.version { builder.add_version(x); }
+    builder.add_inbox(args.inbox);
     builder.add_partial(args.partial);
     builder.add_personal(args.personal);
     builder.add_levels(args.levels);
@@ -11181,6 +11183,13 @@ impl<'a> ReadList<'a> {
     // which contains a valid value in this slot
     unsafe { self._tab.get::<bool>(ReadList::VT_PARTIAL, Some(false)).unwrap()}
   }
+  #[inline]
+  pub fn inbox(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(ReadList::VT_INBOX, Some(false)).unwrap()}
+  }
 }
 
 impl ::flatbuffers::Verifiable for ReadList<'_> {
@@ -11197,6 +11206,7 @@ impl ::flatbuffers::Verifiable for ReadList<'_> {
      .visit_field::<bool>("personal", Self::VT_PERSONAL, false)?
      .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, ::flatbuffers::ForwardsUOffset<ChannelName>>>>("only", Self::VT_ONLY, false)?
      .visit_field::<bool>("partial", Self::VT_PARTIAL, false)?
+     .visit_field::<bool>("inbox", Self::VT_INBOX, false)?
      .finish();
     Ok(())
   }
@@ -11210,6 +11220,7 @@ pub struct ReadListArgs<'a> {
     pub personal: bool,
     pub only: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<ChannelName<'a>>>>>,
     pub partial: bool,
+    pub inbox: bool,
 }
 impl<'a> Default for ReadListArgs<'a> {
   #[inline]
@@ -11223,6 +11234,7 @@ impl<'a> Default for ReadListArgs<'a> {
       personal: false,
       only: None,
       partial: false,
+      inbox: false,
     }
   }
 }
@@ -11265,6 +11277,10 @@ impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> ReadListBuilder<'a, 'b, A> {
     self.fbb_.push_slot::<bool>(ReadList::VT_PARTIAL, partial, false);
   }
   #[inline]
+  pub fn add_inbox(&mut self, inbox: bool) {
+    self.fbb_.push_slot::<bool>(ReadList::VT_INBOX, inbox, false);
+  }
+  #[inline]
   pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> ReadListBuilder<'a, 'b, A> {
     let start = _fbb.start_table();
     ReadListBuilder {
@@ -11290,6 +11306,7 @@ impl ::core::fmt::Debug for ReadList<'_> {
       ds.field("personal", &self.personal());
       ds.field("only", &self.only());
       ds.field("partial", &self.partial());
+      ds.field("inbox", &self.inbox());
       ds.finish()
   }
 }
@@ -11429,6 +11446,8 @@ impl<'a> ListGroup<'a> {
   pub const VT_LEVEL: ::flatbuffers::VOffsetT = 12;
   pub const VT_RULE: ::flatbuffers::VOffsetT = 14;
   pub const VT_UNTIL_MS: ::flatbuffers::VOffsetT = 16;
+  pub const VT_CAPPED: ::flatbuffers::VOffsetT = 18;
+  pub const VT_PEER: ::flatbuffers::VOffsetT = 20;
 
   #[inline]
   pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
@@ -11441,9 +11460,11 @@ impl<'a> ListGroup<'a> {
   ) -> ::flatbuffers::WIPOffset<ListGroup<'bldr>> {
     let mut builder = ListGroupBuilder::new(_fbb);
     builder.add_until_ms(args.until_ms);
+    if let Some(x) = args.peer { builder.add_peer(x); }
     if let Some(x) = args.title { builder.add_title(x); }
     if let Some(x) = args.rows { builder.add_rows(x); }
     if let Some(x) = args.group { builder.add_group(x); }
+    builder.add_capped(args.capped);
     builder.add_rule(args.rule);
     builder.add_level(args.level);
     builder.add_whole(args.whole);
@@ -11500,6 +11521,20 @@ impl<'a> ListGroup<'a> {
     // which contains a valid value in this slot
     unsafe { self._tab.get::<u64>(ListGroup::VT_UNTIL_MS, Some(0)).unwrap()}
   }
+  #[inline]
+  pub fn capped(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(ListGroup::VT_CAPPED, Some(false)).unwrap()}
+  }
+  #[inline]
+  pub fn peer(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(ListGroup::VT_PEER, None)}
+  }
 }
 
 impl ::flatbuffers::Verifiable for ListGroup<'_> {
@@ -11515,6 +11550,8 @@ impl ::flatbuffers::Verifiable for ListGroup<'_> {
      .visit_field::<u8>("level", Self::VT_LEVEL, false)?
      .visit_field::<u8>("rule", Self::VT_RULE, false)?
      .visit_field::<u64>("until_ms", Self::VT_UNTIL_MS, false)?
+     .visit_field::<bool>("capped", Self::VT_CAPPED, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("peer", Self::VT_PEER, false)?
      .finish();
     Ok(())
   }
@@ -11527,6 +11564,8 @@ pub struct ListGroupArgs<'a> {
     pub level: u8,
     pub rule: u8,
     pub until_ms: u64,
+    pub capped: bool,
+    pub peer: Option<::flatbuffers::WIPOffset<&'a str>>,
 }
 impl<'a> Default for ListGroupArgs<'a> {
   #[inline]
@@ -11539,6 +11578,8 @@ impl<'a> Default for ListGroupArgs<'a> {
       level: 0,
       rule: 0,
       until_ms: 0,
+      capped: false,
+      peer: None,
     }
   }
 }
@@ -11577,6 +11618,14 @@ impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> ListGroupBuilder<'a, 'b, A> {
     self.fbb_.push_slot::<u64>(ListGroup::VT_UNTIL_MS, until_ms, 0);
   }
   #[inline]
+  pub fn add_capped(&mut self, capped: bool) {
+    self.fbb_.push_slot::<bool>(ListGroup::VT_CAPPED, capped, false);
+  }
+  #[inline]
+  pub fn add_peer(&mut self, peer: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(ListGroup::VT_PEER, peer);
+  }
+  #[inline]
   pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> ListGroupBuilder<'a, 'b, A> {
     let start = _fbb.start_table();
     ListGroupBuilder {
@@ -11601,6 +11650,8 @@ impl ::core::fmt::Debug for ListGroup<'_> {
       ds.field("level", &self.level());
       ds.field("rule", &self.rule());
       ds.field("until_ms", &self.until_ms());
+      ds.field("capped", &self.capped());
+      ds.field("peer", &self.peer());
       ds.finish()
   }
 }
@@ -11629,6 +11680,8 @@ impl<'a> List<'a> {
   pub const VT_MORE: ::flatbuffers::VOffsetT = 16;
   pub const VT_TRUNCATED: ::flatbuffers::VOffsetT = 18;
   pub const VT_PARTIAL: ::flatbuffers::VOffsetT = 20;
+  pub const VT_REMOVED: ::flatbuffers::VOffsetT = 22;
+  pub const VT_RESET: ::flatbuffers::VOffsetT = 24;
 
   #[inline]
   pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
@@ -11642,9 +11695,11 @@ impl<'a> List<'a> {
     let mut builder = ListBuilder::new(_fbb);
     builder.add_now_s(args.now_s);
     builder.add_request(args.request);
+    if let Some(x) = args.removed { builder.add_removed(x); }
     if let Some(x) = args.groups { builder.add_groups(x); }
     if let Some(x) = args.all { builder.add_all(x); }
     if let Some(x) = args.version { builder.add_version(x); }
+    builder.add_reset(args.reset);
     builder.add_partial(args.partial);
     builder.add_truncated(args.truncated);
     builder.add_more(args.more);
@@ -11716,6 +11771,20 @@ impl<'a> List<'a> {
     // which contains a valid value in this slot
     unsafe { self._tab.get::<bool>(List::VT_PARTIAL, Some(false)).unwrap()}
   }
+  #[inline]
+  pub fn removed(&self) -> Option<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<&'a str>>> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<&'a str>>>>(List::VT_REMOVED, None)}
+  }
+  #[inline]
+  pub fn reset(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(List::VT_RESET, Some(false)).unwrap()}
+  }
 }
 
 impl ::flatbuffers::Verifiable for List<'_> {
@@ -11733,6 +11802,8 @@ impl ::flatbuffers::Verifiable for List<'_> {
      .visit_field::<bool>("more", Self::VT_MORE, false)?
      .visit_field::<bool>("truncated", Self::VT_TRUNCATED, false)?
      .visit_field::<bool>("partial", Self::VT_PARTIAL, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, ::flatbuffers::ForwardsUOffset<&'_ str>>>>("removed", Self::VT_REMOVED, false)?
+     .visit_field::<bool>("reset", Self::VT_RESET, false)?
      .finish();
     Ok(())
   }
@@ -11747,6 +11818,8 @@ pub struct ListArgs<'a> {
     pub more: bool,
     pub truncated: bool,
     pub partial: bool,
+    pub removed: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<&'a str>>>>,
+    pub reset: bool,
 }
 impl<'a> Default for ListArgs<'a> {
   #[inline]
@@ -11761,6 +11834,8 @@ impl<'a> Default for ListArgs<'a> {
       more: false,
       truncated: false,
       partial: false,
+      removed: None,
+      reset: false,
     }
   }
 }
@@ -11807,6 +11882,14 @@ impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> ListBuilder<'a, 'b, A> {
     self.fbb_.push_slot::<bool>(List::VT_PARTIAL, partial, false);
   }
   #[inline]
+  pub fn add_removed(&mut self, removed: ::flatbuffers::WIPOffset<::flatbuffers::Vector<'b , ::flatbuffers::ForwardsUOffset<&'b  str>>>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(List::VT_REMOVED, removed);
+  }
+  #[inline]
+  pub fn add_reset(&mut self, reset: bool) {
+    self.fbb_.push_slot::<bool>(List::VT_RESET, reset, false);
+  }
+  #[inline]
   pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> ListBuilder<'a, 'b, A> {
     let start = _fbb.start_table();
     ListBuilder {
@@ -11833,6 +11916,8 @@ impl ::core::fmt::Debug for List<'_> {
       ds.field("more", &self.more());
       ds.field("truncated", &self.truncated());
       ds.field("partial", &self.partial());
+      ds.field("removed", &self.removed());
+      ds.field("reset", &self.reset());
       ds.finish()
   }
 }
@@ -17419,6 +17504,1329 @@ impl ::core::fmt::Debug for Online<'_> {
     let mut ds = f.debug_struct("Online");
       ds.field("request", &self.request());
       ds.field("states", &self.states());
+      ds.finish()
+  }
+}
+pub enum ReadInboxOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct ReadInbox<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for ReadInbox<'a> {
+  type Inner = ReadInbox<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> ReadInbox<'a> {
+  pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
+  pub const VT_CURSOR: ::flatbuffers::VOffsetT = 6;
+  pub const VT_FROM_START: ::flatbuffers::VOffsetT = 8;
+  pub const VT_LIVE: ::flatbuffers::VOffsetT = 10;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    ReadInbox { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args ReadInboxArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<ReadInbox<'bldr>> {
+    let mut builder = ReadInboxBuilder::new(_fbb);
+    builder.add_request(args.request);
+    if let Some(x) = args.cursor { builder.add_cursor(x); }
+    builder.add_live(args.live);
+    builder.add_from_start(args.from_start);
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn request(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(ReadInbox::VT_REQUEST, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn cursor(&self) -> Option<::flatbuffers::Vector<'a, u8>> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'a, u8>>>(ReadInbox::VT_CURSOR, None)}
+  }
+  #[inline]
+  pub fn from_start(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(ReadInbox::VT_FROM_START, Some(false)).unwrap()}
+  }
+  #[inline]
+  pub fn live(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(ReadInbox::VT_LIVE, Some(false)).unwrap()}
+  }
+}
+
+impl ::flatbuffers::Verifiable for ReadInbox<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("request", Self::VT_REQUEST, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, u8>>>("cursor", Self::VT_CURSOR, false)?
+     .visit_field::<bool>("from_start", Self::VT_FROM_START, false)?
+     .visit_field::<bool>("live", Self::VT_LIVE, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct ReadInboxArgs<'a> {
+    pub request: u64,
+    pub cursor: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, u8>>>,
+    pub from_start: bool,
+    pub live: bool,
+}
+impl<'a> Default for ReadInboxArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    ReadInboxArgs {
+      request: 0,
+      cursor: None,
+      from_start: false,
+      live: false,
+    }
+  }
+}
+
+pub struct ReadInboxBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> ReadInboxBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_request(&mut self, request: u64) {
+    self.fbb_.push_slot::<u64>(ReadInbox::VT_REQUEST, request, 0);
+  }
+  #[inline]
+  pub fn add_cursor(&mut self, cursor: ::flatbuffers::WIPOffset<::flatbuffers::Vector<'b , u8>>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(ReadInbox::VT_CURSOR, cursor);
+  }
+  #[inline]
+  pub fn add_from_start(&mut self, from_start: bool) {
+    self.fbb_.push_slot::<bool>(ReadInbox::VT_FROM_START, from_start, false);
+  }
+  #[inline]
+  pub fn add_live(&mut self, live: bool) {
+    self.fbb_.push_slot::<bool>(ReadInbox::VT_LIVE, live, false);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> ReadInboxBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    ReadInboxBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<ReadInbox<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for ReadInbox<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("ReadInbox");
+      ds.field("request", &self.request());
+      ds.field("cursor", &self.cursor());
+      ds.field("from_start", &self.from_start());
+      ds.field("live", &self.live());
+      ds.finish()
+  }
+}
+pub enum InboxItemOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct InboxItem<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for InboxItem<'a> {
+  type Inner = InboxItem<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> InboxItem<'a> {
+  pub const VT_GROUP: ::flatbuffers::VOffsetT = 4;
+  pub const VT_CHANNEL: ::flatbuffers::VOffsetT = 6;
+  pub const VT_NUMBER: ::flatbuffers::VOffsetT = 8;
+  pub const VT_EPOCH: ::flatbuffers::VOffsetT = 10;
+  pub const VT_PREV: ::flatbuffers::VOffsetT = 12;
+  pub const VT_HEAD: ::flatbuffers::VOffsetT = 14;
+  pub const VT_OLDEST: ::flatbuffers::VOffsetT = 16;
+  pub const VT_ENTRIES: ::flatbuffers::VOffsetT = 18;
+  pub const VT_MORE: ::flatbuffers::VOffsetT = 20;
+  pub const VT_STATE: ::flatbuffers::VOffsetT = 22;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    InboxItem { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args InboxItemArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<InboxItem<'bldr>> {
+    let mut builder = InboxItemBuilder::new(_fbb);
+    builder.add_oldest(args.oldest);
+    builder.add_head(args.head);
+    builder.add_prev(args.prev);
+    builder.add_number(args.number);
+    if let Some(x) = args.entries { builder.add_entries(x); }
+    builder.add_epoch(args.epoch);
+    if let Some(x) = args.channel { builder.add_channel(x); }
+    if let Some(x) = args.group { builder.add_group(x); }
+    builder.add_state(args.state);
+    builder.add_more(args.more);
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn group(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(InboxItem::VT_GROUP, None)}
+  }
+  #[inline]
+  pub fn channel(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(InboxItem::VT_CHANNEL, None)}
+  }
+  #[inline]
+  pub fn number(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(InboxItem::VT_NUMBER, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn epoch(&self) -> u32 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u32>(InboxItem::VT_EPOCH, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn prev(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(InboxItem::VT_PREV, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn head(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(InboxItem::VT_HEAD, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn oldest(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(InboxItem::VT_OLDEST, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn entries(&self) -> Option<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<Entry<'a>>>> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<Entry>>>>(InboxItem::VT_ENTRIES, None)}
+  }
+  #[inline]
+  pub fn more(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(InboxItem::VT_MORE, Some(false)).unwrap()}
+  }
+  #[inline]
+  pub fn state(&self) -> u8 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u8>(InboxItem::VT_STATE, Some(0)).unwrap()}
+  }
+}
+
+impl ::flatbuffers::Verifiable for InboxItem<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("group", Self::VT_GROUP, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("channel", Self::VT_CHANNEL, false)?
+     .visit_field::<u64>("number", Self::VT_NUMBER, false)?
+     .visit_field::<u32>("epoch", Self::VT_EPOCH, false)?
+     .visit_field::<u64>("prev", Self::VT_PREV, false)?
+     .visit_field::<u64>("head", Self::VT_HEAD, false)?
+     .visit_field::<u64>("oldest", Self::VT_OLDEST, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, ::flatbuffers::ForwardsUOffset<Entry>>>>("entries", Self::VT_ENTRIES, false)?
+     .visit_field::<bool>("more", Self::VT_MORE, false)?
+     .visit_field::<u8>("state", Self::VT_STATE, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct InboxItemArgs<'a> {
+    pub group: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub channel: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub number: u64,
+    pub epoch: u32,
+    pub prev: u64,
+    pub head: u64,
+    pub oldest: u64,
+    pub entries: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<Entry<'a>>>>>,
+    pub more: bool,
+    pub state: u8,
+}
+impl<'a> Default for InboxItemArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    InboxItemArgs {
+      group: None,
+      channel: None,
+      number: 0,
+      epoch: 0,
+      prev: 0,
+      head: 0,
+      oldest: 0,
+      entries: None,
+      more: false,
+      state: 0,
+    }
+  }
+}
+
+pub struct InboxItemBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> InboxItemBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_group(&mut self, group: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(InboxItem::VT_GROUP, group);
+  }
+  #[inline]
+  pub fn add_channel(&mut self, channel: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(InboxItem::VT_CHANNEL, channel);
+  }
+  #[inline]
+  pub fn add_number(&mut self, number: u64) {
+    self.fbb_.push_slot::<u64>(InboxItem::VT_NUMBER, number, 0);
+  }
+  #[inline]
+  pub fn add_epoch(&mut self, epoch: u32) {
+    self.fbb_.push_slot::<u32>(InboxItem::VT_EPOCH, epoch, 0);
+  }
+  #[inline]
+  pub fn add_prev(&mut self, prev: u64) {
+    self.fbb_.push_slot::<u64>(InboxItem::VT_PREV, prev, 0);
+  }
+  #[inline]
+  pub fn add_head(&mut self, head: u64) {
+    self.fbb_.push_slot::<u64>(InboxItem::VT_HEAD, head, 0);
+  }
+  #[inline]
+  pub fn add_oldest(&mut self, oldest: u64) {
+    self.fbb_.push_slot::<u64>(InboxItem::VT_OLDEST, oldest, 0);
+  }
+  #[inline]
+  pub fn add_entries(&mut self, entries: ::flatbuffers::WIPOffset<::flatbuffers::Vector<'b , ::flatbuffers::ForwardsUOffset<Entry<'b >>>>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(InboxItem::VT_ENTRIES, entries);
+  }
+  #[inline]
+  pub fn add_more(&mut self, more: bool) {
+    self.fbb_.push_slot::<bool>(InboxItem::VT_MORE, more, false);
+  }
+  #[inline]
+  pub fn add_state(&mut self, state: u8) {
+    self.fbb_.push_slot::<u8>(InboxItem::VT_STATE, state, 0);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> InboxItemBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    InboxItemBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<InboxItem<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for InboxItem<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("InboxItem");
+      ds.field("group", &self.group());
+      ds.field("channel", &self.channel());
+      ds.field("number", &self.number());
+      ds.field("epoch", &self.epoch());
+      ds.field("prev", &self.prev());
+      ds.field("head", &self.head());
+      ds.field("oldest", &self.oldest());
+      ds.field("entries", &self.entries());
+      ds.field("more", &self.more());
+      ds.field("state", &self.state());
+      ds.finish()
+  }
+}
+pub enum InboxOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct Inbox<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for Inbox<'a> {
+  type Inner = Inbox<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> Inbox<'a> {
+  pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
+  pub const VT_CURSOR: ::flatbuffers::VOffsetT = 6;
+  pub const VT_VERSION: ::flatbuffers::VOffsetT = 8;
+  pub const VT_MORE: ::flatbuffers::VOffsetT = 10;
+  pub const VT_ITEMS: ::flatbuffers::VOffsetT = 12;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    Inbox { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args InboxArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<Inbox<'bldr>> {
+    let mut builder = InboxBuilder::new(_fbb);
+    builder.add_version(args.version);
+    builder.add_request(args.request);
+    if let Some(x) = args.items { builder.add_items(x); }
+    if let Some(x) = args.cursor { builder.add_cursor(x); }
+    builder.add_more(args.more);
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn request(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(Inbox::VT_REQUEST, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn cursor(&self) -> Option<::flatbuffers::Vector<'a, u8>> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'a, u8>>>(Inbox::VT_CURSOR, None)}
+  }
+  #[inline]
+  pub fn version(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(Inbox::VT_VERSION, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn more(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(Inbox::VT_MORE, Some(false)).unwrap()}
+  }
+  #[inline]
+  pub fn items(&self) -> Option<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<InboxItem<'a>>>> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<InboxItem>>>>(Inbox::VT_ITEMS, None)}
+  }
+}
+
+impl ::flatbuffers::Verifiable for Inbox<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("request", Self::VT_REQUEST, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, u8>>>("cursor", Self::VT_CURSOR, false)?
+     .visit_field::<u64>("version", Self::VT_VERSION, false)?
+     .visit_field::<bool>("more", Self::VT_MORE, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, ::flatbuffers::ForwardsUOffset<InboxItem>>>>("items", Self::VT_ITEMS, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct InboxArgs<'a> {
+    pub request: u64,
+    pub cursor: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, u8>>>,
+    pub version: u64,
+    pub more: bool,
+    pub items: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<InboxItem<'a>>>>>,
+}
+impl<'a> Default for InboxArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    InboxArgs {
+      request: 0,
+      cursor: None,
+      version: 0,
+      more: false,
+      items: None,
+    }
+  }
+}
+
+pub struct InboxBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> InboxBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_request(&mut self, request: u64) {
+    self.fbb_.push_slot::<u64>(Inbox::VT_REQUEST, request, 0);
+  }
+  #[inline]
+  pub fn add_cursor(&mut self, cursor: ::flatbuffers::WIPOffset<::flatbuffers::Vector<'b , u8>>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(Inbox::VT_CURSOR, cursor);
+  }
+  #[inline]
+  pub fn add_version(&mut self, version: u64) {
+    self.fbb_.push_slot::<u64>(Inbox::VT_VERSION, version, 0);
+  }
+  #[inline]
+  pub fn add_more(&mut self, more: bool) {
+    self.fbb_.push_slot::<bool>(Inbox::VT_MORE, more, false);
+  }
+  #[inline]
+  pub fn add_items(&mut self, items: ::flatbuffers::WIPOffset<::flatbuffers::Vector<'b , ::flatbuffers::ForwardsUOffset<InboxItem<'b >>>>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(Inbox::VT_ITEMS, items);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> InboxBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    InboxBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<Inbox<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for Inbox<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("Inbox");
+      ds.field("request", &self.request());
+      ds.field("cursor", &self.cursor());
+      ds.field("version", &self.version());
+      ds.field("more", &self.more());
+      ds.field("items", &self.items());
+      ds.finish()
+  }
+}
+pub enum InboxNewsOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct InboxNews<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for InboxNews<'a> {
+  type Inner = InboxNews<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> InboxNews<'a> {
+  pub const VT_AFTER: ::flatbuffers::VOffsetT = 4;
+  pub const VT_VERSION: ::flatbuffers::VOffsetT = 6;
+  pub const VT_CURSOR: ::flatbuffers::VOffsetT = 8;
+  pub const VT_ITEMS: ::flatbuffers::VOffsetT = 10;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    InboxNews { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args InboxNewsArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<InboxNews<'bldr>> {
+    let mut builder = InboxNewsBuilder::new(_fbb);
+    builder.add_version(args.version);
+    builder.add_after(args.after);
+    if let Some(x) = args.items { builder.add_items(x); }
+    if let Some(x) = args.cursor { builder.add_cursor(x); }
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn after(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(InboxNews::VT_AFTER, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn version(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(InboxNews::VT_VERSION, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn cursor(&self) -> Option<::flatbuffers::Vector<'a, u8>> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'a, u8>>>(InboxNews::VT_CURSOR, None)}
+  }
+  #[inline]
+  pub fn items(&self) -> Option<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<InboxItem<'a>>>> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<InboxItem>>>>(InboxNews::VT_ITEMS, None)}
+  }
+}
+
+impl ::flatbuffers::Verifiable for InboxNews<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("after", Self::VT_AFTER, false)?
+     .visit_field::<u64>("version", Self::VT_VERSION, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, u8>>>("cursor", Self::VT_CURSOR, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, ::flatbuffers::ForwardsUOffset<InboxItem>>>>("items", Self::VT_ITEMS, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct InboxNewsArgs<'a> {
+    pub after: u64,
+    pub version: u64,
+    pub cursor: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, u8>>>,
+    pub items: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<InboxItem<'a>>>>>,
+}
+impl<'a> Default for InboxNewsArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    InboxNewsArgs {
+      after: 0,
+      version: 0,
+      cursor: None,
+      items: None,
+    }
+  }
+}
+
+pub struct InboxNewsBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> InboxNewsBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_after(&mut self, after: u64) {
+    self.fbb_.push_slot::<u64>(InboxNews::VT_AFTER, after, 0);
+  }
+  #[inline]
+  pub fn add_version(&mut self, version: u64) {
+    self.fbb_.push_slot::<u64>(InboxNews::VT_VERSION, version, 0);
+  }
+  #[inline]
+  pub fn add_cursor(&mut self, cursor: ::flatbuffers::WIPOffset<::flatbuffers::Vector<'b , u8>>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(InboxNews::VT_CURSOR, cursor);
+  }
+  #[inline]
+  pub fn add_items(&mut self, items: ::flatbuffers::WIPOffset<::flatbuffers::Vector<'b , ::flatbuffers::ForwardsUOffset<InboxItem<'b >>>>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(InboxNews::VT_ITEMS, items);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> InboxNewsBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    InboxNewsBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<InboxNews<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for InboxNews<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("InboxNews");
+      ds.field("after", &self.after());
+      ds.field("version", &self.version());
+      ds.field("cursor", &self.cursor());
+      ds.field("items", &self.items());
+      ds.finish()
+  }
+}
+pub enum OpenDirectOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct OpenDirect<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for OpenDirect<'a> {
+  type Inner = OpenDirect<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> OpenDirect<'a> {
+  pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
+  pub const VT_USER: ::flatbuffers::VOffsetT = 6;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    OpenDirect { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args OpenDirectArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<OpenDirect<'bldr>> {
+    let mut builder = OpenDirectBuilder::new(_fbb);
+    builder.add_request(args.request);
+    if let Some(x) = args.user { builder.add_user(x); }
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn request(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(OpenDirect::VT_REQUEST, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn user(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(OpenDirect::VT_USER, None)}
+  }
+}
+
+impl ::flatbuffers::Verifiable for OpenDirect<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("request", Self::VT_REQUEST, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("user", Self::VT_USER, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct OpenDirectArgs<'a> {
+    pub request: u64,
+    pub user: Option<::flatbuffers::WIPOffset<&'a str>>,
+}
+impl<'a> Default for OpenDirectArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    OpenDirectArgs {
+      request: 0,
+      user: None,
+    }
+  }
+}
+
+pub struct OpenDirectBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> OpenDirectBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_request(&mut self, request: u64) {
+    self.fbb_.push_slot::<u64>(OpenDirect::VT_REQUEST, request, 0);
+  }
+  #[inline]
+  pub fn add_user(&mut self, user: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(OpenDirect::VT_USER, user);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> OpenDirectBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    OpenDirectBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<OpenDirect<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for OpenDirect<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("OpenDirect");
+      ds.field("request", &self.request());
+      ds.field("user", &self.user());
+      ds.finish()
+  }
+}
+pub enum DirectOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct Direct<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for Direct<'a> {
+  type Inner = Direct<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> Direct<'a> {
+  pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
+  pub const VT_GROUP: ::flatbuffers::VOffsetT = 6;
+  pub const VT_CHANNEL: ::flatbuffers::VOffsetT = 8;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    Direct { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args DirectArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<Direct<'bldr>> {
+    let mut builder = DirectBuilder::new(_fbb);
+    builder.add_request(args.request);
+    if let Some(x) = args.channel { builder.add_channel(x); }
+    if let Some(x) = args.group { builder.add_group(x); }
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn request(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(Direct::VT_REQUEST, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn group(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(Direct::VT_GROUP, None)}
+  }
+  #[inline]
+  pub fn channel(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(Direct::VT_CHANNEL, None)}
+  }
+}
+
+impl ::flatbuffers::Verifiable for Direct<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("request", Self::VT_REQUEST, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("group", Self::VT_GROUP, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("channel", Self::VT_CHANNEL, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct DirectArgs<'a> {
+    pub request: u64,
+    pub group: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub channel: Option<::flatbuffers::WIPOffset<&'a str>>,
+}
+impl<'a> Default for DirectArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    DirectArgs {
+      request: 0,
+      group: None,
+      channel: None,
+    }
+  }
+}
+
+pub struct DirectBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> DirectBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_request(&mut self, request: u64) {
+    self.fbb_.push_slot::<u64>(Direct::VT_REQUEST, request, 0);
+  }
+  #[inline]
+  pub fn add_group(&mut self, group: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(Direct::VT_GROUP, group);
+  }
+  #[inline]
+  pub fn add_channel(&mut self, channel: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(Direct::VT_CHANNEL, channel);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> DirectBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    DirectBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<Direct<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for Direct<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("Direct");
+      ds.field("request", &self.request());
+      ds.field("group", &self.group());
+      ds.field("channel", &self.channel());
+      ds.finish()
+  }
+}
+pub enum SetBlockOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct SetBlock<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for SetBlock<'a> {
+  type Inner = SetBlock<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> SetBlock<'a> {
+  pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
+  pub const VT_USER: ::flatbuffers::VOffsetT = 6;
+  pub const VT_BLOCKED: ::flatbuffers::VOffsetT = 8;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    SetBlock { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args SetBlockArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<SetBlock<'bldr>> {
+    let mut builder = SetBlockBuilder::new(_fbb);
+    builder.add_request(args.request);
+    if let Some(x) = args.user { builder.add_user(x); }
+    builder.add_blocked(args.blocked);
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn request(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(SetBlock::VT_REQUEST, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn user(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(SetBlock::VT_USER, None)}
+  }
+  #[inline]
+  pub fn blocked(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(SetBlock::VT_BLOCKED, Some(false)).unwrap()}
+  }
+}
+
+impl ::flatbuffers::Verifiable for SetBlock<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("request", Self::VT_REQUEST, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("user", Self::VT_USER, false)?
+     .visit_field::<bool>("blocked", Self::VT_BLOCKED, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct SetBlockArgs<'a> {
+    pub request: u64,
+    pub user: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub blocked: bool,
+}
+impl<'a> Default for SetBlockArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    SetBlockArgs {
+      request: 0,
+      user: None,
+      blocked: false,
+    }
+  }
+}
+
+pub struct SetBlockBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> SetBlockBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_request(&mut self, request: u64) {
+    self.fbb_.push_slot::<u64>(SetBlock::VT_REQUEST, request, 0);
+  }
+  #[inline]
+  pub fn add_user(&mut self, user: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(SetBlock::VT_USER, user);
+  }
+  #[inline]
+  pub fn add_blocked(&mut self, blocked: bool) {
+    self.fbb_.push_slot::<bool>(SetBlock::VT_BLOCKED, blocked, false);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> SetBlockBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    SetBlockBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<SetBlock<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for SetBlock<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("SetBlock");
+      ds.field("request", &self.request());
+      ds.field("user", &self.user());
+      ds.field("blocked", &self.blocked());
+      ds.finish()
+  }
+}
+pub enum ReadBlocksOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct ReadBlocks<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for ReadBlocks<'a> {
+  type Inner = ReadBlocks<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> ReadBlocks<'a> {
+  pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
+  pub const VT_AFTER: ::flatbuffers::VOffsetT = 6;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    ReadBlocks { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args ReadBlocksArgs
+  ) -> ::flatbuffers::WIPOffset<ReadBlocks<'bldr>> {
+    let mut builder = ReadBlocksBuilder::new(_fbb);
+    builder.add_after(args.after);
+    builder.add_request(args.request);
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn request(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(ReadBlocks::VT_REQUEST, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn after(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(ReadBlocks::VT_AFTER, Some(0)).unwrap()}
+  }
+}
+
+impl ::flatbuffers::Verifiable for ReadBlocks<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("request", Self::VT_REQUEST, false)?
+     .visit_field::<u64>("after", Self::VT_AFTER, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct ReadBlocksArgs {
+    pub request: u64,
+    pub after: u64,
+}
+impl<'a> Default for ReadBlocksArgs {
+  #[inline]
+  fn default() -> Self {
+    ReadBlocksArgs {
+      request: 0,
+      after: 0,
+    }
+  }
+}
+
+pub struct ReadBlocksBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> ReadBlocksBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_request(&mut self, request: u64) {
+    self.fbb_.push_slot::<u64>(ReadBlocks::VT_REQUEST, request, 0);
+  }
+  #[inline]
+  pub fn add_after(&mut self, after: u64) {
+    self.fbb_.push_slot::<u64>(ReadBlocks::VT_AFTER, after, 0);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> ReadBlocksBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    ReadBlocksBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<ReadBlocks<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for ReadBlocks<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("ReadBlocks");
+      ds.field("request", &self.request());
+      ds.field("after", &self.after());
+      ds.finish()
+  }
+}
+pub enum BlocksOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct Blocks<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for Blocks<'a> {
+  type Inner = Blocks<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> Blocks<'a> {
+  pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
+  pub const VT_USERS: ::flatbuffers::VOffsetT = 6;
+  pub const VT_NEXT: ::flatbuffers::VOffsetT = 8;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    Blocks { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args BlocksArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<Blocks<'bldr>> {
+    let mut builder = BlocksBuilder::new(_fbb);
+    builder.add_next(args.next);
+    builder.add_request(args.request);
+    if let Some(x) = args.users { builder.add_users(x); }
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn request(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(Blocks::VT_REQUEST, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn users(&self) -> Option<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<&'a str>>> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<&'a str>>>>(Blocks::VT_USERS, None)}
+  }
+  #[inline]
+  pub fn next(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(Blocks::VT_NEXT, Some(0)).unwrap()}
+  }
+}
+
+impl ::flatbuffers::Verifiable for Blocks<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("request", Self::VT_REQUEST, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, ::flatbuffers::ForwardsUOffset<&'_ str>>>>("users", Self::VT_USERS, false)?
+     .visit_field::<u64>("next", Self::VT_NEXT, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct BlocksArgs<'a> {
+    pub request: u64,
+    pub users: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<&'a str>>>>,
+    pub next: u64,
+}
+impl<'a> Default for BlocksArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    BlocksArgs {
+      request: 0,
+      users: None,
+      next: 0,
+    }
+  }
+}
+
+pub struct BlocksBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> BlocksBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_request(&mut self, request: u64) {
+    self.fbb_.push_slot::<u64>(Blocks::VT_REQUEST, request, 0);
+  }
+  #[inline]
+  pub fn add_users(&mut self, users: ::flatbuffers::WIPOffset<::flatbuffers::Vector<'b , ::flatbuffers::ForwardsUOffset<&'b  str>>>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(Blocks::VT_USERS, users);
+  }
+  #[inline]
+  pub fn add_next(&mut self, next: u64) {
+    self.fbb_.push_slot::<u64>(Blocks::VT_NEXT, next, 0);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> BlocksBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    BlocksBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<Blocks<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for Blocks<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("Blocks");
+      ds.field("request", &self.request());
+      ds.field("users", &self.users());
+      ds.field("next", &self.next());
       ds.finish()
   }
 }

@@ -32,7 +32,7 @@ fn with_position(mut fields: Value, position: Position) -> Value {
     fields
 }
 
-fn entries(entries: &[Entry]) -> Value {
+pub fn entries(entries: &[Entry]) -> Value {
     let entry = |entry: &Entry| {
         json!({
             "seq": long(entry.seq.0), "ts": long(entry.ts.0), "kind": entry.kind,
@@ -114,6 +114,7 @@ pub fn fields(message: &Message) -> Map<String, Value> {
         .or_else(|| crate::notifications::fields(message))
         .or_else(|| crate::devices::fields(message))
         .or_else(|| crate::hot_channels::fields(message))
+        .or_else(|| crate::inbox::fields(message))
         .or_else(|| rest(message));
     match value {
         Some(Value::Object(fields)) => fields,

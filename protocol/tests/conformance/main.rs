@@ -9,6 +9,8 @@ mod decisions;
 mod devices;
 mod hidden;
 mod hot_channels;
+mod inbox;
+mod inbox_stream;
 mod json;
 mod listing;
 mod lists;

@@ -66,6 +66,7 @@ pub fn files() -> Vec<(&'static str, Vec<Malformed>)> {
         ("notifications", crate::notifications::malformed()),
         ("devices", crate::devices::malformed()),
         ("hot_channels", crate::hot_channels::malformed()),
+        ("inbox", crate::inbox::malformed()),
         ("unread", crate::unread::malformed()),
         ("listing", crate::listing::malformed()),
         (

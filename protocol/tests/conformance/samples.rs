@@ -98,6 +98,7 @@ pub fn all() -> Vec<Sample> {
         crate::notifications::samples(),
         crate::devices::samples(),
         crate::hot_channels::samples(),
+        crate::inbox::samples(),
         rest(),
     ]
     .concat()

@@ -136,6 +136,8 @@ fn files() -> BTreeMap<String, Value> {
     files.insert("lists/news.json".to_owned(), news);
     let stale = lists::stale_samples().iter().map(lists::vector).collect();
     files.insert("lists/stale.json".to_owned(), stale);
+    let capped = lists::capped_samples().iter().map(lists::vector).collect();
+    files.insert("lists/capped.json".to_owned(), capped);
     let personal = personal_lists::samples();
     let personal = personal.iter().map(lists::personal_vector).collect();
     files.insert("lists/personal.json".to_owned(), personal);

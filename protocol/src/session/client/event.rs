@@ -112,6 +112,8 @@ pub enum ClientEvent {
     ListRead(message::ListRead),
     /// Watched profiles have changed, and their watches are disarmed.
     ProfilesChanged(message::ProfilesChanged),
+    /// A live change of the inbox, for a [`Receiver`](crate::inbox::Receiver).
+    InboxNews(message::InboxNews),
     /// The edge has said whether it can carry out requests. The connection and all that waits go on either way.
     Service {
         /// Whether it can.

@@ -48,6 +48,10 @@ pub(super) enum Line {
     Notifications(Option<GroupId>),
     /// Writes and reads of the user's devices.
     Devices,
+    /// Writes and reads of the user's blocks.
+    Blocks,
+    /// Reads of the inbox, of which the last decides whether the edge sends updates.
+    Inbox,
 }
 
 impl Operations {
@@ -84,6 +88,8 @@ impl Operations {
             Request::ReadNotifications(read) => Line::Notifications(read.group.clone()),
             Request::SetQuietHours(_) => Line::Notifications(None),
             Request::RegisterDevice(_) | Request::ReadDevices(_) | Request::RemoveDevice(_) => Line::Devices,
+            Request::SetBlock(_) | Request::ReadBlocks(_) => Line::Blocks,
+            Request::ReadInbox(_) => Line::Inbox,
             _ => return Vec::new(),
         }]
     }
