@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use throng_client::{
-    ChannelId, ClientConfig, DeviceId, From, GroupId, LiveList, NameError, ReadUpTo, SubscribeOptions,
-    TokenError, TokenSource, Trust, UserId, token_fn,
+    ChannelId, ClientConfig, DeviceId, From, GroupId, InboxStart, LiveList, NameError, ReadUpTo,
+    RequestError, SubscribeOptions, TokenError, TokenSource, Trust, UserId, token_fn,
 };
 use throng_client_sqlite::SqliteStore;
 
@@ -189,6 +189,20 @@ impl Client {
     pub fn profile_changes(&self) -> Notices {
         let source = Source::Profiles(self.session.client.profile_changes());
         Notices::new(source, Arc::clone(&self.session))
+    }
+
+    /// Receives the entries of all capped groups after `cursor`; without one, from the beginning or from now. The first
+    /// `receive` opens the inbox.
+    pub fn inbox(&self, cursor: Option<String>, from_beginning: bool) -> Result<Notices, Failure> {
+        let start = match cursor {
+            Some(cursor) => InboxStart::After(cursor.parse().map_err(RequestError::from)?),
+            None if from_beginning => InboxStart::Beginning,
+            None => InboxStart::Now,
+        };
+        Ok(Notices::new(
+            Source::UnopenedInbox(start),
+            Arc::clone(&self.session),
+        ))
     }
 
     /// Opens a live view of a channel. Entries in the local store are available immediately.

@@ -68,6 +68,12 @@ pub enum Command {
     SetActive { active: bool },
     /// Finds the obsolete ones among shown notifications, and reads the badge count. Reply: `Reviewed`, with their indexes.
     ReviewNotifications { shown: Vec<ShownMessage> },
+    /// Creates or finds the direct chat with a user. Reply: `Names`, with its group and its channel.
+    OpenDirect { user: String },
+    /// Blocks or unblocks a user.
+    SetBlock { user: String, blocked: bool },
+    /// Lists the blocked users. Reply: `Names`.
+    Blocked,
 }
 
 /// A command for a group. The reply is `Done` unless another is named.

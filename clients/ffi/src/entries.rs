@@ -102,7 +102,7 @@ impl Entries {
                 up_to,
                 for_good,
             },
-            StreamEvent::Signalled { .. } | StreamEvent::ProfilesChanged { .. } => return None,
+            _ => return None,
         };
         Some(Next { number, event })
     }

@@ -13,7 +13,7 @@ use crate::failure::Failure;
 use crate::log::{EntryPage, Reaction, sorted};
 use crate::notifications::{self, QuietHours};
 use crate::types::{Ack, convert, parse, texts};
-use crate::{devices, members, presence, push};
+use crate::{devices, direct, members, presence, push};
 
 pub(crate) type Outcome = Result<Reply, Failure>;
 
@@ -76,6 +76,9 @@ pub(crate) async fn execute(session: &Session, command: Command) -> Outcome {
             Ok(Reply::Done)
         }
         Command::ReviewNotifications { shown } => push::review(client, shown).await,
+        Command::OpenDirect { user } => direct::open(client, &user).await,
+        Command::SetBlock { user, blocked } => direct::set_block(client, &user, blocked).await,
+        Command::Blocked => direct::blocked(client).await,
     }
 }
 

@@ -10,6 +10,7 @@ mod chat;
 mod client;
 mod command;
 mod devices;
+mod direct;
 mod entries;
 mod execute;
 mod failure;

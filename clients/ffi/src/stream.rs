@@ -3,7 +3,7 @@
 //! A language may drop the result of a call that has already completed here. So a caller passes the number of the last
 //! event that it has received, and gets the latest event again if it has missed that one.
 
-use throng_client::{Event, Position, Update, UserId};
+use throng_client::{Event, InboxEvent, Position, Update, UserId};
 
 use crate::log::LogEntry;
 use crate::types::Place;
@@ -22,10 +22,6 @@ pub struct Received {
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Enum)]
 #[non_exhaustive]
 #[expect(missing_docs, reason = "each variant's comment covers its fields")]
-#[expect(
-    clippy::large_enum_variant,
-    reason = "UniFFI has no boxes, and most events are entries"
-)]
 pub enum StreamEvent {
     /// A subscription's next entry.
     Delivered { entry: LogEntry },
@@ -45,6 +41,30 @@ pub enum StreamEvent {
         groups: Vec<String>,
         all: bool,
     },
+    /// The first event of an inbox: the cluster has accepted its start.
+    InboxOpened,
+    /// The next entry of a channel in an inbox.
+    InboxEntry {
+        group: String,
+        channel: String,
+        entry: LogEntry,
+    },
+    /// A checkpoint that covers exactly an inbox's events so far.
+    InboxCursor { cursor: String },
+    /// A channel delivers nothing after `place` to the inbox: its group is `uncapped`, or the user has lost access.
+    InboxEnded {
+        group: String,
+        channel: String,
+        uncapped: bool,
+        place: Place,
+    },
+    /// A range of a channel in an inbox can no longer be read.
+    InboxGone {
+        group: String,
+        channel: String,
+        after: Place,
+        up_to: Place,
+    },
 }
 
 impl StreamEvent {
@@ -63,6 +83,51 @@ impl StreamEvent {
             Update::Event(Event::Reset { from, to }) => skipped(from, to, false, None),
             Update::Event(Event::Gone { from, to }) => skipped(from, to, true, None),
             Update::Skipped(skip) => skipped(skip.from, skip.to, false, Some(skip.into())),
+            _ => return None,
+        })
+    }
+
+    /// Returns nothing for an event that the bindings do not have.
+    pub(crate) fn of_inbox(event: InboxEvent, me: Option<&UserId>) -> Option<Self> {
+        Some(match event {
+            InboxEvent::Entry {
+                group,
+                channel,
+                epoch,
+                entry,
+                ..
+            } => Self::InboxEntry {
+                group: group.as_str().to_owned(),
+                channel: channel.as_str().to_owned(),
+                entry: LogEntry::new(epoch, entry, me),
+            },
+            InboxEvent::Cursor(cursor) => Self::InboxCursor {
+                cursor: cursor.to_string(),
+            },
+            InboxEvent::Ended {
+                group,
+                channel,
+                uncapped,
+                position,
+                ..
+            } => Self::InboxEnded {
+                group: group.as_str().to_owned(),
+                channel: channel.as_str().to_owned(),
+                uncapped,
+                place: position.into(),
+            },
+            InboxEvent::Gone {
+                group,
+                channel,
+                from,
+                to,
+                ..
+            } => Self::InboxGone {
+                group: group.as_str().to_owned(),
+                channel: channel.as_str().to_owned(),
+                after: from.into(),
+                up_to: to.into(),
+            },
             _ => return None,
         })
     }

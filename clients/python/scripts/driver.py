@@ -123,7 +123,7 @@ def encode(value: Any) -> Any:
         case throng.ChannelUnread():
             return {"channel": value.channel, "unread": value.unread, "mentions": value.mentions}
         case Listed():
-            same = ("group", "channel", "group_title", "title", "unread", "mentions", "badge")
+            same = ("group", "channel", "group_title", "title", "peer", "unread", "mentions", "badge")
             own: dict[str, Any] = {"pinned": value.is_pinned, "draft": value.has_draft, "read_seq": value.read.seq}
             own |= {"level": value.notifications.level, "rule": value.notifications.rule}
             return {name: getattr(value, name) for name in same} | own | {"last_text": value.last and value.last.text}
@@ -256,6 +256,16 @@ class Driver:
                 emit(event="ended", group=group, channel=channel, code=entries.end_reason.code)
 
         self.tasks.create_task(run())
+
+    async def open_direct(self, user: str) -> dict[str, str]:
+        group, channel = await self.client.open_direct(user)
+        return {"group": group, "channel": channel}
+
+    async def inbox(self, name: str, cursor: str | None = None, from_beginning: bool = False) -> None:
+        def show(event: throng.InboxEvent) -> None:
+            emit(event=type(event).__name__.replace("Inbox", "inbox_").lower(), inbox=name, **vars(event))
+
+        self.follow(await self.client.inbox(after=cursor, beginning=from_beginning), show)
 
     async def unsubscribe(self, group: str, channel: str) -> None:
         await self.subscriptions.pop((group, channel)).close()

@@ -7,6 +7,7 @@ requests. See `docs/clients/python.md` for a first program.
 from ._client import Client
 from ._errors import Error
 from ._groups import Fence, GroupChannel, Heading, Member, MemberPage, Profile, ProfileChange, Rights
+from ._inbox import InboxCursor, InboxEnded, InboxEntry, InboxEvent, InboxGone
 from ._messages import (
     Ack,
     BlockVersions,
@@ -63,6 +64,11 @@ __all__ = [
     "GroupUnread",
     "Heading",
     "Hidden",
+    "InboxCursor",
+    "InboxEnded",
+    "InboxEntry",
+    "InboxEvent",
+    "InboxGone",
     "Kind",
     "LastMessage",
     "Listed",

@@ -29,6 +29,7 @@ from ._convert import ffi
 from ._errors import Error, translated
 from ._fork import is_owned, owned
 from ._groups import Fence, GroupChannel, Heading, Member, MemberPage, Profile, ProfileChange, Rights
+from ._inbox import InboxEvent, open_inbox
 from ._messages import Ack, BlockVersions, Expansion, Hidden, Mentions, Page, Place, Quote, Signal
 from ._notifications import (
     ListedDevice,
@@ -229,6 +230,34 @@ class Client:
     async def channels(self, group: str) -> list[str]:
         """Returns the names of `group_channels`."""
         return [one.channel for one in await self.group_channels(group)]
+
+    # Direct chats and the inbox
+
+    async def open_direct(self, user: str) -> tuple[str, str]:
+        """Creates or finds the direct chat with a user, if the app allows it. Returns its group and channel."""
+        group, channel = (await self._request(ffi.Command.OPEN_DIRECT(native_text("user", user)))).names
+        return group, channel
+
+    async def block(self, user: str) -> None:
+        """Blocks a user from opening the direct chat with this one, and from writing in it."""
+        await self._request(ffi.Command.SET_BLOCK(native_text("user", user), True))
+
+    async def unblock(self, user: str) -> None:
+        """Lifts a block."""
+        await self._request(ffi.Command.SET_BLOCK(native_text("user", user), False))
+
+    async def blocked(self) -> list[str]:
+        """Lists the users whom this one has blocked."""
+        return list((await self._request(ffi.Command.BLOCKED())).names)
+
+    async def inbox(self, *, after: str | None = None, beginning: bool = False) -> Stream[InboxEvent]:
+        """Receives every entry of all capped groups: `after` a cursor, or else from the `beginning` or from now.
+
+        Iteration waits through outages, and raises an `Error` if the cursor has become invalid.
+        """
+        cursor = None if after is None else native_text("after", after)
+        with translated():
+            return await open_inbox(self._started().inbox(cursor, native_flag("beginning", beginning)))
 
     # Rights and moderation
 

@@ -140,6 +140,7 @@ def listed(view: _native.ListView, *, include_hidden: bool) -> list[Listed]:
             notifications=effective_level(of.notifications),
             badge=of.badge,
             is_stale=of.is_stale,
+            peer=of.peer,
         )
         for of in view.rows
         if include_hidden or not of.is_hidden

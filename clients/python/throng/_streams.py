@@ -69,7 +69,7 @@ class Entries:
 
 
 class Stream(Generic[T]):
-    """The events since the stream was created. Iterate with `async for`.
+    """Signals, profile changes or the events of an inbox. Iterate with `async for`.
 
     Iteration ends when the stream or the client is closed. `with` closes it on exit.
     """
@@ -84,11 +84,15 @@ class Stream(Generic[T]):
         return self
 
     async def __anext__(self) -> T:
-        found = await self._notices.receive(self._received)
+        return self._convert(await self._receive())
+
+    async def _receive(self) -> Any:
+        with translated():
+            found = await self._notices.receive(self._received)
         if found is None:
             raise StopAsyncIteration
         self._received = found.number
-        return self._convert(found.event)
+        return found.event
 
     def close(self) -> None:
         """Stops listening."""

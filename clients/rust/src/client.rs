@@ -17,9 +17,9 @@ use throng_protocol::session::client::{Answer, Draft, SyncFrom};
 use throng_transport::clock::now_ms;
 use tokio::sync::{mpsc, oneshot};
 
+use crate::calls::CallQueue;
 use crate::driver::{Command, Control, Expiring, Shared};
 use crate::error::{RequestError, SendError};
-use crate::inbox::Inbox;
 use crate::session::Session;
 use crate::store::{LocalStore, StoreError};
 use crate::subscription::{From, Reader, SubscribeOptions, Subscription};
@@ -136,7 +136,7 @@ impl PendingSend {
 /// dropped.
 #[derive(Debug, Clone)]
 pub struct Client {
-    pub(crate) commands: Inbox,
+    pub(crate) commands: CallQueue,
     pub(crate) controls: mpsc::Sender<Control>,
     pub(crate) shared: Arc<Shared>,
     pub(crate) session: Session,

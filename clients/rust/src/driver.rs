@@ -35,11 +35,12 @@ use throng_transport::ClientEndpoint;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
+use crate::calls::CallQueue;
 use crate::chat::Followed;
 use crate::client::{Ack, PendingSend};
 use crate::config::ClientConfig;
 use crate::error::{CloseReason, ConnectError, RequestError};
-use crate::inbox::Inbox;
+use crate::inbox::Inboxes;
 use crate::list_news::{ListNews, Update};
 use crate::profiles::ProfileCache;
 use crate::removals::Removals;
@@ -140,6 +141,7 @@ pub(crate) struct Shared {
     /// Keeps reactions in call order while they wait for the user's name.
     pub(crate) reacting: tokio::sync::Mutex<()>,
     pub(crate) list_news: ListNews,
+    pub(crate) inboxes: Inboxes,
     pub(crate) profiles: ProfileCache,
     pub(crate) removals: Removals,
     pub(crate) progress: Arc<Progress>,
@@ -232,7 +234,7 @@ pub(crate) struct Driver {
     machine: ClientMachine,
     epoch: Instant,
     random: StdRng,
-    commands: Inbox,
+    commands: CallQueue,
     controls: mpsc::Receiver<Control>,
     shared: Arc<Shared>,
     watched: Watched,
@@ -276,7 +278,7 @@ impl Driver {
     pub(crate) fn new(
         config: ClientConfig,
         endpoint: Arc<ClientEndpoint>,
-        commands: Inbox,
+        commands: CallQueue,
         controls: mpsc::Receiver<Control>,
         shared: Arc<Shared>,
         watched: Watched,
@@ -396,6 +398,7 @@ impl Driver {
         self.shared.signals.close();
         self.shared.list_news.close();
         self.shared.profiles.close();
+        self.shared.inboxes.session_changed();
     }
 
     fn now_ms(&self) -> u64 {
@@ -492,6 +495,7 @@ impl Driver {
             ClientEvent::ListNews(news) => self.shared.list_updated(Update::News(news)),
             ClientEvent::ListRead(read) => self.shared.list_updated(Update::Read(read)),
             ClientEvent::ProfilesChanged(changed) => self.shared.profiles.changed(changed),
+            ClientEvent::InboxNews(news) => self.shared.inboxes.push(&news),
             ClientEvent::Service {
                 serves,
                 reason,
@@ -529,6 +533,7 @@ impl Driver {
         });
         if self.ever_welcomed {
             self.shared.profiles.reconnected();
+            self.shared.inboxes.session_changed();
         }
         self.ever_welcomed = true;
         self.shared.list_updated(Update::Changed);

@@ -1,14 +1,23 @@
 //! Error types.
 
+use std::time::Duration;
+
 use throng_protocol::code::{Class, Code};
 use throng_protocol::ids::NameError;
+use throng_protocol::inbox::InvalidCursor;
 use throng_protocol::limits::BODY_BYTES_MAX;
 use throng_protocol::message;
-use throng_protocol::session::client::{CommandError, RequestError as MachineError};
+use throng_protocol::session::client::{CommandError, LIMITED_WAIT_MS_MAX, RequestError as MachineError};
 
 /// The text of a deadline without a server error. It identifies that case: the struct is frozen, and applications
 /// recognise a client that gave up by the absence of a code.
 const TIMED_OUT: &str = "request timed out";
+
+/// The pause after a temporary failure. Most attempts have already waited for the request deadline.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+
+/// The pause after a rate limit that has outlasted the request deadline. A client never waits longer for one (RL-8.2-S1).
+const RETRY_LIMITED_AFTER: Duration = Duration::from_millis(LIMITED_WAIT_MS_MAX as u64);
 
 /// A request has failed, after all retries.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -41,6 +50,14 @@ impl RequestError {
             (None, 0, _) if self.text == TIMED_OUT => Code::Timeout.name(),
             (None, 0, _) => "local",
             (None, _, _) => "unknown",
+        }
+    }
+
+    /// The pause before a live view repeats the request; `None` if the error is final.
+    pub(crate) fn retry_pause(&self) -> Option<Duration> {
+        match self.code {
+            Some(Code::RateLimited) => Some(RETRY_LIMITED_AFTER),
+            _ => (self.class == Class::Retryable).then_some(RETRY_AFTER),
         }
     }
 
@@ -135,6 +152,12 @@ impl From<CommandError> for RequestError {
 
 impl From<NameError> for RequestError {
     fn from(error: NameError) -> Self {
+        Self::refused(Code::InvalidField, error.to_string())
+    }
+}
+
+impl From<InvalidCursor> for RequestError {
+    fn from(error: InvalidCursor) -> Self {
         Self::refused(Code::InvalidField, error.to_string())
     }
 }

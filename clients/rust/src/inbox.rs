@@ -1,182 +1,150 @@
-//! The FIFO queue of calls from client handles to the driver.
-//!
-//! A bounded channel would lose call order: callers that wait for capacity enqueue whenever their task is next
-//! scheduled. Here a call is enqueued before its first await, so the order holds across tasks, and a slow task cannot
-//! delay another task's call.
+//! Message-driven delivery: the entries of all capped groups and direct chats in one stream, without subscriptions.
 
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use throng_protocol::vec_map::VecMap;
-use tokio::sync::Notify;
+use throng_protocol::inbox::{InboxEvent, InboxStart, Receiver, Step};
+use throng_protocol::message::{Asked, InboxNews, Message, ReadInbox};
+use throng_protocol::session::client::Answer;
+use tokio::sync::{Notify, oneshot};
+use tokio::time::Instant;
 
+use crate::calls::CallSlot;
+use crate::client::Client;
 use crate::driver::Command;
+use crate::error::RequestError;
 
-/// Calls kept though their callers are gone. A message outlives the future that sent it; but an application that gives up
-/// on a client without a session, again and again, must not fill its memory. As many as the default `requests_max`.
-const LEFT_MAX: usize = 1_024;
-
-/// The queue between the handles of a client and its driver.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct Inbox(Arc<Shared>);
-
-#[derive(Debug, Default)]
-struct Shared {
-    calls: Mutex<Calls>,
-    came: Notify,
-}
-
-#[derive(Debug, Default)]
-struct Calls {
-    /// By the order of the calls: as many as there are callers, and those that were left.
-    waiting: VecMap<u64, Call>,
-    last: u64,
-    left: usize,
-    closed: bool,
+/// The entries of the user's capped groups and direct chats: each once, and in order within its channel.
+///
+/// It fetches only while [`Self::next`] is awaited, so a slow consumer needs bounded memory and delays nothing else. It
+/// holds a clone of the client.
+#[derive(Debug)]
+pub struct Inbox {
+    client: Client,
+    stream: Arc<Stream>,
+    /// The request in flight, which outlives a cancelled `next`.
+    pending: Option<(CallSlot, oneshot::Receiver<Result<Answer, RequestError>>)>,
+    retry_at: Option<Instant>,
 }
 
 #[derive(Debug)]
-struct Call {
-    command: Command,
-    /// Its caller is gone.
-    left: bool,
+struct Stream {
+    receiver: Mutex<Receiver>,
+    changed: Notify,
 }
 
-/// The place of a call whose caller waits for the answer.
-#[derive(Debug)]
-pub(crate) struct CallSlot {
-    inbox: Inbox,
-    number: u64,
-}
+/// The driver's ends of a client's open inboxes.
+#[derive(Debug, Default)]
+pub(crate) struct Inboxes(Mutex<Vec<Arc<Stream>>>);
 
-impl Drop for CallSlot {
-    fn drop(&mut self) {
-        let mut calls = self.inbox.0.calls.lock();
-        // Taken already, most of the time.
-        let given_up = calls.leave(self.number);
-        drop(calls);
-        drop(given_up);
-    }
-}
-
-impl Calls {
-    fn add(&mut self, command: Command, left: bool) -> u64 {
-        self.last += 1;
-        self.left += usize::from(left);
-        self.waiting.insert(self.last, Call { command, left });
-        self.last
-    }
-
-    /// The caller is gone: the call stays if there is room for it.
-    fn leave(&mut self, number: u64) -> Option<Call> {
-        if self.left >= LEFT_MAX {
-            return self.waiting.remove(&number);
-        }
-        let call = self.waiting.get_mut(&number)?;
-        call.left = true;
-        self.left += 1;
-        None
+impl Client {
+    /// Opens the user's inbox, and returns after the cluster's first response. A client can have several, and each is
+    /// independent of the others and of subscriptions.
+    ///
+    /// Fails with `InvalidField` for a cursor of another user or cluster, or from before a disaster recovery.
+    pub async fn inbox(&self, start: InboxStart) -> Result<Inbox, RequestError> {
+        let stream = Arc::new(Stream {
+            receiver: Mutex::new(Receiver::new(start)),
+            changed: Notify::new(),
+        });
+        self.shared.inboxes.0.lock().push(Arc::clone(&stream));
+        let mut inbox = Inbox {
+            client: self.clone(),
+            stream,
+            pending: None,
+            retry_at: None,
+        };
+        inbox.step()?;
+        inbox.complete().await?;
+        Ok(inbox)
     }
 }
 
 impl Inbox {
-    /// Puts a call after those that began before; `None` if the driver has ended.
-    pub(crate) fn call(&self, command: Command) -> Option<CallSlot> {
-        let mut calls = self.0.calls.lock();
-        if calls.closed {
-            return None;
-        }
-        let number = calls.add(command, false);
-        drop(calls);
-        self.0.came.notify_one();
-        let inbox = self.clone();
-        Some(CallSlot { inbox, number })
-    }
-
-    /// Leaves a command that nobody waits for, if there is room for it.
-    pub(crate) fn leave(&self, command: Command) {
-        let mut calls = self.0.calls.lock();
-        if !calls.closed && calls.left < LEFT_MAX {
-            calls.add(command, true);
-            drop(calls);
-            self.0.came.notify_one();
-        }
-    }
-
-    /// The call that began first. Cancel-safe; for one driver.
-    pub(crate) async fn next(&self) -> Command {
+    /// Waits for the next event; while offline, rate-limited or during an outage, it keeps waiting. An error is final:
+    /// the client is closed, or the cursor has become invalid. Cancel-safe.
+    pub async fn next(&mut self) -> Result<InboxEvent, RequestError> {
         loop {
-            if let Some(command) = self.take() {
-                return command;
+            if let Err(error) = self.complete().await {
+                self.retry_at = Some(Instant::now() + error.retry_pause().ok_or(error)?);
             }
-            self.0.came.notified().await;
+            if let Some(at) = self.retry_at {
+                tokio::time::sleep_until(at).await;
+                self.retry_at = None;
+            }
+            if let Some(event) = self.step()? {
+                return Ok(event);
+            }
+            if self.pending.is_none() {
+                self.stream.changed.notified().await;
+            }
         }
     }
 
-    /// The call that began first, if one waits.
-    pub(crate) fn take(&self) -> Option<Command> {
-        let mut calls = self.0.calls.lock();
-        let (_, call) = calls.waiting.pop_first()?;
-        calls.left -= usize::from(call.left);
-        Some(call.command)
+    /// Returns the receiver's next event, or starts its next request.
+    fn step(&mut self) -> Result<Option<InboxEvent>, RequestError> {
+        let asked = match self.stream.receiver.lock().poll() {
+            None => return Ok(None),
+            Some(Step::Event(event)) => return Ok(Some(event)),
+            Some(Step::Read(read)) => Asked::from(read),
+            Some(Step::Sync(sync)) => Asked::from(sync),
+        };
+        let (reply, response) = oneshot::channel();
+        let slot = self.client.commands.call(Command::Ask { asked, reply });
+        self.pending = Some((slot.ok_or_else(RequestError::closed)?, response));
+        Ok(None)
     }
 
-    /// Takes no more calls, and drops those that wait: their callers learn that the client is closed.
-    pub(crate) fn close(&self) {
-        let mut calls = self.0.calls.lock();
-        calls.closed = true;
-        let waiting = std::mem::take(&mut calls.waiting);
-        drop(calls);
-        drop(waiting);
+    /// Waits for the request in flight, if any, and passes its outcome to the receiver.
+    async fn complete(&mut self) -> Result<(), RequestError> {
+        let Some((_, response)) = &mut self.pending else {
+            return Ok(());
+        };
+        let outcome = response.await;
+        self.pending = None;
+        let mut receiver = self.stream.receiver.lock();
+        match outcome {
+            Ok(Ok(Answer::Other(Message::Inbox(inbox)))) => receiver.handle_inbox(inbox),
+            Ok(Ok(Answer::Page(page))) => receiver.handle_page(page),
+            Ok(Err(error)) => {
+                if !error.code.is_some_and(|code| receiver.handle_refusal(code)) {
+                    return Err(error);
+                }
+            }
+            _ => return Err(RequestError::closed()),
+        }
+        Ok(())
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use throng_protocol::ids::{ChannelId, GroupId};
-
-    use super::*;
-
-    fn command(id: u64) -> Command {
-        let key = (GroupId::new("g").unwrap(), ChannelId::new("c").unwrap());
-        Command::Unsubscribe { key, id }
-    }
-
-    async fn next(inbox: &Inbox) -> u64 {
-        match inbox.next().await {
-            Command::Unsubscribe { id, .. } => id,
-            other => panic!("{other:?}"),
+impl Drop for Inbox {
+    fn drop(&mut self) {
+        let mut streams = self.client.shared.inboxes.0.lock();
+        streams.retain(|stream| !Arc::ptr_eq(stream, &self.stream));
+        // Stops the updates. Queued under the lock, so that it precedes the read of the next inbox.
+        if streams.is_empty() {
+            let (asked, reply) = (ReadInbox::default().into(), oneshot::channel().0);
+            self.client.commands.leave(Command::Internal { asked, reply });
         }
     }
+}
 
-    #[tokio::test]
-    async fn calls_come_in_their_order_however_many_wait() {
-        let inbox = Inbox::default();
-        let places: Vec<_> = (0..1_000).map(|id| inbox.call(command(id))).collect();
-        for id in 0..1_000 {
-            assert_eq!(next(&inbox).await, id);
-        }
-        drop(places);
-        let later = inbox.clone();
-        let waits = tokio::spawn(async move { next(&later).await });
-        tokio::task::yield_now().await;
-        let _place = inbox.call(command(1_000));
-        assert_eq!(waits.await.unwrap(), 1_000);
+impl Inboxes {
+    pub(crate) fn push(&self, news: &InboxNews) {
+        self.update(&|receiver| receiver.handle_news(news.clone()));
     }
 
-    #[tokio::test]
-    async fn of_calls_that_were_left_only_so_many_are_kept() {
-        let inbox = Inbox::default();
-        let kept = LEFT_MAX as u64;
-        (0..kept + 5).for_each(|id| drop(inbox.call(command(id))));
-        inbox.leave(command(kept + 6));
-        let _waits = inbox.call(command(kept + 7));
-        for id in (0..kept).chain([kept + 7]) {
-            assert_eq!(next(&inbox).await, id);
+    /// Makes each inbox read again: to resume on a new session, or to find that the client is closed.
+    pub(crate) fn session_changed(&self) {
+        self.update(&Receiver::handle_reconnect);
+    }
+
+    fn update(&self, change: &dyn Fn(&mut Receiver)) {
+        // A wake-up can call into another language, which may be waiting for the lock to drop an inbox.
+        let streams = self.0.lock().clone();
+        for stream in &streams {
+            change(&mut stream.receiver.lock());
+            stream.changed.notify_one();
         }
-        inbox.leave(command(0));
-        assert_eq!(next(&inbox).await, 0, "there is room again");
-        inbox.close();
-        assert!(inbox.call(command(1)).is_none());
     }
 }

@@ -19,11 +19,13 @@
 
 mod absence;
 mod address;
+mod calls;
 mod channels;
 mod chat;
 mod client;
 mod config;
 mod devices;
+mod direct;
 mod driver;
 mod error;
 mod groups;
@@ -61,6 +63,7 @@ pub use config::{ClientConfig, StaticToken, TokenError, TokenSource, token_fn};
 pub use error::{CloseReason, ConnectError, RequestError, SendError};
 pub use groups::Groups;
 pub use hidden::Hidden;
+pub use inbox::Inbox;
 pub use live_list::{ListItem, LiveList};
 pub use members::{Member, MemberPage, MemberQuery};
 pub use mentions::Mentioned;
@@ -87,6 +90,7 @@ pub use throng_protocol::ids::{
     ChannelId, ChannelNumber, ClientMessageId, DeviceId, Epoch, GroupId, MessageId, NameError, Position,
     RoleId, Seq, Ts, UserGroupId, UserId, UserNumber,
 };
+pub use throng_protocol::inbox::{InboxCursor, InboxEvent, InboxStart, InvalidCursor};
 pub use throng_protocol::listing::{LastContent, LastMessage, ListRow};
 pub use throng_protocol::message::{
     Anchor, Direction, Entry, EntryKind, GroupTotal, Hole, ListedChannel, Mentions, Place, Qualities, Quote,

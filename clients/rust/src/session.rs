@@ -8,11 +8,11 @@ use throng_transport::ClientEndpoint;
 use tokio::sync::{mpsc, watch};
 
 use crate::address::Address;
+use crate::calls::CallQueue;
 use crate::client::Client;
 use crate::config::ClientConfig;
 use crate::driver::{Driver, Shared};
 use crate::error::{CloseReason, ConnectError};
-use crate::inbox::Inbox;
 use crate::rate_limit::RateLimit;
 
 /// Controls on their way to the driver: few, and each is handled at once.
@@ -144,7 +144,7 @@ impl Client {
                 Arc::new(endpoint.map_err(|error| ConnectError::Socket(error.to_string()))?)
             }
         };
-        let commands = Inbox::default();
+        let commands = CallQueue::default();
         let (controls, control_queue) = mpsc::channel(CONTROLS_MAX);
         let (watched, session) = watched();
         let shared = Arc::new(Shared::default());

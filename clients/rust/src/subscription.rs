@@ -17,9 +17,9 @@ use throng_protocol::session::client::Audience;
 use throng_protocol::timeline::Skip;
 use tokio::sync::{Notify, mpsc, watch};
 
+use crate::calls::CallQueue;
 use crate::driver::Command;
 use crate::error::RequestError;
-use crate::inbox::Inbox;
 
 /// The starting point of a subscription.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -281,7 +281,7 @@ pub struct Subscription {
     pub(crate) consumed: Consumed,
     pub(crate) room: Arc<Room>,
     pub(crate) progress: Arc<Progress>,
-    pub(crate) commands: Inbox,
+    pub(crate) commands: CallQueue,
     pub(crate) reset: Option<(Position, Position)>,
     pub(crate) ended: Option<RequestError>,
 }
@@ -488,7 +488,7 @@ mod tests {
             consumed: Arc::default(),
             room: Arc::default(),
             progress: Arc::default(),
-            commands: Inbox::default(),
+            commands: CallQueue::default(),
             reset: None,
             ended: None,
         };

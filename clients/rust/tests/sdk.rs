@@ -12,6 +12,8 @@ mod calls;
 mod devices;
 #[path = "sdk/hot.rs"]
 mod hot;
+#[path = "sdk/inbox.rs"]
+mod inbox;
 #[path = "sdk/lists.rs"]
 mod lists;
 #[path = "sdk/moves.rs"]

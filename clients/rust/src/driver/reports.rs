@@ -287,7 +287,7 @@ impl Driver {
 
     /// `false` if the machine has no room.
     fn report(&mut self, key: &Key, mut read: ReadUpTo) -> bool {
-        // Positions bypass the inbox. One must neither overtake an earlier mark as unread that waits there, nor follow a later one.
+        // Positions bypass the call queue. One must neither overtake an earlier mark as unread that waits there, nor follow a later one.
         // A mark is noted before it is queued, so a position that is still current after both steps is later than every mark taken.
         loop {
             self.take_commands();

@@ -1,6 +1,8 @@
 //! A server in memory: one log per channel, any number of edges in front of it, and faults on
 //! demand. Speaks the protocol over the real transport.
 
+#[path = "server/inbox.rs"]
+mod inbox;
 #[path = "server/skips.rs"]
 mod skips;
 
@@ -59,10 +61,16 @@ pub struct World {
     pub list_requests: Mutex<Vec<ReadList>>,
     /// Unless it is 0, reads of the list are refused as above the budget, with this wait.
     pub lists_limited_ms: AtomicU32,
+    /// While set, lists are a page of capped groups with `more`.
+    pub pages_lists: AtomicBool,
     /// While it is set, reads of the list are refused as unavailable.
     pub refuses_lists: AtomicBool,
     /// The same for reads of hidden messages.
     pub refuses_hidden: AtomicBool,
+    /// The error for reads of the inbox.
+    pub refuses_inbox: Mutex<Option<Code>>,
+    /// The `live` of each of those reads.
+    pub inbox_reads: watch::Sender<Vec<bool>>,
     /// Whether edges send `Capabilities`; without, they are of an older release.
     pub has_capabilities: AtomicBool,
     /// Display names and titles, by the name of the user, group or channel. A channel without one is unknown.
@@ -101,7 +109,10 @@ impl World {
             list_reads: watch::Sender::new(0),
             list_requests: Mutex::default(),
             lists_limited_ms: AtomicU32::new(0),
+            pages_lists: AtomicBool::new(false),
             refuses_hidden: AtomicBool::new(false),
+            refuses_inbox: Mutex::default(),
+            inbox_reads: watch::Sender::default(),
             refuses_lists: AtomicBool::new(false),
             has_capabilities: AtomicBool::new(false),
             display_names: Mutex::default(),
@@ -422,10 +433,7 @@ impl Connection {
                 let prev = self.prev(&m);
                 self.page(m.request, m.group, m.channel, prev, m.ts).await;
             }
-            Message::Sync(m) => {
-                self.page(m.request, m.group, m.channel, m.position.seq, m.ts)
-                    .await;
-            }
+            Message::Sync(m) => self.sync(m).await,
             Message::Kick(m) => self.fenced(m.request, m.user, None).await,
             Message::Mute(m) => self.fenced(m.request, m.user, Some(m.until_ms)).await,
             Message::Join(Join { request, .. }) => {
@@ -442,6 +450,7 @@ impl Connection {
             | Message::Unsubscribe(Unsubscribe { request, .. }) => self.answer(Done { request }).await,
             Message::MarkRead(m) => self.mark_read(m).await,
             Message::ReadList(m) => self.list(m).await,
+            Message::ReadInbox(m) => self.answer(self.world.inbox(&m)).await,
             Message::ReadHidden(m) => self.hidden(m).await,
             Message::ReadMessages(m) => self.messages(m).await,
             Message::Changes(m) => self.changes(m).await,
@@ -457,6 +466,14 @@ impl Connection {
             Some(response) => self.answer(response).await,
             None => panic!("the client sent {message:?}"),
         }
+    }
+
+    async fn sync(&mut self, m: Sync) {
+        if self.world.is_out() {
+            return self.answer(Error::new(m.request, Code::NotMember, "out")).await;
+        }
+        self.page(m.request, m.group, m.channel, m.position.seq, m.ts)
+            .await;
     }
 
     async fn set_activity(&mut self, set: SetActivity) {
@@ -589,16 +606,20 @@ impl Connection {
             draft: false,
             last: None,
         };
+        let mut group = ListGroup::new(group, false, vec![row]);
+        group.capped = self.world.pages_lists.load(Ordering::SeqCst);
         self.answer(List {
             request,
             version: Bytes::from_static(b"1"),
             now_s: 0,
             others: false,
             all: Vec::new(),
-            groups: vec![ListGroup::new(group, false, vec![row])],
-            more: false,
+            more: group.capped,
+            groups: vec![group],
             truncated: false,
             partial: false,
+            removed: Vec::new(),
+            reset: false,
         })
         .await;
     }

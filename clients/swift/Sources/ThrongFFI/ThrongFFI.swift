@@ -1289,6 +1289,12 @@ public protocol ClientProtocol: AnyObject, Sendable {
     func hasRead(group: String, channel: String, place: Place) throws 
     
     /**
+     * Receives the entries of all capped groups after `cursor`; without one, from the beginning or from now. The first
+     * `receive` opens the inbox.
+     */
+    func inbox(cursor: String?, fromBeginning: Bool) throws  -> Notices
+    
+    /**
      * Migrates the connection. Call it when the operating system reports a network change.
      */
     func networkChanged() async throws 
@@ -1563,6 +1569,20 @@ open func hasRead(group: String, channel: String, place: Place)throws   {try rus
         FfiConverterTypePlace_lower(place),$0
     )
 }
+}
+    
+    /**
+     * Receives the entries of all capped groups after `cursor`; without one, from the beginning or from now. The first
+     * `receive` opens the inbox.
+     */
+open func inbox(cursor: String?, fromBeginning: Bool)throws  -> Notices  {
+    return try  FfiConverterTypeNotices_lift(try rustCallWithError(FfiConverterTypeFailure_lift) {
+    uniffi_throng_ffi_fn_method_client_inbox(
+            self.uniffiCloneHandle(),
+        FfiConverterOptionString.lower(cursor),
+        FfiConverterBool.lower(fromBeginning),$0
+    )
+})
 }
     
     /**
@@ -2044,7 +2064,7 @@ public func FfiConverterTypeEntries_lower(_ value: Entries) -> UInt64 {
 
 
 /**
- * A client's incoming signals, or its profile changes, for one reader.
+ * A client's incoming signals, its profile changes or its inbox, for one reader.
  */
 public protocol NoticesProtocol: AnyObject, Sendable {
     
@@ -2054,14 +2074,14 @@ public protocol NoticesProtocol: AnyObject, Sendable {
     func end() 
     
     /**
-     * Returns the event after number `received` (0 at first), or nothing once the stream or the client is closed.
-     * Cancel-safe.
+     * Returns the event after number `received` (0 at first), or nothing once the stream or the client is closed. Only an
+     * inbox can fail. Cancel-safe.
      */
-    func receive(received: UInt64) async  -> Received?
+    func receive(received: UInt64) async throws  -> Received?
     
 }
 /**
- * A client's incoming signals, or its profile changes, for one reader.
+ * A client's incoming signals, its profile changes or its inbox, for one reader.
  */
 open class Notices: NoticesProtocol, @unchecked Sendable {
     fileprivate let handle: UInt64
@@ -2127,12 +2147,12 @@ open func end()  {try! rustCall() {
 }
     
     /**
-     * Returns the event after number `received` (0 at first), or nothing once the stream or the client is closed.
-     * Cancel-safe.
+     * Returns the event after number `received` (0 at first), or nothing once the stream or the client is closed. Only an
+     * inbox can fail. Cancel-safe.
      */
-open func receive(received: UInt64)async  -> Received?  {
+open func receive(received: UInt64)async throws  -> Received?  {
     return
-        try!  await uniffiRustCallAsync(
+        try  await uniffiRustCallAsync(
             rustFutureFunc: {
                 uniffi_throng_ffi_fn_method_notices_receive(
                     self.uniffiCloneHandle(),
@@ -2143,8 +2163,7 @@ open func receive(received: UInt64)async  -> Received?  {
             completeFunc: ffi_throng_ffi_rust_future_complete_rust_buffer,
             freeFunc: ffi_throng_ffi_rust_future_free_rust_buffer,
             liftFunc: FfiConverterOptionTypeReceived.lift,
-            errorHandler: nil
-            
+            errorHandler: FfiConverterTypeFailure_lift
         )
 }
     
@@ -4268,6 +4287,10 @@ public struct ListRow: Equatable, Hashable {
      * Whether a shard is down, so that the row has its last known values, or none.
      */
     public let isStale: Bool
+    /**
+     * The other user, if this is a direct chat.
+     */
+    public let peer: String?
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
@@ -4319,7 +4342,10 @@ public struct ListRow: Equatable, Hashable {
          */badge: UInt64, 
         /**
          * Whether a shard is down, so that the row has its last known values, or none.
-         */isStale: Bool) {
+         */isStale: Bool, 
+        /**
+         * The other user, if this is a direct chat.
+         */peer: String?) {
         self.group = group
         self.channel = channel
         self.groupTitle = groupTitle
@@ -4336,6 +4362,7 @@ public struct ListRow: Equatable, Hashable {
         self.notifications = notifications
         self.badge = badge
         self.isStale = isStale
+        self.peer = peer
     }
 
     
@@ -4369,7 +4396,8 @@ public struct FfiConverterTypeListRow: FfiConverterRustBuffer {
                 last: FfiConverterOptionTypePreview.read(from: &buf), 
                 notifications: FfiConverterTypeEffectiveLevel.read(from: &buf), 
                 badge: FfiConverterUInt64.read(from: &buf), 
-                isStale: FfiConverterBool.read(from: &buf)
+                isStale: FfiConverterBool.read(from: &buf), 
+                peer: FfiConverterOptionString.read(from: &buf)
         )
     }
 
@@ -4390,6 +4418,7 @@ public struct FfiConverterTypeListRow: FfiConverterRustBuffer {
         FfiConverterTypeEffectiveLevel.write(value.notifications, into: &buf)
         FfiConverterUInt64.write(value.badge, into: &buf)
         FfiConverterBool.write(value.isStale, into: &buf)
+        FfiConverterOptionString.write(value.peer, into: &buf)
     }
 }
 
@@ -7964,6 +7993,20 @@ public enum Command: Equatable, Hashable {
      */
     case reviewNotifications(shown: [ShownMessage]
     )
+    /**
+     * Creates or finds the direct chat with a user. Reply: `Names`, with its group and its channel.
+     */
+    case openDirect(user: String
+    )
+    /**
+     * Blocks or unblocks a user.
+     */
+    case setBlock(user: String, blocked: Bool
+    )
+    /**
+     * Lists the blocked users. Reply: `Names`.
+     */
+    case blocked
 
 
 
@@ -8027,6 +8070,14 @@ public struct FfiConverterTypeCommand: FfiConverterRustBuffer {
         
         case 16: return .reviewNotifications(shown: try FfiConverterSequenceTypeShownMessage.read(from: &buf)
         )
+        
+        case 17: return .openDirect(user: try FfiConverterString.read(from: &buf)
+        )
+        
+        case 18: return .setBlock(user: try FfiConverterString.read(from: &buf), blocked: try FfiConverterBool.read(from: &buf)
+        )
+        
+        case 19: return .blocked
         
         default: throw UniffiInternalError.unexpectedEnumCase
         }
@@ -8120,6 +8171,21 @@ public struct FfiConverterTypeCommand: FfiConverterRustBuffer {
             writeInt(&buf, Int32(16))
             FfiConverterSequenceTypeShownMessage.write(shown, into: &buf)
             
+        
+        case let .openDirect(user):
+            writeInt(&buf, Int32(17))
+            FfiConverterString.write(user, into: &buf)
+            
+        
+        case let .setBlock(user,blocked):
+            writeInt(&buf, Int32(18))
+            FfiConverterString.write(user, into: &buf)
+            FfiConverterBool.write(blocked, into: &buf)
+            
+        
+        case .blocked:
+            writeInt(&buf, Int32(19))
+        
         }
     }
 }
@@ -10328,6 +10394,30 @@ public enum StreamEvent: Equatable, Hashable {
      */
     case profilesChanged(users: [String], groups: [String], all: Bool
     )
+    /**
+     * The first event of an inbox: the cluster has accepted its start.
+     */
+    case inboxOpened
+    /**
+     * The next entry of a channel in an inbox.
+     */
+    case inboxEntry(group: String, channel: String, entry: LogEntry
+    )
+    /**
+     * A checkpoint that covers exactly an inbox's events so far.
+     */
+    case inboxCursor(cursor: String
+    )
+    /**
+     * A channel delivers nothing after `place` to the inbox: its group is `uncapped`, or the user has lost access.
+     */
+    case inboxEnded(group: String, channel: String, uncapped: Bool, place: Place
+    )
+    /**
+     * A range of a channel in an inbox can no longer be read.
+     */
+    case inboxGone(group: String, channel: String, after: Place, upTo: Place
+    )
 
 
 
@@ -10361,6 +10451,20 @@ public struct FfiConverterTypeStreamEvent: FfiConverterRustBuffer {
         case 4: return .profilesChanged(users: try FfiConverterSequenceString.read(from: &buf), groups: try FfiConverterSequenceString.read(from: &buf), all: try FfiConverterBool.read(from: &buf)
         )
         
+        case 5: return .inboxOpened
+        
+        case 6: return .inboxEntry(group: try FfiConverterString.read(from: &buf), channel: try FfiConverterString.read(from: &buf), entry: try FfiConverterTypeLogEntry.read(from: &buf)
+        )
+        
+        case 7: return .inboxCursor(cursor: try FfiConverterString.read(from: &buf)
+        )
+        
+        case 8: return .inboxEnded(group: try FfiConverterString.read(from: &buf), channel: try FfiConverterString.read(from: &buf), uncapped: try FfiConverterBool.read(from: &buf), place: try FfiConverterTypePlace.read(from: &buf)
+        )
+        
+        case 9: return .inboxGone(group: try FfiConverterString.read(from: &buf), channel: try FfiConverterString.read(from: &buf), after: try FfiConverterTypePlace.read(from: &buf), upTo: try FfiConverterTypePlace.read(from: &buf)
+        )
+        
         default: throw UniffiInternalError.unexpectedEnumCase
         }
     }
@@ -10392,6 +10496,38 @@ public struct FfiConverterTypeStreamEvent: FfiConverterRustBuffer {
             FfiConverterSequenceString.write(users, into: &buf)
             FfiConverterSequenceString.write(groups, into: &buf)
             FfiConverterBool.write(all, into: &buf)
+            
+        
+        case .inboxOpened:
+            writeInt(&buf, Int32(5))
+        
+        
+        case let .inboxEntry(group,channel,entry):
+            writeInt(&buf, Int32(6))
+            FfiConverterString.write(group, into: &buf)
+            FfiConverterString.write(channel, into: &buf)
+            FfiConverterTypeLogEntry.write(entry, into: &buf)
+            
+        
+        case let .inboxCursor(cursor):
+            writeInt(&buf, Int32(7))
+            FfiConverterString.write(cursor, into: &buf)
+            
+        
+        case let .inboxEnded(group,channel,uncapped,place):
+            writeInt(&buf, Int32(8))
+            FfiConverterString.write(group, into: &buf)
+            FfiConverterString.write(channel, into: &buf)
+            FfiConverterBool.write(uncapped, into: &buf)
+            FfiConverterTypePlace.write(place, into: &buf)
+            
+        
+        case let .inboxGone(group,channel,after,upTo):
+            writeInt(&buf, Int32(9))
+            FfiConverterString.write(group, into: &buf)
+            FfiConverterString.write(channel, into: &buf)
+            FfiConverterTypePlace.write(after, into: &buf)
+            FfiConverterTypePlace.write(upTo, into: &buf)
             
         }
     }
@@ -11655,6 +11791,9 @@ private let initializationResult: InitializationResult = {
     if (uniffi_throng_ffi_checksum_method_client_has_read() != 15459) {
         return InitializationResult.apiChecksumMismatch
     }
+    if (uniffi_throng_ffi_checksum_method_client_inbox() != 46657) {
+        return InitializationResult.apiChecksumMismatch
+    }
     if (uniffi_throng_ffi_checksum_method_client_network_changed() != 43228) {
         return InitializationResult.apiChecksumMismatch
     }
@@ -11715,7 +11854,7 @@ private let initializationResult: InitializationResult = {
     if (uniffi_throng_ffi_checksum_method_notices_end() != 38667) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_notices_receive() != 57442) {
+    if (uniffi_throng_ffi_checksum_method_notices_receive() != 18525) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_throng_ffi_checksum_method_subscriber_open() != 13427) {

@@ -429,6 +429,11 @@ void uniffi_throng_ffi_fn_method_client_has_done(uint64_t ptr, RustBuffer group,
 void uniffi_throng_ffi_fn_method_client_has_read(uint64_t ptr, RustBuffer group, RustBuffer channel, RustBuffer place, RustCallStatus *_Nonnull out_status
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_INBOX
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_INBOX
+uint64_t uniffi_throng_ffi_fn_method_client_inbox(uint64_t ptr, RustBuffer cursor, int8_t from_beginning, RustCallStatus *_Nonnull out_status
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_NETWORK_CHANGED
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_NETWORK_CHANGED
 uint64_t uniffi_throng_ffi_fn_method_client_network_changed(uint64_t ptr
@@ -1063,6 +1068,12 @@ uint16_t uniffi_throng_ffi_checksum_method_client_has_done(void
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_HAS_READ
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_HAS_READ
 uint16_t uniffi_throng_ffi_checksum_method_client_has_read(void
+    
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_INBOX
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_INBOX
+uint16_t uniffi_throng_ffi_checksum_method_client_inbox(void
     
 );
 #endif

@@ -1,4 +1,4 @@
-//! The check of an SDK's example bot.
+//! The checks of the example bots.
 
 use std::path::Path;
 use std::process::Command;
@@ -16,13 +16,56 @@ use crate::stage::Stage;
 /// How long the check may take on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Starts a bot, given without its arguments, and mentions it.
-pub async fn answers_a_mention(stage: &Stage, bot: Command) {
+fn una(stage: &Stage) -> Client {
     let trust = Trust::ca_file(Path::new(&stage.ca)).expect("the CA");
     let token = Arc::new(StaticToken(stage.token("una")));
     let device = DeviceId::new("test").expect("a name");
     let config = ClientConfig::new(vec![stage.edge.clone()], trust, token, device);
-    let una = Client::start(config).expect("a client");
+    Client::start(config).expect("a client")
+}
+
+/// Starts the bot of docs/direct-chats.md, given without its arguments, kills it and starts it again.
+pub async fn echoes_across_a_restart(stage: &Stage, mut bot: Command) {
+    bot.args([&stage.edge, &stage.ca, &stage.token("echo")]);
+    bot.current_dir(stage.folder());
+    let (una, echo) = (una(stage), UserId::new("echo").expect("a name"));
+    stage.call("PUT", "direct/una/echo", &serde_json::json!({}));
+    let (group, channel) = una.open_direct(&echo).await.expect("the chat");
+    let mut entries = una
+        .subscribe(&group, &channel, From::Head)
+        .await
+        .expect("entries");
+    let mut next_echo = async || loop {
+        let entry = tokio::time::timeout(TIMEOUT, entries.recv()).await;
+        let entry = entry.expect("in time").expect("an entry");
+        if entry.sender == echo {
+            break entry.body;
+        }
+    };
+    let mut running = Running::start(&mut bot).expect("it starts");
+    for text in ["one", "two"] {
+        una.send(&group, &channel, text).await.expect("sent");
+        assert_eq!(next_echo().await, text);
+    }
+    running.kill().expect("it ends");
+
+    let oops = una.send(&group, &channel, "oops").await.expect("sent");
+    una.recall(&group, &channel, oops.position())
+        .await
+        .expect("recalled");
+    una.send(&group, &channel, "three").await.expect("sent");
+    let mut running = Running::start(&mut bot).expect("it starts");
+    // The kill may have preceded the cursor after "two", but not the one before it.
+    assert_ne!(
+        running.wait_for_line("una:", TIMEOUT).expect("a line"),
+        "una: one"
+    );
+    assert_eq!(next_echo().await, "three");
+}
+
+/// Starts a bot, given without its arguments, and mentions it.
+pub async fn answers_a_mention(stage: &Stage, bot: Command) {
+    let una = una(stage);
     let conversation = tokio::time::timeout(TIMEOUT, converse(stage, &una, bot));
     conversation.await.expect("in time");
 }

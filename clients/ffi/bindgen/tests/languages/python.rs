@@ -6,7 +6,7 @@ use std::process::Command;
 use std::sync::LazyLock;
 
 use crate::example;
-use crate::stage::{Observer, Stage, built, first_program, said};
+use crate::stage::{Observer, Stage, built, first_program, program, said};
 
 const PROJECT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../python");
 
@@ -115,4 +115,9 @@ async fn the_page_the_example_and_the_tests_of_the_package_run() {
     run(Path::new("tests/fork.py"), &[&directory]);
     run(Path::new("tests/idioms.py"), &[&stage.token("bob")]);
     example::answers_a_mention(&stage, python("examples/bot/bot.py")).await;
+
+    let bot = program("direct-chats", "## The inbox", "python");
+    assert!(bot.lines().count() <= 20);
+    fs::write(&page, bot).expect("written");
+    example::echoes_across_a_restart(&stage, python(&page)).await;
 }

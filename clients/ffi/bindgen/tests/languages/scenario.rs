@@ -3,6 +3,7 @@
 //! Each SDK is one user. The peers form a ring: every SDK takes every role once, and its neighbour or all others observe the effect.
 
 mod devices;
+mod direct;
 mod groups;
 mod hot;
 mod lists;
@@ -160,6 +161,7 @@ fn all_sdks_use_every_feature_and_see_each_other() {
     if released.is_some() {
         people::are_not_supported(&cast);
         notifications::are_not_supported(&cast);
+        direct::are_not_supported(&cast);
     } else {
         people::list_members(&cast);
         people::set_profiles(&cast);
@@ -169,6 +171,8 @@ fn all_sdks_use_every_feature_and_see_each_other() {
         push::review(&cast);
         notifications::set_levels(&cast);
         notifications::lower(&cast);
+        direct::chat(&cast);
+        direct::uncap(&cast);
         devices::register(&cast);
         devices::report_activity(&cast);
         devices::are_signed_out(&cast);

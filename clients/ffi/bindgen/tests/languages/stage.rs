@@ -44,8 +44,13 @@ pub fn said(program: &mut Command) -> String {
 
 /// The first program on the page of a language.
 pub fn first_program(language: &str) -> String {
-    let page = fs::read_to_string(format!("{ROOT}/docs/clients/{language}.md")).expect("the page");
-    let (_, rest) = page.split_once("## A first program").expect("its part");
+    program(&format!("clients/{language}"), "## A first program", language)
+}
+
+/// The first program after a heading of a page.
+pub fn program(page: &str, heading: &str, language: &str) -> String {
+    let page = fs::read_to_string(format!("{ROOT}/docs/{page}.md")).expect("the page");
+    let (_, rest) = page.split_once(heading).expect("its part");
     let (_, program) = rest.split_once(&format!("```{language}\n")).expect("a program");
     let (program, _) = program.split_once("```").expect("its end");
     program.to_owned()

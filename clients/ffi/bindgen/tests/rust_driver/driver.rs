@@ -2,6 +2,7 @@
 //!
 //! Arguments: `CLUSTER_JSON_PATH USER TOKEN`.
 
+mod direct;
 mod json;
 mod notifications;
 mod requests;

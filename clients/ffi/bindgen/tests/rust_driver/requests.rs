@@ -12,11 +12,14 @@ use throng_client::{
 };
 
 use crate::json::{self, Arguments};
-use crate::notifications;
 use crate::streams::Streams;
+use crate::{direct, notifications};
 
 pub async fn handle(client: &Client, streams: &mut Streams, request: Arguments<'_>) -> Result<Value> {
     if let Some(result) = notifications::handle(client, request).await? {
+        return Ok(result);
+    }
+    if let Some(result) = direct::handle(client, request).await? {
         return Ok(result);
     }
     match request.text("op") {

@@ -186,6 +186,7 @@ fn list_row(item: ListItem<'_>) -> Value {
         "channel": row.channel.as_str(),
         "group_title": item.group_title,
         "title": item.title,
+        "peer": item.peer,
         "unread": row.unread,
         "mentions": row.mentions,
         "level": item.level.level.name(),

@@ -22,7 +22,7 @@ public struct Notifications<Element: Sendable>: AsyncSequence, Sendable {
         /// Waits for the next event.
         public mutating func next() async -> Element? {
             let (native, last) = (source.native, source.received.withLock { $0 })
-            let next = try? await cancellable { await native.receive(received: last) }
+            let next = try? await cancellable { try await native.receive(received: last) }
             guard let next, !Task.isCancelled else {
                 native.end()
                 return nil

@@ -32,6 +32,13 @@ final class Driver {
         case "state": return await client.state.first { @Sendable _ in true }.map(name)
         case "rate_limits": return await client.rateLimits.first { @Sendable _ in true }?.map { json($0) }
         case "groups": return try await client.groups()
+        case "open_direct":
+            let (group, channel) = try await client.openDirect(user: a.user)
+            return ["group": group, "channel": channel] as Object
+        case "block": try await client.block(user: a.user)
+        case "unblock": try await client.unblock(user: a.user)
+        case "blocked": return try await client.blocked()
+        case "inbox": try await followInbox(a, name: a.required("name"))
         case "mark_all_read": try await client.markAllRead()
         case "unread_groups":
             return try await client.unreadGroups().map {
@@ -284,6 +291,28 @@ final class Driver {
                 var skipped: UInt64 = 0
                 for case .notLoaded(_, let before) in rows { skipped += chat.skipped(before: before) }
                 emit(["event": "chat", "group": group, "channel": channel, "messages": messages, "skipped": skipped])
+            }
+        }
+    }
+
+    private func followInbox(_ a: Arguments, name: String) async throws {
+        let (cursor, fromBeginning): (String?, Bool) = (a["cursor"], a["from_beginning"] ?? false)
+        let inbox = try await client.inbox(from: cursor.map(Inbox.Start.after) ?? (fromBeginning ? .beginning : .now))
+        Task.detached {
+            for try await event in inbox {
+                var line: Object
+                switch event {
+                case .entry(let group, let channel, let entry):
+                    line = ["event": "inbox_entry", "group": group, "channel": channel, "entry": json(entry)]
+                case .cursor(let cursor):
+                    line = ["event": "inbox_cursor", "cursor": cursor]
+                case .ended(let group, let channel, let uncapped, _):
+                    line = ["event": "inbox_ended", "group": group, "channel": channel, "uncapped": uncapped]
+                case .gone(let group, let channel, _, _):
+                    line = ["event": "inbox_gone", "group": group, "channel": channel]
+                }
+                line["inbox"] = name
+                emit(line)
             }
         }
     }

@@ -125,7 +125,7 @@ func json(_ page: MentionPage) -> Object {
 
 func json(_ row: ListedChannel) -> Object {
     [
-        "group": row.group, "channel": row.channel, "group_title": row.groupTitle, "title": row.title,
+        "group": row.group, "channel": row.channel, "group_title": row.groupTitle, "title": row.title, "peer": row.peer,
         "unread": row.unread, "mentions": row.mentions, "pinned": row.isPinned, "draft": row.hasDraft,
         "read_seq": row.read.seq, "last_text": row.last?.text, "level": row.notifications.level.rawValue,
         "rule": row.notifications.rule, "badge": row.badge,

@@ -133,6 +133,30 @@ class Client(
     suspend fun groupChannels(group: String): List<GroupChannel> =
         (request(group, GroupCommand.ListChannels) as Reply.FoundChannels).channels.map { it.translated() }
 
+    // Direct chats and the inbox
+
+    /** Creates or finds the direct chat with a user. Requires the app setting `direct_chats`. */
+    suspend fun openDirect(user: String): DirectChat {
+        val (group, channel) = (request(Command.OpenDirect(user)) as Reply.Names).names
+        return DirectChat(group, channel)
+    }
+
+    /** Blocks a user from opening the direct chat with this one, and from writing in it. */
+    suspend fun block(user: String): Unit = perform(Command.SetBlock(user, true))
+
+    /** Lifts a block. */
+    suspend fun unblock(user: String): Unit = perform(Command.SetBlock(user, false))
+
+    /** Lists the users whom this one has blocked. */
+    suspend fun blocked(): List<String> = (request(Command.Blocked) as Reply.Names).names
+
+    /**
+     * Receives the entries of all capped groups and direct chats, without subscriptions. Returns after the cluster's first response.
+     * An unusable cursor is `invalid_field`.
+     */
+    suspend fun inbox(start: InboxStart = InboxStart.Now): Inbox =
+        Inbox(translated { native.inbox((start as? InboxStart.After)?.cursor, start == InboxStart.Beginning) }).apply { open() }
+
     // Rights and moderation
 
     /** Returns the user's permissions, roles and mute in a group. */

@@ -79,6 +79,7 @@ private fun throng.ffi.ListRow.translated() =
         notifications = notifications.translated(),
         badge = badge.toLong(),
         isStale = isStale,
+        peer = peer,
     )
 
 private fun throng.ffi.Preview.translated() =

@@ -103,7 +103,7 @@ internal fun From.native(): Start =
  * Whether an operator such as `first` or `take` has stopped the flow after processing the event, as opposed to a handler that was
  * cancelled midway. The class of their exception is internal to kotlinx.coroutines, so this takes it from a sample.
  */
-private suspend fun CancellationException.isTruncation(): Boolean {
+internal suspend fun CancellationException.isTruncation(): Boolean {
     var sample: Throwable? = null
     flowOf(Unit).onCompletion { sample = it }.first()
     return javaClass == sample?.javaClass

@@ -31,6 +31,8 @@ import throng.Gone
 import throng.GroupChannel
 import throng.GroupUnread
 import throng.Heading
+import throng.InboxEvent
+import throng.InboxStart
 import throng.Kind
 import throng.ListedChannel
 import throng.ListedDevice
@@ -142,9 +144,31 @@ private class Driver(
                 "set_profile" -> client.setProfile(optional("display_name"), optional("avatar_url"), optional("data"))
                 "group_profile" -> client.groupProfile(group)
                 "set_group_profile" -> client.setGroupProfile(group, optional("title"), optional("topic"))
-                else -> notifications()
+                else -> direct()
             }
         }
+
+    private suspend fun Arguments.direct(): Any? =
+        when (text("op")) {
+            "open_direct" -> client.openDirect(text("user")).let { mapOf("group" to it.group, "channel" to it.channel) }
+            "block" -> client.block(text("user"))
+            "unblock" -> client.unblock(text("user"))
+            "blocked" -> client.blocked()
+            "inbox" -> followInbox("inbox" to text("name"))
+            else -> notifications()
+        }
+
+    private suspend fun Arguments.followInbox(name: Pair<String, String>) {
+        val start = optional("cursor")?.let(InboxStart::After) ?: if (flag("from_beginning")) InboxStart.Beginning else InboxStart.Now
+        follow(client.inbox(start).events) {
+            when (it) {
+                is InboxEvent.Entry -> report("event" to "inbox_entry", name, "group" to it.group, "channel" to it.channel, "entry" to it.entry)
+                is InboxEvent.Cursor -> report("event" to "inbox_cursor", name, "cursor" to it.cursor)
+                is InboxEvent.Ended -> report("event" to "inbox_ended", name, "group" to it.group, "channel" to it.channel, "uncapped" to it.uncapped)
+                is InboxEvent.Gone -> report("event" to "inbox_gone", name, "group" to it.group, "channel" to it.channel)
+            }
+        }
+    }
 
     private suspend fun Arguments.notifications(): Any? =
         when (text("op")) {
@@ -406,7 +430,7 @@ private fun Mention.fields() =
 private fun ListedChannel.fields() =
     mapOf("group" to group, "channel" to channel, "group_title" to groupTitle, "title" to title, "unread" to unread, "mentions" to mentions) +
         mapOf("pinned" to isPinned, "draft" to hasDraft, "read_seq" to read.seq, "last_text" to last?.text) +
-        mapOf("level" to notifications.level, "rule" to notifications.rule, "badge" to badge)
+        mapOf("level" to notifications.level, "rule" to notifications.rule, "badge" to badge, "peer" to peer)
 
 private fun NotificationSettings.fields() =
     mapOf("level" to current.level, "rule" to current.rule, "until_ms" to current.until?.toEpochMilli(), "quiet_hours" to quietHours) +

@@ -1,0 +1,26 @@
+//! Direct chats and blocks.
+
+use throng_client::{Client, UserId};
+
+use crate::command::Reply;
+use crate::execute::{Outcome, done};
+use crate::types::texts;
+
+pub(crate) async fn open(client: &Client, user: &str) -> Outcome {
+    let (group, channel) = client.open_direct(&UserId::new(user)?).await?;
+    let names = vec![group.as_str().to_owned(), channel.as_str().to_owned()];
+    Ok(Reply::Names { names })
+}
+
+pub(crate) async fn set_block(client: &Client, user: &str, blocked: bool) -> Outcome {
+    let user = UserId::new(user)?;
+    done(match blocked {
+        true => client.block(&user).await,
+        false => client.unblock(&user).await,
+    })
+}
+
+pub(crate) async fn blocked(client: &Client) -> Outcome {
+    let names = texts(&client.blocked().await?, UserId::as_str);
+    Ok(Reply::Names { names })
+}

@@ -1,0 +1,182 @@
+//! The FIFO queue of calls from client handles to the driver.
+//!
+//! A bounded channel would lose call order: callers that wait for capacity enqueue whenever their task is next
+//! scheduled. Here a call is enqueued before its first await, so the order holds across tasks, and a slow task cannot
+//! delay another task's call.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use throng_protocol::vec_map::VecMap;
+use tokio::sync::Notify;
+
+use crate::driver::Command;
+
+/// Calls kept though their callers are gone. A message outlives the future that sent it; but an application that gives up
+/// on a client without a session, again and again, must not fill its memory. As many as the default `requests_max`.
+const LEFT_MAX: usize = 1_024;
+
+/// The queue between the handles of a client and its driver.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct CallQueue(Arc<Shared>);
+
+#[derive(Debug, Default)]
+struct Shared {
+    calls: Mutex<Calls>,
+    came: Notify,
+}
+
+#[derive(Debug, Default)]
+struct Calls {
+    /// By the order of the calls: as many as there are callers, and those that were left.
+    waiting: VecMap<u64, Call>,
+    last: u64,
+    left: usize,
+    closed: bool,
+}
+
+#[derive(Debug)]
+struct Call {
+    command: Command,
+    /// Its caller is gone.
+    left: bool,
+}
+
+/// The place of a call whose caller waits for the answer.
+#[derive(Debug)]
+pub(crate) struct CallSlot {
+    queue: CallQueue,
+    number: u64,
+}
+
+impl Drop for CallSlot {
+    fn drop(&mut self) {
+        let mut calls = self.queue.0.calls.lock();
+        // Taken already, most of the time.
+        let given_up = calls.leave(self.number);
+        drop(calls);
+        drop(given_up);
+    }
+}
+
+impl Calls {
+    fn add(&mut self, command: Command, left: bool) -> u64 {
+        self.last += 1;
+        self.left += usize::from(left);
+        self.waiting.insert(self.last, Call { command, left });
+        self.last
+    }
+
+    /// The caller is gone: the call stays if there is room for it.
+    fn leave(&mut self, number: u64) -> Option<Call> {
+        if self.left >= LEFT_MAX {
+            return self.waiting.remove(&number);
+        }
+        let call = self.waiting.get_mut(&number)?;
+        call.left = true;
+        self.left += 1;
+        None
+    }
+}
+
+impl CallQueue {
+    /// Puts a call after those that began before; `None` if the driver has ended.
+    pub(crate) fn call(&self, command: Command) -> Option<CallSlot> {
+        let mut calls = self.0.calls.lock();
+        if calls.closed {
+            return None;
+        }
+        let number = calls.add(command, false);
+        drop(calls);
+        self.0.came.notify_one();
+        let queue = self.clone();
+        Some(CallSlot { queue, number })
+    }
+
+    /// Leaves a command that nobody waits for, if there is room for it.
+    pub(crate) fn leave(&self, command: Command) {
+        let mut calls = self.0.calls.lock();
+        if !calls.closed && calls.left < LEFT_MAX {
+            calls.add(command, true);
+            drop(calls);
+            self.0.came.notify_one();
+        }
+    }
+
+    /// The call that began first. Cancel-safe; for one driver.
+    pub(crate) async fn next(&self) -> Command {
+        loop {
+            if let Some(command) = self.take() {
+                return command;
+            }
+            self.0.came.notified().await;
+        }
+    }
+
+    /// The call that began first, if one waits.
+    pub(crate) fn take(&self) -> Option<Command> {
+        let mut calls = self.0.calls.lock();
+        let (_, call) = calls.waiting.pop_first()?;
+        calls.left -= usize::from(call.left);
+        Some(call.command)
+    }
+
+    /// Takes no more calls, and drops those that wait: their callers learn that the client is closed.
+    pub(crate) fn close(&self) {
+        let mut calls = self.0.calls.lock();
+        calls.closed = true;
+        let waiting = std::mem::take(&mut calls.waiting);
+        drop(calls);
+        drop(waiting);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use throng_protocol::ids::{ChannelId, GroupId};
+
+    use super::*;
+
+    fn command(id: u64) -> Command {
+        let key = (GroupId::new("g").unwrap(), ChannelId::new("c").unwrap());
+        Command::Unsubscribe { key, id }
+    }
+
+    async fn next(queue: &CallQueue) -> u64 {
+        match queue.next().await {
+            Command::Unsubscribe { id, .. } => id,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[tokio::test]
+    async fn calls_come_in_their_order_however_many_wait() {
+        let queue = CallQueue::default();
+        let places: Vec<_> = (0..1_000).map(|id| queue.call(command(id))).collect();
+        for id in 0..1_000 {
+            assert_eq!(next(&queue).await, id);
+        }
+        drop(places);
+        let later = queue.clone();
+        let waits = tokio::spawn(async move { next(&later).await });
+        tokio::task::yield_now().await;
+        let _place = queue.call(command(1_000));
+        assert_eq!(waits.await.unwrap(), 1_000);
+    }
+
+    #[tokio::test]
+    async fn of_calls_that_were_left_only_so_many_are_kept() {
+        let queue = CallQueue::default();
+        let kept = LEFT_MAX as u64;
+        (0..kept + 5).for_each(|id| drop(queue.call(command(id))));
+        queue.leave(command(kept + 6));
+        let _waits = queue.call(command(kept + 7));
+        for id in (0..kept).chain([kept + 7]) {
+            assert_eq!(next(&queue).await, id);
+        }
+        queue.leave(command(0));
+        assert_eq!(next(&queue).await, 0, "there is room again");
+        queue.close();
+        assert!(queue.call(command(1)).is_none());
+    }
+}

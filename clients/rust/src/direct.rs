@@ -1,0 +1,50 @@
+//! Direct chats and blocks.
+
+use throng_protocol::ids::{ChannelId, GroupId, UserId};
+use throng_protocol::message::{OpenDirect, ReadBlocks, SetBlock, UNSENT};
+
+use crate::client::Client;
+use crate::error::RequestError;
+
+impl Client {
+    /// Creates or finds the direct chat with a user, and returns its group and channel.
+    ///
+    /// Fails with `Forbidden` unless the app has the setting `direct_chats`, and if that user has blocked this one.
+    pub async fn open_direct(&self, user: &UserId) -> Result<(GroupId, ChannelId), RequestError> {
+        let (request, user) = (UNSENT, user.clone());
+        let direct = self.ask(OpenDirect { request, user }).await?;
+        Ok((direct.group, direct.channel))
+    }
+
+    /// Blocks a user from opening the direct chat with this one, and from writing in it. Idempotent.
+    pub async fn block(&self, user: &UserId) -> Result<(), RequestError> {
+        self.ask(set_block(user, true)).await.map(drop)
+    }
+
+    /// Lifts a block. Idempotent.
+    pub async fn unblock(&self, user: &UserId) -> Result<(), RequestError> {
+        self.ask(set_block(user, false)).await.map(drop)
+    }
+
+    /// Lists all users whom this one has blocked.
+    pub async fn blocked(&self) -> Result<Vec<UserId>, RequestError> {
+        let (request, mut after, mut users) = (UNSENT, 0, Vec::new());
+        loop {
+            let mut page = self.ask(ReadBlocks { request, after }).await?;
+            users.append(&mut page.users);
+            if page.next <= after {
+                return Ok(users);
+            }
+            after = page.next;
+        }
+    }
+}
+
+fn set_block(user: &UserId, blocked: bool) -> SetBlock {
+    let (request, user) = (UNSENT, user.clone());
+    SetBlock {
+        request,
+        user,
+        blocked,
+    }
+}
