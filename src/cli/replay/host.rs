@@ -1,11 +1,13 @@
 //! Implements [`Host`] for a cluster that `cluster.json` describes, and converts between the errors of both sides.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use hyper::{Method, StatusCode};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::{Value, json};
 use throng_client::{ChannelId, Client, GroupId, NotifyLevel};
 use throng_protocol::cluster::push::WorkerStatus;
 use throng_protocol::cluster::{
@@ -61,6 +63,24 @@ impl ClusterHost {
                 "check `throng ctl app key list`, and that `throng ctl upgrade` shows cluster version 3",
             )),
         }
+    }
+
+    /// Makes a Server API call that needs cluster version 3.
+    async fn call(&self, method: Method, path: &str, body: Value) -> Result<(), Failure> {
+        let file = ClusterFile::read(&self.dir)?;
+        let (status, body) = api_client::ask(&file, method, path, body.to_string()).await?;
+        if status.is_success() {
+            return Ok(());
+        }
+        let what = format!(
+            "the Server API refused a request ({status}): {}",
+            String::from_utf8_lossy(&body)
+        );
+        Err(Failure::new(
+            what,
+            path,
+            "check that `throng ctl upgrade` shows cluster version 3",
+        ))
     }
 
     fn channel<'a>(&'a self, group: &'a GroupId, channel: &'a ChannelId) -> ChannelOf<'a> {
@@ -137,6 +157,28 @@ impl Host for ClusterHost {
         Ok(sdk::found(client, group).await?)
     }
 
+    async fn has_group(&self, group: &GroupId) -> Result<bool, Error> {
+        let file = ClusterFile::read(&self.dir)?;
+        let (status, _) = api_client::ask(&file, Method::GET, &group_path(group), String::new()).await?;
+        Ok(status.is_success())
+    }
+
+    async fn create_capped(
+        &self,
+        group: &GroupId,
+        members_max: usize,
+        owner: &str,
+        members: BTreeSet<String>,
+    ) -> Result<(), Error> {
+        let path = group_path(group);
+        let settings = json!({ "creator": owner, "members_max": members_max });
+        self.call(Method::PUT, &path, settings).await?;
+        let members = json!({ "users": members });
+        Ok(self
+            .call(Method::POST, &format!("{path}/members"), members)
+            .await?)
+    }
+
     async fn status(&self, node: NodeId) -> Option<NodeStatus> {
         self.admin.status(node).await.ok()
     }
@@ -165,7 +207,7 @@ impl Host for ClusterHost {
         let file = ClusterFile::read(&self.dir)?;
         let path = format!("/v1/users/{}/unread", utf8_percent_encode(user, NON_ALPHANUMERIC));
         let (status, body) = api_client::ask(&file, Method::GET, &path, String::new()).await?;
-        let json: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
+        let json: Value = serde_json::from_slice(&body).unwrap_or_default();
         match json["badge"].as_u64() {
             Some(badge) if status == StatusCode::OK => Ok(badge),
             _ => {
@@ -224,24 +266,10 @@ impl Host for ClusterHost {
     }
 
     async fn set_max_rate(&self, group: &GroupId, max_rate: u32) -> Result<(), Error> {
-        let file = ClusterFile::read(&self.dir)?;
-        let group = utf8_percent_encode(group.as_str(), NON_ALPHANUMERIC);
-        let path = format!("/v1/groups/{group}/delivery");
-        let policy = serde_json::json!({ "max_rate": max_rate }).to_string();
-        let (status, body) = api_client::ask(&file, Method::PUT, &path, policy).await?;
-        if status.is_success() {
-            return Ok(());
-        }
-        let what = format!(
-            "the Server API refused the delivery policy ({status}): {}",
-            String::from_utf8_lossy(&body)
-        );
-        Err(Failure::new(
-            what,
-            path,
-            "check that `throng ctl upgrade` shows cluster version 3",
-        )
-        .into())
+        let path = format!("{}/delivery", group_path(group));
+        Ok(self
+            .call(Method::PUT, &path, json!({ "max_rate": max_rate }))
+            .await?)
     }
 
     async fn put_role(&self, group: &GroupId, role: &str, permissions: Permissions) -> Result<(), Error> {
@@ -283,6 +311,13 @@ impl Host for ClusterHost {
         self.admin.keep(self.channel(group, channel), retention).await?;
         Ok(())
     }
+}
+
+fn group_path(group: &GroupId) -> String {
+    format!(
+        "/v1/groups/{}",
+        utf8_percent_encode(group.as_str(), NON_ALPHANUMERIC)
+    )
 }
 
 fn fenced(fencing: &Fencing) -> Fenced {

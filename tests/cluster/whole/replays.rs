@@ -294,3 +294,28 @@ fn what_changes_have_made_of_messages_is_the_same_everywhere_under_faults() {
     assert_eq!(wrong.len(), 12, "{report}");
     assert!(wrong.iter().all(|(_, count)| **count == 0), "{report}");
 }
+
+#[test]
+fn topics_as_capped_groups_reach_inboxes_and_lists_through_changes_and_kicks() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let trace = dir.path().join("trace.jsonl");
+    throng_cluster::trace::write(&trace, 300, 1).expect("a trace");
+    let trace = trace.display().to_string();
+    let capped = [&trace, "--embedded", "--group-kind", "capped"];
+    for refused in ["--unread-cases", "--skipping=0.5", "--observers=499"] {
+        let output = throng().run([&["replay", refused], &capped[..]].concat());
+        assert_eq!(output.expect("replay runs").status.code(), Some(2), "{refused}");
+    }
+    let (code, report) = replay(&[&capped[..], &["--changes", "0.2", "--kicks", "3"]].concat());
+    holds(&report, 300);
+    assert_eq!(report["capped_groups"], 6, "{report}");
+    assert_eq!(report["unread_checked"], 60, "{report}");
+    // The scheduler decides whether a kick meets a send in flight. No other check may fail.
+    let failures = u8::from(report["kicks_inflight"] == 0);
+    assert_eq!(
+        report["broken"].as_array().map(Vec::len),
+        Some(failures.into()),
+        "{report}"
+    );
+    assert_eq!(code, Some(failures.into()), "{report}");
+}

@@ -5,7 +5,7 @@ mod bodies;
 pub mod model;
 pub mod references;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
@@ -236,7 +236,7 @@ impl Changes {
         let mut draft = Draft::from(line.body());
         if !self.any() {
             return match self.mentioned(index) {
-                Mentioned::One(name) => draft.mentioning(Mentions {
+                Mentioned::One(name) if context.topics.is_none() => draft.mentioning(Mentions {
                     users: UserId::new(&name).into_iter().collect(),
                     ..Mentions::default()
                 }),
@@ -290,8 +290,8 @@ impl Changes {
         }
         let channel = &context.trace.lines[index].ch;
         let quotes = random.random_range(0..6) == 0;
-        // A third of the quotes is of other channels, where there are any near by.
-        let elsewhere = quotes && random.random_range(0..3) == 0;
+        // A third of the quotes is of other channels, where there are any near by. A topic's group has no others.
+        let elsewhere = quotes && random.random_range(0..3) == 0 && context.topics.is_none();
         let near = index.saturating_sub(BACK)..=index;
         let is_one = |earlier: &usize| (context.trace.lines[*earlier].ch == *channel) != elsewhere;
         let earlier: Vec<usize> = near.filter(is_one).collect();
@@ -332,7 +332,7 @@ impl Changes {
             false => draft.quoting_in(of.clone(), at),
         };
         let asked_us = context.now_us();
-        let sent = owner.send_with_id(&context.group, channel, ClientMessageId(id), draft);
+        let sent = owner.send_with_id(context.group_of(channel), channel, ClientMessageId(id), draft);
         match sent.await {
             Ok(sent) => {
                 let (seq, of) = (sent.seq.0, (of.clone(), ack.seq));
@@ -372,7 +372,13 @@ impl Changes {
         let position = position(epoch, target);
         let id = ClientMessageId(FIRST_ID + index as u64);
         let asked_us = context.now_us();
-        let change = client.change_with_id(&context.group, channel, id, position, to_change(&mutation));
+        let change = client.change_with_id(
+            context.group_of(channel),
+            channel,
+            id,
+            position,
+            to_change(&mutation),
+        );
         let change = change.await;
         let span = context.since(asked_us);
         if matches!(mutation, Mutation::Recall | Mutation::Delete) {
@@ -498,19 +504,16 @@ impl Changes {
 
     /// The messages of a channel as they were sent: those of the trace, and those that quote after them.
     fn sent(&self, context: &Context, channel: &ChannelId) -> Vec<Sent> {
-        let lines = context.trace.lines.iter().enumerate();
-        let of_trace = lines
-            .filter(|(_, line)| line.ch == *channel)
-            .filter_map(|(index, line)| {
-                let quote = quoted(context, index)
-                    .map(|(original, ack)| (context.trace.lines[original].ch.to_string(), ack.seq));
-                Some(Sent {
-                    seq: context.ack(index)?.seq,
-                    body: line.body(),
-                    quote,
-                    mention: self.mention(index),
-                })
-            });
+        let of_trace = context.trace.in_channel(channel).filter_map(|(index, line)| {
+            let quote = quoted(context, index)
+                .map(|(original, ack)| (context.trace.lines[original].ch.to_string(), ack.seq));
+            Some(Sent {
+                seq: context.ack(index)?.seq,
+                body: line.body(),
+                quote,
+                mention: self.mention(index),
+            })
+        });
         let quoting = self.quoting.lock();
         let quoting = quoting.get(channel).into_iter().flatten().map(|quoting| Sent {
             seq: quoting.seq,
@@ -598,8 +601,15 @@ fn quoted(context: &Context, index: usize) -> Option<(usize, Acked)> {
 /// Lets every member mention more than single users, and makes the role that is mentioned.
 pub async fn allow_mentions(context: &Context) -> Result<(), Error> {
     let everyone = Permissions::EVERYONE.with(Permissions::MENTION_ALL);
-    for (role, permissions) in [("everyone", everyone), (ROLE, Permissions::NONE)] {
-        context.host.put_role(&context.group, role, permissions).await?;
+    let lines = context.trace.lines.iter().enumerate();
+    let groups: BTreeSet<_> = lines
+        .filter(|(index, _)| context.topics.is_none() || context.changes.mention(*index) != Mention::Nobody)
+        .map(|(_, line)| context.group_of(&line.ch))
+        .collect();
+    for group in groups {
+        for (role, permissions) in [("everyone", everyone), (ROLE, Permissions::NONE)] {
+            context.host.put_role(group, role, permissions).await?;
+        }
     }
     Ok(())
 }

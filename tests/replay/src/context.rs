@@ -25,6 +25,8 @@ use super::readers::notify::History;
 use super::readers::recount::Span;
 use super::readers::scenario::Scenario;
 use super::rotation::RotationReport;
+use super::topics::Topics;
+use super::topics::kicks::TopicKicks;
 use super::trace::Trace;
 use crate::Host;
 
@@ -37,6 +39,8 @@ pub struct Setup {
     pub trace: Trace,
     /// See [`Context`].
     pub group: GroupId,
+    /// See [`Context`].
+    pub topics: Option<Topics>,
     /// See [`Context`].
     pub patience: Duration,
     /// See [`Context`].
@@ -66,6 +70,10 @@ pub struct Context {
     pub trace: Trace,
     /// The group it is played into.
     pub group: GroupId,
+    /// With `--group-kind capped`, the groups that replace it.
+    pub topics: Option<Topics>,
+    /// The kicks from those groups.
+    pub topic_kicks: TopicKicks,
     /// How long anything may take before it is given up.
     pub patience: Duration,
 
@@ -119,6 +127,7 @@ impl Context {
             host,
             trace,
             group,
+            topics,
             patience,
             senders,
             members,
@@ -134,6 +143,8 @@ impl Context {
             host,
             trace,
             group,
+            topics,
+            topic_kicks: TopicKicks::default(),
             patience,
             gate,
             kick_gate,
@@ -158,6 +169,12 @@ impl Context {
             answered: watch::Sender::new(0),
             finish: watch::Sender::new(None),
         }
+    }
+
+    /// The group of a channel.
+    pub fn group_of(&self, channel: &ChannelId) -> &GroupId {
+        let topic = self.topics.as_ref().and_then(|topics| topics.group(channel));
+        topic.unwrap_or(&self.group)
     }
 
     /// The message at a trace index is sent now.
@@ -257,6 +274,10 @@ impl Context {
                 let head = heads.entry(line.ch.clone()).or_default();
                 *head = ack.seq.max(*head);
             }
+        }
+        for (channel, head) in &mut heads {
+            let probes = self.topic_kicks.probes(channel);
+            *head = probes.iter().map(|(seq, _)| *seq).fold(*head, u64::max);
         }
         heads
     }

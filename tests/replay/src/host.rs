@@ -2,6 +2,7 @@
 //!
 //! Clients use the public SDK. Everything that needs the cluster's files or an operator's credentials goes through [`Host`].
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::path::PathBuf;
 
@@ -48,6 +49,18 @@ pub trait Host: fmt::Debug + Send + Sync {
 
     /// Creates the group, or joins it if it exists.
     async fn create_or_join(&self, client: &Client, group: &GroupId) -> Result<(), Error>;
+
+    /// Whether a group exists.
+    async fn has_group(&self, group: &GroupId) -> Result<bool, Error>;
+
+    /// Creates a capped group with its members through the Server API.
+    async fn create_capped(
+        &self,
+        group: &GroupId,
+        members_max: usize,
+        owner: &str,
+        members: BTreeSet<String>,
+    ) -> Result<(), Error>;
 
     /// The replicas of a core node; `None` if it does not respond.
     async fn status(&self, node: NodeId) -> Option<NodeStatus>;

@@ -11,16 +11,17 @@ use futures_util::stream::{self, StreamExt};
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom;
 use rand::{Rng, SeedableRng};
-use throng_client::{ChannelId, Client, Code, RequestError, UserId};
+use throng_client::{ChannelId, Client, Code, GroupId, RequestError, UserId};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use super::context::Context;
-use super::fences::Kick;
+use super::fences::{Kick, Stored};
 use super::members::Member;
 use super::push::audit::Absence;
 use super::record::{KickLine, Record, now_us};
-use crate::Error;
+use super::report::KickReport;
+use crate::{Error, Fenced};
 
 /// Members who are kicked in turn. Each has two devices that watch every channel, so that more would
 /// measure fan-out instead of fences.
@@ -164,9 +165,15 @@ impl Outcome {
         Ok(())
     }
 
-    /// How many kicks were done.
-    pub fn count(&self) -> u64 {
-        self.kicks.values().map(|kicks| kicks.len() as u64).sum()
+    /// The report, given the number of requested kicks.
+    pub fn report(&self, asked: usize, fence_violations: u64) -> KickReport {
+        KickReport {
+            asked: asked as u64,
+            kicks: self.kicks.values().map(|kicks| kicks.len() as u64).sum(),
+            kicks_inflight: self.inflight,
+            kicks_pending: self.pending,
+            fence_violations,
+        }
     }
 }
 
@@ -179,26 +186,20 @@ async fn kick(
 ) -> Result<Done, Error> {
     let refused = |what: &str, error: &RequestError| Error::refused(what, &member.user, error);
     member.standing().await;
-    let user = UserId::new(&member.user).map_err(|error| {
-        Error::usage(
-            error.to_string(),
-            member.user.clone(),
-            "use a trace with valid user names",
-        )
-    })?;
     let inflight = context.inflight_of(&member.user);
+    let topic = context.topic_kicks.begin(context, &member.user, &inflight);
+    let group = topic
+        .as_ref()
+        .map_or(&context.group, |channel| context.group_of(channel));
     let asked_us = now_us();
-    let fenced = match owner.kick(&context.group, &user).await {
-        Ok(fenced) => (fenced.version, fenced.pending.is_empty()),
-        // The group is older than this replay and another user's: its operator kicks.
-        Err(error) if error.code == Some(Code::Forbidden) => {
-            let fenced = context.host.kick(&context.group, &member.user).await?;
-            (fenced.version, fenced.is_complete)
-        }
-        Err(error) => return Err(refused("a member cannot be kicked", &error)),
-    };
-    let (version, done) = fenced;
+    let Fenced {
+        version,
+        is_complete: done,
+    } = remove(context, owner, group, &member.user).await?;
     let (kicked_us, done_us) = (context.now_us(), now_us());
+    if let Some(channel) = &topic {
+        context.topic_kicks.probe(context, &member.user, channel).await?;
+    }
     let out = async {
         member.told().await;
         let mut answered = context.answered();
@@ -215,9 +216,12 @@ async fn kick(
     member.quiet().await;
     let known = context.heads();
     let (joined_us, back_us) = (context.now_us(), now_us());
-    let joined = member.devices[0].join(&context.group).await;
+    let joined = member.devices[0].join(group).await;
     joined.map_err(|error| refused("a kicked member cannot rejoin", &error))?;
     let rejoin = context.since(joined_us);
+    if let Some(channel) = &topic {
+        context.topic_kicks.probe(context, &member.user, channel).await?;
+    }
     member.let_in();
     member.standing().await;
     member.back();
@@ -245,19 +249,49 @@ async fn kick(
     })
 }
 
-/// The positions of all fences, as the committed logs have them.
-pub async fn exported(context: &Context) -> Result<super::fences::FencePositions, Error> {
+async fn remove(context: &Context, owner: &Client, group: &GroupId, name: &str) -> Result<Fenced, Error> {
+    let user = UserId::new(name)
+        .map_err(|error| Error::usage(error.to_string(), name, "use a trace with valid user names"))?;
+    match owner.kick(group, &user).await {
+        Ok(fenced) => Ok(Fenced {
+            version: fenced.version,
+            is_complete: fenced.pending.is_empty(),
+        }),
+        // The group is older than this replay and another user's: its operator kicks.
+        Err(error) if error.code == Some(Code::Forbidden) => context.host.kick(group, name).await,
+        Err(error) => Err(Error::refused("a member cannot be kicked", name, &error)),
+    }
+}
+
+/// The acked messages of a user.
+pub fn stored(context: &Context, user: &str) -> Vec<Stored> {
+    let lines = context.trace.lines.iter().enumerate();
+    let stored = lines
+        .filter(|(_, line)| line.u == user)
+        .filter_map(|(index, line)| {
+            Some(Stored {
+                channel: line.ch.clone(),
+                seq: context.ack(index)?.seq,
+                acked_us: context.acked_us(index),
+            })
+        });
+    stored.collect()
+}
+
+/// The positions of the fences in these channels, as the committed logs have them.
+pub async fn exported(
+    context: &Context,
+    channels: Vec<ChannelId>,
+) -> Result<super::fences::FencePositions, Error> {
     let read = |channel: ChannelId| async move {
-        let fences = context.host.fences(&context.group, &channel).await?;
+        let fences = context.host.fences(context.group_of(&channel), &channel).await?;
         let positions = fences
             .into_iter()
             .map(|fence| (fence.version, fence.after.0))
             .collect();
         Ok::<_, Error>((channel, positions))
     };
-    let mut all = stream::iter(context.trace.channels())
-        .map(read)
-        .buffer_unordered(AT_ONCE);
+    let mut all = stream::iter(channels).map(read).buffer_unordered(AT_ONCE);
     let mut positions = super::fences::FencePositions::new();
     while let Some(one) = all.next().await {
         let (channel, fences) = one?;

@@ -23,6 +23,7 @@
 //! | placement (`--replicas`, `--chaos shard-move`, `shard-add`) | `shards` | `shards::verdict` |
 //! | kicks (`--kicks`) | `kicks`, `members` | `fences` |
 //! | edits, recalls, deletions and quotes (`--changes`) | `changes` | `changes::model` |
+//! | capped groups (`--group-kind capped`) | `topics` | `audit`, `fences`, `readers::recount` |
 //! | skipping (`--skipping`) | `screens` | `screens::verdict`, `fences` |
 //! | unread counts (`--unread-cases` adds edge cases) | `readers` | `readers::recount` |
 //! | notification levels and badges (`--notify-cases`) | `readers::notify` | `readers::notify::{model, verdict}` |
@@ -53,6 +54,7 @@ mod rotation;
 mod screens;
 mod senders;
 mod shards;
+mod topics;
 mod trace;
 
 use std::collections::BTreeMap;
@@ -81,6 +83,9 @@ use self::relay::Relay;
 pub use self::report::Report;
 use self::report::{KickReport, Percentiles};
 use self::screens::Screens;
+use self::topics::inboxes::Inboxes;
+use self::topics::lists::Lists;
+use self::topics::{GroupKind, TopicReport, Topics};
 pub use self::trace::{Line, Trace};
 
 /// The number of concurrent connects or requests during setup.
@@ -98,10 +103,13 @@ pub struct Options {
     /// Keep each shard of the embedded cluster on this many nodes, and check the placement [default: on all nodes]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(3..=9))]
     pub replicas: Option<u8>,
+    /// Kind of the groups to replay into
+    #[arg(long, value_name = "KIND", value_enum, default_value_t = GroupKind::Super)]
+    group_kind: GroupKind,
     /// Send rate in messages per second, or max
     #[arg(long, default_value = "max", value_parser = rate)]
     rate: Rate,
-    /// Number of in-process observers, each subscribed to all channels
+    /// Number of in-process observers, each of which receives all channels
     #[arg(long, default_value_t = 10)]
     observers: usize,
     /// External programs, in any language, that also observe all channels
@@ -189,6 +197,10 @@ pub struct Replay {
 impl Replay {
     /// Checks the options against the trace and schedules the faults. Needs no cluster, so a usage error is reported before one starts.
     pub fn new(options: Options, trace: Trace) -> Result<Self, Error> {
+        let trace = match options.group_kind {
+            GroupKind::Super => trace,
+            GroupKind::Capped => topics::prepare(&options, trace)?,
+        };
         let plan = chaos::Plan::new(&options.chaos, trace.lines.len(), options.seed)?;
         if plan.targets_external() && options.programs.is_empty() {
             let what = "observer faults need an external observer";
@@ -235,7 +247,17 @@ impl Replay {
         let programs = external::all(&options.programs).into_iter();
         let mut watchers = observer_names(&options);
         watchers.extend(programs.map(|one| one.name));
-        let mut participants = enroll(&*host, &trace, &group, &watchers, &options).await?;
+        let is_capped = options.group_kind == GroupKind::Capped;
+        let topics = is_capped.then(|| Topics::new(&group, &trace)).transpose()?;
+        let mut participants = connect(&*host, &trace, &options).await?;
+        match &topics {
+            Some(topics) => {
+                topics
+                    .create(&*host, &trace, &participants, &watchers, &options)
+                    .await?
+            }
+            None => enroll(&*host, &trace, &group, &participants, &watchers, &options).await?,
+        }
         let (push, offline) = match relay {
             Some(relay) => {
                 let preparing =
@@ -251,6 +273,7 @@ impl Replay {
             host,
             trace,
             group,
+            topics,
             patience: options.patience,
             senders: participants.senders,
             members: participants.members,
@@ -262,7 +285,25 @@ impl Replay {
             push,
         };
         let context = Arc::new(Context::new(setup, gate, kick_gate));
-        play(&options, context, plan, kick_indices, record.map(Arc::new)).await
+        if context.changes.any() || options.push {
+            changes::allow_mentions(&context).await?;
+        }
+        let mut report = match options.group_kind {
+            GroupKind::Super => {
+                play(
+                    &options,
+                    context.clone(),
+                    plan,
+                    kick_indices,
+                    record.map(Arc::new),
+                )
+                .await?
+            }
+            GroupKind::Capped => play_topics(&options, &context, plan, kick_indices).await?,
+        };
+        report.placement = shards::judge(&*context.host, &options).await?;
+        report.resumes += close(&context).await;
+        Ok(report)
     }
 }
 
@@ -279,9 +320,6 @@ async fn play(
 ) -> Result<Report, Error> {
     let behaviors = observers::behaviors(args.observers, context.trace.lines.len(), args.seed);
     let (names, programs) = (observer_names(args), external::all(&args.programs));
-    if context.changes.any() || args.push {
-        changes::allow_mentions(&context).await?;
-    }
     let mut watching = watch(&context, &names, &behaviors, record.as_ref(), programs).await?;
     let members = watch_members(&context, record.as_ref()).await?;
     let screens = match args.skipping > 0.0 {
@@ -289,21 +327,11 @@ async fn play(
         false => None,
     };
     let readers = readers::start(&context, args.seed).await?;
-    let faults = tokio::spawn(chaos::run(context.clone(), plan, args.seed));
-    let kicking = kicks::run(
-        context.clone(),
-        context.owner.clone(),
-        kick_indices,
-        args.seed,
-        record.clone(),
-    );
-    let kicking = tokio::spawn(kicking);
-    let bar = bar(context.trace.lines.len() as u64);
-    let ack_times = senders::run(context.clone(), record.clone(), args.rate.0, bar.clone()).await?;
-    bar.finish_and_clear();
-    let chaos = faults.await.map_err(|error| task_failed(&error))??;
-    let kicked = kicking.await.map_err(|error| task_failed(&error))??;
-    context.finish(context.heads());
+    let Played {
+        ack_times,
+        chaos,
+        kicked,
+    } = drive(args, &context, plan, kick_indices, record.clone()).await?;
 
     let mut observed = Vec::new();
     while let Some(one) = watching.join_next().await {
@@ -328,13 +356,78 @@ async fn play(
         let (skipping, stays) = screens.judge(&context).await?;
         (report.skipping, screen_stays) = (Some(skipping), stays);
     }
-    report.placement = shards::judge(&*context.host, args).await?;
     report.chaos = chaos;
     if args.kicks > 0 {
         report.kicks = Some(judge_kicks(args, &context, &kicked, &received, &screen_stays).await?);
     }
-    report.resumes += close(&context).await;
     Ok(report)
+}
+
+/// Like [`play`], for capped groups.
+async fn play_topics(
+    args: &Options,
+    context: &Arc<Context>,
+    plan: chaos::Plan,
+    kick_indices: Vec<usize>,
+) -> Result<Report, Error> {
+    let behaviors = observers::behaviors(args.observers, context.trace.lines.len(), args.seed);
+    let names = observer_names(args);
+    let inboxes = Inboxes::start(context, &names, &behaviors).await?;
+    let lists = Lists::start(context, &names).await?;
+    let played = drive(args, context, plan, kick_indices, None).await?;
+    let mut all = inboxes.finish().await?;
+    let violations = topics::kicks::judge(context, &played.kicked, &mut all.received).await?;
+    let topics = TopicReport {
+        capped_groups: context.trace.channels().len(),
+        inbox_wrong: all.unexpected,
+        lists: lists.judge(context).await?,
+    };
+    Ok(Report {
+        chaos: played.chaos,
+        kicks: (args.kicks > 0).then(|| played.kicked.report(args.kicks, violations)),
+        topics: Some(topics),
+        ..summary(context, &all.observed, &all.received, &played.ack_times)
+    })
+}
+
+/// The results of the senders, the faults and the kicks.
+struct Played {
+    ack_times: hdrhistogram::Histogram<u64>,
+    chaos: BTreeMap<String, report::Chaos>,
+    kicked: kicks::Outcome,
+}
+
+/// Sends the trace under faults and kicks, and publishes the final heads.
+async fn drive(
+    args: &Options,
+    context: &Arc<Context>,
+    plan: chaos::Plan,
+    kick_indices: Vec<usize>,
+    record: Option<Arc<Record>>,
+) -> Result<Played, Error> {
+    let faults = tokio::spawn(chaos::run(context.clone(), plan, args.seed));
+    let kicking = tokio::spawn(kicks::run(
+        context.clone(),
+        context.owner.clone(),
+        kick_indices,
+        args.seed,
+        record.clone(),
+    ));
+    let bar = bar(context.trace.lines.len() as u64);
+    // Senders wait for faults and kicks, so a failure of those must end the replay.
+    let all = tokio::try_join!(
+        senders::run(context.clone(), record, args.rate.0, bar.clone()),
+        async { faults.await.map_err(|error| task_failed(&error))? },
+        async { kicking.await.map_err(|error| task_failed(&error))? },
+    );
+    bar.finish_and_clear();
+    let (ack_times, chaos, kicked) = all?;
+    context.finish(context.heads());
+    Ok(Played {
+        ack_times,
+        chaos,
+        kicked,
+    })
 }
 
 /// Closes the senders' clients, and returns their number of session resumes.
@@ -356,19 +449,14 @@ fn resumes(client: &Client) -> u64 {
 
 /// The clients that send.
 struct Participants {
+    owner_name: String,
     owner: Client,
     senders: BTreeMap<String, Client>,
     members: BTreeMap<String, Arc<Member>>,
 }
 
-/// Connects all users, creates the group and its channels, and joins the users and observers to it.
-async fn enroll(
-    host: &dyn Host,
-    trace: &Trace,
-    group: &GroupId,
-    observers: &[String],
-    args: &Options,
-) -> Result<Participants, Error> {
+/// Connects all users.
+async fn connect(host: &dyn Host, trace: &Trace, args: &Options) -> Result<Participants, Error> {
     let mut users = trace.users();
     // A trace has a message at least.
     let owner = users.keys().next().cloned().unwrap_or_default();
@@ -380,7 +468,36 @@ async fn enroll(
         .buffer_unordered(SETUP_CONCURRENCY)
         .try_collect()
         .await?;
-    let owner = &clients[&owner];
+    let member = |user: String| async move {
+        let devices = [
+            host.connect_at(0, &user, &members::device_name(0)).await?,
+            host.connect_at(1, &user, &members::device_name(1)).await?,
+        ];
+        Ok::<_, Error>((user.clone(), Arc::new(Member::new(user, devices))))
+    };
+    let members = stream::iter(chosen)
+        .map(member)
+        .buffer_unordered(SETUP_CONCURRENCY)
+        .try_collect()
+        .await?;
+    Ok(Participants {
+        owner: clients[&owner].clone(),
+        owner_name: owner,
+        senders: clients,
+        members,
+    })
+}
+
+/// Creates the group and its channels, and joins the users and observers to it.
+async fn enroll(
+    host: &dyn Host,
+    trace: &Trace,
+    group: &GroupId,
+    participants: &Participants,
+    observers: &[String],
+    args: &Options,
+) -> Result<(), Error> {
+    let owner = &participants.owner;
     let refused =
         |what: &str, error: &throng_client::RequestError| Error::refused(what, group.as_str(), error);
     host.create_or_join(owner, group).await?;
@@ -393,26 +510,13 @@ async fn enroll(
             .await
             .map_err(|error| refused("cannot create a channel", &error))?;
     }
-    stream::iter(clients.values())
+    let members = participants.members.values().map(|member| &member.devices[0]);
+    stream::iter(participants.senders.values().chain(members))
         .map(|client| async move { client.join(group).await })
         .buffer_unordered(SETUP_CONCURRENCY)
         .try_collect::<Vec<()>>()
         .await
         .map_err(|error| refused("a user cannot join", &error))?;
-    let member = |user: String| async move {
-        let devices = [
-            host.connect_at(0, &user, &members::device_name(0)).await?,
-            host.connect_at(1, &user, &members::device_name(1)).await?,
-        ];
-        let joined = devices[0].join(group).await;
-        joined.map_err(|error| refused("a user cannot join", &error))?;
-        Ok::<_, Error>((user.clone(), Arc::new(Member::new(user, devices))))
-    };
-    let members: BTreeMap<String, Arc<Member>> = stream::iter(chosen)
-        .map(member)
-        .buffer_unordered(SETUP_CONCURRENCY)
-        .try_collect()
-        .await?;
     let enrol = |user: &String| {
         let user = user.clone();
         async move {
@@ -427,11 +531,7 @@ async fn enroll(
         .buffer_unordered(SETUP_CONCURRENCY)
         .try_collect::<Vec<()>>()
         .await?;
-    Ok(Participants {
-        owner: owner.clone(),
-        senders: clients,
-        members,
-    })
+    Ok(())
 }
 
 /// Starts the observers and waits until those that are there from the start have subscribed.
@@ -518,19 +618,10 @@ async fn judge_kicks(
     received: &BTreeMap<String, Vec<Received>>,
     screen_stays: &BTreeMap<String, Vec<fences::Stay>>,
 ) -> Result<KickReport, Error> {
-    let positions = kicks::exported(context).await?;
+    let positions = kicks::exported(context, context.trace.channels()).await?;
     let mut violations = 0;
     for (user, kicks) in &kicked.kicks {
-        let of = |(_, line): &(usize, &Line)| line.u == *user;
-        let messages = context.trace.lines.iter().enumerate().filter(of);
-        let stored = messages.filter_map(|(index, line)| {
-            Some(fences::Stored {
-                channel: line.ch.clone(),
-                seq: context.ack(index)?.seq,
-                acked_us: context.acked_us(index),
-            })
-        });
-        let stored: Vec<fences::Stored> = stored.collect();
+        let stored = kicks::stored(context, user);
         let devices = received.get(user).map(Vec::as_slice).unwrap_or_default();
         let stays = devices
             .iter()
@@ -539,13 +630,7 @@ async fn judge_kicks(
         let stays: Vec<&[fences::Stay]> = stays.map(Vec::as_slice).collect();
         violations += fences::violations(kicks, &positions, &stored, &stays);
     }
-    Ok(KickReport {
-        asked: args.kicks as u64,
-        kicks: kicked.count(),
-        kicks_inflight: kicked.inflight,
-        kicks_pending: kicked.pending,
-        fence_violations: violations,
-    })
+    Ok(kicked.report(args.kicks, violations))
 }
 
 fn summary(
@@ -562,16 +647,11 @@ fn summary(
     }
     for channel in context.trace.channels() {
         let mut history = ChannelHistory::default();
-        for (index, line) in context
-            .trace
-            .lines
-            .iter()
-            .enumerate()
-            .filter(|(_, line)| line.ch == channel)
-        {
+        for (index, line) in context.trace.in_channel(&channel) {
             history.messages.push((line.n, &line.u, context.ack(index)));
         }
         history.changes = context.changes.in_channel(&channel);
+        history.changes.extend(context.topic_kicks.probes(&channel));
         let stays = received.values().flatten().flat_map(|device| &device.stays);
         let watched: Vec<&DeliveryLog> = observed
             .iter()
@@ -613,6 +693,7 @@ fn summary(
         unread: None,
         push: None,
         skipping: None,
+        topics: None,
         placement: None,
         wall_s: 0.0,
     };

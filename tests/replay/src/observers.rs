@@ -10,7 +10,9 @@ use futures_util::stream::SelectAll;
 use hdrhistogram::Histogram;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use throng_client::{ChannelId, Client, Delivery, EntryKind, From, Position, Seq, Subscription, Timeline};
+use throng_client::{
+    ChannelId, Client, Delivery, Entry, EntryKind, From, Position, Seq, Subscription, Timeline,
+};
 use tokio::time::Instant;
 
 use super::audit::{Delivered, DeliveryLog};
@@ -328,18 +330,23 @@ impl Observer {
 
 /// A delivery as the audit sees it, against the line of the trace that it claims to be.
 pub fn delivered(delivery: &Delivery, line: Option<&Line>) -> Delivered {
+    audited(&delivery.channel, &delivery.entry(), line)
+}
+
+/// The same for an entry of a channel.
+pub fn audited(channel: &ChannelId, entry: &Entry, line: Option<&Line>) -> Delivered {
     // What changes have made of a message is judged apart.
-    let changed = delivery.kind != EntryKind::Message.number() || delivery.version != Seq(0);
-    let quoting = delivery.client_message_id.0;
-    let quotes = changes::is_quoting(quoting) && (changed || delivery.body == changes::quoting_body(quoting));
+    let changed = entry.kind != EntryKind::Message.number() || entry.version != Seq(0);
+    let quoting = entry.client_message_id.0;
+    let quotes = changes::is_quoting(quoting) && (changed || entry.body == changes::quoting_body(quoting));
     let as_sent = line.is_some_and(|line| {
-        let body = changed || line.body() == delivery.body;
-        line.u == delivery.sender.as_str() && line.ch == delivery.channel && body
+        let body = changed || line.body() == entry.body;
+        line.u == entry.sender.as_str() && line.ch == *channel && body
     });
-    let intact = as_sent || quotes || delivery.kind != EntryKind::Message.number();
+    let intact = as_sent || quotes || entry.kind != EntryKind::Message.number();
     Delivered {
-        seq: delivery.seq.0,
-        client_id: delivery.client_message_id.0,
+        seq: entry.seq.0,
+        client_id: entry.client_message_id.0,
         intact,
     }
 }

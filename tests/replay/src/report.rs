@@ -13,6 +13,7 @@ use super::readers::verdict::UnreadReport;
 use super::rotation::RotationReport;
 use super::screens::SkipReport;
 use super::shards::PlacementReport;
+use super::topics::TopicReport;
 
 /// The report.
 #[derive(Debug, Clone, Serialize)]
@@ -63,6 +64,9 @@ pub struct Report {
     /// The result of `--skipping`; absent without it.
     #[serde(flatten)]
     pub skipping: Option<SkipReport>,
+    /// The result of `--group-kind capped`; absent without it.
+    #[serde(flatten)]
+    pub topics: Option<TopicReport>,
     /// The placement of the shards; absent without `--replicas`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub placement: Option<PlacementReport>,
@@ -202,6 +206,7 @@ impl Report {
         let badges = self.unread.as_ref().and_then(|unread| unread.badges.as_ref());
         failures.extend(badges.and_then(|badges| badges.failure(self.sent)));
         failures.extend(self.push.as_ref().and_then(|push| push.failure(self.sent)));
+        failures.extend(self.topics.as_ref().and_then(TopicReport::failure));
         failures.extend(self.skipping.as_ref().and_then(SkipReport::failure));
         failures.extend(
             self.placement
@@ -287,14 +292,14 @@ impl fmt::Display for Report {
                 writeln!(out, "{}", badges.line())?;
             }
         }
-        if let Some(push) = &self.push {
-            writeln!(out, "{}", push.line())?;
-        }
-        if let Some(skipping) = &self.skipping {
-            writeln!(out, "{}", skipping.line())?;
-        }
-        if let Some(placement) = &self.placement {
-            writeln!(out, "{}", placement.line())?;
+        let lines = [
+            self.push.as_ref().map(PushReport::line),
+            self.skipping.as_ref().map(SkipReport::line),
+            self.topics.as_ref().map(TopicReport::line),
+            self.placement.as_ref().map(PlacementReport::line),
+        ];
+        for line in lines.into_iter().flatten() {
+            writeln!(out, "{line}")?;
         }
         write!(out, "resumes {}, {:.1} s", self.resumes, self.wall_s)
     }
@@ -326,6 +331,7 @@ mod tests {
             unread: None,
             push: None,
             skipping: None,
+            topics: None,
             placement: None,
             wall_s: 1.0,
         }
@@ -334,7 +340,9 @@ mod tests {
     #[test]
     fn a_report_holds_only_if_every_figure_does() {
         assert!(report().passed());
-        let broken: [fn(&mut Report); 10] = [
+        let broken: [fn(&mut Report); 12] = [
+            |r| r.topics.get_or_insert_default().inbox_wrong = 1,
+            |r| r.topics.get_or_insert_default().lists.lists_wrong = 1,
             |r| r.skipping = Some(SkipReport::default()),
             |r| r.rotations.get_or_insert_default().revoked_tokens_accepted = 1,
             |r| r.rotations.get_or_insert_default().revoked_session_ms_max = 2_001,

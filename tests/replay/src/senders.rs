@@ -174,7 +174,9 @@ async fn send_as(
             Some(member) => Some(member.try_send().await),
             None => None,
         };
-        let sent = client.send_with_id(&context.group, &line.ch, id, draft).await;
+        let sent = client
+            .send_with_id(context.group_of(&line.ch), &line.ch, id, draft)
+            .await;
         drop(trying);
         match (sent, member) {
             (Err(error), Some(member)) if error.code == Some(Code::NotMember) => member.admission().await,

@@ -65,9 +65,10 @@ pub fn management_moves(moves: u64) -> u64 {
 
 /// Starts to move a leader's replica to a node without one; `false` if that is not possible now.
 pub async fn start_move(context: &Context, turn: u64, random: &mut StdRng) -> Result<bool, Error> {
-    let (host, group) = (&context.host, &context.group);
+    let (host, busiest) = (&context.host, busiest_channel(&context.trace));
+    let group = busiest.map_or(&context.group, |channel| context.group_of(channel));
     let report = host.shards().await?;
-    let shard = match (plane_of(turn), busiest_channel(&context.trace)) {
+    let shard = match (plane_of(turn), busiest) {
         (Plane::Message, Some(channel)) => Some(host.message_shard(group, channel).await?),
         (Plane::Management, _) => Some(host.management_shard(group).await?),
         (plane, _) => of_plane(&report.map, plane).choose(random),
@@ -224,7 +225,7 @@ fn of_plane(map: &ClusterMap, plane: Plane) -> impl Iterator<Item = ShardId> {
     shards.map(|shard| shard.id)
 }
 
-fn busiest_channel(trace: &Trace) -> Option<&ChannelId> {
+pub fn busiest_channel(trace: &Trace) -> Option<&ChannelId> {
     let mut counts: BTreeMap<&ChannelId, usize> = BTreeMap::new();
     for line in &trace.lines {
         *counts.entry(&line.ch).or_default() += 1;

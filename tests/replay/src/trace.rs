@@ -13,6 +13,9 @@ pub struct Line {
     pub n: u64,
     /// The channel.
     pub ch: ChannelId,
+    /// The topic within the channel: any value, which is only compared with others.
+    #[serde(default)]
+    pub topic: serde_json::Value,
     /// The sender.
     pub u: String,
     /// Length of the body in bytes.
@@ -31,6 +34,8 @@ pub struct Trace {
     pub previous: Vec<Option<usize>>,
     /// Per message: the index of the message it quotes.
     pub quoted: Vec<Option<usize>>,
+    /// The indices of each channel's messages.
+    by_channel: BTreeMap<ChannelId, Vec<usize>>,
 }
 
 impl Trace {
@@ -39,7 +44,9 @@ impl Trace {
         let mut last: BTreeMap<(&str, &str), usize> = BTreeMap::new();
         let mut index_of: BTreeMap<u64, usize> = BTreeMap::new();
         let (mut previous, mut quoted) = (Vec::with_capacity(lines.len()), Vec::with_capacity(lines.len()));
+        let mut by_channel: BTreeMap<ChannelId, Vec<usize>> = BTreeMap::new();
         for (index, line) in lines.iter().enumerate() {
+            by_channel.entry(line.ch.clone()).or_default().push(index);
             previous.push(last.insert((&line.u, line.ch.as_str()), index));
             // Only earlier messages of the part that is played can be waited for.
             quoted.push(line.q.and_then(|q| index_of.get(&q).copied()));
@@ -49,15 +56,26 @@ impl Trace {
             lines,
             previous,
             quoted,
+            by_channel,
         }
     }
 
     /// The channels, sorted.
     pub fn channels(&self) -> Vec<ChannelId> {
-        let mut names: Vec<ChannelId> = self.lines.iter().map(|line| line.ch.clone()).collect();
-        names.sort();
-        names.dedup();
-        names
+        self.by_channel.keys().cloned().collect()
+    }
+
+    /// The channels in which a user sends, sorted.
+    pub(crate) fn channels_of(&self, user: &str) -> Vec<ChannelId> {
+        let mut channels = self.channels();
+        channels.retain(|channel| self.in_channel(channel).any(|(_, line)| line.u == user));
+        channels
+    }
+
+    /// The messages of a channel, with their indices.
+    pub(crate) fn in_channel(&self, channel: &ChannelId) -> impl Iterator<Item = (usize, &Line)> {
+        let indices = self.by_channel.get(channel).into_iter().flatten();
+        indices.map(|index| (*index, &self.lines[*index]))
     }
 
     /// The senders, sorted, with how many messages each has.
@@ -92,6 +110,7 @@ mod tests {
         Line {
             n,
             ch: ChannelId::new(ch).expect("valid"),
+            topic: serde_json::Value::Null,
             u: u.to_owned(),
             len: 5,
             q,

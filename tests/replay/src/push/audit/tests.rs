@@ -71,6 +71,7 @@ fn audit(sent: &[Sent], absent: Option<(u64, u64)>, change: fn(&mut Pushed)) -> 
     let lines = [1, 2, 3, 4, 5, 6].map(|n| Line {
         n,
         ch: ChannelId::new("hall").expect("valid"),
+        topic: serde_json::Value::Null,
         u: sender(n).to_owned(),
         len: 2,
         q: None,
