@@ -5,7 +5,7 @@
 mod budget;
 pub mod cluster;
 mod crowd;
-mod meter;
+pub mod meter;
 mod report;
 mod scenes;
 mod stage;

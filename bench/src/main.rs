@@ -13,6 +13,7 @@ mod feeds;
 mod growth;
 mod history;
 mod hot;
+mod inbox;
 mod kernels;
 mod limits;
 mod list;
@@ -64,6 +65,8 @@ enum Command {
     Growth(growth::GrowthArgs),
     /// What it costs the core that many people read history at one edge
     History(history::HistoryArgs),
+    /// The costs of direct chats and capped groups: returning, a new device, delivery, records per message
+    Inbox(inbox::InboxArgs),
     /// The accuracy of rate limits, and another app's latency under floods and overload
     Limits(limits::LimitsArgs),
     /// What the list of all channels costs after an absence, whatever was missed
@@ -104,6 +107,7 @@ fn main() -> ExitCode {
         Command::Changes(args) => on_tokio(changes::run(args)),
         Command::Commit(args) => on_tokio(commit::run(args)).map(|()| true),
         Command::History(args) => on_tokio(history::run(args)),
+        Command::Inbox(args) => on_tokio(inbox::run(args)),
         Command::Limits(args) => limits::run(&args),
         Command::List(args) => on_tokio(list::run(args)),
         Command::Lists(args) => lists::run(&args),

@@ -5,7 +5,7 @@
 mod delivery;
 mod import;
 mod names;
-mod nodes;
+pub mod nodes;
 mod records;
 mod report;
 

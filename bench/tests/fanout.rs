@@ -6,6 +6,8 @@ use std::process::Command;
 
 const BENCH: &str = env!("CARGO_BIN_EXE_throng-bench");
 
+#[path = "fanout/inbox.rs"]
+mod inbox;
 #[path = "fanout/limits.rs"]
 mod limits;
 #[path = "fanout/members.rs"]

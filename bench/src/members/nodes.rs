@@ -103,7 +103,7 @@ impl Nodes {
     }
 
     /// The Raft entries of all shards, once all nodes have applied the same.
-    async fn settled_entries(&self) -> Result<u64> {
+    pub async fn settled_entries(&self) -> Result<u64> {
         let deadline = Instant::now() + SETTLE_TIME_MAX;
         loop {
             let scrapes = self.0.iter().map(|node| observed::applied_indexes(node.observe));

@@ -1,0 +1,45 @@
+//! A tiny run of `throng-bench inbox`.
+
+use std::path::Path;
+use std::process::Command;
+
+use super::BENCH;
+
+#[test]
+fn an_inbox_delivers_all_chats_without_a_feed_and_its_costs_are_counted() {
+    if !throng_tools::on_linux("CPU affinity and /proc") {
+        return;
+    }
+    if !Path::new(BENCH).with_file_name("throng").is_file() {
+        throng_tools::left_out("there is no throng beside throng-bench; `cargo build -p throng` makes it");
+        return;
+    }
+    let args = "inbox --chats 20 --absences 1 --members 3 --messages 4 --json";
+    let run = Command::new(BENCH).args(args.split(' ')).output().unwrap();
+    let report: serde_json::Value = serde_json::from_slice(&run.stdout)
+        .unwrap_or_else(|_| panic!("{}", String::from_utf8_lossy(&run.stderr)));
+    let broken = report["broken"].as_array().unwrap();
+    assert_eq!(run.status.code(), Some(i32::from(!broken.is_empty())), "{report}");
+    // A loaded machine spreads a burst, and a periodic task outweighs four messages. `.ci/release inbox` judges both.
+    for failure in broken.iter().map(|failure| failure.as_str().unwrap()) {
+        assert!(
+            failure.starts_with("burst:") || failure.starts_with("records:"),
+            "{report}"
+        );
+    }
+    let seller = &report["chats"][0];
+    assert_eq!(seller["connected"]["delivered"], 40, "{report}");
+    assert_eq!(report["super_group"]["references_per_message"], 0.0, "{report}");
+    // Counters that stand still would meet their thresholds.
+    for figure in ["requests", "core_requests", "records_read", "bytes"] {
+        for cost in ["list_return", "inbox_return"] {
+            assert!(seller[cost][figure].as_u64().unwrap() > 0, "{report}");
+        }
+    }
+    for figure in ["records_per_message", "references_per_message"] {
+        assert!(
+            report["capped_groups"][0]["single"][figure].as_f64().unwrap() > 0.0,
+            "{report}"
+        );
+    }
+}
