@@ -23,6 +23,8 @@ const SCENARIO_EVERY: u64 = 20;
 const LISTS_EVERY: u64 = 10;
 /// Of every so many of those blocks, one also has a seed that runs the scenario `hot`.
 const HOT_EVERY: u64 = 3;
+/// Of every so many of those blocks, one also has a seed that runs the scenario `inbox`.
+const INBOX_EVERY: u64 = 3;
 /// Of every so many of those blocks, one also has a seed that runs the scenario `scale_out`.
 const SCALE_OUT_EVERY: u64 = 5;
 /// Of every so many of those blocks, one also has seeds that run the scenarios `planes` and `grant_expiry`.
@@ -55,7 +57,7 @@ struct Args {
     /// Prints everything that happened, with --one.
     #[arg(long, requires = "one")]
     trace: bool,
-    /// Runs a scenario with the seed of --one, or 1, and prints its measurements: noisy_neighbour, error_bound, slow_mode, hot, lists, notifications, planes, grant_expiry, push or scale_out.
+    /// Runs a scenario with the seed of --one, or 1, and prints its measurements: noisy_neighbour, error_bound, slow_mode, hot, inbox, lists, notifications, planes, grant_expiry, push or scale_out.
     #[arg(long, value_name = "NAME", value_parser = scenario::named, conflicts_with_all = ["seeds", "start", "jobs", "trace", "planted_all"])]
     scenario: Option<Scenario>,
     /// The disk bandwidth for Raft logs in a scenario, which sets the throughput of a shard.
@@ -198,6 +200,9 @@ fn checked(seed: u64) -> Report {
         (0, _) => Some(scenario::notifications::SCENARIO),
         // The scenario's variants depend on its seed modulo 12, so the chosen seeds shift.
         (place, block) if place == 10 + block % 4 => Some(scenario::push::SCENARIO),
+        (place, block) if place == 4 + block % 4 && (block + 1).is_multiple_of(INBOX_EVERY) => {
+            Some(scenario::inbox::SCENARIO)
+        }
         (16, block) if (block + 1).is_multiple_of(HOT_EVERY) => Some(scenario::hot::SCENARIO),
         (15, block) if (block + 1).is_multiple_of(LISTS_EVERY) => Some(scenario::lists::SCENARIO),
         (17, block) if (block + 1).is_multiple_of(SCALE_OUT_EVERY) => Some(scenario::scale_out::SCENARIO),

@@ -195,6 +195,13 @@ impl Core {
         core
     }
 
+    /// A node that founds the cluster at the newest version, with two shards per plane.
+    pub fn with_two_shards_per_plane(net: &Network, id: u8, seed: u64) -> Self {
+        let mut core = Self::for_push(net, id, seed);
+        core.config.shards.management = 2;
+        core
+    }
+
     /// A node that founds the cluster at the newest version, with one shard per plane.
     pub fn with_fewest_shards(net: &Network, id: u8, seed: u64) -> Self {
         let mut core = Self::new(net, id, seed);

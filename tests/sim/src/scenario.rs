@@ -1,12 +1,13 @@
 //! Scenarios: a load of their own on a simulated cluster, with measurements that must stay within bounds.
 //!
 //! Most check latency and throughput, which need a steady load and fixed faults; the seed still decides network delays, disk
-//! latencies and jitter. `hot`, `lists`, `notifications`, `planes`, `push` and `scale_out` check safety under the seed's random faults.
+//! latencies and jitter. `hot`, `inbox`, `lists`, `notifications`, `planes`, `push` and `scale_out` check safety under the seed's random faults.
 
 use std::num::NonZeroU32;
 
 mod error_bound;
 pub(crate) mod hot;
+pub(crate) mod inbox;
 pub(crate) mod lists;
 mod noisy_neighbour;
 pub(crate) mod notifications;
@@ -24,6 +25,7 @@ pub const LOG_KIB_PER_S: NonZeroU32 = NonZeroU32::new(1_024).expect("not zero");
 const ALL: &[Scenario] = &[
     error_bound::SCENARIO,
     hot::SCENARIO,
+    inbox::SCENARIO,
     lists::SCENARIO,
     noisy_neighbour::SCENARIO,
     notifications::SCENARIO,

@@ -66,6 +66,11 @@ fn live_lists_equal_fresh_ones_and_reveal_no_closed_channel() {
 }
 
 #[test]
+fn an_inbox_gets_each_due_entry_once_and_none_after_a_fence() {
+    passes("inbox");
+}
+
+#[test]
 fn skipping_needs_consent_stops_at_fences_and_leaves_no_message_out_of_date() {
     passes("hot");
 }

@@ -177,6 +177,10 @@ const ALLOWED: &[(&str, &str)] = &[
         "paces the clients of the scenario; the time is simulated",
     ),
     (
+        "tests/sim/src/scenario/inbox.rs",
+        "paces the clients of the scenario; the time is simulated",
+    ),
+    (
         "tests/sim/src/scenario/lists.rs",
         "paces the clients of the scenario; the time is simulated",
     ),

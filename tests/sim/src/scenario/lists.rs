@@ -26,6 +26,7 @@ use self::faults::Stage;
 use self::traffic::Journal;
 use super::tallies::Tallies;
 use super::{Findings, Options, Scenario};
+use crate::carrier::Tap;
 use crate::clients::BackEnd;
 use crate::cluster::Core;
 use crate::net::{Network, Us};
@@ -99,6 +100,11 @@ fn run(Options { seed, .. }: Options, findings: &mut Findings) -> Result<()> {
         Some(reason) => bail!(reason),
         None => ran,
     }
+}
+
+/// A tap that only traces a client's list frames.
+pub(super) fn list_tracer(net: Network, name: String) -> Arc<dyn Tap> {
+    Arc::new(wire::Wire::new(net, name, layout::Style::Personal))
 }
 
 async fn wait(time: Us) {

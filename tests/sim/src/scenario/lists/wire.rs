@@ -75,7 +75,7 @@ impl Wire {
             return frame::encode(frame.kind, &frame.payload);
         };
         if self.style == Style::Released {
-            (request.personal, request.only) = (false, Vec::new());
+            (request.personal, request.inbox, request.only) = (false, false, Vec::new());
         }
         tracing::trace!("{} us: {} sends {request:?}", self.net.now(), self.name);
         self.record.lock().requests += 1;
