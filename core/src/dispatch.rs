@@ -7,6 +7,7 @@ mod access;
 pub(crate) mod admission;
 mod apps;
 mod authorization;
+mod capped;
 mod changes;
 mod channel;
 mod context;
@@ -21,6 +22,7 @@ mod grant;
 mod group;
 mod hidden;
 mod history_cache;
+mod inbox;
 mod incarnation;
 mod joins;
 mod leaders;
@@ -33,6 +35,7 @@ mod memberships;
 mod mentions;
 mod message;
 mod meta;
+mod missed;
 mod node;
 mod notifications;
 mod online;
@@ -52,11 +55,12 @@ use std::future::ready;
 
 use futures_util::FutureExt as _;
 use futures_util::future::Either;
+use throng_protocol::cluster::inbox::InboxRequest;
 use throng_protocol::cluster::push::PushRequest;
 use throng_protocol::cluster::{
-    Answer, Append, AppendChange, By, ChannelRequest, ErasureRequest, FenceRequest, GroupRequest,
-    MetaRequest, NodeRequest, NodesRequest, PeerId, ProfileRequest, Refusal, Request, ShardRequest, Signal,
-    UserRequest,
+    Answer, Append, AppendChange, By, CappedRequest, ChannelRequest, ErasureRequest, FenceRequest,
+    GroupRequest, MetaRequest, NodeRequest, NodesRequest, PeerId, ProfileRequest, Refusal, Request,
+    ShardRequest, Signal, UserRequest,
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::ShardId;
@@ -91,6 +95,10 @@ fn permitted(peer: PeerId, request: &Request) -> bool {
         Request::Node(
             NodeRequest::StartDigest { .. } | NodeRequest::Digest { .. } | NodeRequest::RecordBackup,
         ) => peer == PeerId::Admin,
+        Request::Shard {
+            request: ShardRequest::Inbox(request),
+            ..
+        } if matches!(**request, InboxRequest::Store { .. }) => matches!(peer, PeerId::Core(_)),
         Request::Erasure(request) => erasure::permitted(peer, request),
         Request::Profile(request) => profiles::permitted(peer, request),
         Request::Limits(request) => rate_limits::permitted(peer, request),
@@ -116,6 +124,10 @@ fn is_for_users(request: &Request) -> bool {
         Request::Meta(request) => matches!(request, MetaRequest::Map | MetaRequest::App { .. }),
         Request::Group { request, .. } => match request {
             GroupRequest::CreateChannel { by, private, .. } => by.is_some() && !private,
+            GroupRequest::Capped(request) => matches!(
+                **request,
+                CappedRequest::OpenDirect(_) | CappedRequest::SetBlock { .. }
+            ),
             GroupRequest::CreateGroup { .. }
             | GroupRequest::Join { .. }
             | GroupRequest::Leave { .. }
@@ -154,6 +166,7 @@ fn is_for_users(request: &Request) -> bool {
             ShardRequest::Mentions { .. }
             | ShardRequest::Typing(_)
             | ShardRequest::Memberships { .. }
+            | ShardRequest::Blocks(_)
             | ShardRequest::Read { .. }
             | ShardRequest::Presence { .. }
             | ShardRequest::Unread { .. }
@@ -161,6 +174,7 @@ fn is_for_users(request: &Request) -> bool {
             | ShardRequest::GroupNews { .. }
             | ShardRequest::GroupChanges { .. }
             | ShardRequest::Pages { .. } => true,
+            ShardRequest::Inbox(request) => !matches!(**request, InboxRequest::Store { .. }),
             ShardRequest::Groups { .. } | ShardRequest::Listed { .. } => false,
             ShardRequest::Deletion { .. } | ShardRequest::Inventory(_) => false,
         },
@@ -224,6 +238,9 @@ fn execute(ctx: &Context, peer: PeerId, request: Request) -> impl Future<Output 
 }
 
 async fn execute_other(ctx: &Context, peer: PeerId, request: Request) -> Answer {
+    if matches!(peer, PeerId::Edge(_)) {
+        capped::hide_from_outsider(ctx, &request).await?;
+    }
     match request {
         Request::Meta(request) => meta::execute(ctx, request).await,
         Request::Group { app, group, request } => group::execute(ctx, peer, app, group, request).await,
@@ -262,6 +279,7 @@ async fn by_shard(ctx: &Context, shard: ShardId, request: ShardRequest) -> Answe
             open,
             titles,
             only,
+            select,
         } => {
             let wanted = memberships::MembershipsWanted {
                 app,
@@ -271,9 +289,11 @@ async fn by_shard(ctx: &Context, shard: ShardId, request: ShardRequest) -> Answe
                 open,
                 titles,
                 only,
+                select,
             };
             memberships::of_shard(ctx, shard, wanted).await
         }
+        ShardRequest::Blocks(query) => capped::blocks(ctx, shard, &query).await,
         ShardRequest::Read { reads } => unread::mark_read(ctx, shard, reads).await,
         ShardRequest::Presence { users } => online::states(ctx, shard, &users).await,
         ShardRequest::Unread { groups } => unread::count(ctx, shard, groups).await,
@@ -284,6 +304,7 @@ async fn by_shard(ctx: &Context, shard: ShardId, request: ShardRequest) -> Answe
         }
         ShardRequest::Listed { users } => list_updates::notify(ctx, shard, users).await,
         ShardRequest::Pages { questions } => history_cache::revalidate(ctx, shard, questions).await,
+        ShardRequest::Inbox(request) => inbox::execute(ctx, shard, *request).await,
         ShardRequest::Inventory(request) => deletion::inventory(ctx, shard, request).await,
         ShardRequest::Deletion {
             app,
@@ -319,11 +340,17 @@ pub(crate) async fn between_cores(ctx: &Context, request: Request) -> Answer {
         Request::Group {
             app,
             group,
-            request: request @ (GroupRequest::Grant { .. } | GroupRequest::Channel { .. }),
-        } => group::execute(ctx, PeerId::Core(ctx.cluster.id()), app, group, request).await,
+            request: GroupRequest::Grant { user, number },
+        } => management::grant(ctx, &app, &group, &user, number).await,
+        Request::Group {
+            app,
+            group,
+            request: GroupRequest::Channel { channel },
+        } => management::channel_by_name(ctx, &app, &group, &channel).await,
         Request::Shard {
             shard,
-            request: request @ (ShardRequest::Listed { .. } | ShardRequest::Inventory(_)),
+            request:
+                request @ (ShardRequest::Listed { .. } | ShardRequest::Inventory(_) | ShardRequest::Inbox(_)),
         } => by_shard(ctx, shard, request).await,
         Request::Erasure(request @ (ErasureRequest::Step { .. } | ErasureRequest::LogReleased { .. })) => {
             erasure::execute(ctx, request).await
@@ -447,6 +474,22 @@ mod tests {
     }
 
     #[test]
+    fn only_core_nodes_may_store_references() {
+        let store = InboxRequest::Store {
+            batch: throng_protocol::cluster::inbox::ReferenceBatch {
+                source: ShardId(101),
+                expected: Default::default(),
+                to: Default::default(),
+                channels: Vec::new(),
+            },
+            live: Default::default(),
+        }
+        .to(ShardId(201));
+        let peers = [PeerId::Edge(EdgeId(1)), PeerId::Core(NodeId(1)), PeerId::Admin];
+        assert_eq!(peers.map(|peer| permitted(peer, &store)), [false, true, false]);
+    }
+
+    #[test]
     fn operators_change_the_nodes_and_core_nodes_look_at_each_other() {
         let peers = [PeerId::Edge(EdgeId(1)), PeerId::Core(NodeId(1)), PeerId::Admin];
         for (request, may) in [
@@ -512,7 +555,8 @@ mod tests {
         }
         .of(&app, &group);
         let presence = GroupRequest::SetPresence { visible: true }.of(&app, &group);
-        for request in [role, list, create, delivery, presence] {
+        let cap = CappedRequest::SetCap(None).of(&app, &group);
+        for request in [role, list, create, delivery, presence, cap] {
             assert!(!permitted(PeerId::Edge(EdgeId(1)), &request), "{request:?}");
             assert!(permitted(PeerId::Core(NodeId(1)), &request), "{request:?}");
         }

@@ -575,6 +575,7 @@ fn changes(request: &Request) -> bool {
                 // A repeated report changes nothing, and its verdicts are in the reply.
                 | ShardRequest::Typing(_)
                 | ShardRequest::Memberships { .. }
+                | ShardRequest::Blocks(_)
                 | ShardRequest::Presence { .. }
                 | ShardRequest::Unread { .. }
                 | ShardRequest::GroupChanges { .. }

@@ -12,6 +12,7 @@ mod apps;
 mod arrival;
 mod audience;
 mod backup;
+mod capped;
 mod codes;
 mod delivery;
 mod devices;
@@ -21,6 +22,7 @@ mod fence;
 mod grant;
 mod group_changes;
 mod identity;
+pub mod inbox;
 mod inventory;
 mod leaders;
 mod list_update;
@@ -68,6 +70,10 @@ pub use audience::{
     TypingReport, is_notable_change,
 };
 pub use backup::{BACKUP_LANE, BACKUP_SINCE, BackupEvent, LogEnd, SHARD_BACKUP_LANE, ShardBackupRequest};
+pub use capped::{
+    BLOCKS_PER_SHARD_MAX, BlocksQuery, CAPPED_CHANNELS_MAX, CAPPED_MEMBERS_MAX, CAPPED_UNSUPPORTED,
+    CappedRequest, GroupKind, UserPair, direct_channel, direct_group, direct_users,
+};
 pub use delivery::DeliverySettings;
 pub use devices::{DeviceOperation, DeviceReply, DeviceRequest};
 pub use digest::DigestReply;
@@ -88,7 +94,7 @@ pub use list_version::{Coverage, GroupDigest, HeldRows, ListOwner, ListVersion, 
 pub use member_list::{CursorScope, ListedMember, MEMBERS_UNSUPPORTED, MemberPage, MemberQuery};
 pub use membership::{
     ChannelPlace, MEMBERSHIP_CHANNELS_MAX, MEMBERSHIP_TITLE_BYTES_MAX, Membership, Memberships,
-    NamedChannels, OpenGroup,
+    NamedChannels, OpenGroup, SELECTED_GROUPS_MAX, Selection,
 };
 pub use mention::MentionsPage;
 pub use news::{Gone, GroupNews, Whom};
@@ -361,6 +367,9 @@ pub struct GroupInfo {
     /// Whether its members may query each other's presence.
     #[serde(with = "encoding::Since::<3>")]
     pub presence_visible: bool,
+    /// Its kind.
+    #[serde(with = "encoding::Since::<3>")]
+    pub kind: GroupKind,
 }
 
 /// A member of a group.

@@ -1,12 +1,12 @@
-//! Endpoints to create, list and delete groups, and to set their limits and join policy.
+//! Endpoints to create, list and delete groups, and to set their cap, limits and join policy.
 
 use axum::Json;
 use axum::extract::State;
 use futures_util::future::try_join_all;
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::{
-    AccessChange, FenceRequest, GROUPS_PAGE_MAX, GroupInfo, GroupLimits, GroupRequest, MetaRequest, Reply,
-    Request, RuleChange, ShardRequest,
+    AccessChange, CAPPED_CHANNELS_MAX, CappedRequest, FenceRequest, GROUPS_PAGE_MAX, GroupInfo, GroupKind,
+    GroupLimits, GroupRequest, MetaRequest, Reply, Request, RuleChange, ShardRequest,
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{GroupId, UserId};
@@ -16,7 +16,7 @@ use utoipa::{IntoParams, ToSchema};
 use crate::answers::{Fenced, fenced};
 use crate::caller::Caller;
 use crate::error::{ApiError, ErrorBody};
-use crate::input::{self, Input, Names, Parameters};
+use crate::input::{self, Input, Names, Parameters, clearable};
 use crate::list_updates::ListUpdates;
 use crate::people::number;
 use crate::presence::PresenceVisibility;
@@ -30,6 +30,32 @@ pub struct NewGroup {
     /// The creator and first member, who has all permissions.
     #[schema(value_type = String, min_length = 1, max_length = 64, example = "ann")]
     creator: UserId,
+    /// Makes it a capped group of at most this many members; by default it is a super group. Needs cluster version 3.
+    #[schema(minimum = 1, maximum = 500)]
+    members_max: Option<u32>,
+}
+
+/// An update of a group. An omitted field is kept.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct GroupPatch {
+    /// The cap; `null` makes the group a super group.
+    #[serde(default, deserialize_with = "clearable")]
+    #[schema(value_type = Option<u32>, minimum = 1, maximum = 500)]
+    members_max: Option<Option<u32>>,
+}
+
+/// The kind of a group.
+#[derive(Debug, Clone, Copy, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+#[schema(as = GroupKind)]
+pub enum Kind {
+    /// Any number of members, who subscribe to its channels.
+    Super,
+    /// At most `members_max` members and 100 channels. Its entries also reach the members' inboxes.
+    Capped,
+    /// A capped group of two fixed users.
+    Direct,
 }
 
 /// A group.
@@ -55,6 +81,10 @@ pub struct Group {
     list_updates: ListUpdates,
     /// The visibility of its members' presence.
     presence: PresenceVisibility,
+    /// The kind.
+    kind: Kind,
+    /// The cap; `null` for a super group.
+    members_max: Option<u32>,
 }
 
 /// Pagination of groups.
@@ -121,6 +151,21 @@ pub struct Limits {
     channels: Option<u32>,
 }
 
+impl Limits {
+    /// The limits of a group, whose kind may allow fewer channels.
+    fn in_effect(limits: GroupLimits, kind: GroupKind) -> Self {
+        let channels = Some(match kind {
+            GroupKind::Super => limits.channels(),
+            GroupKind::Capped(_) => limits.channels().min(CAPPED_CHANNELS_MAX),
+            GroupKind::Direct => 1,
+        });
+        Self {
+            channels,
+            ..limits.whole().into()
+        }
+    }
+}
+
 impl From<GroupLimits> for Limits {
     fn from(limits: GroupLimits) -> Self {
         let GroupLimits {
@@ -165,7 +210,7 @@ impl From<Limits> for GroupLimits {
 
 /// Create a group
 ///
-/// Idempotent for the same creator.
+/// Idempotent for the same creator. An existing group keeps its kind and cap.
 #[utoipa::path(
     put,
     path = "/v1/groups/{group}",
@@ -184,15 +229,48 @@ pub async fn put_group(
     Input(new): Input<NewGroup>,
 ) -> Result<Json<Group>, ApiError> {
     let number = number(&api, &caller.app, &new.creator).await?;
-    let request = GroupRequest::CreateGroup {
-        user: new.creator,
-        number,
-    }
-    .of(&caller.app, &group);
+    let user = new.creator;
+    let request = match new.members_max {
+        None => GroupRequest::CreateGroup { user, number }.of(&caller.app, &group),
+        Some(members_max) => CappedRequest::Create {
+            user,
+            number,
+            members_max,
+        }
+        .of(&caller.app, &group),
+    };
     match api.ask(request).await? {
         Reply::Done => shown(&api, &caller, group).await,
         other => Err(unexpected(&other)),
     }
+}
+
+/// Change the kind or cap of a group
+///
+/// The change holds for every message that is sent after the response. Idempotent. Needs cluster version 3.
+#[utoipa::path(
+    patch,
+    path = "/v1/groups/{group}",
+    tag = "groups",
+    params(("group" = String, Path, description = "The group")),
+    request_body = GroupPatch,
+    responses(
+        (status = OK, description = "The group", body = Group),
+        (status = FORBIDDEN, description = "The group is a direct chat, or has too many members or channels", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
+    ),
+)]
+pub async fn update_group(
+    State(api): State<Api>,
+    caller: Caller,
+    Names(group): Names<GroupId>,
+    Input(patch): Input<GroupPatch>,
+) -> Result<Json<Group>, ApiError> {
+    if let Some(members_max) = patch.members_max {
+        api.ask(CappedRequest::SetCap(members_max).of(&caller.app, &group))
+            .await?;
+    }
+    shown(&api, &caller, group).await
 }
 
 /// Get a group
@@ -379,6 +457,7 @@ async fn shown(api: &Api, caller: &Caller, group: GroupId) -> Result<Json<Group>
             closed,
             list_interval_s,
             presence_visible,
+            kind,
             ..
         }) => Ok(Json(Group {
             group: group.to_string(),
@@ -387,7 +466,7 @@ async fn shown(api: &Api, caller: &Caller, group: GroupId) -> Result<Json<Group>
             members,
             channels,
             default_channel: default_channel.map(|channel| channel.to_string()),
-            limits: limits.whole().into(),
+            limits: Limits::in_effect(limits, kind),
             policy: Policy {
                 join: if closed { Join::Closed } else { Join::Open },
             },
@@ -395,6 +474,12 @@ async fn shown(api: &Api, caller: &Caller, group: GroupId) -> Result<Json<Group>
             presence: PresenceVisibility {
                 visible: presence_visible,
             },
+            kind: match kind {
+                GroupKind::Super => Kind::Super,
+                GroupKind::Capped(_) => Kind::Capped,
+                GroupKind::Direct => Kind::Direct,
+            },
+            members_max: kind.members_max(),
         })),
         other => Err(unexpected(&other)),
     }

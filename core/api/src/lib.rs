@@ -26,6 +26,7 @@ mod deciding;
 mod deletion;
 mod delivery;
 mod devices;
+mod direct;
 mod erasure;
 mod error;
 mod fields;
@@ -137,6 +138,7 @@ pub fn router(cluster: Arc<dyn Cluster>) -> Router {
         .routes(routes!(
             groups::put_group,
             groups::get_group,
+            groups::update_group,
             groups::delete_group
         ))
         .routes(routes!(deletion::get_deletion))
@@ -211,7 +213,7 @@ fn member_routes() -> OpenApiRouter<Api> {
         .routes(routes!(removals::remove_members))
 }
 
-/// The endpoints of a user's tokens, erasure, groups and unread counts.
+/// The endpoints of a user's tokens, erasure, groups, unread counts, direct chats and blocks.
 fn user_routes() -> OpenApiRouter<Api> {
     OpenApiRouter::default()
         .routes(routes!(users::make_token))
@@ -219,6 +221,9 @@ fn user_routes() -> OpenApiRouter<Api> {
         .routes(routes!(erasure::get_erasure))
         .routes(routes!(memberships::list_memberships))
         .routes(routes!(badges::count_unread))
+        .routes(routes!(direct::put_direct_chat))
+        .routes(routes!(direct::list_blocks))
+        .routes(routes!(direct::block_user, direct::unblock_user))
 }
 
 /// The endpoints of profiles and app settings.

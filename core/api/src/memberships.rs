@@ -66,6 +66,7 @@ pub async fn memberships(
             open,
             titles: false,
             only: None,
+            select: Default::default(),
         };
         api.ask(request.to(shard.id))
     };

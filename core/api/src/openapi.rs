@@ -23,6 +23,7 @@ use crate::{Api, call_limit, parameters};
     tags(
         (name = "users", description = "Users: tokens, groups, unread counts, erasure"),
         (name = "groups", description = "Groups"),
+        (name = "direct chats", description = "Direct chats and blocks"),
         (name = "channels", description = "Channels of groups"),
         (name = "members", description = "Membership: add, kick, mute"),
         (name = "roles", description = "Roles and permissions"),

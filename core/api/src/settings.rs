@@ -22,6 +22,8 @@ pub struct Settings {
     clients_set_titles: bool,
     /// The default notification level of all groups; `null` if there is none.
     notification_level: Option<NotificationLevel>,
+    /// Whether clients may open direct chats.
+    direct_chats: bool,
 }
 
 /// An update of the settings. An omitted field is kept; `null` restores its default.
@@ -37,6 +39,9 @@ pub struct SettingsPatch {
     /// The default notification level of all groups. By default there is none, and a group's size decides.
     #[serde(default, deserialize_with = "clearable")]
     notification_level: Option<Option<NotificationLevel>>,
+    /// Whether clients may open direct chats; default `false`.
+    #[serde(default, deserialize_with = "clearable")]
+    direct_chats: Option<bool>,
 }
 
 /// Get the settings of the app
@@ -75,6 +80,7 @@ pub async fn update_settings(
         clients_set_profiles: patch.clients_set_profiles,
         clients_set_titles: patch.clients_set_titles,
         notification_level: patch.notification_level.map(|level| level.map(|level| level.0)),
+        direct_chats: patch.direct_chats,
     };
     settings(&api, ProfileRequest::SetSettings { app, update }).await
 }
@@ -85,6 +91,7 @@ async fn settings(api: &Api, request: ProfileRequest) -> Result<Json<Settings>, 
             clients_set_profiles: settings.clients_set_profiles,
             clients_set_titles: settings.clients_set_titles,
             notification_level: settings.notification_level.map(NotificationLevel),
+            direct_chats: settings.direct_chats,
         })),
         other => Err(unexpected(&Reply::Profile(other))),
     }

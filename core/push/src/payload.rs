@@ -6,6 +6,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use sha2::{Digest, Sha256};
+use throng_protocol::cluster::direct_users;
 use throng_protocol::cluster::push::AudiencePage;
 use throng_protocol::device::Device;
 use throng_protocol::ids::{ChannelNumber, Position, UserId, UserNumber};
@@ -100,9 +101,13 @@ impl Sources<'_> {
         let (at, message) = self.selection.message(notice.channel, notice.seq)?;
         let channel = &self.selection.channels()[at];
         let channel_title = self.group.channel_titles.get(at).and_then(Option::as_ref);
+        let sender = name_or(self.names.get(&message.sender), message.sender.as_str());
+        let direct = direct_users(&self.key.group).is_some();
+        let untitled = if direct { sender } else { self.key.group.as_str() };
         let values = Values {
-            sender: name_or(self.names.get(&message.sender), message.sender.as_str()),
-            group: name_or(Some(&self.group.title), self.key.group.as_str()),
+            sender,
+            direct,
+            group: name_or(Some(&self.group.title), untitled),
             channel: name_or(channel_title, channel.name.as_str()),
             text: Some(message.text.as_str()).filter(|text| previews && !text.trim().is_empty()),
             mention: notice.mention,

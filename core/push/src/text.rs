@@ -20,6 +20,8 @@ pub(crate) struct Values<'a> {
     pub mention: bool,
     /// Whether the app itself has sent the message.
     pub from_app: bool,
+    /// Whether the group is a direct chat, whose title is the sender by default.
+    pub direct: bool,
     pub more: u32,
     pub more_capped: bool,
     pub more_channels: u32,
@@ -53,12 +55,18 @@ fn localized<T>(language: &str, [english, simplified, traditional]: [T; 3]) -> T
 
 fn built_in(language: &str, values: &Values<'_>) -> Templates {
     let pick = |texts: [&str; 3]| Some(localized(language, texts).to_owned());
+    let title = match values.direct {
+        true => "{group}",
+        false => "{group} #{channel}",
+    };
     Templates {
-        title: Some("{group} #{channel}".to_owned()),
-        body: pick(match values.from_app {
-            true => ["{text}"; 3],
-            false => ["{sender}: {text}", "{sender}：{text}", "{sender}：{text}"],
-        }),
+        title: Some(title.to_owned()),
+        body: pick(
+            match values.from_app || values.direct && values.group == values.sender {
+                true => ["{text}"; 3],
+                false => ["{sender}: {text}", "{sender}：{text}", "{sender}：{text}"],
+            },
+        ),
         mention: pick([
             "{sender} mentioned you: {text}",
             "{sender} 提到了你：{text}",

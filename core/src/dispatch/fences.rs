@@ -223,7 +223,7 @@ fn command(app: AppId, group: GroupId, request: FenceRequest, proposed_ms: u64) 
 }
 
 /// Waits for the targets to acknowledge outbox records; returns the targets that did not in time.
-async fn await_acks(replica: &Replica, mut waits: Vec<Outgoing>) -> Result<Vec<ShardId>, Refusal> {
+pub(super) async fn await_acks(replica: &Replica, mut waits: Vec<Outgoing>) -> Result<Vec<ShardId>, Refusal> {
     if planted!("kick_done_early") {
         return Ok(Vec::new());
     }

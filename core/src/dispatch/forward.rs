@@ -216,37 +216,50 @@ async fn attempt(
     };
     match result {
         Ok(answer) => answer,
-        Err(error @ PeerError::Older(_)) => match request {
-            Request::Notify(_) => Err(super::notifications::needs_upgrade()),
-            Request::Fence {
-                request: FenceRequest::SetListInterval { .. },
-                ..
-            } => Err(super::fences::interval_needs_upgrade()),
-            Request::Fence {
-                request: FenceRequest::Remove { .. },
-                ..
-            } => Err(super::fences::removal_needs_upgrade()),
-            Request::Group {
-                request: GroupRequest::Delivery { .. } | GroupRequest::SetDelivery { .. },
-                ..
-            } => Err(super::delivery::needs_upgrade()),
-            Request::Group {
-                request: GroupRequest::SetPresence { .. },
-                ..
-            }
-            | Request::Shard {
-                request: ShardRequest::Presence { .. },
-                ..
-            } => Err(super::online::needs_upgrade()),
-            Request::Push(_) => Err(super::push::needs_upgrade()),
-            Request::Devices(request) => super::devices::before_upgrade(&request.operation, false),
-            _ => Err(refused(Code::Unavailable, error.to_string())),
-        },
+        Err(error @ PeerError::Older(_)) => of_older_node(request, &error),
         Err(error) => Err(match caller {
             Caller::Node => unreachable(node, &error.to_string()),
             // Where nodes are is no business of an app.
             Caller::BackEnd => unreachable(node, "no answer"),
         }),
+    }
+}
+
+/// The answer to a request that the leader's release lacks.
+fn of_older_node(request: &Request, error: &PeerError) -> Answer {
+    match request {
+        Request::Notify(_) => Err(super::notifications::needs_upgrade()),
+        Request::Fence {
+            request: FenceRequest::SetListInterval { .. },
+            ..
+        } => Err(super::fences::interval_needs_upgrade()),
+        Request::Fence {
+            request: FenceRequest::Remove { .. },
+            ..
+        } => Err(super::fences::removal_needs_upgrade()),
+        Request::Group {
+            request: GroupRequest::Delivery { .. } | GroupRequest::SetDelivery { .. },
+            ..
+        } => Err(super::delivery::needs_upgrade()),
+        Request::Group {
+            request: GroupRequest::SetPresence { .. },
+            ..
+        }
+        | Request::Shard {
+            request: ShardRequest::Presence { .. },
+            ..
+        } => Err(super::online::needs_upgrade()),
+        Request::Group {
+            request: GroupRequest::Capped(_),
+            ..
+        }
+        | Request::Shard {
+            request: ShardRequest::Blocks(_),
+            ..
+        } => Err(super::capped::needs_upgrade()),
+        Request::Push(_) => Err(super::push::needs_upgrade()),
+        Request::Devices(request) => super::devices::before_upgrade(&request.operation, false),
+        _ => Err(refused(Code::Unavailable, error.to_string())),
     }
 }
 

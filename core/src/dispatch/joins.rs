@@ -42,7 +42,13 @@ pub(super) async fn admit_join<'a>(
             }
         }
         let group = replica.read(|view| query::group_info(view, of.app, of.group))?;
-        demand.is_expected_to_fail = group.is_none_or(|group| group.closed);
+        demand.is_expected_to_fail = group.is_none_or(|group| {
+            group.closed
+                || group
+                    .kind
+                    .members_max()
+                    .is_some_and(|max| group.members >= u64::from(max))
+        });
     }
     limits.admit(&demand).map(Joining::Admitted)
 }
@@ -90,7 +96,7 @@ pub(super) fn admit_batch<'a>(
     (new > 0).then(|| limits.admit(&demand)).transpose()
 }
 
-/// Admits a client's creation of a group.
+/// Admits a client's creation of a group or a direct chat.
 pub(super) fn admit_group<'a>(
     ctx: &'a Context,
     replica: &Replica,

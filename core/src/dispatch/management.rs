@@ -13,7 +13,7 @@ use throng_state::query::{self, Standing};
 use throng_state::{Reply as StateReply, outbox::Delivery};
 
 use super::joins::{self, Joining};
-use super::{Context, list_notifier, outage};
+use super::{Context, capped, list_notifier, outage};
 use crate::dispatch::grant;
 use crate::limits::{CHANNEL_OPEN_TIMEOUT, OUTBOX_BATCH};
 use crate::refusal::{refused, unexpected};
@@ -85,7 +85,7 @@ pub(super) async fn join(
     if let Joining::Admitted(ticket) = joins::admit_join(ctx, &replica, of, (number, &user)).await? {
         let command = ManagementCommand::Join {
             app: app.clone(),
-            group,
+            group: group.clone(),
             user: user.clone(),
             number,
             proposed_ms: ctx.cluster.now_ms(),
@@ -97,6 +97,7 @@ pub(super) async fn join(
             other => return Err(unexpected(&other)),
         }
     }
+    capped::await_roster(&replica, of).await?;
     // Also after a retry: the node that took the first attempt may not have sent the notification.
     list_notifier::notify(ctx, &app, &[(user, number)]);
     Ok(Reply::Done)
@@ -125,6 +126,7 @@ pub(super) async fn join_all(
     joins::settle(ticket, &applied);
     match applied? {
         StateReply::Joined { joined } => {
+            capped::await_roster(&replica, of).await?;
             list_notifier::notify(ctx, &app, &members);
             Ok(Reply::Joined { joined })
         }
@@ -285,7 +287,7 @@ pub(super) async fn create_channel(
 }
 
 /// The message shard for a new channel. One that is down is chosen only if all open shards of the tenant's pool are.
-fn place_channel(
+pub(super) fn place_channel(
     ctx: &Context,
     app: &AppId,
     group: &GroupId,
@@ -335,7 +337,7 @@ pub(super) async fn channel_by_name(
 }
 
 /// Waits until the outbox record that opens a channel's log has been delivered.
-async fn await_open(replica: &Replica, info: ChannelInfo) -> Answer {
+pub(super) async fn await_open(replica: &Replica, info: ChannelInfo) -> Answer {
     let mut acked = replica.outbox().acked();
     let wait = async {
         loop {

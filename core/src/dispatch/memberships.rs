@@ -2,7 +2,7 @@
 
 use throng_protocol::cluster::{
     Answer, GroupChange, MEMBERSHIP_CHANNELS_MAX, MEMBERSHIP_TITLE_BYTES_MAX, Membership, Memberships,
-    NamedChannels, OpenGroup, Refusal, Reply,
+    NamedChannels, OpenGroup, Refusal, Reply, SELECTED_GROUPS_MAX, Selection,
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelId, GroupId, GroupRef, ShardId, UserNumber};
@@ -28,6 +28,7 @@ pub(super) struct MembershipsWanted {
     pub(super) titles: bool,
     /// The channels of a row request.
     pub(super) only: Option<NamedChannels>,
+    pub(super) select: Selection,
 }
 
 /// Groups of an app on one shard that a user is in, a page of them.
@@ -38,11 +39,20 @@ pub(super) async fn of_shard(ctx: &Context, shard: ShardId, wanted: MembershipsW
         return of_named(ctx, &replica, &wanted, only);
     }
     let MembershipsWanted {
-        app, number, after, ..
+        app,
+        number,
+        after,
+        select,
+        ..
     } = &wanted;
+    if matches!(select, Selection::Named(groups) if groups.len() > SELECTED_GROUPS_MAX) {
+        let text = format!("a request selects at most {SELECTED_GROUPS_MAX} groups");
+        return Err(refused(Code::InvalidField, text));
+    }
     let limit = (wanted.limit as usize).clamp(1, LIST_GROUPS_MAX);
     // One more, so that `more` is exact: a list reports it as a truncation.
-    let found = replica.read(|view| query::memberships(view, app, *number, after.as_ref(), limit + 1))?;
+    let found =
+        replica.read(|view| query::memberships(view, app, *number, select, after.as_ref(), limit + 1))?;
     let Some(mut found) = found else {
         let text = "the shard is being upgraded, and its index of memberships by user is incomplete";
         return Err(refused(Code::Unavailable, text));
@@ -157,13 +167,18 @@ fn empty_open_group(
         return Ok(None);
     };
     let name = name.clone();
+    // After the standing, so that the values are at least as new as the grant's version.
+    let Some(details) = replica.read(|view| query::list_details(view, of, number))? else {
+        return Ok(None);
+    };
     Ok(Some(OpenGroup {
         grant: granted(ctx, replica, of, &name, number, standing)?,
         channels: Vec::new(),
         title: String::new(),
         defaults: replica.read(|view| query::group_defaults(view, of))?,
-        // After the grant, so that the value is at least as new as the grant's version.
-        list_interval_s: replica.read(|view| query::list_interval_s(view, of))?,
+        list_interval_s: details.interval_s,
+        kind: details.kind,
+        peer: details.peer,
     }))
 }
 

@@ -254,9 +254,12 @@ pub(super) async fn deliver(
     let replica = ctx.cluster.replica(shard)?;
     // Shards rise independently. Logging the record at a lower level than the source's would drop its newer fields.
     let level = replica.level()?;
-    if Delivery::split(delivery).is_ok_and(|(needed, _)| needed > level) {
+    let behind = || {
         let text = format!("shard {shard} has not reached the cluster version of shard {source} yet");
-        return Err(refused(Code::Unavailable, text));
+        refused(Code::Unavailable, text)
+    };
+    if Delivery::split(delivery).is_ok_and(|(needed, _)| needed > level) {
+        return Err(behind());
     }
     let mut delivery = Delivery::decode(delivery).map_err(|error| {
         refused(
@@ -264,6 +267,9 @@ pub(super) async fn deliver(
             format!("the outbox record cannot be decoded: {error}"),
         )
     })?;
+    if matches!(delivery, Delivery::Roster(_)) && !level.caps_groups() {
+        return Err(behind());
+    }
     if let Delivery::OpenChannel { epoch, .. } = &mut delivery
         && let Some(incarnation) = super::incarnation::current(ctx)?
     {

@@ -135,7 +135,7 @@ async fn command(ctx: &Context, write: ProfileRequest) -> Result<Command, Refusa
 }
 
 /// An app's settings, from the leader of the meta shard. They are not cached, so that a change holds for the next request.
-async fn settings(ctx: &Context, app: &AppId) -> Result<AppSettings, Refusal> {
+pub(super) async fn settings(ctx: &Context, app: &AppId) -> Result<AppSettings, Refusal> {
     let request = Request::Profile(ProfileRequest::Settings { app: app.clone() });
     match forward::call(ctx, META_SHARD, &request).await {
         Ok(Reply::Profile(ProfileReply::Settings(settings))) => Ok(settings),

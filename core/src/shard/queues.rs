@@ -173,6 +173,7 @@ fn management_flow(command: &ManagementCommand) -> Option<Flow> {
         | C::SetPresence { app, group, .. }
         | C::SetLimits { app, group, .. } => Some(Flow::group(app, group)),
         C::Remove(remove) => Some(Flow::group(&remove.app, &remove.group).with(Priority::Moderation)),
+        C::Capped(command) => Some(Flow::group(&command.app, &command.group)),
         C::SetRetention(set) => Some(Flow::group(&set.app, &set.group)),
         C::SetDelivery(set) => Some(Flow::group(&set.app, &set.group)),
         C::SetHeading(set) => Some(Flow::group(&set.app, &set.group)),

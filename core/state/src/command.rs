@@ -4,20 +4,22 @@
 //! [`format`](crate::format). A command is self-contained: the leader adds the time (`proposed_ms`) and verifies the grant's seal, and
 //! every other check runs in `apply`.
 
+mod capped;
+mod inbox;
 mod notifications;
 mod push;
+mod session;
 
 use std::fmt;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::{
-    AppSettingsUpdate, DeliverySettings, HeadingUpdate, KeepChange, RuleChange, UserProfileUpdate,
+    AppSettingsUpdate, DeliverySettings, HeadingUpdate, RuleChange, UserProfileUpdate,
 };
 use throng_protocol::encoding::{self, As, Since};
 use throng_protocol::ids::{
-    AppId, ChannelId, ChannelNumber, ClientMessageId, Epoch, GroupId, Position, RoleId, Seq, ShardId, UserId,
-    UserNumber,
+    AppId, ChannelId, ChannelNumber, ClientMessageId, GroupId, Position, RoleId, ShardId, UserId, UserNumber,
 };
 use throng_protocol::model::Level;
 use throng_protocol::model::{
@@ -25,8 +27,11 @@ use throng_protocol::model::{
 };
 use throng_protocol::placement::{ClusterMap, Placement};
 
+pub use capped::{CappedChange, CappedCommand};
+pub use inbox::{InboxCommand, InboxKey};
 pub use notifications::{ChangeNotifySettings, SetNotifyDefault};
 pub use push::{AppPushChange, PushCommand};
+pub use session::{ForgetStep, SessionCommand, UserRead};
 
 use crate::codec::{self, DecodeError};
 use crate::format::Stored as _;
@@ -69,7 +74,7 @@ impl Command {
             ) => Level::SECOND,
             Self::Digest | Self::Meta(MetaCommand::RecordBackup { .. }) => Level::THIRD,
             Self::Meta(MetaCommand::PutPlacement { .. } | MetaCommand::NextGeneration { .. }) => Level::THIRD,
-            Self::Session(SessionCommand::Forget(_)) => Level::THIRD,
+            Self::Session(SessionCommand::Forget(_) | SessionCommand::Inbox(_)) => Level::THIRD,
             Self::Session(
                 SessionCommand::Device(_)
                 | SessionCommand::OutboxAcked { .. }
@@ -93,8 +98,14 @@ impl Command {
                 | ManagementCommand::RegisterUsers { .. }
                 | ManagementCommand::SetDelivery(_)
                 | ManagementCommand::SetPresence { .. }
+                | ManagementCommand::Capped(_)
                 | ManagementCommand::Remove(_),
-            ) => Level::THIRD,
+            )
+            | Self::Message(MessageCommand::Deliver {
+                delivery: Delivery::Roster(_),
+                ..
+            }) => Level::THIRD,
+            Self::Message(MessageCommand::TrimJournal { .. }) => Level::THIRD,
             _ => Level::FIRST,
         }
     }
@@ -494,6 +505,8 @@ pub enum ManagementCommand {
     },
     /// Kicks many members, all or none. Answer: [`Removed`](crate::reply::Reply::Removed).
     Remove(RemoveMembers),
+    /// Changes a cap, a direct chat or a block.
+    Capped(CappedCommand),
 }
 
 /// A bulk removal by the app. Users who are not members are ignored.
@@ -642,109 +655,11 @@ pub enum MessageCommand {
     ///
     /// [`Purged`]: crate::reply::Reply::Purged
     Purge,
-}
-
-/// A command to a session shard.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum SessionCommand {
-    /// An outbox record of another shard. Answers as [`MessageCommand::Deliver`].
-    Deliver {
-        /// The shard whose outbox it is from.
-        source: ShardId,
-        /// Its number there, among those for this shard.
-        number: u64,
-        /// What it says.
-        delivery: Delivery,
+    /// Removes the next journal records. Answer: [`Purged`](crate::reply::Reply::Purged).
+    TrimJournal {
+        /// All session shards have the references up to here.
+        through: throng_protocol::cluster::inbox::JournalPosition,
     },
-    /// Hides messages of a channel from a user. Answer: `Done`, whether or not they were hidden before.
-    Hide {
-        /// The app.
-        app: AppId,
-        /// The user.
-        user: UserId,
-        /// The channel.
-        channel: ChannelNumber,
-        /// The incarnation of its log.
-        epoch: Epoch,
-        /// The messages, at most [`HIDDEN_SEQS_MAX`](throng_protocol::limits::HIDDEN_SEQS_MAX).
-        seqs: Vec<Seq>,
-    },
-    /// Takes note up to where users have read channels. Answer: [`Read`]. From the second level on.
-    ///
-    /// [`Read`]: crate::reply::Reply::Read
-    Read {
-        /// Up to where, at most [`READS_MAX`](throng_protocol::cluster::READS_MAX).
-        reads: Vec<UserRead>,
-    },
-    /// Takes note that a user has read everything that there was at a moment. Answer: `Done`. From the second level on.
-    ReadAll {
-        /// The app.
-        app: AppId,
-        /// The user.
-        user: UserId,
-        /// How far each message shard had come then, ascending by shard.
-        shards: Vec<(ShardId, u64)>,
-    },
-    /// Changes what a user keeps of a channel in the list of all channels. Answer: `Done`. From the second level on.
-    Keep {
-        /// The app.
-        app: AppId,
-        /// The user.
-        user: UserId,
-        /// The channel.
-        channel: ChannelNumber,
-        /// The change.
-        change: KeepChange,
-    },
-    /// Removes drafts and pins of deleted channels. Answer: [`Purged`]. From the third level on.
-    ///
-    /// [`Purged`]: crate::reply::Reply::Purged
-    Forget(ForgetStep),
-    /// Changes a user's devices. From the third level on.
-    Device(crate::devices::DeviceCommand),
-    /// As [`MessageCommand::OutboxAcked`]. From the third level on.
-    OutboxAcked {
-        /// The shard that has the records.
-        target: ShardId,
-        /// The last one it has.
-        through: u64,
-    },
-    /// Changes a user's notification settings. Answer: `Done`.
-    ChangeNotifySettings(ChangeNotifySettings),
-}
-
-/// One bounded step of removing the drafts and pins of deleted channels. Every step is idempotent.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub enum ForgetStep {
-    /// Removes the next records of deleted channels, and rejects later writes for them.
-    Channels {
-        /// The channels.
-        channels: Vec<ChannelNumber>,
-        /// The message shard that lists them, and the position in its list that is reached once nothing of them is left.
-        source: Option<(ShardId, u64)>,
-    },
-    /// Indexes the next records from before the third level.
-    Index,
-    /// The leader has checked the channels of all indexed records, and removed the records of deleted ones.
-    Checked,
-}
-
-/// Up to where a user has read a channel.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct UserRead {
-    /// The app.
-    pub app: AppId,
-    /// The user.
-    pub user: UserId,
-    /// The channel.
-    pub channel: ChannelNumber,
-    /// The last entry that was read.
-    pub position: Position,
-    /// How often the user had marked messages as unread again, for all that the device knew.
-    pub generation: u32,
-    /// Whether the user marks what comes after it as unread again.
-    pub back: bool,
 }
 
 /// A message to append, with what the leader knows of it.

@@ -110,7 +110,10 @@ records! {
     ListedRecord: FIRST 1, SECOND 2;
     DoomedRecord: FIRST 1;
     GroupShardRecord: FIRST 1;
-    LogRecord: FIRST 4;
+    LogRecord: FIRST 4, THIRD 5;
+    RosterRecord: THIRD 1;
+    AudienceRecord: THIRD 1;
+    JournalRecord: THIRD 1;
     RetainedRecord: FIRST 1;
     TailRecord: FIRST 4, SECOND 5;
     EntryRecord: FIRST 5, THIRD 6;
@@ -137,6 +140,7 @@ records! {
     LevelRecord: SECOND 1;
     MembershipRecord: SECOND 1;
     MembershipsRecord: SECOND 1;
+    BlockedUserRecord: THIRD 1;
     ReadRecord: SECOND 1;
     ExceptionRecord: SECOND 1;
     SumsRecord: SECOND 1, THIRD 2;
@@ -166,6 +170,11 @@ records! {
     PushRoundsRecord: THIRD 1;
     GroupPushRecord: THIRD 1;
     AppPushRecord: THIRD 1;
+    InboxBlockRecord: THIRD 1;
+    InboxPointerRecord: THIRD 1;
+    InboxPurgedRecord: THIRD 1;
+    InboxExpiryRecord: THIRD 1;
+    InboxWatermarksRecord: THIRD 1;
 }
 
 #[cfg(test)]

@@ -44,8 +44,11 @@
 //! | 0x2e | management | app, group, user group id u64, user number u64 | `ListedRecord` | members of user groups |
 //! | 0x2f | management | app, group, version u64      | `DoomedRecord`          | key ranges queued for purging |
 //! | 0x30 | management | app, group                   | `GoneGroupRecord`       | groups that were deleted |
-//! | 0x31 | management | user number u64, app, group  | `MembershipRecord`      | the groups of users |
+//! | 0x31 | management | user number u64, app, group  | `MembershipRecord`      | the super groups of users |
 //! | 0x32 | management |                              | `MembershipsRecord`     | backfill progress of that index |
+//! | 0x33 | management | user number u64, app, group  | `MembershipRecord`      | the capped groups of users |
+//! | 0x34 | management | user number u64, app, group  | `MembershipRecord`      | the direct chats of users |
+//! | 0x35 | management | user number u64, blocked user number u64 | `BlockedUserRecord` | blocks between users |
 //! | 0x36 | management | app, group, user number u64  | `AccessHistoryRecord`   | ended access of a member, or (0) deleted roles and user groups |
 //! | 0x38 | management | user number u64              | `ProfileRecord`         | profiles of users |
 //! | 0x39 | management | app, group, channel or empty | `HeadingRecord`         | titles and topics |
@@ -73,6 +76,9 @@
 //! | 0x53 | message    | channel u64, audience, seq u64 | `MentioningRecord` | messages that mention somebody and count as unread |
 //! | 0x54 | message    | channel u64                  | `UpgradedRecord`        | log heads at the upgrade to cluster version 2 |
 //! | 0x55 | message    |                              | `RecountRecord`         | backfill progress of the unread index |
+//! | 0x56 | message    | app, group                   | `RosterRecord`          | members and channels of capped groups |
+//! | 0x57 | message    | channel u64, log index u64   | `AudienceRecord`        | versions of their channels' recipients |
+//! | 0x58 | message    | log index u64, channel u64   | `JournalRecord`         | changes whose inbox references are pending |
 //! | 0x5c | message    | log index u64                | `DeletedChannelsRecord` | deleted channels, for session shards |
 //! | 0x5e | message    | channel u64                  | `RewrittenRecord`       | channels whose entries an erasure rewrote |
 //! | 0x60 | any        | target shard u32, number u64 | `OutgoingRecord`        | outbox |
@@ -100,12 +106,19 @@
 //! | 0x99 | management | app, group, kind u8, provider | `PushRoundsRecord`     | pending push rounds |
 //! | 0x9a | management | app, group                   | `GroupPushRecord`       | overrides of the push policy |
 //! | 0x9b | meta       | app                          | `AppPushRecord`         | push policies and pauses |
+//! | 0xa0 | session    | user number u64, block u64   | `InboxBlockRecord`      | users' inboxes, by version |
+//! | 0xa1 | session    | user number u64, group, channel u64 | `InboxPointerRecord` | their index by channel |
+//! | 0xa2 | session    | user number u64              | `InboxPurgedRecord`     | the highest purged version of an inbox |
+//! | 0xa3 | session    | log index u64                | `InboxExpiryRecord`     | inbox tombstones queued for purging |
+//! | 0xa4 | session    |                              | `InboxWatermarksRecord` | the last batch of references from each message shard |
 //! | 0xe0 | not meta   | user number u64              | `ErasedRecord`          | tombstones of erased users |
 //! | 0xf0 | any        |                              | `LevelRecord`           | the shard's cluster version, if above 1 |
 
 mod deletion;
 mod devices;
+mod diffusion;
 mod erasure;
+mod inbox;
 mod management;
 mod message;
 mod meta;
@@ -125,7 +138,9 @@ use throng_protocol::ids::{
 
 pub use deletion::*;
 pub use devices::*;
+pub use diffusion::*;
 pub use erasure::*;
+pub use inbox::*;
 pub use management::*;
 pub use message::*;
 pub use meta::*;
@@ -173,21 +188,24 @@ pub(crate) const GENERATION: u8 = 0x1d;
 pub(crate) const NUMBER_STOCK: u8 = 0x20;
 pub(crate) const USER: u8 = 0x21;
 pub(crate) const GROUP: u8 = 0x22;
-const MEMBER: u8 = 0x23;
+pub(crate) const MEMBER: u8 = 0x23;
 pub(crate) const CHANNEL: u8 = 0x24;
 pub(crate) const CHANNEL_COUNTER: u8 = 0x25;
 const LEDGER: u8 = 0x26;
-const GROUP_SHARD: u8 = 0x27;
-const ROLE: u8 = 0x28;
-const MEMBER_ROLES: u8 = 0x29;
+pub(crate) const GROUP_SHARD: u8 = 0x27;
+pub(crate) const ROLE: u8 = 0x28;
+pub(crate) const MEMBER_ROLES: u8 = 0x29;
 pub(crate) const LISTED: u8 = 0x2b;
-const USER_GROUP: u8 = 0x2c;
-const MEMBER_USER_GROUPS: u8 = 0x2d;
+pub(crate) const USER_GROUP: u8 = 0x2c;
+pub(crate) const MEMBER_USER_GROUPS: u8 = 0x2d;
 const IN_USER_GROUP: u8 = 0x2e;
 const DOOMED: u8 = 0x2f;
 pub(crate) const GONE_GROUP: u8 = 0x30;
 const MEMBERSHIP: u8 = 0x31;
 const MEMBERSHIPS: u8 = 0x32;
+const CAPPED_MEMBERSHIP: u8 = 0x33;
+const DIRECT_MEMBERSHIP: u8 = 0x34;
+const BLOCKED_USER: u8 = 0x35;
 const ACCESS_HISTORY: u8 = 0x36;
 pub(crate) const LOG: u8 = 0x40;
 pub(crate) const TAIL: u8 = 0x41;

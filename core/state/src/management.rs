@@ -4,9 +4,11 @@
 
 pub(crate) mod access;
 pub(crate) mod access_history;
+mod capped;
 mod channel;
 mod decide;
 pub(crate) mod delivery;
+pub(crate) mod direct;
 mod directory;
 mod end;
 pub(crate) mod erase;
@@ -25,11 +27,13 @@ mod profile;
 mod push;
 mod removal;
 pub(crate) mod role;
+mod roster;
 pub(crate) mod user_group;
 
 use fence::Target;
 use role::Roles;
 
+use throng_protocol::cluster::GroupKind;
 use throng_protocol::code::Code;
 use throng_protocol::ids::GroupRef;
 
@@ -41,6 +45,15 @@ use crate::{View, level, outbox, purge};
 
 /// Applies a command to a management shard.
 pub(crate) fn apply(view: &dyn View, bounds: &Bounds, command: &Command, effects: &mut Effects) -> Outcome {
+    match roster::changed_by(view, command)? {
+        Some(of) => roster::replicate(view, of, effects, |view, effects| {
+            execute(view, bounds, command, effects)
+        }),
+        None => execute(view, bounds, command, effects),
+    }
+}
+
+fn execute(view: &dyn View, bounds: &Bounds, command: &Command, effects: &mut Effects) -> Outcome {
     match command {
         Command::RegisterUser { app, user } => directory::register_user(view, app, user, effects),
         Command::RegisterUsers { app, users } => directory::register_users(view, app, users, effects),
@@ -50,7 +63,10 @@ pub(crate) fn apply(view: &dyn View, bounds: &Bounds, command: &Command, effects
             group,
             user,
             number,
-        } => group::create_group(view, GroupRef { app, group }, user, *number, effects),
+        } => {
+            let of = GroupRef { app, group };
+            group::create_group(view, of, user, *number, GroupKind::Super, effects)
+        }
         Command::CreateChannel {
             app,
             group,
@@ -80,13 +96,8 @@ pub(crate) fn apply(view: &dyn View, bounds: &Bounds, command: &Command, effects
             members,
             proposed_ms,
         } => member::join_all(view, GroupRef { app, group }, members, *proposed_ms, effects),
-        Command::Leave {
-            app,
-            group,
-            number,
-            proposed_ms,
-        } => member::leave(view, app, group, *number, *proposed_ms, effects),
-        Command::Kick { .. }
+        Command::Leave { .. }
+        | Command::Kick { .. }
         | Command::Mute { .. }
         | Command::ArchiveChannel { .. }
         | Command::Roles { .. }
@@ -103,6 +114,7 @@ pub(crate) fn apply(view: &dyn View, bounds: &Bounds, command: &Command, effects
         Command::SetPresence { app, group, visible } => presence::set(view, app, group, *visible, effects),
         Command::Remove(command) => removal::remove(view, command, effects),
         Command::Push(command) => push::apply(view, command, effects),
+        Command::Capped(command) => capped::apply(view, command, effects),
         Command::Purge => purge::purge_small(view, effects),
         Command::OutboxAcked { target, through } => {
             outbox::acknowledge_shares(view, *target, *through, effects)
@@ -123,6 +135,12 @@ pub(crate) fn raise(view: &dyn View, index: u64, to: u16, effects: &mut Effects)
 /// Applies a command that changes what members may do.
 fn apply_rights(view: &dyn View, command: &Command, effects: &mut Effects) -> Outcome {
     match command {
+        Command::Leave {
+            app,
+            group,
+            number,
+            proposed_ms,
+        } => member::leave(view, app, group, *number, *proposed_ms, effects),
         Command::Kick {
             app,
             group,

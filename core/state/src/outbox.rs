@@ -5,6 +5,7 @@
 //! targets would not allow that check. The leader sends stored records in order until the target has
 //! committed them, and acknowledged records are deleted. Sending is implemented outside this crate.
 
+mod roster;
 mod share;
 
 use bytes::Bytes;
@@ -18,6 +19,7 @@ use throng_protocol::ids::{
 use throng_protocol::model::Level;
 use throng_protocol::model::{ChannelInfo, Fence, KeptQuote, Retention};
 
+pub use roster::{RosterChange, RosterMember, RosterUpdate};
 pub(crate) use share::{Quota, acknowledge_shares, reserve_for};
 
 use crate::codec::DecodeError;
@@ -229,6 +231,8 @@ pub enum Delivery {
     /// Between session shards, from the third level on: the ownership of push tokens. A stored record has one message; a delivery
     /// has those of [consecutive records](crate::query::coalesce), under the number of the first.
     Tokens(Vec<TokenMessage>),
+    /// To each message shard with channels of a capped group, from the third level on.
+    Roster(RosterUpdate),
 }
 
 impl Delivery {
@@ -261,6 +265,7 @@ impl Delivery {
             | Self::Retain {
                 app, group, version, ..
             } => Some((app, group, *version)),
+            Self::Roster(update) => Some((&update.app, &update.group, update.version)),
             Self::OpenChannel { .. }
             | Self::Quotes { .. }
             | Self::Quoted { .. }

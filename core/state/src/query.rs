@@ -8,6 +8,7 @@ mod erasure;
 mod feed;
 mod forecast;
 mod hidden;
+mod inbox;
 mod management;
 mod member_index;
 mod members;
@@ -15,6 +16,7 @@ mod membership;
 mod mentions;
 mod message;
 mod meta;
+mod missed;
 mod news;
 mod notifications;
 mod outbox;
@@ -25,6 +27,7 @@ mod push_audience;
 mod push_state;
 mod rate_limits;
 mod reads;
+mod references;
 mod unread;
 
 use throng_protocol::model::Level;
@@ -35,6 +38,7 @@ use crate::message::recount;
 use crate::{ApplyError, View, purge};
 
 pub use crate::management::delivery::delivery_policy;
+pub use crate::management::direct::{blocked_users, direct_chat};
 pub use crate::management::presence::visible_members;
 pub use crate::message::changes::ChangesWanted;
 pub use crate::message::page::PageWanted;
@@ -49,12 +53,13 @@ pub use erasure::{erasure_jobs, erasure_notices, erasure_status};
 pub use feed::{FeedPosition, FeedStep, feed_step, fence_table, fence_table_since};
 pub use forecast::{Forecast, forecast};
 pub use hidden::hidden;
+pub use inbox::{inbox_expiry_ms, inbox_page, inbox_version, inbox_watermarks};
 pub use management::{
     Extent, NumberStock, Standing, channel_by_name, channels, channels_on, extent, group_info, groups,
     is_private, members, members_among, number_stock, roles, standing, user_number,
 };
 pub use members::list_members;
-pub use membership::{departed, list_interval_s, member_since, memberships};
+pub use membership::{ListDetails, departed, list_details, member_since, memberships};
 pub use mentions::{MentionsWanted, inbox_mentions, mentions};
 pub use message::{
     ChannelHead, Expansion, Sent, changes, channel, channel_head, expansion, is_for_others, is_to_be_told,
@@ -63,6 +68,7 @@ pub use message::{
 };
 pub(crate) use meta::app_history;
 pub use meta::{api_keys, app_keys, apps, cluster_keys, cluster_map, last_backup_ms, placement};
+pub use missed::{MissedBudget, missed};
 pub use news::{UpdateRange, channel_update, is_fenced_since, losses_since};
 pub use notifications::{defaults_for, followers, group_defaults, group_settings, user_settings};
 pub use outbox::{
@@ -80,6 +86,7 @@ pub use rate_limits::{
     edge_rate_limits, rate_limit_rules, rate_limit_versions, rate_limits_changed, rate_limits_of,
 };
 pub use reads::{channel_read, draft, read_all};
+pub use references::{SelectedReferences, has_journal, references};
 pub use unread::{has_changed, unread};
 
 /// The level of the shard.

@@ -91,6 +91,8 @@ mod tests {
             title: String::new(),
             defaults: GroupDefaults::default(),
             list_interval_s: 0,
+            kind: Default::default(),
+            peer: None,
         };
         let found = Membership {
             group: GroupId::new("town").expect("valid"),

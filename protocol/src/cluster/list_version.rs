@@ -129,6 +129,8 @@ mod tests {
                 title: String::new(),
                 defaults: crate::notify::GroupDefaults::default(),
                 list_interval_s: 0,
+                kind: Default::default(),
+                peer: None,
             }),
         }
     }

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::Grant;
+use super::{Grant, GroupKind};
 use crate::encoding::Since;
-use crate::ids::{ChannelId, ChannelNumber, GroupId, ShardId};
+use crate::ids::{ChannelId, ChannelNumber, GroupId, ShardId, UserId};
 use crate::notify::GroupDefaults;
 
 /// Most channels that one answer names with the groups of a user; a group more is not begun then.
@@ -17,6 +17,23 @@ pub const MEMBERSHIP_TITLE_BYTES_MAX: usize = 1024 * 1024;
 
 /// The channels of a row request, by group.
 pub type NamedChannels = BTreeMap<GroupId, BTreeSet<ChannelId>>;
+
+/// Most groups in [`Selection::Named`]: those of one inbox page.
+pub const SELECTED_GROUPS_MAX: usize = super::inbox::INBOX_PAGE_MAX;
+
+/// The groups that a read of memberships selects. Each kind has its own index, so the other kinds cost nothing.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Selection {
+    /// All kinds.
+    #[default]
+    All,
+    /// Super groups.
+    Super,
+    /// All but direct chats.
+    NoDirect,
+    /// At most [`SELECTED_GROUPS_MAX`] groups of any kind, by point lookups.
+    Named(BTreeSet<GroupId>),
+}
 
 /// A group that a user is in.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,6 +71,12 @@ pub struct OpenGroup {
     /// The interval between list updates of the group, in seconds; 0 for the default. A change raises the group's version.
     #[serde(with = "Since::<3>")]
     pub list_interval_s: u8,
+    /// The group's kind. A change raises the group's version.
+    #[serde(with = "Since::<3>")]
+    pub kind: GroupKind,
+    /// The other user of a direct chat, or [`erased_user`](super::erased_user).
+    #[serde(with = "Since::<3>")]
+    pub peer: Option<UserId>,
 }
 
 /// A channel that lets a member in, and where its log is.

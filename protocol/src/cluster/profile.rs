@@ -100,6 +100,8 @@ pub struct AppSettings {
     pub clients_set_titles: bool,
     /// The default notification level of all groups.
     pub notification_level: Option<NotifyLevel>,
+    /// Whether clients may open direct chats.
+    pub direct_chats: bool,
 }
 
 /// A partial update of [`AppSettings`]: `None` keeps a setting.
@@ -111,6 +113,8 @@ pub struct AppSettingsUpdate {
     pub clients_set_titles: Option<bool>,
     /// See [`AppSettings::notification_level`].
     pub notification_level: Option<Option<NotifyLevel>>,
+    /// See [`AppSettings::direct_chats`].
+    pub direct_chats: Option<bool>,
 }
 
 impl AppSettingsUpdate {
@@ -120,6 +124,7 @@ impl AppSettingsUpdate {
             clients_set_profiles: self.clients_set_profiles.unwrap_or(old.clients_set_profiles),
             clients_set_titles: self.clients_set_titles.unwrap_or(old.clients_set_titles),
             notification_level: self.notification_level.unwrap_or(old.notification_level),
+            direct_chats: self.direct_chats.unwrap_or(old.direct_chats),
         }
     }
 }

@@ -309,6 +309,18 @@ pub enum Reply {
         /// The node's `grant_lifetime_seconds`.
         seconds: u32,
     },
+    /// The reply to a request about inboxes.
+    Inbox(Box<super::inbox::InboxReply>),
+    /// To `OpenDirect`.
+    Direct {
+        /// The chat's channel.
+        #[serde(with = "encoding::ChannelInfo")]
+        info: ChannelInfo,
+        /// Whether this attempt created the chat.
+        created: bool,
+    },
+    /// To `Blocks`: the blocked users, ascending by number.
+    Blocks(Vec<(UserNumber, crate::ids::UserId)>),
 }
 
 /// Most channels that [`Reply::Fenced`] names: enough for a person to read, and bounded.

@@ -261,6 +261,8 @@ pub enum GroupRequest {
         /// At most [`ONLINE_USERS_MAX`](crate::limits::ONLINE_USERS_MAX).
         users: Vec<UserNumber>,
     },
+    /// About a cap, a direct chat or a block.
+    Capped(Box<super::CappedRequest>),
 }
 
 impl GroupRequest {
@@ -522,6 +524,9 @@ pub enum ShardRequest {
         /// An older node ignores it.
         #[serde(with = "Since::<3>")]
         only: Option<NamedChannels>,
+        /// The groups, unless `only` is set. An older node, which has only super groups, ignores it.
+        #[serde(with = "Since::<3>")]
+        select: super::Selection,
     },
     /// Takes note up to where users have read channels, on their session shard. Idempotent.
     Read {
@@ -581,6 +586,10 @@ pub enum ShardRequest {
     Typing(super::TypingReport),
     /// A query of the shard's channels, under the leader's lease. Answered with `Inventory`; not from edges.
     Inventory(super::InventoryRequest),
+    /// Writes or reads inboxes.
+    Inbox(Box<super::inbox::InboxRequest>),
+    /// Reads a user's blocks.
+    Blocks(super::BlocksQuery),
 }
 
 impl ShardRequest {

@@ -110,11 +110,12 @@ impl Request {
                     super::GroupRequest::Delivery { .. }
                     | super::GroupRequest::SetDelivery { .. }
                     | super::GroupRequest::SetPresence { .. }
+                    | super::GroupRequest::Capped(_)
                     | super::GroupRequest::VisibleMembers { .. },
                 ..
             }
             | Self::Shard {
-                request: ShardRequest::Presence { .. },
+                request: ShardRequest::Presence { .. } | ShardRequest::Blocks(_),
                 ..
             } => Some(THIRD_LEVEL_SINCE),
             Self::Fence {
@@ -152,6 +153,10 @@ impl Request {
                 request: ShardRequest::Typing(_),
                 ..
             } => Some(super::AUDIENCE_SINCE),
+            Self::Shard {
+                request: ShardRequest::Inbox(_),
+                ..
+            } => Some(super::inbox::INBOX_SINCE),
             Self::Meta(super::MetaRequest::Apps(_))
             | Self::Node(NodeRequest::DeliverBatch { .. } | NodeRequest::GrantLifetime) => {
                 Some(THIRD_LEVEL_SINCE)

@@ -102,6 +102,12 @@ impl Level {
         self.0 >= Self::THIRD.0
     }
 
+    /// Whether there are capped groups, direct chats and blocks.
+    #[inline]
+    pub fn caps_groups(self) -> bool {
+        self.0 >= Self::THIRD.0
+    }
+
     /// Whether management shards limit a group's share of each outbox.
     #[inline]
     pub fn limits_outbox_shares(self) -> bool {

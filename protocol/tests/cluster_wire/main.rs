@@ -5,8 +5,10 @@
 
 #![expect(clippy::unwrap_used, reason = "tests fail by panicking")]
 
+mod capped;
 mod events;
 mod exercise;
+mod inbox;
 mod notifications;
 mod profiles;
 mod push;
@@ -54,11 +56,13 @@ fn every_message_matches_its_golden_bytes() {
         let mut samples = Samples::at(version);
         requests::add(&mut samples);
         replies::add(&mut samples);
+        capped::add(&mut samples);
         profiles::add(&mut samples);
         notifications::add(&mut samples);
         push::add(&mut samples);
         rate_limits::add(&mut samples);
         shards::add(&mut samples);
+        inbox::add(&mut samples);
         events::add(&mut samples);
         let (encoded, requests) = samples.finish();
         let mut now: BTreeMap<_, _> = encoded

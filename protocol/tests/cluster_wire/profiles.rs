@@ -10,6 +10,7 @@ const SETTINGS: AppSettingsUpdate = AppSettingsUpdate {
     clients_set_profiles: Some(true),
     clients_set_titles: Some(false),
     notification_level: Some(Some(NotifyLevel::Named)),
+    direct_chats: Some(true),
 };
 
 pub fn add(samples: &mut Samples) {

@@ -160,7 +160,10 @@ fn node() -> Vec<Reply> {
         }),
         Reply::DeliverFrom { expected: 4 },
         Reply::Delivered { count: 2 },
+        crate::capped::direct(),
+        Reply::Blocks(vec![(NUMBER, user())]),
         Reply::GrantLifetime { seconds: 3_600 },
+        Reply::Inbox(Box::new(crate::inbox::watermark())),
         Reply::Removed {
             removed: 2,
             version: 9,
@@ -223,6 +226,7 @@ fn management() -> Vec<Reply> {
             closed: true,
             list_interval_s: 30,
             presence_visible: true,
+            kind: GroupKind::Capped(300),
         }),
         Reply::Groups(vec![group()]),
         Reply::Channels(vec![listed_channel()]),
@@ -259,6 +263,8 @@ fn members() -> Vec<Reply> {
         title: "Town".to_owned(),
         defaults: crate::notifications::defaults(),
         list_interval_s: 30,
+        kind: GroupKind::Direct,
+        peer: Some(user()),
     });
     let found = FoundChannel {
         info: info(),
@@ -451,6 +457,8 @@ fn sessions() -> Vec<Reply> {
             index: 20,
             all: vec![(SHARD, 21)],
             channels: vec![read],
+            has_inbox: true,
+            all_changed: 19,
             settings: Box::new(crate::notifications::settings()),
         }),
         Reply::Unread {

@@ -198,6 +198,7 @@ fn delivery_and_presence() -> Vec<GroupRequest> {
                 max_rate: Some(300),
             },
         },
+        GroupRequest::Capped(Box::new(CappedRequest::SetCap(None))),
         GroupRequest::SetPresence { visible: true },
         GroupRequest::VisibleMembers {
             by: NUMBER,
@@ -483,6 +484,7 @@ fn shard_reads() -> Vec<ShardRequest> {
             open: true,
             titles: true,
             only: Some([(group(), [channel()].into())].into()),
+            select: Selection::Named([group()].into()),
         },
         ShardRequest::Unread {
             groups: vec![GroupAsk {
@@ -502,7 +504,9 @@ fn shard_reads() -> Vec<ShardRequest> {
         ShardRequest::Pages {
             questions: vec![page],
         },
+        crate::capped::read_blocks(),
         ShardRequest::Inventory(InventoryRequest::Issued),
+        ShardRequest::Inbox(Box::new(crate::inbox::read())),
         ShardRequest::Deletion {
             app: app(),
             group: group(),

@@ -354,7 +354,7 @@ fn bad_groups() -> Vec<Bad> {
         bad("GET", "town/channels?limit=501", Value::Null, (400, 105)),
         bad("PUT", &"x".repeat(65), ann(), (400, 105)),
         bad("PUT", "a%07b", ann(), (400, 105)),
-        bad("PATCH", "town", Value::Null, (405, 105)),
+        bad("POST", "town", Value::Null, (405, 105)),
         bad("GET", "town/cellar", Value::Null, (404, 105)),
     ]
 }

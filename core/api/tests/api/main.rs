@@ -7,6 +7,7 @@ mod call_limit;
 mod deletion;
 mod delivery;
 mod devices;
+mod direct;
 mod document;
 mod http;
 mod notifications;

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::support::World;
 
 /// All of a list, two at a time. The parameter that `next` is for is `after`, but for messages from the newest on.
-async fn all(world: &World, path: &str, list: &str, parameter: &str) -> Vec<Value> {
+pub async fn all(world: &World, path: &str, list: &str, parameter: &str) -> Vec<Value> {
     let (mut read, mut from) = (Vec::new(), String::new());
     loop {
         let sign = if path.contains('?') { '&' } else { '?' };

@@ -27,6 +27,7 @@ fn path(operation: &Operation, wrong: &str, value: &str) -> String {
         "{group}" => "town",
         "{channel}" => "hall",
         "{user}" => "bob",
+        "{other}" => "eve",
         "{device}" => "phone",
         "{scope}" => "user",
         "{role}" => "mod",

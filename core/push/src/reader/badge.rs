@@ -91,6 +91,7 @@ impl Reader {
                 open: true,
                 titles: false,
                 only: None,
+                select: Default::default(),
             };
             self.cluster.call(request.to(shard))
         });

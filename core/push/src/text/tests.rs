@@ -7,6 +7,7 @@ const VALUES: Values<'static> = Values {
     text: Some("hello"),
     mention: false,
     from_app: false,
+    direct: false,
     more: 0,
     more_capped: false,
     more_channels: 0,
@@ -139,5 +140,19 @@ fn long_texts_are_cut_between_characters_and_keep_the_count() {
         assert!((LINE_BYTES_MAX - 3..=LINE_BYTES_MAX).contains(&title.len()) && title.ends_with("🌹…"));
         let first = body.strip_suffix("\n1 more").unwrap();
         assert!(first.len() <= BODY_BYTES_MAX && first.ends_with("🌹…"));
+    }
+}
+
+#[test]
+fn a_direct_chat_shows_its_sender_once_and_no_channel() {
+    for (group, body) in [("Ann", "hello"), ("Support", "Ann: hello")] {
+        let values = Values {
+            direct: true,
+            sender: "Ann",
+            group,
+            ..VALUES
+        };
+        let rendered = render(&built_in("en", &values), &values);
+        assert_eq!(rendered, (group.to_owned(), body.to_owned()));
     }
 }

@@ -12,7 +12,7 @@ const REWRITTEN: u8 = 0x5e;
 pub(crate) const ERASED: u8 = 0xe0;
 
 /// The management tables whose keys end with the number of a user who may no longer be a member.
-pub(crate) const SCRUBBED_MANAGEMENT: [u8; 3] = [LEDGER, LISTED, IN_USER_GROUP];
+pub(crate) const SCRUBBED_MANAGEMENT: [u8; 4] = [LEDGER, LISTED, IN_USER_GROUP, BLOCKED_USER];
 
 /// The message tables that refer to users. Entries come first, because an edit copies the sender's name into a new mention.
 pub(crate) const SCRUBBED_MESSAGE: [u8; 4] = [ENTRY, FENCE, LET_IN, MENTION];

@@ -1,5 +1,7 @@
 //! Record keys of the management plane.
 
+use throng_protocol::cluster::GroupKind;
+
 use super::*;
 
 /// Leased numbers not issued yet.
@@ -259,13 +261,39 @@ pub fn group_shard_of(key: &[u8]) -> Option<ShardId> {
     }
 }
 
+/// The index of users' groups of one kind.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[repr(u8)]
+pub enum MembershipIndex {
+    /// Super groups.
+    Super = MEMBERSHIP,
+    /// Capped groups other than direct chats.
+    Capped = CAPPED_MEMBERSHIP,
+    /// Direct chats.
+    Direct = DIRECT_MEMBERSHIP,
+}
+
+impl MembershipIndex {
+    pub(crate) const ALL: [Self; 3] = [Self::Super, Self::Capped, Self::Direct];
+}
+
+impl From<GroupKind> for MembershipIndex {
+    fn from(kind: GroupKind) -> Self {
+        match kind {
+            GroupKind::Super => Self::Super,
+            GroupKind::Capped(_) => Self::Capped,
+            GroupKind::Direct => Self::Direct,
+        }
+    }
+}
+
 /// A group that a user is a member of, by the user.
-pub fn membership(app: &AppId, group: &GroupId, number: UserNumber) -> Key {
-    let of_user = Parts::new(MEMBERSHIP).u64(number.0);
+pub fn membership(index: MembershipIndex, app: &AppId, group: &GroupId, number: UserNumber) -> Key {
+    let of_user = Parts::new(index as u8).u64(number.0);
     of_user.name(app.as_str()).name(group.as_str()).done()
 }
 
-/// The key of [`membership`] that belongs to one of [`member`]; `None` for any other key.
+/// The key of [`membership`] that belongs to one of [`member`] in a super group; `None` for any other key.
 pub fn membership_of(member: &[u8]) -> Option<Key> {
     match member {
         [MEMBER, parts @ ..] => {
@@ -277,12 +305,17 @@ pub fn membership_of(member: &[u8]) -> Option<Key> {
 }
 
 /// Groups of an app with a greater name that a user is a member of, as a range.
-pub fn memberships_after(app: &AppId, number: UserNumber, after: Option<&GroupId>) -> (Bytes, Bytes) {
-    let start = Parts::new(MEMBERSHIP).u64(number.0).name(app.as_str());
+pub fn memberships_after(
+    index: MembershipIndex,
+    app: &AppId,
+    number: UserNumber,
+    after: Option<&GroupId>,
+) -> (Bytes, Bytes) {
+    let start = Parts::new(index as u8).u64(number.0).name(app.as_str());
     // No name begins with a byte of this value: it is not UTF-8.
     let end = [&start.0[..], &[0xff]].concat();
     let from = match after {
-        Some(after) => Bytes::from([&membership(app, after, number)[..], &[0]].concat()),
+        Some(after) => Bytes::from([&membership(index, app, after, number)[..], &[0]].concat()),
         None => start.bytes(),
     };
     (from, Bytes::from(end))
@@ -292,7 +325,7 @@ pub fn memberships_after(app: &AppId, number: UserNumber, after: Option<&GroupId
 pub fn membership_group(key: &[u8]) -> Option<&str> {
     match key {
         // Names hold no zero byte, and numbers do.
-        [MEMBERSHIP, parts @ .., 0] => {
+        [MEMBERSHIP | CAPPED_MEMBERSHIP | DIRECT_MEMBERSHIP, parts @ .., 0] => {
             let names = parts.get(8..)?;
             std::str::from_utf8(names.rsplit(|byte| *byte == 0).next()?).ok()
         }
@@ -312,4 +345,25 @@ pub fn all_members_after(key: &[u8]) -> (Bytes, Bytes) {
         key => [key, &[0]].concat(),
     };
     (Bytes::from(from), Bytes::from_static(&[MEMBER + 1]))
+}
+
+/// The block of the second user by the first.
+pub fn blocked_user([by, blocked]: [UserNumber; 2]) -> Key {
+    Parts::new(BLOCKED_USER).u64(by.0).u64(blocked.0).done()
+}
+
+/// The first user's blocks of users after the second, as a range.
+pub fn blocked_users_after([by, after]: [UserNumber; 2]) -> (Bytes, Bytes) {
+    behind(
+        &blocked_user([by, after]),
+        &blocked_user([by, UserNumber(u64::MAX)]),
+    )
+}
+
+/// The blocking user of a key of [`blocked_user`]; `None` for any other key.
+pub(crate) fn blocking_number(key: &[u8]) -> Option<u64> {
+    key.strip_prefix(&[BLOCKED_USER])?
+        .first_chunk()
+        .copied()
+        .map(u64::from_be_bytes)
 }

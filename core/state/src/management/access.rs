@@ -18,7 +18,7 @@ use throng_protocol::model::{AccessChange, EVERYONE, Fence, FenceKind, MemberBad
 
 use super::access_history::{Badges, MemberHistory, uninterrupted_since};
 use super::fence::{self, Target, unchanged};
-use super::{end, group, profile, role, user_group};
+use super::{direct, end, group, profile, role, user_group};
 use crate::effect::Effects;
 use crate::outbox::{self, Delivery, Quota, Slot};
 use crate::outcome::{Outcome, Stop};
@@ -250,6 +250,12 @@ struct Existing {
 impl Access<'_> {
     /// Makes one change.
     pub(super) fn change(&self, change: &AccessChange, effects: &mut Effects) -> Outcome {
+        if let AccessChange::SetList { .. }
+        | AccessChange::DeleteChannel { .. }
+        | AccessChange::SetClosed { .. } = change
+        {
+            direct::refuse(self.group_record()?.kind, "channel and access")?;
+        }
         match change {
             AccessChange::SetList {
                 channel,

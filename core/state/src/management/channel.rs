@@ -1,14 +1,15 @@
 //! Channel creation. Names and numbers are assigned here; a message shard opens the log when the outbox
 //! notifies it.
 
-use throng_protocol::cluster::DeliverySettings;
+use throng_protocol::cluster::{CAPPED_CHANNELS_MAX, DeliverySettings};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelId, ChannelNumber, GroupId, GroupRef, ShardId, UserNumber};
 use throng_protocol::model::{ChannelInfo, GroupLimits, Permissions, Retention};
 
 use super::access::Entrant;
-use super::{group, role};
+use super::{direct, group, role, roster};
 use crate::effect::Effects;
+use crate::erasure::Batch;
 use crate::limits::CHANNEL_COUNTER_BITS;
 use crate::outbox::{self, Delivery, Quota};
 use crate::outcome::{Outcome, Stop};
@@ -91,13 +92,19 @@ impl<'a> Wanted<'a> {
     /// Whether it may be made in its group.
     fn judge_new(&self, view: &dyn View, record: &GroupRecord) -> Outcome<()> {
         let Self { app, group, by, .. } = *self;
+        if record.channels > 0 {
+            direct::refuse(record.kind, "channels")?;
+        }
         if let Some(number) = by
             && !role::permissions(view, app, group, record, number)?.has(Permissions::CREATE_CHANNELS)
         {
             let text = format!("members of {group} may not create channels in it");
             return Err(Stop::refused(Code::Forbidden, text));
         }
-        let most = record.limits.or(&self.configured).channels();
+        let mut most = record.limits.or(&self.configured).channels();
+        if record.kind.is_capped() {
+            most = most.min(CAPPED_CHANNELS_MAX);
+        }
         if record.channels >= most {
             let text = format!(
                 "group {group} has {} channels, {most} are allowed",
@@ -117,6 +124,26 @@ pub(super) fn create_channel(
     target: ShardId,
     effects: &mut Effects,
 ) -> Outcome {
+    let Wanted { app, group, .. } = *wanted;
+    let Some(record) = read::<GroupRecord>(view, &keys::group(app, group))? else {
+        return Err(group::unknown(group));
+    };
+    wanted.judge(view, &record)?;
+    let mut batch = Batch::new(view, effects);
+    if record.kind.is_capped() && view.get(&keys::group_shard(app, group, target))?.is_none() {
+        let (of, shards) = (GroupRef { app, group }, [(target, Vec::new())].into());
+        batch.run(|view, effects| roster::send_whole(view, of, record.version, shards, effects))?;
+    }
+    batch.run(|view, effects| create(view, wanted, record, [issuer, target], effects))
+}
+
+fn create(
+    view: &dyn View,
+    wanted: &Wanted<'_>,
+    mut record: GroupRecord,
+    [issuer, target]: [ShardId; 2],
+    effects: &mut Effects,
+) -> Outcome {
     let Wanted {
         app,
         group,
@@ -125,10 +152,6 @@ pub(super) fn create_channel(
         ..
     } = *wanted;
     let (group_key, channel_key) = (keys::group(app, group), keys::channel(app, group, channel));
-    let Some(mut record) = read::<GroupRecord>(view, &group_key)? else {
-        return Err(group::unknown(group));
-    };
-    wanted.judge(view, &record)?;
     let Some(slot) = outbox::reserve_for(view, GroupRef { app, group }, target, Quota::Regular)? else {
         let text = format!("too many records wait for shard {target}");
         return Err(Stop::refused(Code::Unavailable, text));

@@ -11,7 +11,7 @@ use throng_protocol::ids::{AppId, ChannelNumber, Epoch, GroupId, GroupRef, Shard
 use throng_protocol::model::CHANNELS_PER_GROUP_MAX;
 
 use super::fence::{self, unchanged};
-use super::{group, notifications, profile, push};
+use super::{capped, group, notifications, profile, push};
 use crate::effect::Effects;
 use crate::limits::PURGED_SMALL_MAX;
 use crate::outbox::{self, Delivery, Quota};
@@ -55,6 +55,7 @@ pub(super) fn delete(
     effects.put(gone_key, &gone);
     effects.affects(app, name, Affected::All { version });
     notifications::delete_group(view, of, effects)?;
+    capped::delete_members(view, of, record.kind, effects)?;
     push::delete_group(view, of, effects)?;
     let mut ranges = keys::of_group(app, name);
     ranges.extend(profile::delete_group(view, of, effects)?);
@@ -104,7 +105,7 @@ pub(super) fn succeed(
 }
 
 /// Every shard that has or had channels of a group, with those that it has.
-fn channels_by_shard(
+pub(super) fn channels_by_shard(
     view: &dyn View,
     app: &AppId,
     name: &GroupId,

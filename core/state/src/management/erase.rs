@@ -1,14 +1,16 @@
 //! User erasure on a management shard: the profile, memberships, the directory entry, and records that outlive memberships.
 
 use bytes::Bytes;
-use throng_protocol::cluster::erased_user;
-use throng_protocol::ids::{GroupId, UserNumber};
+use throng_protocol::cluster::{GroupKind, erased_user};
+use throng_protocol::ids::{GroupId, GroupRef, UserNumber};
 use throng_protocol::model::FenceKind;
 
 use super::fence::{Change, Target};
-use super::{membership, profile};
+use super::{membership, profile, roster};
 use crate::effect::Effects;
 use crate::erasure::{Batch, Marked, Subject, is_among};
+use crate::keys::MembershipIndex;
+use crate::outbox::{Quota, RosterChange};
 use crate::outcome::Outcome;
 use crate::record::{GroupRecord, UserRecord, corrupt, read};
 use crate::{View, keys};
@@ -26,8 +28,11 @@ pub(crate) fn leave(batch: &mut Batch<'_>, subjects: &[Marked<'_>], now_ms: u64)
     if !membership::are_known(&*batch)? {
         return Ok(Some(Bytes::new()));
     }
-    for Marked { subject, .. } in subjects {
-        let (from, to) = keys::memberships_after(&subject.app, subject.number, None);
+    let indexes = subjects
+        .iter()
+        .flat_map(|marked| MembershipIndex::ALL.map(|index| (marked.subject, index)));
+    for (subject, index) in indexes {
+        let (from, to) = keys::memberships_after(index, &subject.app, subject.number, None);
         while let Some((key, _)) = batch.scan(&from, &to, 1)?.pop() {
             let group = keys::membership_group(&key).and_then(|name| GroupId::new(name).ok());
             let group = group.ok_or_else(|| corrupt(&key, "the key has no valid group".to_owned()))?;
@@ -49,16 +54,35 @@ fn leave_group(
     now_ms: u64,
     effects: &mut Effects,
 ) -> Outcome<bool> {
+    let of = GroupRef { app, group };
     let Some(record) = read::<GroupRecord>(view, &keys::group(app, group))? else {
-        // The group is deleted, and its members await the purge.
+        // A super group is deleted, and its members await the purge.
         effects.delete(keys::member(app, group, *number));
-        membership::end(app, group, *number, effects);
+        membership::end(of, GroupKind::Super, *number, effects);
         return Ok(true);
     };
     let name = erased_user();
     let target = Target::new(app, group, &name, *number);
-    let change = Change::begin(view, &target, record, now_ms)?.with_whole_quota();
-    Ok(change.end_membership(FenceKind::Kick, effects)?.is_some())
+    let mut batch = Batch::new(view, effects);
+    // The other user's row has the erased name.
+    if record.kind == GroupKind::Direct
+        && !batch.run(|view, effects| {
+            roster::try_send(
+                view,
+                of,
+                record.version,
+                &RosterChange::Touch,
+                Quota::Whole,
+                effects,
+            )
+        })?
+    {
+        return Ok(false);
+    }
+    batch.run(|view, effects| {
+        let change = Change::begin(view, &target, record, now_ms)?.with_whole_quota();
+        Ok(change.end_membership(FenceKind::Kick, effects)?.is_some())
+    })
 }
 
 /// Removes the directory entries, unless a new user has the name already.
@@ -72,16 +96,15 @@ pub(crate) fn release(batch: &mut Batch<'_>, subjects: &[Marked<'_>]) -> Outcome
     Ok(None)
 }
 
-/// Removes the users' mutes, kicks and places on access lists, also in groups that they had left.
+/// Removes the users' blocks, mutes, kicks and places on access lists, also in groups that they had left.
 pub(crate) fn scrub(batch: &mut Batch<'_>, subjects: &[Marked<'_>], cursor: &[u8]) -> Outcome<Option<Bytes>> {
-    batch.visit_tables(
-        &keys::SCRUBBED_MANAGEMENT,
-        cursor,
-        |batch, key, _| match keys::last_number(key)
-            .is_some_and(|number| is_among(subjects, UserNumber(number)))
-        {
+    batch.visit_tables(&keys::SCRUBBED_MANAGEMENT, cursor, |batch, key, _| {
+        let mut numbers = keys::last_number(key)
+            .into_iter()
+            .chain(keys::blocking_number(key));
+        match numbers.any(|number| is_among(subjects, UserNumber(number))) {
             true => batch.delete(key),
             false => Ok(()),
-        },
-    )
+        }
+    })
 }

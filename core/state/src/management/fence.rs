@@ -168,7 +168,7 @@ impl<'a> Change<'a> {
         let members = [before, self.group.members];
         notifications::resize_group(self.view, GroupRef { app, group }, members, effects)?;
         effects.delete(keys::member(app, group, number));
-        membership::end(app, group, number, effects);
+        membership::end(GroupRef { app, group }, self.group.kind, number, effects);
         self.announce(version, effects);
         if !planted!("roles_outlive_membership") {
             effects.delete(keys::member_roles(app, group, number));
@@ -281,7 +281,7 @@ impl<'a> Change<'a> {
 }
 
 /// Takes a place in the outbox of each shard with channels of a group; `None` if one has none left.
-fn reserve(
+pub(super) fn reserve(
     view: &dyn View,
     app: &AppId,
     group: &GroupId,

@@ -1,6 +1,6 @@
 //! Group creation and lookup.
 
-use throng_protocol::cluster::DeliverySettings;
+use throng_protocol::cluster::{DeliverySettings, GroupKind, direct_users};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, Epoch, GroupId, GroupRef, UserId, UserNumber};
 use throng_protocol::model::GroupLimits;
@@ -24,12 +24,25 @@ pub(super) fn create_group(
     GroupRef { app, group }: GroupRef<'_>,
     user: &UserId,
     number: UserNumber,
+    kind: GroupKind,
     effects: &mut Effects,
 ) -> Outcome {
     nobody(number)?;
     refuse_erased(view, number)?;
     let key = keys::group(app, group);
-    if let Some(existing) = read::<GroupRecord>(view, &key)? {
+    let existing = read::<GroupRecord>(view, &key)?;
+    // An ordinary group from before the reservation keeps its name. Otherwise the refusal must not reveal whether the chat exists.
+    if kind != GroupKind::Direct
+        && effects.level().caps_groups()
+        && direct_users(group).is_some()
+        && existing
+            .as_ref()
+            .is_none_or(|found| found.kind == GroupKind::Direct)
+    {
+        let text = format!("the name {group} is reserved for a direct chat; choose another");
+        return Err(Stop::refused(Code::InvalidField, text));
+    }
+    if let Some(existing) = existing {
         if existing.creator != number {
             let text = format!("group {group} exists and was created by another user");
             return Err(Stop::refused(Code::AlreadyExists, text));
@@ -44,35 +57,29 @@ pub(super) fn create_group(
         None => (FIRST_VERSION, 0, FIRST_EPOCH),
         Some(gone) => (one_more(&key, gone.version)?, gone.version, gone.epoch),
     };
-    effects.put(
-        key,
-        &GroupRecord {
-            since: version,
-            creator: number,
-            version,
-            members: 1,
-            channels: 0,
-            fenced,
-            private: 0,
-            default_channel: None,
-            epoch,
-            limits: GroupLimits::default(),
-            closed: false,
-            creator_lists_members: effects.level().lists_members(),
-            list_interval_s: 0,
-            delivery: DeliverySettings::default(),
-            presence_visible: false,
-        },
-    );
-    effects.put(
-        keys::member(app, group, number),
-        &MemberRecord {
-            since: version,
-            name: user.clone(),
-        },
-    );
+    let record = GroupRecord {
+        since: version,
+        creator: number,
+        version,
+        members: 1,
+        channels: 0,
+        fenced,
+        private: 0,
+        default_channel: None,
+        epoch,
+        limits: GroupLimits::default(),
+        closed: false,
+        creator_lists_members: effects.level().lists_members(),
+        list_interval_s: 0,
+        delivery: DeliverySettings::default(),
+        presence_visible: false,
+        kind,
+    };
+    effects.put(key, &record);
+    let (since, name) = (version, user.clone());
+    effects.put(keys::member(app, group, number), &MemberRecord { since, name });
     // Nothing was written in the group before its creator was in.
-    membership::begin(app, group, number, version, 0, effects);
+    membership::begin(GroupRef { app, group }, kind, number, version, 0, effects);
     Ok(Reply::Group {
         version,
         created: true,

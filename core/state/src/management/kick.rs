@@ -4,7 +4,7 @@ use throng_protocol::ids::UserNumber;
 use throng_protocol::model::{FenceKind, Permissions};
 
 use super::fence::{self, Change, Target};
-use super::group;
+use super::{direct, group};
 use crate::effect::Effects;
 use crate::outcome::Outcome;
 use crate::record::{GroupRecord, LedgerRecord, MemberRecord, read};
@@ -24,6 +24,7 @@ pub(super) fn kick(
     let Some(record) = read::<GroupRecord>(view, &keys::group(target.app, target.group))? else {
         return Err(group::unknown(target.group));
     };
+    direct::refuse(record.kind, "members")?;
     target.judge(view, &record, by, Permissions::KICK)?;
     let key = keys::member(target.app, target.group, target.number);
     let member = read::<MemberRecord>(view, &key)?;

@@ -9,11 +9,11 @@ use throng_protocol::ids::{AppId, GroupId, GroupRef, UserId, UserNumber};
 use throng_protocol::model::FenceKind;
 
 use super::fence::{self, Change, Target};
-use super::{group, membership, notifications};
+use super::{capped, direct, group, membership, notifications};
 use crate::effect::Effects;
 use crate::outcome::{Outcome, Stop};
 use crate::record::{GroupRecord, MemberRecord, one_more, read};
-use crate::{ApplyError, Reply, View, keys};
+use crate::{Reply, View, keys};
 
 /// Makes a user a member who asks for it; nothing changes for one who is.
 pub(super) fn join(
@@ -65,6 +65,7 @@ pub(super) fn join_all(
     let Some(mut record) = read::<GroupRecord>(view, &group_key)? else {
         return Err(group::unknown(of.group));
     };
+    direct::refuse(record.kind, "members")?;
     let before = record.members;
     // A view is as of the last command: it does not know whom this one lets in.
     let (mut seen, mut joined) = (BTreeSet::new(), 0);
@@ -85,7 +86,7 @@ pub(super) fn join_all(
 }
 
 /// Begins a membership; `false` for a user who is a member.
-fn begin(
+pub(super) fn begin(
     view: &dyn View,
     GroupRef { app, group }: GroupRef<'_>,
     record: &mut GroupRecord,
@@ -93,11 +94,12 @@ fn begin(
     number: UserNumber,
     at_ms: u64,
     effects: &mut Effects,
-) -> Result<bool, ApplyError> {
+) -> Outcome<bool> {
     let (group_key, member_key) = (keys::group(app, group), keys::member(app, group, number));
     if read::<MemberRecord>(view, &member_key)?.is_some() {
         return Ok(false);
     }
+    capped::require_room(group, record)?;
     record.version = one_more(&group_key, record.version)?;
     record.members = one_more(&group_key, record.members)?;
     let member = MemberRecord {
@@ -105,7 +107,14 @@ fn begin(
         name: user.clone(),
     };
     effects.put(member_key, &member);
-    membership::begin(app, group, number, member.since, at_ms, effects);
+    membership::begin(
+        GroupRef { app, group },
+        record.kind,
+        number,
+        member.since,
+        at_ms,
+        effects,
+    );
     Ok(true)
 }
 
@@ -128,6 +137,7 @@ pub(super) fn leave(
             changed: false,
         });
     };
+    direct::refuse(record.kind, "members")?;
     let target = Target::new(app, group, &member.name, number);
     let change = Change::begin(view, &target, record, proposed_ms)?;
     let Some((version, _)) = change.end_membership(FenceKind::Left, effects)? else {

@@ -1,44 +1,63 @@
-//! Secondary index from a user number to the user's groups.
+//! Secondary index from a user number to the user's groups, with one table per kind of group.
 //!
 //! From cluster version 2 on, one command writes or removes both the member record and its index entry.
 //! Existing members are backfilled in batches after the shard is upgraded; queries for a user's groups are
 //! not answered until that completes.
 
-use throng_protocol::cluster::Affected;
-use throng_protocol::ids::{AppId, GroupId, GroupRef, UserNumber};
+use throng_protocol::cluster::{Affected, GroupKind};
+use throng_protocol::ids::{GroupRef, UserNumber};
 
 use crate::effect::Effects;
+use crate::keys::MembershipIndex;
 use crate::limits::MEMBERSHIPS_PER_STEP;
 use crate::record::{MemberRecord, MembershipRecord, MembershipsRecord, Record, corrupt, read};
 use crate::{ApplyError, View, keys};
 
 /// Records that a user is a member of a group.
 pub(super) fn begin(
-    app: &AppId,
-    group: &GroupId,
+    GroupRef { app, group }: GroupRef<'_>,
+    kind: GroupKind,
     number: UserNumber,
     since: u64,
     at_ms: u64,
     effects: &mut Effects,
 ) {
     if effects.level().indexes_memberships() {
-        let key = keys::membership(app, group, number);
+        let key = keys::membership(kind.into(), app, group, number);
         effects.put(key, &MembershipRecord { since, at_ms });
     }
     effects.affects(app, group, Affected::Newcomer(number));
 }
 
 /// Records that a user is a member no longer.
-pub(super) fn end(app: &AppId, group: &GroupId, number: UserNumber, effects: &mut Effects) {
+pub(super) fn end(
+    GroupRef { app, group }: GroupRef<'_>,
+    kind: GroupKind,
+    number: UserNumber,
+    effects: &mut Effects,
+) {
     if effects.level().indexes_memberships() {
-        effects.delete(keys::membership(app, group, number));
+        effects.delete(keys::membership(kind.into(), app, group, number));
     }
 }
 
 /// When a member joined, Unix milliseconds; 0 for the group's creator and for a membership from before cluster version 2.
 pub(crate) fn joined_at_ms(view: &dyn View, of: GroupRef<'_>, number: UserNumber) -> Result<u64, ApplyError> {
-    let record = read::<MembershipRecord>(view, &keys::membership(of.app, of.group, number))?;
-    Ok(record.map_or(0, |record| record.at_ms))
+    Ok(find(view, of, number)?.map_or(0, |record| record.at_ms))
+}
+
+/// A member's index entry, whatever the group's kind.
+pub(crate) fn find(
+    view: &dyn View,
+    of: GroupRef<'_>,
+    number: UserNumber,
+) -> Result<Option<MembershipRecord>, ApplyError> {
+    for index in MembershipIndex::ALL {
+        if let Some(record) = read(view, &keys::membership(index, of.app, of.group, number))? {
+            return Ok(Some(record));
+        }
+    }
+    Ok(None)
 }
 
 /// Whether the groups of every user are known.

@@ -5,13 +5,13 @@
 //! revocation must reach every shard: as a fence for one user or, for a whole role, as the minimum version
 //! that the group's grants need to authorise actions.
 
-use throng_protocol::cluster::{Affected, MEMBER_ROLES_MAX, ROLES_MAX};
+use throng_protocol::cluster::{Affected, GroupKind, MEMBER_ROLES_MAX, ROLES_MAX};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, Badge, GroupId, GroupRef, RoleId, UserNumber};
 use throng_protocol::model::{EVERYONE, FenceKind, Permissions};
 
 use super::fence::{self, Change, Loss, Target, tell_all, unchanged};
-use super::{access_history, group};
+use super::{access_history, direct, group};
 use crate::command::RoleChange;
 use crate::effect::Effects;
 use crate::outcome::{Outcome, Stop};
@@ -41,7 +41,10 @@ pub(crate) fn permissions(
     for role in assigned(view, app, of, number)? {
         permissions = permissions.with(role.1.permissions);
     }
-    Ok(permissions)
+    match group.kind {
+        GroupKind::Direct => direct::permissions(view, of, number, permissions),
+        _ => Ok(permissions),
+    }
 }
 
 /// Whether a user has the creator's rights. Only the app can kick the creator, and that ends them for good.

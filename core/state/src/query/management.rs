@@ -97,6 +97,7 @@ pub fn group_info(view: &dyn View, app: &AppId, group: &GroupId) -> Result<Optio
         closed: record.closed,
         list_interval_s: record.list_interval_s,
         presence_visible: record.presence_visible,
+        kind: record.kind,
     }))
 }
 

@@ -1,8 +1,10 @@
 //! Queries of a user's groups.
 
-use throng_protocol::ids::{AppId, GroupId, GroupRef, UserNumber};
+use throng_protocol::cluster::{GroupKind, Selection};
+use throng_protocol::ids::{AppId, GroupId, GroupRef, UserId, UserNumber};
 
-use crate::management::membership;
+use crate::keys::MembershipIndex;
+use crate::management::{direct, membership};
 use crate::record::{GroupRecord, MemberRecord, MembershipRecord, Record, corrupt, read};
 use crate::{ApplyError, View, keys};
 
@@ -15,15 +17,48 @@ pub fn memberships(
     view: &dyn View,
     app: &AppId,
     number: UserNumber,
+    select: &Selection,
     after: Option<&GroupId>,
     limit: usize,
 ) -> Result<Option<Vec<(GroupId, MembershipRecord)>>, ApplyError> {
     if !membership::are_known(view)? {
         return Ok(None);
     }
+    let mut groups = Vec::new();
+    let indexes: &[MembershipIndex] = match select {
+        Selection::All => &MembershipIndex::ALL,
+        Selection::Super => &[MembershipIndex::Super],
+        Selection::NoDirect => &[MembershipIndex::Super, MembershipIndex::Capped],
+        Selection::Named(names) => {
+            for group in names.iter().filter(|group| Some(*group) > after) {
+                if let Some(record) = membership::find(view, GroupRef { app, group }, number)?
+                    && view.get(&keys::group(app, group))?.is_some()
+                {
+                    groups.push((group.clone(), record));
+                }
+            }
+            &[]
+        }
+    };
+    for index in indexes {
+        groups.extend(scan_index(view, *index, app, number, after, limit)?);
+    }
+    groups.sort_by(|one, other| one.0.cmp(&other.0));
+    groups.truncate(limit);
+    Ok(Some(groups))
+}
+
+fn scan_index(
+    view: &dyn View,
+    index: MembershipIndex,
+    app: &AppId,
+    number: UserNumber,
+    after: Option<&GroupId>,
+    limit: usize,
+) -> Result<Vec<(GroupId, MembershipRecord)>, ApplyError> {
     let (mut groups, mut after) = (Vec::new(), after.cloned());
     while groups.len() < limit {
-        let (from, to) = keys::memberships_after(app, number, after.as_ref());
+        let (from, to) = keys::memberships_after(index, app, number, after.as_ref());
         let found = view.scan(&from, &to, LOOKED)?;
         let is_last = found.len() < LOOKED;
         for (key, value) in found {
@@ -40,7 +75,7 @@ pub fn memberships(
             break;
         }
     }
-    Ok(Some(groups))
+    Ok(groups)
 }
 
 /// When a member of a group became one, Unix milliseconds; 0 where nobody wrote it down, `None` for who is no member.
@@ -53,8 +88,7 @@ pub fn member_since(
     if read::<MemberRecord>(view, &keys::member(app, group, number))?.is_none() {
         return Ok(None);
     }
-    let membership = read::<MembershipRecord>(view, &keys::membership(app, group, number))?;
-    Ok(Some(membership.map_or(0, |membership| membership.at_ms)))
+    membership::joined_at_ms(view, GroupRef { app, group }, number).map(Some)
 }
 
 /// The users who are not members, or whose membership began after the group version given with them.
@@ -75,8 +109,30 @@ pub fn departed(
     Ok(departed)
 }
 
-/// The interval between a group's list updates, in seconds; 0 for the default.
-pub fn list_interval_s(view: &dyn View, of: GroupRef<'_>) -> Result<u8, ApplyError> {
-    let record = read::<GroupRecord>(view, &keys::group(of.app, of.group))?;
-    Ok(record.map_or(0, |record| record.list_interval_s))
+/// The properties of a group that a member's list needs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ListDetails {
+    /// The interval between list updates, in seconds; 0 for the default.
+    pub interval_s: u8,
+    /// The kind.
+    pub kind: GroupKind,
+    /// The other user of a direct chat.
+    pub peer: Option<UserId>,
+}
+
+/// The details of a group for a member; `None` if the group does not exist.
+pub fn list_details(
+    view: &dyn View,
+    of: GroupRef<'_>,
+    number: UserNumber,
+) -> Result<Option<ListDetails>, ApplyError> {
+    let Some(record) = read::<GroupRecord>(view, &keys::group(of.app, of.group))? else {
+        return Ok(None);
+    };
+    let peer = (record.kind == GroupKind::Direct).then(|| direct::peer(view, of, number));
+    Ok(Some(ListDetails {
+        interval_s: record.list_interval_s,
+        kind: record.kind,
+        peer: peer.transpose()?,
+    }))
 }

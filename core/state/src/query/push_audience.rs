@@ -18,9 +18,10 @@ use crate::keys::Key;
 use crate::limits::{PUSH_INDEX_READS_MAX, PUSH_WALK_ACCESSES_MAX};
 use crate::management::access::Entrant;
 use crate::management::access_history::Badges;
+use crate::management::membership::joined_at_ms;
 use crate::record::{
     AssignedRole, AssignedUserGroup, ChannelRecord, GroupRecord, MemberRecord, MemberRolesRecord,
-    MemberUserGroupsRecord, MembershipRecord, Record, RoleRecord, UserGroupRecord, corrupt, read,
+    MemberUserGroupsRecord, Record, RoleRecord, UserGroupRecord, corrupt, read,
 };
 use crate::{ApplyError, View, keys};
 
@@ -211,8 +212,7 @@ impl<'a> Rights<'a> {
         let mut badges = Badges::default();
         let roles = self.roles(number, &mut badges)?;
         let user_groups = self.user_groups(number, &mut badges)?;
-        let key = keys::membership(self.of.app, self.of.group, number);
-        let joined_ms = read::<MembershipRecord>(self.view, &key)?.map_or(0, |joined| joined.at_ms);
+        let joined_ms = joined_at_ms(self.view, self.of, number)?;
         let entrant = Entrant::new(self.view, self.of, number, record.since, badges);
         let mut access_ms = Vec::with_capacity(self.channels.len());
         for channel in self.channels {

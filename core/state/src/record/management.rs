@@ -1,6 +1,6 @@
 //! The records of the management plane.
 
-use throng_protocol::cluster::DeliverySettings;
+use throng_protocol::cluster::{DeliverySettings, GroupKind};
 
 use super::*;
 
@@ -70,6 +70,9 @@ pub struct GroupRecord {
     /// Whether its members may query each other's presence.
     #[serde(with = "Since::<3>")]
     pub presence_visible: bool,
+    /// Its kind.
+    #[serde(with = "Since::<3>")]
+    pub kind: GroupKind,
 }
 
 /// Management: a group of this name was deleted, and there is no other yet.
@@ -280,4 +283,11 @@ pub struct MembershipsRecord {
     pub through: Bytes,
     /// Whether there is none left to look at.
     pub done: bool,
+}
+
+/// Management: a user whom another has blocked.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BlockedUserRecord {
+    /// The blocked user's name.
+    pub name: UserId,
 }

@@ -109,6 +109,7 @@ fn a_kick_ends_the_membership_and_tells_each_shard_with_channels_once() {
                         list_interval_s: 0,
                         delivery: Default::default(),
                         presence_visible: false,
+                        kind: Default::default(),
                         default_channel: None,
                         epoch: Epoch(1),
                         private: 0,

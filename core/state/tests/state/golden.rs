@@ -3,10 +3,13 @@
 //! `core/state/golden/LEVEL.txt` has the lines that the level introduced or encodes differently from its predecessor. A line of a released
 //! level never changes.
 
+mod capped;
 mod commands;
 mod deliveries;
 mod devices;
+mod diffusion;
 mod erasure;
+mod inbox;
 mod notifications;
 mod profiles;
 mod push;

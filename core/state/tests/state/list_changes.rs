@@ -121,7 +121,8 @@ fn a_list_interval_raises_the_version_and_ends_with_its_group() {
     };
     let interval = |shard: &MapView| {
         let (app, group) = (&app(), &group("g"));
-        query::list_interval_s(shard, GroupRef { app, group }).expect("readable")
+        let details = query::list_details(shard, GroupRef { app, group }, UserNumber(1));
+        details.expect("readable").expect("a group").interval_s
     };
     let mut shard = town();
     refused(&mut shard, &set(0), Code::InvalidField);

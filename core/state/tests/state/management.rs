@@ -31,6 +31,7 @@ fn group_record(version: u64, members: u64, channels: u32) -> GroupRecord {
         list_interval_s: 0,
         delivery: Default::default(),
         presence_visible: false,
+        kind: Default::default(),
         default_channel: None,
         epoch: Epoch(1),
         private: 0,

@@ -11,8 +11,8 @@ use throng_protocol::model::Permissions;
 use throng_protocol::placement::Plane;
 use throng_state::limits::MEMBER_INDEX_READS_MAX;
 use throng_state::record::{
-    AssignedRole, ErasedRecord, GroupRecord, ListedRecord, MemberRecord, MemberRolesRecord, Record,
-    RoleRecord, UserGroupRecord,
+    AssignedRole, ErasedRecord, GroupRecord, ListedRecord, MemberRecord, MemberRolesRecord, MembershipRecord,
+    Record, RoleRecord, UserGroupRecord,
 };
 use throng_state::testing::MapView;
 use throng_state::{Command, Reply, View, ViewError, keys, query};
@@ -249,6 +249,11 @@ pub fn large(members: u64) -> MapView {
             .map(UserNumber)
     };
     let mut records = Vec::from_iter(every(1).map(|n| (keys::member(app, g, n), member.clone())));
+    let (index, joined) = (
+        keys::MembershipIndex::Super,
+        MembershipRecord { since, at_ms: 0 }.encode(level),
+    );
+    records.extend(every(1).map(|n| (keys::membership(index, app, g, n), joined.clone())));
     records.extend(every(4).map(|n| (keys::member_roles(app, g, n), roles.clone())));
     records.extend(every(25).map(|n| (keys::listed(app, g, den, n), listed.clone())));
     records.extend(every(10).map(|n| (keys::in_user_group(app, g, Badge(crew), n), listed.clone())));

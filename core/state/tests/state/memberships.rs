@@ -21,7 +21,14 @@ fn raise() -> Command {
 fn groups(shard: &MapView, number: u64, limit: usize) -> Option<Vec<String>> {
     let (mut all, mut after) = (Vec::new(), None::<GroupId>);
     loop {
-        let page = query::memberships(shard, &app(), UserNumber(number), after.as_ref(), limit);
+        let page = query::memberships(
+            shard,
+            &app(),
+            UserNumber(number),
+            &Default::default(),
+            after.as_ref(),
+            limit,
+        );
         let page = page.expect("readable")?;
         all.extend(page.iter().map(|(group, _)| group.to_string()));
         after = page.last().map(|(group, _)| group.clone());

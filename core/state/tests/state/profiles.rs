@@ -260,7 +260,7 @@ fn settings_change_one_by_one_and_not_while_the_app_is_deleted() {
         let update = AppSettingsUpdate {
             clients_set_profiles,
             clients_set_titles,
-            notification_level: None,
+            ..AppSettingsUpdate::default()
         };
         Command::Meta(MetaCommand::SetAppSettings { app: app(), update })
     };

@@ -40,6 +40,7 @@ fn name(command: &Command) -> String {
         Command::Session(SessionCommand::Forget(_)) => "session forget channels".to_owned(),
         Command::Session(SessionCommand::Device(command)) => super::devices::name(command).to_owned(),
         Command::Session(SessionCommand::OutboxAcked { .. }) => "session outbox acked".to_owned(),
+        Command::Session(SessionCommand::Inbox(command)) => super::inbox::name(command).to_owned(),
         Command::Raise { .. } => "raise".to_owned(),
         Command::Digest => "digest".to_owned(),
         Command::Erase(step) => format!("erase {:?}", step.task).to_lowercase(),
@@ -110,6 +111,7 @@ fn management_name(command: &ManagementCommand) -> String {
         ManagementCommand::SetProfile(_) => "set profile",
         ManagementCommand::SetHeading(_) => "set heading",
         ManagementCommand::SetNotifyDefault(_) => "set notification default",
+        ManagementCommand::Capped(command) => super::capped::name(&command.change),
         ManagementCommand::Push(command) => super::push::name(command),
     };
     name.to_owned()
@@ -144,6 +146,7 @@ fn message_name(command: &MessageCommand) -> &'static str {
         MessageCommand::OutboxAcked { .. } => "outbox acked",
         MessageCommand::Sweep { .. } => "sweep",
         MessageCommand::Purge => "purge",
+        MessageCommand::TrimJournal { .. } => "trim journal",
     }
 }
 
@@ -159,9 +162,11 @@ pub fn all() -> Vec<(String, Command)> {
     let backup = Command::Meta(MetaCommand::RecordBackup { proposed_ms: 1_000 });
     let commands = commands.chain([Command::Digest, backup]);
     let commands = commands.chain([put_placement(3_000, placement()), next_generation(101, 4)]);
+    let commands = commands.chain(super::capped::commands());
     let commands = commands.chain(super::devices::commands());
     let commands = commands.chain(super::erasure::commands());
     let commands = commands.chain(super::notifications::commands());
+    let commands = commands.chain(super::inbox::commands());
     let commands = commands.chain(super::profiles::commands());
     let commands = commands.chain(super::push::commands());
     let commands = commands.chain([super::rate_limits::command()]);
@@ -414,7 +419,7 @@ fn of_access() -> Vec<ManagementCommand> {
     changes.into_iter().map(command).collect()
 }
 
-fn message() -> [MessageCommand; 9] {
+fn message() -> [MessageCommand; 10] {
     let change = |change| {
         MessageCommand::Change(ChangeMessage {
             channel: ChannelNumber(70_000),
@@ -464,6 +469,7 @@ fn message() -> [MessageCommand; 9] {
             proposed_ms: NOW,
         },
         MessageCommand::Purge,
+        super::diffusion::trim(),
     ]
 }
 
@@ -473,6 +479,7 @@ fn session() -> [SessionCommand; 10] {
         user: user(5),
         channel: ChannelNumber(70_000),
         change,
+        inbox: Some((UserNumber(300), group("g"))),
     };
     [
         SessionCommand::Deliver {
@@ -486,6 +493,7 @@ fn session() -> [SessionCommand; 10] {
             channel: ChannelNumber(70_000),
             epoch: Epoch(2),
             seqs: vec![Seq(1), Seq(300)],
+            inbox: Some((UserNumber(300), group("g"))),
         },
         SessionCommand::Read {
             reads: vec![UserRead {
@@ -498,6 +506,7 @@ fn session() -> [SessionCommand; 10] {
                 },
                 generation: 1,
                 back: true,
+                inbox: Some((UserNumber(300), group("g"))),
             }],
         },
         SessionCommand::ReadAll {

@@ -27,12 +27,14 @@ fn name(delivery: &Delivery) -> &'static str {
         Delivery::Unquotes { .. } => "unquotes",
         Delivery::DeleteGroup { .. } => "delete group",
         Delivery::Tokens(_) => "tokens",
+        Delivery::Roster(update) => super::capped::roster_name(&update.change),
     }
 }
 
 pub fn all() -> Vec<(&'static str, Delivery)> {
     let deliveries = about_rights().into_iter().chain(about_messages());
     let deliveries = deliveries.chain([super::devices::delivery()]);
+    let deliveries = deliveries.chain(super::capped::deliveries());
     deliveries.map(|delivery| (name(&delivery), delivery)).collect()
 }
 

@@ -15,6 +15,7 @@ const SETTINGS: AppSettingsUpdate = AppSettingsUpdate {
     clients_set_profiles: Some(true),
     clients_set_titles: Some(false),
     notification_level: Some(Some(throng_protocol::notify::NotifyLevel::Named)),
+    direct_chats: Some(true),
 };
 
 fn profile() -> UserProfileUpdate {

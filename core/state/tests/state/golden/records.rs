@@ -74,9 +74,12 @@ fn samples() -> Vec<Sample> {
     all.extend(of_logs());
     all.extend(of_messages());
     all.extend(of_fences());
+    all.push(super::capped::record());
     all.extend(super::devices::records());
+    all.extend(super::diffusion::records());
     all.extend(super::erasure::records());
     all.extend(super::notifications::records());
+    all.extend(super::inbox::records());
     all.extend(super::profiles::records());
     all.extend(super::push::records());
     all.extend(super::rate_limits::records());
@@ -167,6 +170,7 @@ fn of_groups() -> Vec<Sample> {
             list_interval_s: 30,
             delivery: words::delivery(),
             presence_visible: true,
+            kind: throng_protocol::cluster::GroupKind::Capped(300),
         }),
         of(GoneGroupRecord {
             version: 15,
@@ -271,6 +275,8 @@ fn of_logs() -> Vec<Sample> {
             retention: words::retention(),
             private: 12,
             badges: vec![Badge(11)],
+            capped: true,
+            swept_index: 300,
         }),
         of(RetainedRecord {}),
         of(TailRecord {

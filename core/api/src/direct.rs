@@ -1,0 +1,204 @@
+//! The endpoints of direct chats and blocks.
+
+use axum::Json;
+use axum::extract::State;
+use futures_util::future::{try_join, try_join_all};
+use serde::{Deserialize, Serialize};
+use throng_protocol::cluster::{BlocksQuery, MEMBERS_PAGE_MAX, MetaRequest, Reply, ShardRequest, UserPair};
+use throng_protocol::ids::{AppId, UserId, UserNumber};
+use throng_protocol::placement::Plane;
+use utoipa::{IntoParams, ToSchema};
+
+use crate::caller::Caller;
+use crate::error::{ApiError, ErrorBody};
+use crate::input::{Names, Parameters, limit};
+use crate::people::{number, number_or_nobody};
+use crate::{Api, unexpected};
+
+/// A direct chat.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct DirectChat {
+    /// Its group.
+    group: String,
+    /// Its only channel.
+    channel: String,
+    /// Whether this call created it. After an internal retry it may be `false` for a new chat.
+    created: bool,
+}
+
+/// The state of a block.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct BlockState {
+    /// Whether the block exists.
+    blocked: bool,
+}
+
+/// Pagination of blocks.
+#[derive(Debug, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct BlocksPaging {
+    /// The `next` of the previous page.
+    #[param(value_type = Option<String>)]
+    after: Option<u64>,
+    /// Page size; default 500.
+    #[param(minimum = 1, maximum = 500)]
+    limit: Option<u32>,
+}
+
+/// A page of blocked users.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct BlockedUsers {
+    /// Their names.
+    users: Vec<String>,
+    /// The `after` of the next page, if there may be one.
+    next: Option<String>,
+}
+
+/// Create or find a direct chat
+///
+/// The order of the users does not matter, and they need not exist yet. A block does not prevent it. Idempotent. Needs cluster version 3.
+#[utoipa::path(
+    put,
+    path = "/v1/direct/{user}/{other}",
+    tag = "direct chats",
+    params(
+        ("user" = String, Path, description = "One user"),
+        ("other" = String, Path, description = "The other user"),
+    ),
+    responses(
+        (status = OK, description = "The chat, ready for messages", body = DirectChat),
+        (status = CONFLICT, description = "A group from before cluster version 3 has the chat's name", body = ErrorBody),
+    ),
+)]
+pub async fn put_direct_chat(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names(users): Names<(UserId, UserId)>,
+) -> Result<Json<DirectChat>, ApiError> {
+    let pair = resolve(&api, &app, users, true).await?;
+    match api.ask(pair.open(&app)).await? {
+        Reply::Direct { info, created } => Ok(Json(DirectChat {
+            group: info.group.to_string(),
+            channel: info.channel.to_string(),
+            created,
+        })),
+        other => Err(unexpected(&other)),
+    }
+}
+
+/// Block a user
+///
+/// The blocked user can neither open the direct chat of the two nor write in it. Neither the users nor the chat need exist yet. Idempotent.
+/// Needs cluster version 3.
+#[utoipa::path(
+    put,
+    path = "/v1/users/{user}/blocks/{other}",
+    tag = "direct chats",
+    params(
+        ("user" = String, Path, description = "The blocking user"),
+        ("other" = String, Path, description = "The blocked user"),
+    ),
+    responses(
+        (status = OK, description = "The block is in effect", body = BlockState),
+        (status = FORBIDDEN, description = "The user has too many blocks", body = ErrorBody),
+    ),
+)]
+pub async fn block_user(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names(users): Names<(UserId, UserId)>,
+) -> Result<Json<BlockState>, ApiError> {
+    let pair = resolve(&api, &app, users, true).await?;
+    api.ask(pair.set_block(&app, true)).await?;
+    Ok(Json(BlockState { blocked: true }))
+}
+
+/// Unblock a user
+///
+/// Idempotent.
+#[utoipa::path(
+    delete,
+    path = "/v1/users/{user}/blocks/{other}",
+    tag = "direct chats",
+    params(
+        ("user" = String, Path, description = "The blocking user"),
+        ("other" = String, Path, description = "The blocked user"),
+    ),
+    responses((status = OK, description = "There is no such block any more", body = BlockState)),
+)]
+pub async fn unblock_user(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names(users): Names<(UserId, UserId)>,
+) -> Result<Json<BlockState>, ApiError> {
+    let pair = resolve(&api, &app, users, false).await?;
+    if ![pair.user.1, pair.other.1].contains(&UserNumber::default()) {
+        api.ask(pair.set_block(&app, false)).await?;
+    }
+    Ok(Json(BlockState { blocked: false }))
+}
+
+/// List the users that a user has blocked
+///
+/// In a stable order. An unknown user has no blocks.
+#[utoipa::path(
+    get,
+    path = "/v1/users/{user}/blocks",
+    tag = "direct chats",
+    params(("user" = String, Path, description = "The blocking user"), BlocksPaging),
+    responses((status = OK, description = "A page of users", body = BlockedUsers)),
+)]
+pub async fn list_blocks(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names(user): Names<UserId>,
+    Parameters(paging): Parameters<BlocksPaging>,
+) -> Result<Json<BlockedUsers>, ApiError> {
+    let query = BlocksQuery {
+        limit: limit(paging.limit, MEMBERS_PAGE_MAX, MEMBERS_PAGE_MAX)?,
+        after: UserNumber(paging.after.unwrap_or(0)),
+        number: number_or_nobody(&api, &app, &user).await?,
+        app,
+    };
+    let shards: Vec<_> = match api.ask(MetaRequest::Map.into()).await? {
+        Reply::Map(map) => map.shard_ids(Plane::Management).collect(),
+        other => return Err(unexpected(&other)),
+    };
+    let read = |shard| api.ask(ShardRequest::Blocks(query.clone()).to(shard));
+    let mut found = Vec::new();
+    for reply in try_join_all(shards.into_iter().map(read)).await? {
+        match reply {
+            Reply::Blocks(page) => found.extend(page),
+            other => return Err(unexpected(&other)),
+        }
+    }
+    let (users, next) = query.merge(found);
+    Ok(Json(BlockedUsers {
+        users: users.iter().map(ToString::to_string).collect(),
+        next: next.map(|number| number.0.to_string()),
+    }))
+}
+
+/// Two different users with their numbers. Unless it `registers` them, an unknown one has the number 0.
+async fn resolve(
+    api: &Api,
+    app: &AppId,
+    (user, other): (UserId, UserId),
+    registers: bool,
+) -> Result<UserPair, ApiError> {
+    if user == other {
+        return Err(ApiError::invalid(
+            "a direct chat or a block needs two different users",
+        ));
+    }
+    let numbered = |name: UserId| async move {
+        let found = match registers {
+            true => number(api, app, &name).await,
+            false => number_or_nobody(api, app, &name).await,
+        };
+        found.map(|number| (name, number))
+    };
+    let (user, other) = try_join(numbered(user), numbered(other)).await?;
+    Ok(UserPair { user, other })
+}

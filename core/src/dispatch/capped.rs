@@ -1,0 +1,190 @@
+//! Requests about capped groups, direct chats and blocks.
+//!
+//! A write succeeds only when all message shards of the group have applied it, so that it holds for every later message.
+
+use throng_protocol::cluster::{
+    Answer, BlocksQuery, CAPPED_UNSUPPORTED, CappedRequest, ChannelInfo, GroupKind, GroupRequest,
+    NotifyRequest, PeerId, ProfileRequest, Refusal, Reply, Request, UserPair, direct_channel, direct_users,
+};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{GroupRef, ShardId, UserNumber};
+use throng_protocol::model::Level;
+use throng_protocol::placement::Plane;
+use throng_state::command::{CappedChange, CappedCommand, Command, ManagementCommand};
+use throng_state::{Reply as StateReply, query};
+
+use super::upgrade::settled_level;
+use super::{Context, fences, incarnation, joins, list_notifier, management, profiles};
+use crate::refusal::{refused, unexpected};
+use crate::shard::replica::Replica;
+
+pub(super) async fn execute(ctx: &Context, peer: PeerId, of: GroupRef<'_>, request: CappedRequest) -> Answer {
+    let replica = ctx.cluster.group_replica(of.app, of.group)?;
+    confirm_support(ctx, &replica).await?;
+    let mut creator = None;
+    let change = match request {
+        CappedRequest::OpenDirect(pair) => {
+            return open(ctx, &replica, of, pair, matches!(peer, PeerId::Edge(_))).await;
+        }
+        CappedRequest::Create {
+            user,
+            number,
+            members_max,
+        } => {
+            creator = Some((user.clone(), number));
+            CappedChange::Create {
+                user,
+                number,
+                members_max,
+            }
+        }
+        CappedRequest::SetCap(members_max) => CappedChange::SetCap(members_max),
+        CappedRequest::SetBlock { pair, blocked } => CappedChange::SetBlock {
+            pair,
+            blocked,
+            proposed_ms: ctx.cluster.now_ms(),
+        },
+    };
+    match replica.propose(command(of, change)).await? {
+        StateReply::Done => await_shards(&replica, of).await?,
+        // A new group has no channel yet.
+        StateReply::Group { .. } => list_notifier::notify(ctx, of.app, creator.as_slice()),
+        other => return Err(unexpected(&other)),
+    }
+    Ok(Reply::Done)
+}
+
+/// A page of a user's blocks on one shard.
+pub(super) async fn blocks(ctx: &Context, shard: ShardId, wanted: &BlocksQuery) -> Answer {
+    let replica = ctx.cluster.replica_of(shard, Plane::Management)?;
+    confirm_support(ctx, &replica).await?;
+    replica
+        .read(|view| query::blocked_users(view, wanted))
+        .map(Reply::Blocks)
+}
+
+/// If a group is capped, waits until its message shards have its current roster.
+pub(super) async fn await_roster(replica: &Replica, of: GroupRef<'_>) -> Result<(), Refusal> {
+    match replica.read(|view| query::group_info(view, of.app, of.group))? {
+        Some(group) if group.kind.is_capped() => await_shards(replica, of).await,
+        _ => Ok(()),
+    }
+}
+
+/// Answers a third user as if a chat did not exist. Its name can be guessed, so `not_member` would reveal who talks to whom.
+pub(super) async fn hide_from_outsider(ctx: &Context, request: &Request) -> Result<(), Refusal> {
+    let Some((GroupRef { app, group }, number)) = acting_user(request) else {
+        return Ok(());
+    };
+    if direct_users(group).is_none_or(|users| users.contains(&number)) {
+        return Ok(());
+    }
+    let replica = ctx.cluster.group_replica(app, group)?;
+    replica.linearize().await?;
+    match replica.read(|view| query::group_info(view, app, group))? {
+        // From before the name was reserved.
+        Some(ordinary) if ordinary.kind != GroupKind::Direct => Ok(()),
+        _ => Err(management::group_unknown(group)),
+    }
+}
+
+/// The refusal below cluster version 3.
+pub(super) fn needs_upgrade() -> Refusal {
+    refused(Code::NotSupported, CAPPED_UNSUPPORTED)
+}
+
+/// Finds or creates a chat. Finding one costs no proposal and is not rate-limited.
+async fn open(ctx: &Context, replica: &Replica, of: GroupRef<'_>, pair: UserPair, by_user: bool) -> Answer {
+    if by_user && !profiles::settings(ctx, of.app).await?.direct_chats {
+        let text = "only the app's back end may open direct chats; it can enable `direct_chats` with `PATCH /v1/settings`";
+        return Err(refused(Code::Forbidden, text));
+    }
+    let (info, created) = match replica.read(|view| query::direct_chat(view, of, &pair, by_user))? {
+        Ok(Some(info)) => (info, false),
+        Ok(None) => create(ctx, replica, of, &pair, by_user).await?,
+        Err(StateReply::Refused { code, text }) => return Err(refused(code, text)),
+        Err(other) => return Err(unexpected(&other)),
+    };
+    // The roster precedes the channel in the outbox.
+    management::await_open(replica, info.clone()).await?;
+    if created {
+        list_notifier::notify(ctx, of.app, &[pair.user, pair.other]);
+    }
+    Ok(Reply::Direct { info, created })
+}
+
+async fn create(
+    ctx: &Context,
+    replica: &Replica,
+    of: GroupRef<'_>,
+    pair: &UserPair,
+    by_user: bool,
+) -> Result<(ChannelInfo, bool), Refusal> {
+    let change = CappedChange::OpenDirect {
+        pair: pair.clone(),
+        by_user,
+        issuer: replica.shard(),
+        target: management::place_channel(ctx, of.app, of.group, &direct_channel())?,
+    };
+    let ticket = by_user.then(|| joins::admit_group(ctx, replica, of, (pair.user.1, &pair.user.0)));
+    let ticket = ticket.transpose()?;
+    let permit = incarnation::permit_creation(ctx, replica).await?;
+    let applied = replica.propose(command(of, change)).await;
+    drop(permit);
+    joins::settle(ticket, &applied);
+    match applied? {
+        StateReply::Channel { info, created } => Ok((info, created)),
+        other => Err(unexpected(&other)),
+    }
+}
+
+/// Waits for the group's pending outbox records, which include those of an earlier attempt.
+async fn await_shards(replica: &Replica, of: GroupRef<'_>) -> Result<(), Refusal> {
+    let waits = replica.read(|view| query::fence_waits(view, of.app, of.group, u64::MAX))?;
+    let Some(late) = fences::await_acks(replica, waits).await?.pop() else {
+        return Ok(());
+    };
+    let text = format!("the change is committed, but shard {late} has not applied it yet; retry");
+    Err(refused(Code::Unavailable, text))
+}
+
+/// Confirms that the replica leads, and that its shard has capped groups.
+async fn confirm_support(ctx: &Context, replica: &Replica) -> Result<(), Refusal> {
+    replica.linearize().await?;
+    match settled_level(ctx, replica, Level::caps_groups)?.caps_groups() {
+        true => Ok(()),
+        false => Err(needs_upgrade()),
+    }
+}
+
+fn command(of: GroupRef<'_>, change: CappedChange) -> Command {
+    let (app, group) = (of.app.clone(), of.group.clone());
+    Command::Management(ManagementCommand::Capped(CappedCommand { app, group, change }))
+}
+
+/// The group and the user of a request that an edge makes without holding a grant.
+fn acting_user(request: &Request) -> Option<(GroupRef<'_>, UserNumber)> {
+    match request {
+        Request::Group {
+            app,
+            group,
+            request:
+                GroupRequest::Join { number, .. }
+                | GroupRequest::Leave { number }
+                | GroupRequest::Grant { number, .. }
+                | GroupRequest::Accessible { number, .. }
+                | GroupRequest::MemberChannels { number, .. }
+                | GroupRequest::Membership { number, .. }
+                | GroupRequest::CreateChannel { by: Some(number), .. }
+                | GroupRequest::ListMembers { by: number, .. }
+                | GroupRequest::VisibleMembers { by: number, .. },
+        } => Some((GroupRef { app, group }, *number)),
+        Request::Profile(
+            ProfileRequest::Group { app, group, by, .. } | ProfileRequest::SetHeading { app, group, by, .. },
+        )
+        | Request::Notify(
+            NotifyRequest::Defaults { app, group, by, .. } | NotifyRequest::SetDefault { app, group, by, .. },
+        ) => Some((GroupRef { app, group }, (*by)?)),
+        _ => None,
+    }
+}

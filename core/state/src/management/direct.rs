@@ -1,0 +1,184 @@
+//! Direct chats and blocks. A pair's blocks are on the shard of its chat, so that grants reflect them, and they exist without the chat.
+
+use throng_protocol::cluster::{
+    BLOCKS_PER_SHARD_MAX, BlocksQuery, GroupKind, UserPair, direct_channel, direct_users, erased_user,
+};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{GroupId, GroupRef, ShardId, UserId, UserNumber};
+use throng_protocol::model::{ChannelInfo, FenceKind, GroupLimits, Permissions};
+
+use super::fence::{self, Change, Target};
+use super::{capped, channel, group, member};
+use crate::effect::Effects;
+use crate::erasure::{Batch, is_erased};
+use crate::outcome::{Outcome, Stop, verdict};
+use crate::record::{BlockedUserRecord, GroupRecord, MemberRecord, Record, read, read_present};
+use crate::{ApplyError, Reply, Verdict, View, keys, query};
+
+/// The permissions that no role gives in a direct chat.
+const WITHHELD: u32 =
+    Permissions::CREATE_CHANNELS.0 | Permissions::KICK.0 | Permissions::MUTE.0 | Permissions::MANAGE.0;
+
+/// The channel of a pair's chat, if it exists; or the refusal that opening it would get.
+pub fn direct_chat(
+    view: &dyn View,
+    of: GroupRef<'_>,
+    pair: &UserPair,
+    by_user: bool,
+) -> Result<Verdict<Option<ChannelInfo>>, ApplyError> {
+    verdict(find(view, of, pair, by_user))
+}
+
+/// A page of a user's blocks on this shard. An erased user is hidden at once, since the name may be reused before the scrub.
+pub fn blocked_users(view: &dyn View, query: &BlocksQuery) -> Result<Vec<(UserNumber, UserId)>, ApplyError> {
+    let (from, to) = keys::blocked_users_after([query.number, query.after]);
+    let mut users = Vec::new();
+    for (key, value) in view.scan(&from, &to, BLOCKS_PER_SHARD_MAX)? {
+        if users.len() < query.limit as usize
+            && let Some(number) = keys::last_number(&key).map(UserNumber)
+            && !is_erased(view, number)?
+        {
+            users.push((number, BlockedUserRecord::decode(&key, &value)?.name));
+        }
+    }
+    Ok(users)
+}
+
+/// The name of the other user of a chat.
+pub(crate) fn peer(view: &dyn View, of: GroupRef<'_>, number: UserNumber) -> Result<UserId, ApplyError> {
+    let other = other_number(of.group, number);
+    let member = read::<MemberRecord>(view, &keys::member(of.app, of.group, other))?;
+    Ok(member.map_or_else(erased_user, |member| member.name))
+}
+
+/// The part of a user's permissions that holds in a chat: none while the user is blocked.
+pub(super) fn permissions(
+    view: &dyn View,
+    group: &GroupId,
+    number: UserNumber,
+    by_roles: Permissions,
+) -> Result<Permissions, ApplyError> {
+    let block = view.get(&keys::blocked_user([other_number(group, number), number]))?;
+    Ok(block.map_or(Permissions(by_roles.0 & !WITHHELD), |_| Permissions::NONE))
+}
+
+/// Refuses to change a property that is fixed in a direct chat.
+pub(super) fn refuse(kind: GroupKind, property: &str) -> Outcome<()> {
+    if kind != GroupKind::Direct {
+        return Ok(());
+    }
+    let text = format!("the {property} of a direct chat cannot change");
+    Err(Stop::refused(Code::Forbidden, text))
+}
+
+/// Creates a chat with its members and channel, or finds it.
+pub(super) fn open(
+    view: &dyn View,
+    of: GroupRef<'_>,
+    pair: &UserPair,
+    by_user: bool,
+    [issuer, target]: [ShardId; 2],
+    effects: &mut Effects,
+) -> Outcome {
+    if let Some(info) = find(view, of, pair, by_user)? {
+        return Ok(Reply::Channel { info, created: false });
+    }
+    let (UserPair { user, other }, name) = (pair, direct_channel());
+    let mut batch = Batch::new(view, effects);
+    batch.run(|view, effects| group::create_group(view, of, &user.0, user.1, GroupKind::Direct, effects))?;
+    let key = keys::group(of.app, of.group);
+    let mut record = GroupRecord {
+        creator: UserNumber(0),
+        closed: true,
+        default_channel: Some(name.clone()),
+        ..read_present(&batch, &key)?
+    };
+    // No join time: as for a creator, no entry precedes the membership.
+    batch.run(|view, effects| member::begin(view, of, &mut record, &other.0, other.1, 0, effects))?;
+    batch.put(&key, &record)?;
+    batch.run(|view, effects| capped::send_roster(view, of, record.version, effects))?;
+    let wanted = channel::Wanted::new(of.app, of.group, &name, None, false, GroupLimits::default());
+    batch.run(|view, effects| channel::create_channel(view, &wanted, issuer, target, effects))
+}
+
+/// Sets or lifts a block. In an existing chat, setting it fences the blocked user's grants.
+pub(super) fn set_block(
+    view: &dyn View,
+    of: GroupRef<'_>,
+    pair: &UserPair,
+    blocked: bool,
+    at_ms: u64,
+    effects: &mut Effects,
+) -> Outcome {
+    validate(view, of, pair)?;
+    let (by, (name, number)) = (pair.user.1, &pair.other);
+    let key = keys::blocked_user([by, *number]);
+    if view.get(&key)?.is_some() == blocked {
+        return Ok(Reply::Done);
+    }
+    if blocked {
+        let (from, to) = keys::blocked_users_after([by, UserNumber(0)]);
+        if view.scan(&from, &to, BLOCKS_PER_SHARD_MAX)?.len() >= BLOCKS_PER_SHARD_MAX {
+            let text = format!("{} has blocked too many users; unblock some first", pair.user.0);
+            return Err(Stop::refused(Code::GroupLimit, text));
+        }
+        effects.put(key, &BlockedUserRecord { name: name.clone() });
+    } else {
+        effects.delete(key);
+    }
+    let chat = read::<GroupRecord>(view, &keys::group(of.app, of.group))?;
+    if let Some(chat) = chat.filter(|chat| chat.kind == GroupKind::Direct) {
+        let target = Target::new(of.app, of.group, name, *number);
+        let change = Change::begin(view, &target, chat, at_ms)?;
+        if change
+            .rights(blocked.then_some(FenceKind::Rights), effects)?
+            .is_none()
+        {
+            return Err(fence::busy(of.group));
+        }
+    }
+    Ok(Reply::Done)
+}
+
+fn find(view: &dyn View, of: GroupRef<'_>, pair: &UserPair, by_user: bool) -> Outcome<Option<ChannelInfo>> {
+    validate(view, of, pair)?;
+    let GroupRef { app, group } = of;
+    if by_user
+        && view
+            .get(&keys::blocked_user([pair.other.1, pair.user.1]))?
+            .is_some()
+    {
+        let text = format!("{} does not accept direct messages from this user", pair.other.0);
+        return Err(Stop::refused(Code::Forbidden, text));
+    }
+    match read::<GroupRecord>(view, &keys::group(app, group))? {
+        None => Ok(None),
+        Some(record) if record.kind == GroupKind::Direct => {
+            Ok(query::channel_by_name(view, app, group, &direct_channel())?)
+        }
+        Some(_) => {
+            let text = format!(
+                "an ordinary group from before cluster version 3 has the name {group}; the app's back end must delete it"
+            );
+            Err(Stop::refused(Code::AlreadyExists, text))
+        }
+    }
+}
+
+fn validate(view: &dyn View, of: GroupRef<'_>, pair: &UserPair) -> Outcome<()> {
+    if direct_users(of.group).is_none() || pair.group() != *of.group {
+        let text = "a direct chat or a block needs two different users";
+        return Err(Stop::refused(Code::InvalidField, text));
+    }
+    group::refuse_erased(view, pair.user.1)?;
+    if is_erased(view, pair.other.1)? {
+        let text = format!("there is no user {}", pair.other.0);
+        return Err(Stop::refused(Code::TargetUnknown, text));
+    }
+    Ok(())
+}
+
+fn other_number(chat: &GroupId, number: UserNumber) -> UserNumber {
+    let [low, high] = direct_users(chat).unwrap_or_default();
+    if number == low { high } else { low }
+}
