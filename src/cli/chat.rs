@@ -28,7 +28,7 @@ use super::failure::{Exit, Failure};
 use super::sdk::{self, Sdk};
 use super::signals::Signals;
 use super::tell;
-use entering::enter;
+use entering::{Target, enter};
 use talk::Talk;
 use waiting::Waiting;
 
@@ -48,8 +48,11 @@ pub struct ChatArgs {
     #[arg(long)]
     user: String,
     /// Group to join; created if missing
-    #[arg(long)]
-    group: String,
+    #[arg(long, required_unless_present = "with")]
+    group: Option<String>,
+    /// Open the direct chat with this user instead of a group
+    #[arg(long, value_name = "USER", conflicts_with_all = ["group", "channel"])]
+    with: Option<String>,
     /// Channel to open; created if missing. Default: the group's default channel
     #[arg(long)]
     channel: Option<String>,
@@ -71,8 +74,14 @@ struct Room {
 /// Chats until the input ends or a signal comes.
 pub async fn run(args: ChatArgs) -> Result<Exit, Failure> {
     let mut signals = Signals::listen(false)?;
-    let (user, group) = (sdk::user(&args.user)?, sdk::group(&args.group)?);
-    let named = args.channel.as_deref().map(sdk::channel).transpose()?;
+    let user = sdk::user(&args.user)?;
+    let target = match &args.with {
+        Some(peer) => Target::Direct(sdk::user(peer)?),
+        None => Target::Group(
+            sdk::group(args.group.as_deref().unwrap_or_default())?,
+            args.channel.as_deref().map(sdk::channel).transpose()?,
+        ),
+    };
     let file = ClusterFile::read(&args.cluster)?;
     let sdk = Sdk::new(&args.cluster, &file, PATIENCE)?;
     let client = sdk.start(user.as_str(), args.token.as_deref(), &device_name())?;
@@ -80,7 +89,7 @@ pub async fn run(args: ChatArgs) -> Result<Exit, Failure> {
     let allow_skip = is_interactive() && !args.no_skip;
     let arrived = async {
         // What is asked for goes out as soon as there is a session; if there never is one, the reason for that is told.
-        let entered = async { Ok::<_, Failure>(enter(&client, &group, named, allow_skip).await) };
+        let entered = async { Ok::<_, Failure>(enter(&client, target, allow_skip).await) };
         let ((), entered) = tokio::try_join!(open(&client, &sdk, &file.edges), entered)?;
         Talk::begin(&client, entered?).await
     };

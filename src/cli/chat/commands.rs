@@ -94,6 +94,8 @@ const COMMANDS: &[Command] = &[
         "set quiet hours, as in /quiet 22:00-07:00 Europe/Berlin mon,tue",
     ),
     command("devices", &[""], "list your registered devices"),
+    command("block", &["USER"], "block a user's direct messages to you"),
+    command("unblock", &["USER"], "accept a user's direct messages again"),
     command("kick", &["USER"], "remove a user from the group"),
     command("mute", &["USER SECONDS"], "mute a user; 0 seconds unmutes"),
     command("set", &["N KEY VALUE"], "set a key on message N"),

@@ -6,8 +6,9 @@ use std::pin::pin;
 use futures_util::future::{Either, join, select};
 use throng_client::{
     ChannelId, Channels, Client, Code, Direction, From, GroupId, RequestError, Seq, SubscribeOptions,
-    Subscription,
+    Subscription, UserId,
 };
+use throng_protocol::cluster::{direct_channel, direct_users};
 use tokio::time::timeout;
 
 use super::history::{Early, PAGE, PATIENCE, late};
@@ -23,8 +24,33 @@ pub(super) struct Entered {
     pub(super) early: Early,
 }
 
+/// The conversation that the command line names.
+#[derive(Debug)]
+pub(super) enum Target {
+    Group(GroupId, Option<ChannelId>),
+    Direct(UserId),
+}
+
+/// Opens the conversation, and creates it if necessary.
+pub(super) async fn enter(client: &Client, target: Target, allow_skip: bool) -> Result<Entered, Failure> {
+    let (group, named) = match target {
+        Target::Group(group, named) => (group, named),
+        Target::Direct(peer) => {
+            let (group, channel) = client.open_direct(&peer).await.map_err(|error| {
+                let mut failure = sdk::refused("the direct chat cannot be opened", peer.as_str(), &error);
+                if matches!(error.code, Some(Code::TargetUnknown | Code::InvalidField)) {
+                    failure.next = "name another user who has signed in before".into();
+                }
+                failure
+            })?;
+            (group, Some(channel))
+        }
+    };
+    enter_group(client, &group, named, allow_skip).await
+}
+
 /// Enters a channel, or the default one of the group. What is not there is made.
-pub(super) async fn enter(
+async fn enter_group(
     client: &Client,
     group: &GroupId,
     named: Option<ChannelId>,
@@ -69,7 +95,20 @@ fn unreadable(channel: &ChannelId, error: &RequestError) -> Failure {
 
 /// Makes the user a member of the group, and the channel if one is named.
 async fn make(client: &Client, group: &GroupId, named: Option<ChannelId>) -> Result<ChannelId, Failure> {
-    sdk::found(client, group).await?;
+    sdk::found(client, group).await.map_err(|failure| {
+        if direct_users(group).is_none() {
+            return failure;
+        }
+        let what = match named.as_ref().is_some_and(|named| *named != direct_channel()) {
+            true => format!("the only channel of a direct chat is `{}`", direct_channel()),
+            false => "this user has no such direct chat".to_owned(),
+        };
+        Failure::new(
+            what,
+            group.as_str(),
+            "use --with USER instead of --group and --channel",
+        )
+    })?;
     let Some(channel) = named else {
         let channels = as_member(client, group, || client.channels(group, None)).await?;
         let channels =

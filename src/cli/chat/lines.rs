@@ -50,6 +50,8 @@ pub(super) enum Line {
     Read,
     /// Notification settings or devices.
     Notifications(notifications::Command),
+    Block(UserId),
+    Unblock(UserId),
     Kick(UserId),
     Mute(UserId, Duration),
     /// A change to the message at a place.
@@ -82,6 +84,14 @@ pub(super) fn read(line: &str) -> Line {
 /// A command, or what is wrong with it.
 type Read = Result<Line, String>;
 
+/// The argument of a command that takes one user.
+fn only_user(name: &str, rest: &str) -> Result<UserId, String> {
+    match member(name, rest)? {
+        (user, "") => Ok(user),
+        _ => Err(usage(name)),
+    }
+}
+
 fn read_command(command: &str) -> Read {
     let (name, rest) = word(command);
     // What takes no text is written with nothing after it.
@@ -90,10 +100,9 @@ fn read_command(command: &str) -> Read {
         false => Err(usage(name)),
     };
     match name {
-        "kick" => match member(name, rest)? {
-            (user, "") => Ok(Line::Kick(user)),
-            _ => Err(usage(name)),
-        },
+        "block" => only_user(name, rest).map(Line::Block),
+        "unblock" => only_user(name, rest).map(Line::Unblock),
+        "kick" => only_user(name, rest).map(Line::Kick),
         "mute" => {
             let (user, seconds) = member(name, rest)?;
             match seconds.parse() {

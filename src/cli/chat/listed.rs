@@ -1,6 +1,6 @@
 //! Renders the user's channel list for `/list`, and implements `/readall`.
 
-use throng_client::{ChannelList, Client, GroupId, ListRow, NotifyLevel, RequestError};
+use throng_client::{ChannelList, Client, GroupId, ListRow, NotifyLevel, RequestError, UserId};
 
 use super::names::piece;
 
@@ -28,7 +28,14 @@ fn lines(list: &ChannelList) -> Vec<String> {
     let mut lines: Vec<String> = shown
         .iter()
         .take(SHOWN)
-        .map(|(group, row)| line(group, row, list.level(group, &row.channel).level))
+        .map(|(group, row)| {
+            line(
+                group,
+                list.peer(group),
+                row,
+                list.level(group, &row.channel).level,
+            )
+        })
         .collect();
     if shown.len() > SHOWN {
         lines.push(format!("        and {} more", shown.len() - SHOWN));
@@ -47,7 +54,7 @@ fn lines(list: &ChannelList) -> Vec<String> {
     lines
 }
 
-fn line(group: &GroupId, row: &ListRow, level: NotifyLevel) -> String {
+fn line(group: &GroupId, peer: Option<&UserId>, row: &ListRow, level: NotifyLevel) -> String {
     let notify = format!(" (notify: {level})");
     let marks = [
         (row.pinned, " (pinned)"),
@@ -68,12 +75,11 @@ fn line(group: &GroupId, row: &ListRow, level: NotifyLevel) -> String {
         true => "?".to_owned(),
         false => row.unread.to_string(),
     };
-    format!(
-        "{unread:>7}{mentions} {}/{}{}{last}",
-        piece(group.as_str()),
-        piece(row.channel.as_str()),
-        marks.collect::<String>()
-    )
+    let name = match peer {
+        Some(peer) => format!("{} (direct)", piece(peer.as_str())),
+        None => format!("{}/{}", piece(group.as_str()), piece(row.channel.as_str())),
+    };
+    format!("{unread:>7}{mentions} {name}{}{last}", marks.collect::<String>())
 }
 
 #[cfg(test)]
@@ -108,7 +114,7 @@ mod tests {
     fn a_placeholder_shows_no_count() {
         let row = ListRow::placeholder(throng_client::ChannelId::new("hall").unwrap());
         assert_eq!(
-            line(&GroupId::new("town").unwrap(), &row, NotifyLevel::All),
+            line(&GroupId::new("town").unwrap(), None, &row, NotifyLevel::All),
             "      ? town/hall"
         );
     }

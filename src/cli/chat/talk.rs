@@ -506,6 +506,8 @@ impl Talk {
             Line::Change(seq, change) => Asked::Change(place(seq)?, change),
             Line::Hide(seq) => Asked::Hide(place(seq)?),
             Line::Online(users) => Asked::Online(users),
+            Line::Block(user) => Asked::Block(user),
+            Line::Unblock(user) => Asked::Unblock(user),
             Line::Kick(user) => Asked::Kick(user),
             Line::Mute(user, span) => Asked::Mute(user, span),
             // What is unread is asked for after what was read before.

@@ -30,6 +30,8 @@ pub(super) enum Asked {
     Message(OutgoingMessage),
     /// A message that quotes one of another channel.
     QuoteIn(ChannelId, Seq, String),
+    Block(UserId),
+    Unblock(UserId),
     Kick(UserId),
     Mute(UserId, Duration),
     Change(Position, Change),
@@ -131,6 +133,14 @@ async fn try_to(client: &Client, place: &Room, asked: Asked) -> Result<Done, Req
         Asked::Read => {
             read_all(client, group, channel).await?;
             Done::Told(format!("{} marked as read", piece(channel.as_str())))
+        }
+        Asked::Block(user) => {
+            client.block(&user).await?;
+            Done::Told(format!("{} is blocked", piece(user.as_str())))
+        }
+        Asked::Unblock(user) => {
+            client.unblock(&user).await?;
+            Done::Told(format!("{} is unblocked", piece(user.as_str())))
         }
         Asked::Kick(user) => {
             let what = format!("{} is kicked", piece(user.as_str()));

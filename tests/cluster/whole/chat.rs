@@ -40,6 +40,7 @@ fn chat_is_used_by_people_pipes_and_terminals() {
     a_line_that_a_terminal_cuts_is_not_sent(town("typed"));
     a_terminal_skips_and_shows_presence_while_a_pipe_gets_everything(town("hot"));
     notification_settings_are_set_shown_and_listed(town("quiet"));
+    direct_chats_are_opened_by_name_listed_and_blocked(folder.path());
     who_waits_for_the_cluster_is_told_so_and_when_it_is_back(town("waiting"));
 }
 
@@ -60,10 +61,13 @@ fn chat_command(town: Town<'_>, user: &str, channel: &str) -> Command {
 
 /// Chats with lines from a file; gives what it said.
 fn chat(town: Town<'_>, user: &str, channel: &str, lines: &str) -> Output {
+    with_input(chat_command(town, user, channel), lines)
+}
+
+fn with_input(mut command: Command, lines: &str) -> Output {
     let mut file = tempfile::tempfile().expect("a file");
     file.write_all(lines.as_bytes()).expect("written");
     std::io::Seek::rewind(&mut file).expect("rewound");
-    let mut command = chat_command(town, user, channel);
     command.stdin(file).output().expect("it runs")
 }
 
@@ -87,6 +91,41 @@ fn ask(town: Town<'_>, method: &str, path: &str, body: &Value) -> Value {
     let asked = asked.expect("it runs");
     assert!(asked.status.success(), "{path}: {asked:?}");
     serde_json::from_slice(&asked.stdout).expect("JSON")
+}
+
+fn direct_chats_are_opened_by_name_listed_and_blocked(cluster: &Path) {
+    let direct = |user: &str, peer: &str, lines: &str| {
+        let mut command = Command::new(throng().path());
+        command
+            .args(["chat", "--user", user, "--with", peer, "--cluster"])
+            .arg(cluster);
+        with_input(command, lines)
+    };
+    let expect = |done: Output, succeeds: bool, note: &str| {
+        assert!(
+            done.status.success() == succeeds && text(&done.stderr).contains(note),
+            "{done:?}"
+        );
+    };
+    expect(direct("ida", "joe", ""), false, "who has signed in before");
+    expect(direct("joe", "ida", "/block ida\n"), true, "ida is blocked");
+    expect(direct("ida", "joe", ""), false, "does not accept");
+    expect(direct("joe", "ida", "/unblock ida\n"), true, "ida is unblocked");
+    expect(direct("ida", "joe", "hello\n"), true, "");
+    // The list follows the ack asynchronously.
+    let began = Instant::now();
+    while !text(&direct("joe", "ida", "/list\n").stderr).contains(" ida (direct): ida: hello") {
+        assert!(began.elapsed() < PATIENCE, "the list does not name the peer");
+    }
+    let opened = crate::profiles::api(cluster, "PUT", "direct/ida/joe", &json!({}));
+    let group = opened["group"].as_str().expect("a name");
+    let town = Town { cluster, group };
+    expect(
+        chat(town, "ida", "hall", ""),
+        false,
+        "only channel of a direct chat is `chat`",
+    );
+    expect(look(town, "ann"), false, "no such direct chat");
 }
 
 fn notification_settings_are_set_shown_and_listed(town: Town<'_>) {
