@@ -393,9 +393,6 @@ pub(crate) const INBOX_PAGE_ROWS: u32 = throng_protocol::limits::INBOX_ITEMS_MAX
 /// Bytes of entries that it requests from each message shard. They share one frame, and the excess is read again.
 pub(crate) const INBOX_SHARD_BYTES: u32 = 64 * 1024;
 
-/// How long it waits for the reference of a kick or deletion, which usually takes 100 ms.
-pub(crate) const INBOX_REMOVAL_WAIT: Duration = Duration::from_millis(700);
-
 /// Its cost in [`PLACES_RATE`]: 50 pages a second.
 pub(crate) const INBOX_READ_PLACES: u32 = 4;
 

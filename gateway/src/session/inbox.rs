@@ -21,7 +21,7 @@ use throng_protocol::message::{Inbox, InboxItem, Message, ReadInbox};
 use throng_protocol::placement::PlacementKey;
 
 use super::requests::{Answer, Requests, carry_out};
-use crate::limits::{ELECTION_WAIT, INBOX_PAGE_ROWS, INBOX_REMOVAL_WAIT, INBOX_SHARD_BYTES};
+use crate::limits::{ELECTION_WAIT, INBOX_PAGE_ROWS, INBOX_SHARD_BYTES};
 use crate::lists::Outage;
 use crate::rate_limits::Origin;
 use crate::refused::Refused;
@@ -34,7 +34,7 @@ carry_out! {
     ReadInbox by read_inbox,
 }
 
-/// The entries of the rows that the user may read, by version: a channel that was capped again has two rows.
+/// The entries of the rows that the user may read, by version: a channel that has ended and resumed has several rows.
 type Missed = BTreeMap<u64, MissedEntries>;
 
 impl Requests {
@@ -53,7 +53,6 @@ impl Requests {
                 0
             },
         };
-        let patience = by.at_most(INBOX_REMOVAL_WAIT);
         let (page, missed, mut cursor) = loop {
             let page = self.inbox_page(range, by).await?;
             let start = Cursor::start(page.origin, user);
@@ -62,7 +61,7 @@ impl Requests {
             cursor.check(&page, user)?;
             // Waits for a pending removal: its news would bring the entries before the fence, after a gap.
             if let Some(missed) = self.missed_entries(&page.rows, &cursor.watermarks, by).await?
-                && (patience.passed() || !page.rows.iter().any(|row| is_revoked(row, &missed)))
+                && !page.rows.iter().any(|row| is_revoked(row, &missed))
             {
                 break (page, missed, cursor);
             }
@@ -123,8 +122,6 @@ impl Requests {
                 if !self.charge_history(&row.channel, room.bytes - used) {
                     (item.entries, item.more) = (Vec::new(), true);
                 }
-            } else if is_revoked(row, missed) {
-                item.state = InboxState::Removed;
             }
             cursor.version = row.version;
             if item.prev < item.head || item.state != InboxState::Active {

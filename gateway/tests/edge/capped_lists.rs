@@ -5,9 +5,10 @@ use std::sync::atomic::Ordering;
 
 use throng_protocol::channel_list::ChannelList;
 use throng_protocol::cluster::GroupKind::{Capped, Direct, Super};
-use throng_protocol::ids::ShardId;
+use throng_protocol::code::Code;
+use throng_protocol::ids::{Seq, ShardId};
 use throng_protocol::limits::LIST_GROUPS_MAX;
-use throng_protocol::message::{List, MarkAllRead, Message, ReadList};
+use throng_protocol::message::{InboxState, List, MarkAllRead, Message, ReadInbox, ReadList};
 use throng_protocol::notify::{GroupSettings, NotifyLevel, NotifySetting};
 use throng_protocol::placement::{ClusterMap, Plane};
 
@@ -341,4 +342,30 @@ async fn chats_that_an_outage_has_skipped_follow_when_it_ends() {
         }
         assert_eq!(seller.check().await, 0);
     }
+}
+
+/// An earlier end would be followed by the entries before the fence, which arrive with the removal.
+#[tokio::test]
+async fn an_inbox_read_reports_no_end_before_the_removal_is_stored() {
+    let mut seller = Seller::with_chats(1).await;
+    let read = async |seller: &mut Seller| {
+        let read = ReadInbox {
+            request: seller.client.next_request(),
+            from_start: true,
+            ..ReadInbox::default()
+        };
+        seller.ask(read).await
+    };
+    seller.chats(|chats| (chats.head, chats.all[2].kind) = (Seq(5), None));
+    let early = read(&mut seller).await;
+    assert!(
+        matches!(&early, Message::Error(error) if error.code == Code::Unavailable.number()),
+        "{early:?}"
+    );
+    seller.chats(|chats| chats.end = Some(InboxState::Removed));
+    let late = read(&mut seller).await;
+    assert!(
+        matches!(&late, Message::Inbox(inbox) if inbox.items[0].state == InboxState::Removed),
+        "{late:?}"
+    );
 }

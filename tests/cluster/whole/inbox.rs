@@ -174,6 +174,7 @@ async fn targets_and_kicks_hold_live_and_on_return(stage: &Stage<'_>) {
     assert_eq!(of_dan.take(1).await, ["public"]);
     assert_eq!(backlog(&dan, InboxStart::Beginning).await, ["public"]);
 
+    let before_kick = of_dan.here();
     // A repeated kick waits for the same fence.
     while !stage
         .ann
@@ -188,6 +189,18 @@ async fn targets_and_kicks_hold_live_and_on_return(stage: &Stage<'_>) {
     assert_eq!(of_dan.take(1).await, ["(removed)"]);
     assert!(backlog(&dan, of_dan.here()).await.is_empty());
     assert_eq!(backlog(&dan, InboxStart::Beginning).await, ["(removed)"]);
+
+    // A device that was away during the kick and the return gets both memberships, and nothing between them.
+    let after_kick = of_dan.here();
+    dan.join(&group).await.expect("joined");
+    stage.send(&group, "back").await;
+    assert_eq!(of_dan.take(1).await, ["back"]);
+    assert_eq!(
+        backlog(&dan, InboxStart::Beginning).await,
+        ["public", "(removed)", "back"]
+    );
+    assert_eq!(backlog(&dan, before_kick).await, ["(removed)", "back"]);
+    assert_eq!(backlog(&dan, after_kick).await, ["back"]);
 }
 
 async fn a_backlog_arrives_in_pages(stage: &Stage<'_>) {
@@ -285,16 +298,22 @@ async fn a_loop_continues_under_new_leaders(stage: &Stage<'_>) {
     let mut sent = Vec::new();
     for node in ["--to=1", "--to=2"] {
         let cluster = format!("--cluster={}", stage.dir.display());
-        // Whether or not each transfer succeeds, nothing may be lost.
+        // A transfer can time out on a busy machine, and only a new leader sends a hint.
         let moving = tokio::task::spawn_blocking(move || {
-            throng().run(["ctl", "leaders", "move", "--all", node, &cluster])
+            let (began, args) = (
+                std::time::Instant::now(),
+                ["ctl", "leaders", "move", "--all", node, &cluster],
+            );
+            while !throng().run(args).expect("it runs").status.success() {
+                assert!(began.elapsed() < START, "the leaders do not move");
+            }
         });
         for _ in (0..200).take_while(|count| *count == 0 || !moving.is_finished()) {
             let text = sent.len().to_string();
             stage.send(&group, text.clone()).await;
             sent.push(text);
         }
-        moving.await.expect("joined").expect("it runs");
+        moving.await.expect("moved");
     }
     // This one needs the new presence lane, which starts with a hint.
     stage.send(&group, "last").await;

@@ -2,6 +2,7 @@
 //! position.
 
 use throng_planted::planted;
+use throng_protocol::cluster::direct_users;
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, ClientMessageId, Seq, Ts, UserNumber};
 use throng_protocol::limits::IDEMPOTENCY_WINDOW_MS;
@@ -183,7 +184,10 @@ pub(super) fn granted(
     now_ms: u64,
 ) -> Outcome<()> {
     if !claims.permissions.has(permission) {
-        let text = format!("{} may not do this in {}", claims.user, claims.group);
+        let mut text = format!("{} may not do this in {}", claims.user, claims.group);
+        if claims.permissions == Permissions::NONE && direct_users(&claims.group).is_some() {
+            text.push_str(": the other user has blocked them, or their roles permit nothing");
+        }
         return Err(Stop::refused(Code::Forbidden, text));
     }
     if speaks && now_ms < claims.muted_until {

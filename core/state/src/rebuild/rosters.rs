@@ -176,11 +176,11 @@ impl Rebuild {
             row.channel.epoch = self.epoch_of(channel);
             row.head = row.head.min(self.rosters.tail(channel).1);
             row.floor = row.floor.min(row.head);
-            // Never `Uncapped`: such rows have no pointer, so a stale copy would become visible.
+            // Only an empty `Removed` row keeps its pointer. With any other end, a stale copy would become visible.
             if row.state == InboxState::Active
                 && !self.log(channel).is_some_and(|log| self.is_recipient(&log, user))
             {
-                row.state = InboxState::Removed;
+                (row.state, row.floor) = (InboxState::Removed, row.head);
             }
         }
         effects.put(key, &block);

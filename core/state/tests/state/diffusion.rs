@@ -293,7 +293,8 @@ fn a_kicked_member_gets_neither_later_entries_nor_later_edits_of_earlier_ones() 
     );
     assert_eq!(planes.rows(2)[0].state, InboxState::Removed);
     assert_eq!(ranges(&planes.diffuse()), [(1, 3, 4), (2, 3, 4)]);
-    assert_eq!(planes.rows(2)[0].floor, Seq(3));
+    let periods = planes.rows(2).into_iter().map(|row| (row.floor.0, row.head.0));
+    assert_eq!(Vec::from_iter(periods), [(0, 2), (3, 4)]);
 }
 
 #[test]

@@ -143,7 +143,7 @@ fn a_reference_writes_one_record_for_a_recent_channel_and_at_most_three() {
 }
 
 #[test]
-fn the_floor_restarts_after_an_end_and_an_uncapped_row_stays_until_its_purge() {
+fn the_floor_restarts_after_an_end_and_an_ended_row_stays_until_its_purge() {
     let mut shard = session_shard();
     for (seqs, state, floor) in [
         (3..4, Active, 3),
@@ -156,10 +156,19 @@ fn the_floor_restarts_after_an_end_and_an_uncapped_row_stays_until_its_purge() {
         let row = page(&shard, ANN).rows.pop().unwrap();
         assert_eq!((row.floor.0, row.head.0, row.state), (floor, seqs.end, state));
     }
-    assert_eq!(order(&page(&shard, ANN)), [(2, 1), (5, 1)]);
+    assert_eq!(order(&page(&shard, ANN)), [(2, 1), (4, 1), (5, 1)]);
     shard.reply(&expire(u64::MAX));
     assert_eq!(published(&mut shard, &own_changes(ANN, 1)[0]), [(5, 6)]);
     assert_eq!(order(&page(&shard, ANN)), [(6, 1)]);
+}
+
+#[test]
+fn joining_and_leaving_without_entries_keeps_one_row() {
+    let mut shard = session_shard();
+    for state in [Active, Removed].repeat(20) {
+        store(&mut shard, [refer(ANN, 1, 3..3, state)]);
+    }
+    assert_eq!(order(&page(&shard, ANN)), [(40, 1)]);
 }
 
 /// Each kind of change that a user makes to a row.
@@ -291,10 +300,10 @@ proptest! {
     ) {
         let (mut shard, mut model, mut version) = (session_shard(), Vec::<(u64, u64, InboxState)>::new(), 0);
         for (references, dice, (after, before, newest_first, limit)) in steps {
-            store(&mut shard, references.iter().map(|(channel, state)| refer(ANN, *channel, 0..1, *state)));
+            store(&mut shard, references.iter().map(|(channel, state)| refer(ANN, *channel, 0..channel % 2, *state)));
             for (channel, state) in references {
                 version += 1;
-                model.retain(|row| row.1 != channel || row.2 == Uncapped);
+                model.retain(|row| row.1 != channel || row.2 == Uncapped || (row.2 == Removed && channel % 2 == 1));
                 model.push((version, channel, state));
             }
             while dice == 0 && shard.reply(&expire(u64::MAX)) == (Reply::Purged { more: true }) {

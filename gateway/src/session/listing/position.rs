@@ -144,3 +144,42 @@ impl InboxPosition {
         (self.after, self.pass) = (self.after.min(version.saturating_sub(1)), None);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use throng_protocol::cluster::ListVersion;
+
+    use super::*;
+
+    #[test]
+    fn a_version_with_an_inbox_is_below_800_bytes_at_20_shards() {
+        // More than a million log entries per second for 17 years.
+        const LARGE: u64 = (1 << 49) - 1;
+        let shards: BTreeMap<_, _> = (1_000..1_020).map(|shard| (ShardId(shard), LARGE)).collect();
+        let level = NotifyLevel::None;
+        let position = InboxPosition {
+            origin: Some(InboxOrigin::default()),
+            after: LARGE,
+            pass: Some((LARGE, LARGE)),
+            clean: LARGE,
+            basis: Basis {
+                all_read: LARGE,
+                titles: true,
+                levels: Some((Some(NotifySetting::until(level, u64::MAX)), Some(level))),
+            },
+            expiry: Some((u64::MAX, LARGE)),
+            skipped: Some(LARGE),
+            missing: shards.keys().copied().collect(),
+            is_paused: true,
+            shards: shards.clone(),
+        };
+        let list = ListVersion {
+            session: LARGE,
+            shards,
+            // All 32 buckets, and the entries for the owner, the names and a partial list.
+            groups: (0..36).map(|key| (key, 0)).collect(),
+        };
+        let bytes = position.encode().len() + list.encode_in(u32::MAX).len();
+        assert!(bytes < 800, "{bytes}");
+    }
+}

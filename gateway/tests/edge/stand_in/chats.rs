@@ -30,6 +30,9 @@ pub struct Chats {
     /// The templates of replies.
     pub page: InboxPage,
     pub reads: UserReads,
+    /// The head of every record, and its state unless that is `Active`.
+    pub head: Seq,
+    pub end: Option<InboxState>,
     /// A change of kind that happens just before the next read of the inbox.
     pub racing: Option<(usize, GroupKind)>,
     /// Requests so far, and the groups and records in their replies.
@@ -137,9 +140,9 @@ impl Chats {
                     epoch: EPOCH,
                 },
                 floor: Seq(0),
-                head: Seq(0),
+                head: self.head,
                 // Also after the user has left: a reference grants nothing.
-                state: InboxState::Active,
+                state: self.end.unwrap_or(InboxState::Active),
             });
         let page = InboxPage {
             rows: rows.by_ref().take(range.limit as usize).collect(),

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use throng_client::{
-    ChannelId, Client, ClientConfig, DeviceId, From, GroupId, OutgoingMessage, ProfileUpdate, StaticToken,
-    Trust, UserId, reactions,
+    ChannelId, Client, ClientConfig, DeviceId, From, GroupId, OutgoingMessage, Position, ProfileUpdate,
+    StaticToken, Trust, UserId, reactions,
 };
 use throng_cluster::process::Running;
 
@@ -50,7 +50,8 @@ pub async fn echoes_across_a_restart(stage: &Stage, mut bot: Command) {
     running.kill().expect("it ends");
 
     let oops = una.send(&group, &channel, "oops").await.expect("sent");
-    una.recall(&group, &channel, oops.position())
+    let (epoch, seq) = (oops.epoch, oops.seq);
+    una.recall(&group, &channel, Position { epoch, seq })
         .await
         .expect("recalled");
     una.send(&group, &channel, "three").await.expect("sent");

@@ -4,8 +4,9 @@
 //! ongoing conversation, and otherwise also its pointer. The copy in the old block is deleted lazily: it is *stale* because the pointer
 //! leads elsewhere, and one write removes several. So a change costs at most 3 writes, and 2.25 amortised.
 //!
-//! An `Uncapped` row has no pointer, so it is never overwritten. If the group is capped again, a returning reader still gets the
-//! entries before the change of kind, and none from the time as a super group.
+//! An ended row has no pointer, so it stays until its purge. If the group is capped again or the user readmitted, a returning reader
+//! gets the entries before the end, and none from the time in between. A `Removed` row without entries keeps its pointer and is
+//! overwritten, so joining and leaving alone cannot grow an inbox.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -133,8 +134,12 @@ impl<'a> Blocks<'a> {
             return Ok(());
         };
         let row = rows.remove(at);
+        // A disaster recovery can empty a `Removed` row whose successor owns the pointer.
+        let is_last = rows[at..]
+            .iter()
+            .all(|later| later.channel.number != row.channel.number);
         *self.change(id) = rows;
-        if has_pointer(&row) {
+        if has_pointer(&row) && is_last {
             self.set_pointer(&row, None, effects);
         }
         if version > self.purged {
@@ -180,7 +185,11 @@ impl<'a> Blocks<'a> {
 }
 
 fn has_pointer(row: &InboxRow) -> bool {
-    row.state != InboxState::Uncapped
+    match row.state {
+        InboxState::Active => true,
+        InboxState::Uncapped => false,
+        InboxState::Removed => row.floor >= row.head,
+    }
 }
 
 /// The only block that can hold the row with this version.
