@@ -165,6 +165,15 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has {{ $value }} clients"
           description: "Add an edge, or raise connections_max if the machine has enough memory."
+      - alert: ThrongInboxDelayed
+        expr: |-
+          throng_core_inbox_lag_seconds > 30
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "inbox references from {{ $labels.instance }} are {{ $value | humanizeDuration }} late"
+          description: "Run throng ctl status. A session shard is down or overloaded; the references wait on disk."
       - alert: ThrongPushProviderFailing
         expr: |-
           max by (job, app, provider) (throng_core_push_provider_failing) > 0
