@@ -223,8 +223,26 @@ pub const OUTBOX_UNBATCHED_MAX: usize = 64;
 /// Outboxes of one shard: one per target shard, far below this.
 pub const OUTBOX_TARGETS_MAX: usize = 1_024;
 
+/// Pause between two batches of references to a session shard. The entries of a channel within it share their references.
+pub const REFERENCE_BATCH_PAUSE: Duration = Duration::from_millis(50);
+
+/// Pause before references are sent again. The failed call has already retried until its own timeout.
+pub const REFERENCE_RETRY_PAUSE: Duration = Duration::from_millis(250);
+
+/// Delay before sent journal records are trimmed, so that many share one command.
+pub const JOURNAL_TRIM_DELAY: Duration = Duration::from_secs(1);
+
 /// Pause before an outbox record is sent again; the target has no leader or is overloaded.
 pub const OUTBOX_RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// Bytes of inbox updates that wait for one presence lane: some ten full batches. Beyond them, its users get hints.
+pub const INBOX_QUEUE_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// The memory of a changed row in that queue, with its share of the update.
+pub const INBOX_ROW_BYTES: usize = 512;
+
+/// Inbox versions that a presence lane reads from one view, in about a millisecond.
+pub const INBOX_HINTS_BATCH: usize = 200;
 
 /// Pause between two steps in which what was deleted is removed: a shard with a large channel to remove serves the others meanwhile.
 pub const PURGE_PAUSE: Duration = Duration::from_millis(20);

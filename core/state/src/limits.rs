@@ -154,6 +154,18 @@ pub const PUSH_ROUNDS_PAGE_BYTES: usize = 256 * 1024;
 /// The push rounds in one scan of that page. Most records are tiny, but one with all channels of a group has some 500 KB.
 pub const PUSH_ROUNDS_SCAN_MAX: usize = 16;
 
+/// Rows in a block of an inbox. A user who is active in this many channels costs one write of some 500 bytes per reference.
+pub const INBOX_BLOCK_ROWS: usize = 8;
+
+/// Stale rows that a block may keep: a full one is rewritten once before it is deleted.
+pub const INBOX_STALE_ROWS_MAX: usize = INBOX_BLOCK_ROWS / 2 - 1;
+
+/// Rows of a group that are searched for an active one: the channels of a capped group, and nine times as many tombstones.
+pub const INBOX_GROUP_ROWS_MAX: usize = 1_000;
+
+/// Batches whose inbox tombstones one command purges. Most have a single one.
+pub const INBOX_EXPIRY_RECORDS_MAX: usize = 32;
+
 /// Most records that one purge removes of what was deleted: with the largest bodies it reads some 13 MiB.
 pub const PURGED_MAX: usize = 100;
 
@@ -278,3 +290,6 @@ pub const PUSH_MESSAGES_BYTES_MAX: usize = 1024 * 1024;
 
 /// The largest reply with recipients: half of the cluster wire's frame limit, and more than any single user needs.
 pub const PUSH_RECIPIENTS_BYTES_MAX: usize = 4 * 1024 * 1024;
+
+/// Journal records that one batch of references reads, or one command trims. `apply` waits meanwhile.
+pub const JOURNAL_SCAN_MAX: usize = 512;

@@ -6,7 +6,9 @@
 
 mod deletion;
 mod devices;
+mod diffusion;
 mod erasure;
+mod inbox;
 mod management;
 mod message;
 mod meta;
@@ -32,7 +34,9 @@ use throng_protocol::placement::ClusterMap;
 
 pub use deletion::*;
 pub use devices::*;
+pub use diffusion::*;
 pub use erasure::*;
+pub use inbox::*;
 pub use management::*;
 pub use message::*;
 pub use meta::*;

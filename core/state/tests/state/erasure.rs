@@ -136,6 +136,7 @@ impl World {
             user: user(name),
             channel: self.channels[0].number,
             change: KeepChange::Draft(Bytes::copy_from_slice(text.as_bytes())),
+            inbox: None,
         }));
     }
 
@@ -302,6 +303,7 @@ impl World {
                     channel,
                     epoch,
                     seqs,
+                    inbox: None,
                 }));
             }
             Action::Manage(command) => drop(self.manage(&command)),

@@ -111,6 +111,8 @@ impl Reader {
             more: false,
             truncated: false,
             partial: false,
+            removed: Vec::new(),
+            reset: false,
         });
     }
 
