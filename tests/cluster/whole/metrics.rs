@@ -16,6 +16,8 @@ const GAUGES: &[&str] = &[
     "throng_core_feed_followers",
     "throng_core_feed_lanes",
     "throng_core_halted",
+    "throng_core_inbox_journal_shards",
+    "throng_core_inbox_lag_seconds",
     "throng_core_info",
     "throng_core_last_backup_timestamp_seconds",
     "throng_core_leader_shards",
