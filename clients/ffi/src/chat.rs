@@ -147,8 +147,12 @@ impl Chat {
             let version = self.chat()?.version();
             tokio::select! {
                 Ok(()) = audience.changed() => {}
-                // Only the rows report the end of the view.
-                changed = self.changed(version) => changed?,
+                // Only the rows report the end of the view. The empty audience precedes it (AU-6.9-M4).
+                changed = self.changed(version) => {
+                    if !audience.borrow().has_changed() {
+                        changed?;
+                    }
+                }
             }
         }
     }

@@ -340,7 +340,7 @@ impl Reconciler {
 
     /// Reads the hidden messages of a channel, and applies them to the store and the chat.
     async fn check(&mut self, key: Key) {
-        let mut next = Some(Seq(0));
+        let (mut next, mut epoch) = (Some(Seq(0)), None);
         while let Some(after) = next {
             let read = ReadHidden {
                 request: UNSENT,
@@ -349,7 +349,10 @@ impl Reconciler {
                 after,
             };
             match self.client.ask(read).await {
+                // A log that was rebuilt between two pages is read from its start (HI-5.8-M7).
+                Ok(hidden) if epoch.is_some_and(|epoch| epoch != hidden.epoch) => return self.enqueue(key),
                 Ok(hidden) => {
+                    epoch = Some(hidden.epoch);
                     self.apply_hidden(&key, after, &hidden);
                     next = hidden.seqs.last().copied().filter(|_| hidden.more);
                 }

@@ -307,8 +307,9 @@ impl Subscription {
         self.start
     }
 
-    /// The reason for [`Self::start`]. A requested position of another epoch, beyond the head, or from before the user
-    /// was out of the group starts at the head. One that is older than retention starts at the oldest entry.
+    /// The reason for [`Self::start`]. A requested position of another epoch, or from before the user was out of the
+    /// group, starts at the head. One that is older than retention starts at the oldest entry. One beyond the head is
+    /// kept, because the edge is lagging.
     pub fn start_reason(&self) -> Start {
         self.start_reason
     }

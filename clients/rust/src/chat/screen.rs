@@ -343,9 +343,14 @@ impl Screen {
 
     /// Reads the hidden set, however long its shard is unavailable. A cluster that cannot hide messages has none.
     async fn hidden(&self) -> Vec<(Epoch, Vec<Seq>)> {
-        let (mut all, mut after) = (Vec::new(), Some(Seq(0)));
+        let mut all: Vec<(Epoch, Vec<Seq>)> = Vec::new();
+        let mut after = Some(Seq(0));
         while let Some(place) = after {
             match self.client.hidden(&self.group, &self.channel, place).await {
+                // A log that was rebuilt between two pages is read from its start (HI-5.8-M7).
+                Ok(hidden) if all.last().is_some_and(|page| page.0 != hidden.epoch) => {
+                    (all, after) = (Vec::new(), Some(Seq(0)));
+                }
                 Ok(hidden) => {
                     after = hidden.seqs.last().copied().filter(|_| hidden.more);
                     all.push((hidden.epoch, hidden.seqs));

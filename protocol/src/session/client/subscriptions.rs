@@ -529,8 +529,13 @@ impl ClientMachine {
             return self.ask_for_head(key, number);
         }
         let at_head = subscription.take_wants_head();
+        let start = match subscription.from {
+            // A lagging edge repeats entries that the application already has (DL-6.2-M3).
+            SubscribeFrom::Position(asked) if subscribed.start == Start::FullAhead => asked,
+            _ => subscribed.position,
+        };
         match subscription.position {
-            None => subscription.position = Some(subscribed.position),
+            None => subscription.position = Some(start),
             Some(held) if at_head && held < subscribed.position => self.reset(key, subscribed.position),
             // The same log, but what lies between was not for this user.
             Some(_) if subscribed.start == Start::FullFence => self.reset(key, subscribed.position),
@@ -554,7 +559,7 @@ impl ClientMachine {
         if let Some(op) = self.subscriptions.all.get_mut(key).and_then(|s| s.op.take()) {
             let at = SubscribedAt {
                 number,
-                position: subscribed.position,
+                position: start,
                 head: subscribed.head,
                 start: subscribed.start,
                 ts: subscribed.ts,
