@@ -5,25 +5,25 @@ import { transform } from 'esbuild';
 const TRANSFORM = { loader: 'ts', target: 'es2022', tsconfigRaw: { compilerOptions: { useDefineForClassFields: false } } };
 /** Roughly in the order of their frequency in the output. No class has a member with a one-letter name. */
 const LETTERS = 'tesinraohcldupmgfybwvkqxjzETSINRAOHCLDUPMGFYBWVKQXJZ';
-const FREQUENT = 23;
 const MEMBER = /^(?: {2}| +readonly )(?:readonly |static |async |get )*(\w+)[(<:?! ]/gm;
 /**
  * Internal members of the main bundle that `internalMembers` misses, because they are in an interface or an exported class, or share their name
  * with a variable or a property of the DOM. None may be in a released or stored type, a message to the worker, or used on a built-in object.
  */
 const LISTED = `acknowledged addOrDrop admit advance alive applyRows attempt base begin big calls carrier complete confirmed connected convert deliver delivered
-  evict evicted fetch firstHeardAt follower follows greet hasGap hasLost heading heard hold hooks invalidate isInTransit isLong isOriginal isOver isReceiving isRestart
-  keep keepFrom keepOnly latest limited load loads lost mark outgoingChanged over pipe processed queue received release removes report restored
-  resume retain rowQuestion run setAudience settings slot stop transferMs typedAt typingState unanswered`.split(/\s+/);
+  doubt evict evicted fetch firstHeardAt follower follows greet hasGap hasLost heading heard hold hooks invalidate isInTransit isLong isOriginal isOver isReceiving
+  isRestart keep keepFrom keepOnly latest limited load loads lost mark outgoingChanged over pipe processed prune queue received release removes report
+  restored resume retain rowQuestion run setAudience settings slot stop transferMs typedAt typingState unanswered`.split(/\s+/);
 const OTHER_ENTRY = /^(inbox|notifications|push|react)\b/;
 const SOURCES = readdirSync('src', { recursive: true }).filter((file) => file.endsWith('.ts'));
 
 const read = (file) => readFileSync(`src/${file}`, 'utf8').replace(/\/\*.*?\*\/|(^| )\/\/[^\n]*/gms, '');
 
-/** Terser's generator of names. Two frequent letters compress better than one rare letter. */
-export const shortNames = {
-  get: (index) => (index < FREQUENT ? '' : shortNames.get(Math.floor(index / FREQUENT) - 1)) + LETTERS[index % FREQUENT],
-};
+/** Terser's generator of names, from this many letters. Two frequent letters compress better than one rare letter. */
+export function shortNames(letters) {
+  const get = (index) => (index < letters ? '' : get(Math.floor(index / letters) - 1)) + LETTERS[index % letters];
+  return { get };
+}
 
 /** Compiles a source, and renames these properties. */
 async function renamed(source, names, rename, options) {
@@ -90,8 +90,8 @@ export const manglePrivate = {
   name: 'mangle-private',
   setup(build) {
     build.onLoad({ filter: /\.ts$/ }, async ({ path }) => {
-      // An unset private flag is as good as `false`.
-      const source = readFileSync(path, 'utf8').replace(/^( {2}private \w+) = false;$/gm, '$1?: boolean;');
+      // An unset private flag is as good as `false`, and Terser drops `!!` in a condition.
+      const source = readFileSync(path, 'utf8').replace(/^( {2}private \w+) = false;$/gm, '$1?: boolean;').replace(/(?<=\(|[&|:;] )(\w[\w.]*\.(?:length|size)) > 0(?=[);]| \?| &&| \|\|)/g, '!!$1');
       const names = (await privateNames(source)).slice(0, LETTERS.length);
       return { contents: await renamed(source, names, (_, index) => LETTERS[index], { sourcemap: 'inline', sourcefile: path }) };
     });

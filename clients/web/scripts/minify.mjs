@@ -13,9 +13,9 @@ const sharedClasses = {
   setup: (build) => build.onResolve({ filter: /\/(errors|list)\.ts$/ }, () => ({ path: '@throng/client', external: true })),
 };
 /** Modules with a similar vocabulary are adjacent, because gzip looks back only 32 KiB. It saves 1.5%. Others go before their first importer. */
-const ORDER = `wire/flat wire/encoding wire/rows wire/checks errors arguments addresses wire/frames wire/schema levels carriers store session connection
-  edges updates abort reactions model settings collections list reading kept sweep listing receiving follow originals queues stream writes outbox
-  history profiles device follows quotes signals removed channel groups subscription host timeline chat`.split(/\s+/);
+const ORDER = `edges wire/encoding wire/schema errors levels wire/flat wire/rows wire/checks wire/frames carriers arguments addresses session reactions
+  host abort connection queues model settings store collections updates list kept sweep listing reading receiving follow originals stream
+  writes history outbox profiles signals device quotes follows removed timeline channel subscription groups chat`.split(/\s+/);
 const ordered = `${ORDER.map((name) => `import './${name}.ts';`).join('')} export * from './index.ts';`;
 const ENTRIES = {
   index: { stdin: { contents: ordered, resolveDir: 'src', sourcefile: 'ordered.js' }, ignoreAnnotations: true, ...listedMembers() },
@@ -24,9 +24,9 @@ const ENTRIES = {
   inbox: { entryPoints: ['src/inbox/index.ts'], plugins: [sharedClasses] },
   push: { entryPoints: ['src/push/index.ts'], plugins: [sharedClasses] },
 };
-const properties = { regex: internalMembers(), nth_identifier: shortNames };
+const properties = { regex: internalMembers(), nth_identifier: shortNames(14) };
 /** `unsafe` assumes that the built-in objects are not replaced, and `pure_getters` that an unused property read has no effect. */
-const compress = { passes: 2, unsafe: true, pure_getters: true, unsafe_arrows: true, unsafe_methods: true, keep_fargs: false };
+const compress = { passes: 2, unsafe: true, pure_getters: true, unsafe_arrows: true, sequences: false, keep_fargs: false };
 mkdirSync(directory, { recursive: true });
 for (const [name, entry] of Object.entries(ENTRIES)) {
   const file = `${name}.js`;
@@ -38,7 +38,7 @@ for (const [name, entry] of Object.entries(ENTRIES)) {
   const small = await minify(output('.js'), { ...terser, compress, mangle: false, sourceMap: { content: output('.map'), includeSources: true } });
   // A separate run names the variables in their order after inlining, so that more code repeats.
   const sourceMap = { content: small.map, url: `${file}.map`, includeSources: true };
-  const { code, map } = await minify(small.code, { ...terser, compress: false, mangle: { properties, nth_identifier: shortNames }, sourceMap });
+  const { code, map } = await minify(small.code, { ...terser, compress: false, mangle: { properties, nth_identifier: shortNames(23) }, sourceMap });
   writeFileSync(join(directory, file), code);
   writeFileSync(join(directory, `${file}.map`), map);
 }

@@ -1,5 +1,5 @@
 // Transports to an edge: WebTransport, with WebSocket as the fallback where UDP is blocked. Both carry whole frames.
-import { FrameReader, Refused } from './wire/frames.ts';
+import { FrameReader, isSignalled, Refused } from './wire/frames.ts';
 
 /** An edge's WebTransport endpoint. */
 export interface Edge {
@@ -41,9 +41,12 @@ export interface ConnectOptions {
   signal: AbortSignal;
 }
 
+/** Only in Node does a socket know the `reason` why it has failed. */
+export type Socket = WebSocket & { reason?: string };
+
 /** The part that Node's entry point replaces. */
 export const platform = {
-  webSocket: (url: string, protocols: string[], _ca: string | undefined): WebSocket => new WebSocket(url, protocols),
+  webSocket: (url: string, protocols: string[], _ca: string | undefined): Socket => new WebSocket(url, protocols),
 };
 
 /** How long WebTransport is tried alone. Most connections take less. */
@@ -167,7 +170,7 @@ async function webTransport({ url, certificate, certificateHashes = [] }: Edge, 
     .catch(failed);
   each<ReadableStream<Uint8Array>>(transport.incomingUnidirectionalStreams, (lane) => read(lane, true).catch(failed)).catch(failed);
   transport.datagrams.incomingHighWaterMark = DATAGRAMS_WAITING;
-  each<Uint8Array>(transport.datagrams.readable, (datagram) => heard.frame(datagram)).catch(failed);
+  each<Uint8Array>(transport.datagrams.readable, (datagram) => isSignalled(datagram) && heard.frame(datagram)).catch(failed);
   const send = (frame: Uint8Array): void => {
     writer.write(frame as Uint8Array<ArrayBuffer>).catch(() => {});
   };
@@ -188,17 +191,12 @@ function webSocket(url: string, heard: Heard, { ca, signal }: ConnectOptions): P
     const socket = platform.webSocket(url, ['throng.1'], ca);
     const abort = (): void => socket.close();
     signal.addEventListener('abort', abort);
-    let cause = '';
-    socket.onerror = (event) => {
-      // Only Node reports an error.
-      const { error } = event as ErrorEvent;
-      if (error) cause = `: ${error.message || error.code}`;
-    };
     socket.binaryType = 'arraybuffer';
-    socket.onmessage = ({ data }) => heard.frame(new Uint8Array(data as ArrayBuffer));
+    // A text message becomes an empty frame, which is malformed (TR-1.4-M1).
+    socket.onmessage = ({ data }) => heard.frame(new Uint8Array(typeof data === 'string' ? [] : data));
     socket.onclose = ({ code, reason }) => {
       signal.removeEventListener('abort', abort);
-      reject(new Error(reason || `the connection failed to open${cause}`));
+      reject(new Error(reason || socket.reason || 'the connection failed to open'));
       heard.closed(code >= CODES ? code - CODES : 0, reason);
     };
     socket.onopen = () => {

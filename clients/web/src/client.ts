@@ -641,8 +641,7 @@ export class Client {
   }
 
   private receive({ name, fields }: Message): void {
-    if (name === 'Deliver' || name === 'Skipped' || name === 'Audience') this.follows.deliver(fields);
-    else if (name === 'Ended') this.follows.ended(fields);
+    if (name === 'Deliver' || name === 'Skipped' || name === 'Audience' || name === 'Ended') this.follows.deliver(fields);
     else if (name === 'ListChanged') this.listing.invalidate(fields);
     else if (name === 'ListRead') this.listing.hasRead(fields);
     else if (name === 'ListNews') this.listing.take(fields);

@@ -275,7 +275,7 @@ export class Connection {
   }
 
   private receive(message: Message): void {
-    if (message.name === 'Drain') this.moveOn(new ThrongError('draining', 'the edge is draining', true));
+    if (message.name === 'Drain' || message.name === 'Error') this.moveOn(new ThrongError('draining', 'the edge is draining', true));
     else if (message.name === 'Service') this.served(message.fields);
     else this.hooks.received(message);
   }

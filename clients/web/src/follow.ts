@@ -66,6 +66,8 @@ export class Follow {
     readonly follower: Follower,
     /** The options of the edge's subscription, which others may share. */
     private readonly options: () => Pick<Subscribe, 'allow_skip' | 'audience'>,
+    /** Calls `begin`, and then replays the frames that have overtaken its `Subscribed`. */
+    private readonly retry: (session: Session) => Promise<void>,
     /** Called with each `Subscribed`, which restarts the channel's deliveries for other subscriptions too. */
     private readonly confirmed: (response: Subscribed) => void,
   ) {
@@ -130,7 +132,7 @@ export class Follow {
 
   private again(session: Session): void {
     this.host.after(AGAIN_MS, () => {
-      if (session === this.session) void this.begin(session);
+      if (session === this.session) void this.retry(session);
     });
   }
 
@@ -178,7 +180,7 @@ export class Follow {
       if (this.isOver) return;
       if ('reset' in told) this.epoch = told.reset.epoch;
       this.last = placeAfter(told, this.epoch) ?? this.last;
-      if ('ended' in told && /^(channel_unknown|unavailable|internal|overloaded)$/.test(codeName(told.ended)) && this.session) {
+      if ('ended' in told && /^(unavailable|store_failed|internal|overloaded)$/.test(codeName(told.ended)) && this.session) {
         // It may go on where it was: only asking again tells (SPEC.md, AC-4.4-M3).
         this.receiver = this.receiverAt(this.last);
         this.again(this.session);

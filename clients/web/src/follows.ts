@@ -7,7 +7,7 @@ import type { Session } from './session.ts';
 import type { Audience, Deliver, Ended, Intent, Skipped } from './wire/schema.ts';
 
 /** The frames of a channel's live lane. */
-type Live = Deliver | Skipped | Audience;
+type Live = Deliver | Skipped | Audience | Ended;
 
 /** Deliveries that are buffered because they may have overtaken their `Subscribed`. */
 const EARLY_MAX = 200;
@@ -32,7 +32,8 @@ export class Follows {
       allow_skip: this.sharing(follow).every((one) => one.follower.allowSkip),
       audience: this.sharing(follow).some((one) => one.follower.audience),
     });
-    const follow: Follow = new Follow(this.host, this.connection, group, channel, from, skips, follower, options, (response) => {
+    const retry = (session: Session) => this.begin(follow, session);
+    const follow: Follow = new Follow(this.host, this.connection, group, channel, from, skips, follower, options, retry, (response) => {
       for (const other of this.numbered(response.channel)) if (other !== follow) other.restarted(response);
     });
     this.all.add(follow);
@@ -78,10 +79,6 @@ export class Follows {
     if (isAwaited && this.early.length < EARLY_MAX) this.early.push(delivery);
   }
 
-  ended(end: Ended): void {
-    for (const follow of this.numbered(end.channel)) follow.ended(end);
-  }
-
   private async begin(follow: Follow, session: Session): Promise<void> {
     await follow.begin(session);
     // It may have been stopped meanwhile.
@@ -93,6 +90,7 @@ export class Follows {
 
   private route(follow: Follow, frame: Live): void {
     if ('typists' in frame) this.audience(follow, frame);
+    else if ('code' in frame) follow.ended(frame);
     else follow.deliver(frame);
   }
 

@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import tls from 'node:tls';
 import NodeWebSocket from 'ws';
-import { OPEN_WITHIN_MS, platform } from './carriers.ts';
+import { OPEN_WITHIN_MS, platform, type Socket } from './carriers.ts';
 
 export * from './index.ts';
 
@@ -32,13 +32,18 @@ function trust(ca: string | undefined): tls.SecureContext {
   return tls.createSecureContext({ ca });
 }
 
-/** Adds the remedy to an error, before the client's own listener reports it. */
-function explain(error: NodeJS.ErrnoException): void {
-  if (/SELF_SIGNED|UNABLE_TO_(VERIFY|GET_ISSUER)/.test(error.code ?? '')) error.message += '; the certificate is not trusted: pass its CA as `ca`';
+/** Describes an error, with its remedy. */
+function explain({ message, code = '' }: NodeJS.ErrnoException): string {
+  const remedy = /SELF_SIGNED|UNABLE_TO_(VERIFY|GET_ISSUER)/.test(code) ? '; the certificate is not trusted: pass its CA as `ca`' : '';
+  return `the connection failed to open: ${message || code}${remedy}`;
 }
 
 platform.webSocket = (url, protocols, ca) => {
   const secure = /^ws:/i.test(url) ? {} : { secureContext: trust(ca) };
   const options = { ...secure, handshakeTimeout: OPEN_WITHIN_MS, closeTimeout: CLOSE_WITHIN_MS, perMessageDeflate: false };
-  return new NodeWebSocket(url, protocols, options).on('error', explain) as unknown as WebSocket;
+  const socket = new NodeWebSocket(url, protocols, options) as unknown as Socket;
+  socket.onerror = (event) => {
+    socket.reason = explain((event as ErrorEvent).error);
+  };
+  return socket;
 };

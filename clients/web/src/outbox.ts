@@ -252,7 +252,7 @@ export class Outbox {
       }
       // The message may be impossible to encode.
       const code = why.code === 'frame_too_large' ? 'message_too_large' : (why.code ?? 'invalid_field');
-      fate = { refused: why.message, code, isTooOld: why.code === 'retry_too_old' };
+      fate = { refused: why.message || code, code, isTooOld: why.code === 'retry_too_old' };
       await this.store.put({ ...message, ...fate });
     }
     this.settle(message.key, fate);

@@ -8,7 +8,7 @@ import type { Fields, Intent, Messages, Responses, Welcome, Error as WireError }
 
 /** What a session tells its client. */
 export interface Events {
-  /** A message that answers nothing. */
+  /** A frame that is no response, or an `Error` that redirects the client. */
   heard(message: Message): void;
   /** Once, when the session is over. */
   closed(why: ThrongError): void;
@@ -113,7 +113,7 @@ export class Session {
     const hasFallback = session.kind === 'WebTransport' && addresses.webSockets.length > 0;
     if (hasFallback) timers.push(host.after(FIRST_FRAME_WITHIN_MS, () => session.firstHeardAt ?? giveUp()));
     try {
-      session.welcome = await welcomed;
+      await welcomed;
     } finally {
       for (const cancel of timers) cancel();
       session.greet = undefined;
@@ -179,8 +179,9 @@ export class Session {
   }
 
   private fill(): void {
-    if (this.leaving && this.waiting.size === 0 && this.queue.length === 0) return this.close(this.leaving);
-    while (this.waiting.size < IN_FLIGHT_MAX && this.queue.length > 0) {
+    if (this.leaving && this.waiting.size === 0) return this.close(this.leaving);
+    const most = Math.min(IN_FLIGHT_MAX, this.welcome.requests_in_flight_max || IN_FLIGHT_MAX);
+    while (!this.leaving && this.waiting.size < most && this.queue.length > 0) {
       const next = this.queue.shift() as Waiting;
       const request = ++this.last;
       try {
@@ -255,6 +256,7 @@ export class Session {
     const { name, fields } = message;
     if (name === 'Welcome') {
       this.ahead = Number(fields.server_time_ms) - Date.now();
+      this.welcome ??= fields;
       return this.greet?.resolve(fields);
     }
     if (name === 'Capabilities') {
@@ -262,7 +264,8 @@ export class Session {
       return;
     }
     if (name === 'Ping') return this.send('Pong', { nonce: fields.nonce });
-    if (name === 'Pong' || name === 'HelloOk') return;
+    // A signal can overtake `Welcome` (SG-5.6-M8).
+    if (name === 'Pong' || name === 'HelloOk' || (name === 'Signalled' && !this.welcome)) return;
     if (name === 'Error' && fields.request === 0n) {
       this.said = fields;
       return;
@@ -273,6 +276,7 @@ export class Session {
     this.waiting.delete(request);
     if (name === 'Error') waiting.reject(refusal(fields, waiting.fields));
     else waiting.resolve(fields);
+    if (name === 'Error' && fields.class === 'Redirect') this.events.heard(message);
     this.fill();
   }
 
@@ -295,7 +299,8 @@ export class Session {
     for (const one of [...this.waiting.values(), ...this.queue]) one.reject(ended);
     this.waiting.clear();
     this.queue = [];
-    if (this.greet) this.greet.reject(why);
-    else this.events.closed(why);
+    // Both, because `Welcome` may have settled the greeting in this same task.
+    this.greet?.reject(why);
+    this.events.closed(why);
   }
 }

@@ -70,8 +70,22 @@ function frameLength(data: Uint8Array, at: number): number | undefined {
   throw new Refused('malformed_frame', 'invalid frame length');
 }
 
+/** The type of `Signalled`. The worker has no table of types. */
+const SIGNALLED = 37;
+
+/** Whether a datagram is one whole `Signalled` frame. Any other is ignored (TR-1.2-S2). */
+export function isSignalled(frame: Uint8Array): boolean {
+  try {
+    // The length of a datagram has at most two bytes.
+    return frameLength(frame, 0) === frame.length && frame[(frame[0] as number) < 0x80 ? 1 : 2] === SIGNALLED;
+  } catch {
+    return false;
+  }
+}
+
 /** The message of a whole frame; `undefined` for one that is skipped. By default it is validated as a frame from an edge. */
 export function decodeFrame(frame: Uint8Array, validate = check): Message | undefined {
+  if (frameLength(frame, 0) !== frame.length) throw new Refused('malformed_frame', 'invalid frame length');
   const header = frame.findIndex((byte) => byte < 0x80) + 2;
   const kind = frame[header - 1] as number;
   const name = names[kind] as keyof Messages | undefined;
