@@ -9,6 +9,7 @@ let package = Package(
     platforms: [.macOS(.v13)],
     dependencies: [.package(name: "throng", path: ".."), .package(path: "../examples/bot")],
     targets: [
+        .executableTarget(name: "Adapter", dependencies: [throng]),
         .executableTarget(name: "Driver", dependencies: [throng]),
         .executableTarget(name: "Observer", dependencies: [throng]),
         .executableTarget(name: "FirstProgram", dependencies: [throng]),

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Builds the SDK, its tests, the scenario driver, the observer and the example, in one debug build.
+# Builds the SDK, its tests, the scenario driver, the conformance adapter, the observer and the example, in one debug build.
 # THRONG_LIBRARY names a libthrong_ffi that is already built, and THRONG_SWIFT another build directory.
 set -eu
 cd "$(dirname "$0")"

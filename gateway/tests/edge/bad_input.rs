@@ -67,24 +67,6 @@ async fn an_unknown_skippable_frame_is_skipped() {
 }
 
 #[tokio::test]
-async fn a_stream_that_ends_inside_a_frame_closes_with_100() {
-    let edge = Edge::start().await;
-    let mut client = Client::open(&edge, "ann").await;
-    let whole = Message::from(Ping { nonce: 1 }).encode();
-    client.bytes(whole.slice(..whole.len() - 1)).await;
-    client.writer.finish();
-    client.expect_close(100).await;
-}
-
-#[tokio::test]
-async fn a_stream_that_ends_between_frames_is_a_farewell() {
-    let edge = Edge::start().await;
-    let mut client = Client::open(&edge, "ann").await;
-    client.writer.finish();
-    client.expect_closed(0).await;
-}
-
-#[tokio::test]
 async fn a_frame_before_hello_or_before_welcome_closes_with_102() {
     let edge = Edge::start().await;
     let mut client = Client::connect(&edge).await;

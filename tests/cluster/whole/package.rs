@@ -42,6 +42,11 @@ fn installed(folder: &Path) -> PathBuf {
     assert!(depends.contains("ca-certificates"), "{depends}");
     let root = folder.join("root");
     run(Command::new("dpkg-deb").arg("--extract").arg(package).arg(&root));
+    if throng().path().with_file_name("throng-conformance").exists() {
+        run(Command::new(root.join("usr/bin/throng-conformance")).arg("list"));
+    } else {
+        throng_tools::left_out("throng-conformance is not built");
+    }
     root
 }
 

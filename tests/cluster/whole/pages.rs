@@ -89,6 +89,10 @@ const LEFT_OUT: &[(&str, &str)] = &[
         "many minutes; tests/cluster/whole/crashes.rs runs some rounds",
     ),
     (
+        "throng-conformance",
+        "minutes; conformance/tests/command.rs runs it",
+    ),
+    (
         "throng-sim",
         "many minutes, and a build with mistakes in it; .ci/run makes and runs one",
     ),

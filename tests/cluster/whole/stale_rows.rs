@@ -215,44 +215,6 @@ async fn a_join_does_not_resend_the_group_to_a_live_list() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn changes_to_the_last_visible_message_show_behind_hidden_and_targeted_ones() {
-    let mut town = Town::start().await;
-    let (group, hall) = (self::town(), channel("hall"));
-    let visible = town.send("hall", "first").await;
-    let for_all = town.send("hall", "hidden").await;
-    let for_bob = town
-        .send("hall", Draft::from("hidden too").only_for(vec![user("bob")]))
-        .await;
-    town.send("hall", Draft::from("for another").only_for(vec![user("ann")]))
-        .await;
-    town.converges().await;
-    let hidden = vec![for_all.seq, for_bob.seq];
-    town.phone
-        .hide(&group, &hall, visible.epoch, hidden)
-        .await
-        .expect("hidden");
-    town.converges().await;
-    let last = |list: &ChannelList| {
-        list.get(&group, &hall)
-            .and_then(|row| row.last.clone())
-            .expect("one")
-    };
-    assert_eq!(last(&town.list).seq, visible.seq);
-    // Twice, because a request that was due anyway may fetch the first edit.
-    for text in ["edited", "edited again"] {
-        town.ann
-            .modify(&group, &hall, visible, text)
-            .await
-            .expect("edited");
-        town.converges().await;
-        assert_eq!(last(&town.list).content.expect("short").body, text);
-    }
-    town.ann.recall(&group, &hall, visible).await.expect("recalled");
-    town.converges().await;
-    assert!(last(&town.list).gone);
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn marking_all_read_with_an_old_version_and_newer_news_reaches_other_lists() {
     let mut town = Town::start().await;
     let names = ["a", "b", "c", "d", "e", "f", "g", "h"];
@@ -314,66 +276,6 @@ async fn a_device_is_notified_of_its_own_changes_and_they_outlast_a_membership()
     town.send("hall", "in between").await;
     town.laptop.join(&group).await.expect("joined");
     town.until(is_kept).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn going_back_needs_a_current_generation_and_marking_all_read_again_undoes_it() {
-    let town = Town::start().await;
-    let (group, hall, phone) = (self::town(), channel("hall"), &town.phone);
-    let first = town.send("hall", "one").await;
-    let second = town.send("hall", "two").await;
-    let at = |position, generation| ReadUpTo { position, generation };
-    let mark = town.fresh().await.mark_all_read();
-    phone.ask(mark.clone()).await.expect("read");
-    let read = |list: ChannelList| list.get(&group, &hall).map(|row| (row.read, row.unread));
-    assert_eq!(read(town.fresh().await), Some((at(second, 0), 0)));
-    let back = |read| phone.mark_unread(&group, &hall, read);
-    assert_eq!(back(at(first, 0)).await.expect("marked"), at(first, 1));
-    // From another device, because a client follows the generations of its own marks.
-    let outdated = town.laptop.mark_unread(&group, &hall, at(second, 0));
-    assert_eq!(outdated.await.expect("answered"), at(first, 1), "outdated");
-    assert_eq!(
-        back(at(first, 9)).await.expect("marked"),
-        at(first, 2),
-        "never issued"
-    );
-    assert_eq!(read(town.fresh().await), Some((at(first, 2), 1)));
-    phone.ask(mark).await.expect("read");
-    assert_eq!(read(town.fresh().await), Some((at(second, 2), 0)));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn only_the_fifty_rows_that_rank_first_have_content() {
-    let town = Town::start().await;
-    let group = self::town();
-    let mentioning = |name: &str| {
-        let users = vec![user(name)];
-        Draft::from("hello").mentioning(throng_client::Mentions {
-            users,
-            ..Default::default()
-        })
-    };
-    // The oldest message is in the pinned channel, and the newest in the only one without a mention.
-    town.phone
-        .pin(&group, &channel("hall"), true)
-        .await
-        .expect("pinned");
-    for number in 0..50 {
-        let name = format!("c{number:02}");
-        town.ann
-            .create_channel(&group, &channel(&name))
-            .await
-            .expect("created");
-        town.send(&name, mentioning(if number < 49 { "bob" } else { "ann" }))
-            .await;
-    }
-    let fresh = town.fresh().await;
-    let has_content = |row: &ListRow| row.last.as_ref().is_some_and(|last| last.content.is_some());
-    let without = fresh.rows().filter(|(_, row)| !has_content(row));
-    assert_eq!(
-        without.map(|(_, row)| row.channel.as_str()).collect::<Vec<_>>(),
-        ["c49"]
-    );
 }
 
 /// A random change to the messages of a channel. It is refused if the channel is gone or closed, which changes nothing.

@@ -43,6 +43,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     // The SDK for other languages, with its store.
     ("throng-ffi", &["throng-client", "throng-client-sqlite"]),
     ("throng-bindgen", &[]),
+    ("throng-adapter", &["throng-client"]),
     (
         "throng",
         &[
@@ -88,6 +89,8 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
             "throng-lin",
         ],
     ),
+    // A judge must not share code, and so bugs, with the implementations.
+    ("throng-conformance", &[]),
     ("throng-lin", &[]),
     (
         "throng-power",

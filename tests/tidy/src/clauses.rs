@@ -1,5 +1,5 @@
-//! protocol/SPEC.md numbers its normative sentences; protocol/clauses.toml names, for each MUST, a
-//! test of what it demands and a test of what happens when it is broken.
+//! protocol/SPEC.md numbers its normative sentences; protocol/clauses.toml names, for each MUST, the
+//! side that it binds and its conformance cases, or else a reason and a positive and a negative test.
 //!
 //! An id is `AREA-SECTION-Xn`: two to four capitals, a section number, M, S or Y and a number. A
 //! clause begins with its id in brackets; elsewhere an id is a mention.
@@ -21,8 +21,37 @@ const OWN_FOLDER: &str = "tests/tidy/";
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Tests {
+    binds: String,
+    /// Generated and checked by `throng-conformance coverage`.
+    #[serde(default)]
+    cases: Vec<String>,
+    #[serde(default)]
+    unobservable: String,
+    #[serde(default)]
     positive: Vec<String>,
+    #[serde(default)]
     negative: Vec<String>,
+}
+
+impl Tests {
+    fn omissions(&self) -> impl Iterator<Item = &'static str> {
+        let explained = !self.unobservable.trim().is_empty();
+        let unjudged = self.cases.is_empty();
+        [
+            (
+                !["server", "client", "both"].contains(&self.binds.as_str()),
+                "must bind `server`, `client` or `both`",
+            ),
+            (
+                unjudged && !explained,
+                "has neither `cases` nor a reason in `unobservable`",
+            ),
+            (unjudged && self.positive.is_empty(), "names no positive test"),
+            (unjudged && self.negative.is_empty(), "names no negative test"),
+        ]
+        .into_iter()
+        .filter_map(|(applies, text)| applies.then_some(text))
+    }
 }
 
 /// All findings about clauses.
@@ -47,13 +76,7 @@ pub fn findings(tree: &Tree) -> anyhow::Result<Vec<Finding>> {
             None => found.push(format!(
                 "{TABLE}: {id} is a MUST of {SPEC} without an entry; name its tests"
             )),
-            Some(tests) => {
-                for (list, names) in [("positive", &tests.positive), ("negative", &tests.negative)] {
-                    if names.is_empty() {
-                        found.push(format!("{TABLE}: {id} names no {list} test"));
-                    }
-                }
-            }
+            Some(tests) => found.extend(tests.omissions().map(|text| format!("{TABLE}: {id} {text}"))),
         }
     }
     for (id, tests) in &table {
@@ -229,8 +252,8 @@ mod tests {
 
     const GOOD_SPEC: &str =
         "- **[ZZ-2.1-M1]** A sender MUST be brief,\n  see ZZ-2.1-S1.\n- **[ZZ-2.1-S1]** It SHOULD be kind.\n";
-    const GOOD_TABLE: &str =
-        "[\"ZZ-2.1-M1\"]\npositive = [\"a/b.rs::brief_is_taken\"]\nnegative = [\"a/c.py::check_long\"]\n";
+    const GOOD_TABLE: &str = "[\"ZZ-2.1-M1\"]\nbinds = \"both\"\nunobservable = \"internal\"\n\
+        positive = [\"a/b.rs::brief_is_taken\"]\nnegative = [\"a/c.py::check_long\"]\n";
     const RUST: &str = "//! [ZZ-2.1-M1]\n#[test]\nfn brief_is_taken() {}\nfn helper() {}\n";
     const PYTHON: &str = "def check_long(x):\n    pass\n";
 
@@ -245,6 +268,12 @@ mod tests {
     }
 
     #[test]
+    fn a_must_with_cases_needs_no_other_test() {
+        let table = "[\"ZZ-2.1-M1\"]\nbinds = \"server\"\ncases = [\"server ZZ-2.1-M1/brief\"]\n";
+        assert_eq!(judged(GOOD_SPEC, table), Vec::<String>::new());
+    }
+
+    #[test]
     fn missing_specification_or_table_fails() {
         assert!(findings(&Tree::of(&[(TABLE, GOOD_TABLE)])).is_err());
         assert!(findings(&Tree::of(&[(SPEC, GOOD_SPEC)])).is_err());
@@ -255,6 +284,8 @@ mod tests {
     fn each_fault_of_the_table_is_found() {
         for (from, to, told) in [
             (GOOD_TABLE, "", "without an entry"),
+            ("both", "edge", "must bind"),
+            ("internal", "", "neither `cases` nor a reason"),
             ("[\"a/b.rs::brief_is_taken\"]", "[]", "names no positive test"),
             ("[\"a/c.py::check_long\"]", "[]", "names no negative test"),
             ("brief_is_taken", "brief_is", "does not define"),
@@ -268,7 +299,7 @@ mod tests {
                 "{told}: {found:?}"
             );
         }
-        let foreign = format!("{GOOD_TABLE}[\"ZZ-9.9-M1\"]\npositive = []\nnegative = []\n");
+        let foreign = format!("{GOOD_TABLE}[\"ZZ-9.9-M1\"]\nbinds = \"both\"\n");
         assert!(
             judged(GOOD_SPEC, &foreign)
                 .iter()

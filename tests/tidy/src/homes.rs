@@ -5,20 +5,34 @@ use crate::{Finding, Tree};
 
 /// Vendor crates and the packages that may depend on them.
 const HOMES: &[(&str, &[&str])] = &[
-    // throng-bench compares with bare quinn, and with peers over TLS.
-    ("quinn", &["throng-transport", "throng-bench"]),
+    // throng-bench compares with bare quinn, and with peers over TLS. throng-conformance has independent transports.
+    (
+        "quinn",
+        &["throng-transport", "throng-bench", "throng-conformance"],
+    ),
     ("quinn-proto", &["throng-transport"]),
     ("quinn-udp", &["throng-transport"]),
     ("nix", &["throng-transport"]),
     // The tests of throng-http run TLS servers that throng never offers, such as one with only TLS 1.2.
-    ("rustls", &["throng-transport", "throng-bench", "throng-http"]),
-    ("rustls-native-certs", &["throng-transport"]),
+    (
+        "rustls",
+        &[
+            "throng-transport",
+            "throng-bench",
+            "throng-http",
+            "throng-conformance",
+        ],
+    ),
+    ("rustls-native-certs", &["throng-transport", "throng-conformance"]),
     ("rustls-platform-verifier", &["throng-transport"]),
     ("rustls-pki-types", &["throng-transport"]),
-    ("rcgen", &["throng-transport", "throng-http"]),
+    (
+        "rcgen",
+        &["throng-transport", "throng-http", "throng-conformance"],
+    ),
     ("x509-parser", &["throng-transport"]),
-    ("tokio-tungstenite", &["throng-transport"]),
-    ("web-transport-proto", &["throng-transport"]),
+    ("tokio-tungstenite", &["throng-transport", "throng-conformance"]),
+    ("web-transport-proto", &["throng-transport", "throng-conformance"]),
     ("flatbuffers", &["throng-protocol"]),
     // throng-power and `throng-bench unread` drive raft-store as openraft does, through openraft's own storage traits.
     (
@@ -35,7 +49,7 @@ const HOMES: &[(&str, &[&str])] = &[
     ("jiff", &["throng-core"]),
     ("object_store", &["throng"]),
     // Backups stream through a client that throng-http builds.
-    ("reqwest", &["throng-http", "throng"]),
+    ("reqwest", &["throng-http", "throng", "throng-conformance"]),
     ("mimalloc", &["throng", "throng-bench"]),
 ];
 
@@ -60,7 +74,7 @@ const NAMED_IN: &[(&str, &[&str], &str)] = &[
     ),
     (
         "quinn",
-        &["protocol/transport/", "bench/src/fanout/"],
+        &["protocol/transport/", "bench/src/fanout/", "conformance/src/net/"],
         "use the links of throng-transport",
     ),
     (
@@ -69,6 +83,7 @@ const NAMED_IN: &[(&str, &[&str], &str)] = &[
             "protocol/transport/",
             "bench/src/fanout/",
             "core/http/src/tests.rs",
+            "conformance/src/net/",
         ],
         "use the identities of throng-transport",
     ),
@@ -140,7 +155,7 @@ mod tests {
     fn a_vendor_away_from_home_is_found() {
         let found = in_manifests(&[one("throng-gateway", "[dependencies]\nquinn.workspace = true")]);
         assert!(
-            found[0].contains("`quinn` lives in throng-transport and throng-bench only"),
+            found[0].contains("`quinn` lives in throng-transport and throng-bench and"),
             "{found:?}"
         );
         assert!(

@@ -48,6 +48,11 @@ fn java(main: &str) -> Command {
     java
 }
 
+/// The conformance adapter.
+pub fn adapter() -> Option<Command> {
+    is_installed().then(|| java("throng.adapter.AdapterKt"))
+}
+
 /// The scenario's driver, without its arguments.
 pub fn driver() -> Option<Command> {
     is_installed().then(|| java("throng.driver.DriverKt"))

@@ -1,5 +1,6 @@
 //! The SDKs of other languages against whole systems.
 
+mod conformance;
 mod example;
 mod kotlin;
 mod python;

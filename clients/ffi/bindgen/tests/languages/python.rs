@@ -41,6 +41,11 @@ fn python(program: impl AsRef<Path>) -> Command {
     python
 }
 
+/// The conformance adapter.
+pub fn adapter() -> Option<Command> {
+    throng_tools::has("python3").then(|| python("scripts/adapter.py"))
+}
+
 /// The scenario's driver, without its arguments.
 pub fn driver() -> Option<Command> {
     throng_tools::has("python3").then(|| python("scripts/driver.py"))
@@ -74,7 +79,12 @@ fn the_package_passes_its_linter_and_type_checker_and_has_api_docs() {
     );
     said(tool("mypy").args([&format!("--config-file={push_tests}/pyproject.toml"), &push_tests]));
     let settings = format!("--config-file={PROJECT}/pyproject.toml");
-    let programs = ["examples/bot/bot.py", "scripts/driver.py", "tests/idioms.py"];
+    let programs = [
+        "examples/bot/bot.py",
+        "scripts/adapter.py",
+        "scripts/driver.py",
+        "tests/idioms.py",
+    ];
     let programs = programs.map(|program| format!("{PROJECT}/{program}"));
     said(
         tool("mypy")

@@ -45,6 +45,11 @@ fn program(name: &str) -> Command {
     command
 }
 
+/// The conformance adapter.
+pub fn adapter() -> Option<Command> {
+    has_swift().then(|| program("Adapter"))
+}
+
 /// The scenario driver, without its arguments.
 pub fn driver() -> Option<Command> {
     has_swift().then(|| program("Driver"))

@@ -12,10 +12,19 @@ const RUNNER: &str = "clients/web/scripts/program.mjs";
 static PACKAGES: LazyLock<bool> =
     LazyLock::new(|| throng_tools::npm_packages(&Path::new(ROOT).join("clients/web")));
 
+/// The conformance adapter.
+pub fn adapter() -> Option<Command> {
+    program("adapter")
+}
+
 /// The scenario's driver, without its arguments.
 pub fn driver() -> Option<Command> {
+    program("driver")
+}
+
+fn program(name: &str) -> Option<Command> {
     let mut node = Command::new("node");
-    node.arg(Path::new(ROOT).join(RUNNER)).arg("driver");
+    node.arg(Path::new(ROOT).join(RUNNER)).arg(name);
     PACKAGES.then_some(node)
 }
 

@@ -1,0 +1,16 @@
+//! The index of injected faults. Each is defined beside the cases that detect it.
+
+use crate::rewrite::Rewrite;
+
+pub const SERVER: &[&[Rewrite]] = &[
+    crate::server::cases::transport::FAULTS,
+    crate::server::cases::user_state::FAULTS,
+    crate::server::cases::session_faults::FAULTS,
+    crate::server::cases::messaging::FAULTS,
+];
+
+pub const CLIENT: &[&[Rewrite]] = &[
+    crate::client::cases::FAULTS,
+    crate::client::features::FAULTS,
+    crate::client::transport::FAULTS,
+];

@@ -1,0 +1,39 @@
+//! The server cases, one module per topic.
+use crate::case::Cases;
+
+pub mod access;
+pub mod direct;
+pub mod directory;
+pub mod framing;
+pub mod groups;
+pub mod handshake;
+pub mod lifecycle;
+pub mod limits;
+pub mod malformed;
+pub mod messaging;
+pub mod moderation;
+pub mod profiles;
+pub mod requests;
+pub mod session_faults;
+pub mod tokens;
+pub mod transport;
+pub mod user_state;
+
+pub fn cases(cases: &mut Cases) {
+    malformed::cases(cases);
+    framing::cases(cases);
+    handshake::cases(cases);
+    tokens::cases(cases);
+    requests::cases(cases);
+    lifecycle::cases(cases);
+    groups::cases(cases);
+    messaging::cases(cases);
+    moderation::cases(cases);
+    access::cases(cases);
+    directory::cases(cases);
+    profiles::cases(cases);
+    direct::cases(cases);
+    limits::cases(cases);
+    transport::cases(cases);
+    user_state::cases(cases);
+}

@@ -1,0 +1,32 @@
+//! Cases about the state that a cluster keeps per user: SPEC §5.9 to §5.12, §6.10 and §6.11.
+use crate::case::Cases;
+
+mod capped;
+mod devices;
+mod faults;
+mod inbox;
+mod list;
+mod list_client;
+mod live;
+mod model;
+mod notifications;
+mod online;
+mod partial;
+mod replica;
+mod scene;
+mod unread;
+
+pub use faults::FAULTS;
+
+pub fn cases(cases: &mut Cases) {
+    capped::cases(cases);
+    devices::cases(cases);
+    inbox::cases(cases);
+    list::cases(cases);
+    live::cases(cases);
+    model::cases(cases);
+    notifications::cases(cases);
+    online::cases(cases);
+    partial::cases(cases);
+    unread::cases(cases);
+}
