@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
 # Builds a Debian package, and a tar archive for other systems. Both contain the binary, man pages, shell completions, systemd units,
-# Prometheus alerts and a Grafana dashboard.
+# Prometheus alerts, a Grafana dashboard and the conformance suite.
 #
 #   deploy/package.sh [--binary PATH] [--out FOLDER]
 #
-# Without --binary the program is built first, with the profile `dist`.
+# Without --binary the programs are built first, with the profile `dist`. With it, throng-conformance is taken from the same directory.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -22,7 +22,7 @@ while [ $# -gt 0 ]; do
     shift 2
 done
 if [ -z "$binary" ]; then
-    cargo build --locked --profile dist --bin throng
+    cargo build --locked --profile dist --package throng --package throng-conformance --bins
     binary=${CARGO_TARGET_DIR:-target}/dist/throng
 fi
 
@@ -34,8 +34,14 @@ trap 'rm -rf "$work"' EXIT
 root=$work/root
 
 install -D -m 755 "$binary" "$root/usr/bin/throng"
+suite=$(dirname "$binary")/throng-conformance
+if [ -x "$suite" ]; then
+    install -m 755 "$suite" "$root/usr/bin"
+else
+    echo "$suite does not exist: the packages lack the conformance suite" >&2
+fi
 if command -v strip >/dev/null; then
-    strip --strip-debug "$root/usr/bin/throng"
+    strip --strip-debug "$root/usr/bin/"*
 fi
 "$binary" manual "$root/usr/share" >/dev/null
 find "$root/usr/share/man" -type f -exec gzip --best --no-name {} +
@@ -68,7 +74,7 @@ mv "$root/usr/share/throng/"*.toml "$root/etc/throng"
 mv "$root/usr/share/zsh/site-functions/_throng" "$root/usr/share/zsh/vendor-completions"
 rmdir "$root/usr/share/zsh/site-functions"
 # The newest glibc symbol version that the binary requires.
-libc=$(grep --text --only-matching 'GLIBC_2\.[0-9.]*' "$binary" | sort --version-sort --unique | tail -n 1 | cut -d _ -f 2)
+libc=$(grep --text --only-matching --no-filename 'GLIBC_2\.[0-9.]*' "$root/usr/bin/"* | sort --version-sort --unique | tail -n 1 | cut -d _ -f 2)
 mkdir "$root/DEBIAN"
 cat >"$root/DEBIAN/control" <<END
 Package: throng
