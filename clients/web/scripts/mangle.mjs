@@ -90,8 +90,13 @@ export const manglePrivate = {
   name: 'mangle-private',
   setup(build) {
     build.onLoad({ filter: /\.ts$/ }, async ({ path }) => {
-      // An unset private flag is as good as `false`, and Terser drops `!!` in a condition.
-      const source = readFileSync(path, 'utf8').replace(/^( {2}private \w+) = false;$/gm, '$1?: boolean;').replace(/(?<=\(|[&|:;] )(\w[\w.]*\.(?:length|size)) > 0(?=[);]| \?| &&| \|\|)/g, '!!$1');
+      // An unset private flag is as good as `false`, and a count needs no comparison with 0.
+      const source = readFileSync(path, 'utf8')
+        .replace(/^( {2}private \w+) = false;$/gm, '$1?: boolean;')
+        .replace(
+          /(?<=\(|[&|:;] )(\w[\w.]*\.(?:length|size)) (>|===) 0(?=[);]| \?| &&| \|\|)/g,
+          (_, count, operator) => (operator === '>' ? '!!' : '!') + count,
+        );
       const names = (await privateNames(source)).slice(0, LETTERS.length);
       return { contents: await renamed(source, names, (_, index) => LETTERS[index], { sourcemap: 'inline', sourcefile: path }) };
     });

@@ -63,7 +63,7 @@ function frameLength(data: Uint8Array, at: number): number | undefined {
     if (byte < 0x80) {
       // The encoding must be the shortest one.
       if (place > 0 && byte === 0) break;
-      if (length > FRAME_BYTES_MAX) throw new Refused('frame_too_large', `${length} bytes exceed the frame size limit`);
+      if (length > FRAME_BYTES_MAX) throw new Refused('frame_too_large', 'invalid frame length');
       return place + 2 + length;
     }
   }
