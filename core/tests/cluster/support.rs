@@ -1,7 +1,8 @@
 //! A cluster of core nodes in one process, and peers that ask it.
 
 use std::net::{SocketAddr, UdpSocket};
-use std::sync::Arc;
+use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -645,13 +646,11 @@ pub async fn http(address: SocketAddr, path: &str) -> (String, String) {
     (head.lines().next().unwrap().to_owned(), body.to_owned())
 }
 
+/// Unused addresses below the ephemeral ports, which any other test could get while a node is down.
 pub fn free_addresses(count: usize) -> Vec<SocketAddr> {
-    // All are held until all are chosen, so that none comes twice.
-    let sockets: Vec<UdpSocket> = (0..count)
-        .map(|_| UdpSocket::bind("127.0.0.1:0").unwrap())
-        .collect();
-    sockets
-        .iter()
-        .map(|socket| socket.local_addr().unwrap())
+    static NEXT: LazyLock<AtomicU16> = LazyLock::new(|| rand::random_range(10_000..15_000).into());
+    std::iter::repeat_with(|| SocketAddr::from(([127, 0, 0, 1], NEXT.fetch_add(1, Ordering::Relaxed))))
+        .filter(|address| UdpSocket::bind(address).is_ok())
+        .take(count)
         .collect()
 }

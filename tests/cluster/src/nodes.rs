@@ -3,9 +3,12 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -19,6 +22,9 @@ const READY: Duration = Duration::from_secs(60);
 
 /// The addresses in the examples: three per core node and two per edge.
 const EXAMPLE_PORTS: usize = 3 * 3 + 2 * 2;
+
+/// Below the ports of `throng up` and the ephemeral ones, which any connection could take while a node is down.
+const PORTS: Range<u16> = 10_000..20_000;
 
 /// Processes started by hand, and the folder tools find them by.
 #[derive(Debug)]
@@ -237,17 +243,20 @@ fn example(binary: &Binary, kind: &str) -> Result<String> {
     Ok(String::from_utf8(output.stdout)?.replace("\nsession = 8\n", "\nsession = 2\n"))
 }
 
-/// Addresses on loopback that nothing uses now.
+/// Unused addresses on loopback, each with a port that this process has not returned before.
 pub fn free_ports(count: usize) -> Result<Vec<SocketAddr>> {
-    let mut sockets = Vec::new();
-    let mut ports = Vec::new();
-    while ports.len() < count {
-        let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).context("binding")?;
-        let addr = socket.local_addr().context("asking for the port")?;
-        if std::net::TcpListener::bind(addr).is_ok() {
-            ports.push(addr);
-        }
-        sockets.push(socket);
-    }
+    // The random start keeps concurrent processes apart.
+    static NEXT: LazyLock<AtomicUsize> = LazyLock::new(|| rand::random_range(0..PORTS.len()).into());
+    let candidates = PORTS.filter_map(|_| {
+        PORTS
+            .clone()
+            .nth(NEXT.fetch_add(1, Ordering::Relaxed) % PORTS.len())
+    });
+    let ports: Vec<SocketAddr> = candidates
+        .map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port)))
+        .filter(|address| UdpSocket::bind(address).is_ok() && TcpListener::bind(address).is_ok())
+        .take(count)
+        .collect();
+    ensure!(ports.len() == count, "too few of the ports {PORTS:?} are free");
     Ok(ports)
 }
