@@ -55,7 +55,7 @@ fn our_server_passes_every_quick_case() {
     let cluster = cluster();
     run(
         cluster.target_file().parent().unwrap(),
-        "server --target cluster.json --profile quick --no-skips",
+        "server --target cluster.json --profile quick --no-skips --jobs 16",
         0,
     );
 }
