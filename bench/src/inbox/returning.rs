@@ -14,8 +14,9 @@ use super::stage::{PATIENCE, Stage};
 use crate::lists::meter::Meter;
 use crate::observed;
 
-/// A connection that is silent for this long has finished its handshake and its MTU probes.
-const SILENCE: Duration = Duration::from_millis(60);
+/// A connection that is silent for this long has finished its handshake and its MTU probes. Each probe follows the ack of the previous
+/// one, which an edge lets a client delay by up to 150 ms.
+const SILENCE: Duration = Duration::from_millis(400);
 
 const RECORDS_READ: &str = "throng_core_records_read_total";
 
