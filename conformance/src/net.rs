@@ -27,6 +27,9 @@ pub use self::tls::{Certificate, ca_pem};
 /// Unread events of a connection, after which the peer gets backpressure.
 const EVENTS_MAX: usize = 4_096;
 
+/// Queued sends, far more than any case makes. Sends must not block, so the connection ends above it.
+const UNSENT_MAX: usize = 65_536;
+
 /// How long a close waits for a peer that does not read or confirm it.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -153,7 +156,7 @@ impl Close {
 pub struct Connection {
     /// The result of the handshake.
     pub kind: Kind,
-    commands: mpsc::UnboundedSender<Command>,
+    commands: mpsc::Sender<Command>,
     events: Mutex<mpsc::Receiver<Event>>,
     paused: watch::Sender<bool>,
     closed: OnceLock<Close>,
@@ -184,7 +187,7 @@ pub enum Command {
 }
 
 /// The driver's end of the commands.
-pub type Commands = mpsc::UnboundedReceiver<Command>;
+pub type Commands = mpsc::Receiver<Command>;
 
 /// The driver's end of the events.
 #[derive(Clone, Debug)]
@@ -205,11 +208,7 @@ impl Events {
 impl Connection {
     /// A connection, and the ends for its driver.
     pub fn new(kind: Kind) -> (Self, Commands, Events) {
-        #[expect(
-            clippy::disallowed_methods,
-            reason = "only a case fills it, and its sends must not block"
-        )]
-        let (commands, receiver) = mpsc::unbounded_channel();
+        let (commands, receiver) = mpsc::channel(UNSENT_MAX);
         let (sender, events) = mpsc::channel(EVENTS_MAX);
         let connection = Self {
             kind,
@@ -267,7 +266,9 @@ impl Connection {
     /// Queues a command.
     pub fn command(&self, command: Command) {
         // The driver has reported the close if it is gone.
-        let _ = self.commands.send(command);
+        if let Err(mpsc::error::TrySendError::Full(_)) = self.commands.try_send(command) {
+            self.closed.get_or_init(|| Close::lost("the peer does not read"));
+        }
     }
 
     /// The next event, or `None` at the deadline.

@@ -13,7 +13,8 @@ use tokio::time::timeout;
 
 use super::web_transport::{self, BIDI, H3_NO_ERROR, Session, UNI};
 use super::{
-    CLOSE_TIMEOUT, Close, Command, Commands, Connection, Event, Events, Kind, Stream, Transport, framing,
+    CLOSE_TIMEOUT, Close, Command, Commands, Connection, Event, Events, Kind, Stream, Transport, UNSENT_MAX,
+    framing,
 };
 
 /// QUIC discards unsent data on a close, so a close waits until no stream data has left for this long.
@@ -93,16 +94,14 @@ impl Driver {
                 None => break Some((0, String::new())),
             };
             let queue = queues.entry(stream).or_insert_with(|| {
-                #[expect(
-                    clippy::disallowed_methods,
-                    reason = "only a case fills it, and its sends must not block"
-                )]
-                let (queue, chunks) = mpsc::unbounded_channel();
+                let (queue, chunks) = mpsc::channel(UNSENT_MAX);
                 writers.spawn(self.clone().write(stream, chunks));
                 queue
             });
-            // Fails if the peer has stopped the stream.
-            let _ = queue.send(bytes);
+            // A closed queue means only that the peer has stopped the stream.
+            if let Err(mpsc::error::TrySendError::Full(_)) = queue.try_send(bytes) {
+                break None;
+            }
         };
         drop(queues);
         // Dropping a stream would end it, which the peer could take for a normal close.
@@ -135,11 +134,7 @@ impl Driver {
     }
 
     /// Writes chunks; `None` ends the stream. Returns the stream if it is still open.
-    async fn write(
-        self,
-        stream: Stream,
-        mut chunks: mpsc::UnboundedReceiver<Option<Vec<u8>>>,
-    ) -> Option<SendStream> {
+    async fn write(self, stream: Stream, mut chunks: mpsc::Receiver<Option<Vec<u8>>>) -> Option<SendStream> {
         let mut send = self.open(stream).await?;
         while let Some(chunk) = chunks.recv().await {
             send.write_all(&chunk?).await.ok()?;

@@ -91,7 +91,10 @@ async fn execute(app: &Rc<App>, c: &Value) -> Result<Value> {
     Ok(match c["op"].as_str().context("op")? {
         "join" => client.join(&get(c, "group")?).await?.into(),
         "member_count" => client.member_count(&get(c, "group")?).await?.into(),
-        "channel_list" => drop(spawn_local(follow_list(list(), Rc::clone(app)))).into(),
+        "channel_list" => {
+            spawn_local(follow_list(list(), Rc::clone(app)));
+            Value::Null
+        }
         "mark_all_read" => client.mark_all_read(list().list()).await?.into(),
         "badge" => list().badge().into(),
         "mentions" => {
@@ -106,7 +109,8 @@ async fn execute(app: &Rc<App>, c: &Value) -> Result<Value> {
                 None if c["from_beginning"] == true => InboxStart::Beginning,
                 None => InboxStart::Now,
             };
-            drop(spawn_local(follow_inbox(client.inbox(start).await?))).into()
+            spawn_local(follow_inbox(client.inbox(start).await?));
+            Value::Null
         }
         "review_notifications" => {
             let (mut ids, mut shown) = (Vec::new(), Vec::new());
