@@ -41,8 +41,9 @@ use tokio::sync::mpsc;
 use crate::client::Client;
 use crate::stand_in::Edge;
 
-/// Audiences, the difference of which is counted.
-const AUDIENCES: [usize; 2] = [10, 40];
+/// Audiences, the difference of which is counted. CPU contention adds allocations to each delivery, so a larger first audience would
+/// subtract that noise too.
+const AUDIENCES: [usize; 2] = [1, 40];
 /// Messages before those that count: lanes are opened, buffers have grown.
 const WARM_UP: u64 = 50;
 /// Messages that count.
