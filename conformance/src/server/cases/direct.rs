@@ -38,10 +38,7 @@ fn channel_cap(t: &Server) -> Check {
             channel: index.to_string()
         }))
     };
-    t.under(
-        THIS,
-        pipeline(&alice, &(1..CHANNELS_MAX).map(create).collect::<Vec<_>>()),
-    )?;
+    t.under(THIS, pipeline(&alice, (1..CHANNELS_MAX).map(create)))?;
     alice.rejected(THIS, create(CHANNELS_MAX), "group_limit")?;
     alice.accepted(THIS, create(1))?;
     Ok(())

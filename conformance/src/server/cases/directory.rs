@@ -54,7 +54,7 @@ fn name_lists(cases: &mut Cases) {
                     .rev()
                     .map(|name| room.at(Frame::new(create).with(field, name)))
                     .collect();
-                pipeline(&alice, &requests)?;
+                pipeline(&alice, requests)?;
                 for (after, skipped) in [
                     (String::new(), 0),
                     (all[0].clone(), 1),

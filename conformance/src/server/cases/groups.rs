@@ -85,10 +85,17 @@ pub fn beside(room: &Room, channel: &str) -> Room {
     }
 }
 
-/// Runs many preparatory requests, a few at a time.
-pub fn pipeline(session: &Session, requests: &[Frame]) -> Check {
-    for batch in requests.chunks(session.welcome.u64("requests_in_flight_max").clamp(1, 32) as usize) {
-        let ids: Vec<_> = batch
+/// Requests in flight during bulk setup, unless `Welcome` allows fewer.
+const PIPELINE_DEPTH: u64 = 32;
+
+/// Runs independent, idempotent requests concurrently.
+pub fn pipeline(session: &Session, requests: impl IntoIterator<Item = Frame>) -> Check {
+    let depth = session
+        .welcome
+        .u64("requests_in_flight_max")
+        .clamp(1, PIPELINE_DEPTH);
+    for batch in Vec::from_iter(requests).chunks(depth as usize) {
+        let ids: Vec<u64> = batch
             .iter()
             .map(|request| session.start(request.clone()))
             .collect();

@@ -212,7 +212,7 @@ fn many_pending_channels(t: &Server) -> Check {
             }))
         })
         .collect();
-    pipeline(&alice, &stalled)?;
+    pipeline(&alice, stalled.iter().cloned())?;
     t.fixture("stop_shard", json!({}))?;
     let fenced = alice.accepted(THIS, room.at(frame!(Kick { user: bob.user })))?;
     let named = fenced.list("pending").len();

@@ -3,6 +3,7 @@ use serde_json::Value as Json;
 
 use super::list_client::ListClient;
 use crate::prelude::*;
+pub use crate::server::cases::groups::pipeline;
 
 /// Values of `Change.kind`.
 pub const MODIFY: u64 = 2;
@@ -18,8 +19,6 @@ pub const DRAFT: u64 = 4;
 
 /// The clocks of shards differ, so a message this close to the start of an access may count either way (§5.9).
 const CLOCK_SKEW: Duration = Duration::from_millis(30);
-/// Requests in flight during bulk setup, unless `Welcome` allows fewer.
-const PIPELINE_DEPTH: u64 = 32;
 
 pub type Body = fn(&Server, &Scene) -> Check;
 
@@ -275,24 +274,4 @@ fn pages(session: &Session, mut request: Frame, list: &str, name: &str) -> Check
             }
         }
     }
-}
-
-/// Runs independent, idempotent requests concurrently.
-pub fn pipeline(session: &Session, requests: impl IntoIterator<Item = Frame>) -> Check {
-    let depth = session
-        .welcome
-        .u64("requests_in_flight_max")
-        .clamp(1, PIPELINE_DEPTH);
-    for batch in Vec::from_iter(requests).chunks(depth as usize) {
-        let ids: Vec<u64> = batch
-            .iter()
-            .map(|request| session.start(request.clone()))
-            .collect();
-        for (id, request) in ids.into_iter().zip(batch) {
-            if session.response(id)?.is("Error") {
-                session.ok(request.clone())?;
-            }
-        }
-    }
-    Ok(())
 }
