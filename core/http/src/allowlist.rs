@@ -149,7 +149,7 @@ impl fmt::Display for OriginPattern {
 }
 
 /// The rules of [`Reach::Public`] that need no resolver.
-pub(crate) fn check_public(url: &Url) -> Result<(), Refusal> {
+pub fn check_public(url: &Url) -> Result<(), Refusal> {
     check_form(url)?;
     if url.scheme() != "https" {
         return Err(Refusal::Scheme(url.origin().ascii_serialization()));
@@ -173,7 +173,8 @@ pub(crate) fn check_addresses(
     }
 }
 
-fn check_form(url: &Url) -> Result<(), Refusal> {
+/// Refuses a URL that is not HTTP, or has credentials.
+pub fn check_form(url: &Url) -> Result<(), Refusal> {
     if !["https", "http"].contains(&url.scheme()) {
         return Err(Refusal::Malformed);
     }

@@ -10,6 +10,12 @@ use url::Origin;
 use crate::allowlist::check_public;
 use crate::{Config, Error, Reach, Refusal, Versions, is_loopback};
 
+/// The size of an unwanted response body that is still read, so that its connection can be reused.
+const DRAIN_BYTES_MAX: usize = 64 * 1024;
+
+/// The time for that: a delayed ack and a long round trip.
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
+
 /// The bounds of one request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
@@ -40,6 +46,34 @@ impl Client {
     /// Sends a request, and reads the whole response. It repeats a request only if the server has declared it unprocessed, by a
     /// graceful `GOAWAY` or `REFUSED_STREAM`.
     pub async fn send(&self, request: Request<Bytes>, limits: Limits) -> Result<Response<Bytes>, Error> {
+        let request = self.checked(request)?;
+        let response = tokio::time::timeout(limits.timeout, self.exchange(request, limits.response_bytes));
+        response.await.unwrap_or(Err(Error::Timeout(limits.timeout)))
+    }
+
+    /// Sends a request, and returns the head of the response, whatever its body does. An error does not name the proxy.
+    pub async fn send_for_head(
+        &self,
+        request: Request<Bytes>,
+        timeout: Duration,
+    ) -> Result<Response<()>, Error> {
+        let received = tokio::time::timeout(timeout, self.pool.execute(self.checked(request)?)).await;
+        let mut received = received
+            .map_err(|_| Error::Timeout(timeout))?
+            .map_err(Error::from_reqwest)?;
+        let drain = async {
+            let mut bytes = 0;
+            while let (..DRAIN_BYTES_MAX, Ok(Some(chunk))) = (bytes, received.chunk().await) {
+                bytes += chunk.len();
+            }
+        };
+        // An unfinished body only costs the connection.
+        let _ = tokio::time::timeout(DRAIN_TIMEOUT, drain).await;
+        Ok(Response::from(received).map(drop))
+    }
+
+    /// Refuses a request that is out of the client's reach.
+    fn checked(&self, request: Request<Bytes>) -> Result<reqwest::Request, Error> {
         let request = reqwest::Request::try_from(request).map_err(Error::from_reqwest)?;
         if self.reach == Reach::Public {
             let url = request.url();
@@ -49,8 +83,7 @@ impl Client {
                 return Err(Error::Refused(Refusal::Address(host.to_owned())));
             }
         }
-        let response = tokio::time::timeout(limits.timeout, self.exchange(request, limits.response_bytes));
-        response.await.unwrap_or(Err(Error::Timeout(limits.timeout)))
+        Ok(request)
     }
 
     async fn exchange(&self, request: reqwest::Request, bytes_max: usize) -> Result<Response<Bytes>, Error> {

@@ -4,7 +4,6 @@
 
 mod request;
 mod response;
-mod signature;
 
 use std::fmt;
 use std::time::{Duration, SystemTime};
@@ -18,7 +17,7 @@ use throng_http::{Client, Config, Error, Limits, Reach, Versions, retry_after};
 use url::Url;
 
 pub use request::{Encoder, REQUEST_BYTES_MAX, SignedRequest};
-pub use signature::{Secret, SecretError};
+pub use throng_http::{Secret, SecretError};
 
 use crate::redaction::Secrets;
 use crate::{Failure, Provider, Push, Transcript, Verdict, Withdrawal};
