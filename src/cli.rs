@@ -34,6 +34,7 @@ mod token;
 mod up;
 mod verdict;
 mod waiting;
+mod webhooks;
 mod when;
 
 use std::io::Write;

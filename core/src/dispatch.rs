@@ -16,6 +16,7 @@ mod delivery;
 mod devices;
 mod digest;
 pub(crate) mod erasure;
+pub(crate) mod events;
 mod fences;
 pub(crate) mod forward;
 mod grant;
@@ -187,7 +188,8 @@ fn is_for_users(request: &Request) -> bool {
         | Request::Limits(_)
         | Request::Notify(_)
         | Request::Devices(_)
-        | Request::Push(_) => false,
+        | Request::Push(_)
+        | Request::Events(_) => false,
     }
 }
 
@@ -258,6 +260,7 @@ async fn execute_other(ctx: &Context, peer: PeerId, request: Request) -> Answer 
         Request::Notify(request) => notifications::execute(ctx, request).await,
         Request::Devices(request) => devices::execute(ctx, *request).await,
         Request::Push(request) => push::execute(ctx, *request).await,
+        Request::Events(request) => events::execute(ctx, *request).await,
         Request::Node(request) => node::execute(ctx, request).await,
     }
 }

@@ -60,7 +60,8 @@ pub use node::recover::{LeftOver, ShardGaps, left_over, preview_recovery, recove
 pub use node::repair::{DiscardBlocker, PeerReport, discard_blocker};
 pub use node::{BackEnds, CoreNode, CoreParts, STORE_FOLDER};
 pub use settings::{
-    CoreSettings, GroupLimitSettings, InitialShards, LeaderSettings, Preferred, StorageSettings, Timings,
+    CoreSettings, EventSettings, GroupLimitSettings, InitialShards, LeaderSettings, Preferred,
+    StorageSettings, Timings,
 };
 pub use shard::replica::Progress;
 pub use throng_raft_store::rebuild::RecoverOptions;

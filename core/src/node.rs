@@ -324,8 +324,8 @@ impl BackEnds {
         answer
     }
 
-    /// [`Self::ask`] for the node's own push engine. The request is not counted as a back end's, and a draining node still accepts it,
-    /// so that the engine can store its progress.
+    /// [`Self::ask`] for the node's own push engine and webhook worker. The request is not counted as a back end's, and a draining
+    /// node still accepts it, so that they can store their progress.
     pub async fn ask_for_push(&self, request: &Request) -> Answer {
         let _in_flight = self.ctx.requests.token();
         forward::for_back_end(&self.ctx, request).await

@@ -32,6 +32,9 @@ const SNAPSHOT_RATE_MIN: u64 = 64 * 1024;
 /// Lifetimes of a grant, in seconds: well above the tolerated clock skew, and at most that of a token.
 const GRANT_LIFETIMES_S: RangeInclusive<u32> = 60..=86_400;
 
+/// Retention periods of events, in seconds. The maximum catches a value in milliseconds.
+const EVENT_RETENTIONS_S: RangeInclusive<u64> = 1..=90 * 86_400;
+
 settings! {
     /// The settings of a core node, apart from its identity, addresses and certificates.
     #[non_exhaustive]
@@ -75,6 +78,19 @@ settings! {
         /// Limits for groups whose app has set none through the Server API. An unset limit is the protocol's maximum, which is also
         /// the example value. Use the same values on all nodes. A change reaches a group within minutes, as grants are renewed.
         group_limits: GroupLimitSettings = GroupLimitSettings::default();
+        /// Events for back ends.
+        events: EventSettings = EventSettings::default();
+    }
+}
+
+settings! {
+    /// Events for back ends.
+    #[non_exhaustive]
+    pub struct EventSettings {
+        /// How long events are kept, in seconds, at most 90 days. Use the same value on all nodes.
+        ///
+        /// A reader or webhook that falls further behind misses events, and is notified of the gap.
+        retention_seconds: u64 = 72 * 3_600 => Live;
     }
 }
 
@@ -257,6 +273,7 @@ impl CoreSettings {
         }
         self.check_role()?;
         self.storage.check_sizes()?;
+        self.events.check()?;
         for (plane, count) in [
             ("management", shards.management),
             ("message", shards.message),
@@ -288,6 +305,22 @@ impl StorageSettings {
             }
         }
         Ok(())
+    }
+}
+
+impl EventSettings {
+    fn check(&self) -> Result<(), String> {
+        let (seconds, (min, max)) = (self.retention_seconds, EVENT_RETENTIONS_S.into_inner());
+        match EVENT_RETENTIONS_S.contains(&seconds) {
+            true => Ok(()),
+            false => Err(format!(
+                "events.retention_seconds is {seconds}, but must be {min} to {max}"
+            )),
+        }
+    }
+
+    pub(crate) fn retention_ms(&self) -> u64 {
+        self.retention_seconds.saturating_mul(1_000)
     }
 }
 

@@ -8,6 +8,7 @@ mod compaction;
 mod crowd;
 mod diffusion;
 mod drafts;
+mod events;
 mod host;
 pub(crate) mod inbox_updates;
 mod leader_task;
@@ -32,6 +33,7 @@ use crate::clock::SharedClock;
 use crate::counters::Counters;
 use crate::raft::GroupParts;
 use crate::settings::CoreSettings;
+pub(crate) use events::EventRecorder;
 pub(crate) use host::{Loaded, Opened, ShardHost, StartError, until_cancelled};
 pub(crate) use leader_task::while_leading;
 pub(crate) use observer::LogListener;
@@ -46,6 +48,7 @@ pub(crate) struct ShardContext {
     /// The interval of retention passes, and of checks for deleted data and for log compaction.
     pub sweep_every: Duration,
     pub counters: Counters,
+    pub events: EventRecorder,
     /// The current settings of the node: `borrow()` reads them, and `subscribe()` follows reloads.
     pub settings: watch::Sender<CoreSettings>,
 }

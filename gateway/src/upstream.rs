@@ -590,7 +590,7 @@ fn changes(request: &Request) -> bool {
         Request::Profile(request) => request.writes(),
         Request::Notify(request) => request.writes(),
         Request::Devices(request) => request.operation != cluster::DeviceOperation::List,
-        Request::Limits(_) | Request::Push(_) => false,
+        Request::Limits(_) | Request::Push(_) | Request::Events(_) => false,
         Request::Meta(_) | Request::Channel { .. } | Request::Node(_) | Request::Erasure(_) => false,
     }
 }

@@ -18,6 +18,7 @@ mod delivery;
 mod devices;
 mod digest;
 mod erasure;
+pub mod events;
 mod fence;
 mod grant;
 mod group_changes;

@@ -134,6 +134,7 @@ async fn run_core(
     hangups: &mut Hangups,
 ) -> Result<Option<PathBuf>, Failure> {
     let (file, sources, providers) = preflight::core(args, &Text::read(&args.config)?)?;
+    let (webhook_policy, webhook_transport) = file.webhooks.load(&sources)?;
     let ports = Ports::of_core(own(&file)?).await?;
     ports.check()?;
     new_ca::check_core(&file).await?;
@@ -158,6 +159,7 @@ async fn run_core(
         .await
         .map_err(naming_path)?;
     let push = push::Running::start(&node, providers).await?;
+    let webhooks = super::webhooks::Worker::start(node.back_ends(), webhook_transport);
     let me = own(&file)?;
     let text = |address: &Option<super::host_port::HostPort>| address.as_ref().map(ToString::to_string);
     node.publish_addresses(text(&me.observe), text(&me.server_api));
@@ -171,7 +173,7 @@ async fn run_core(
     };
     let back_ends = port.map(|(port, certificate)| {
         node.certificates().begin(server_api::CERTIFICATE, certificate);
-        server_api::serve(port, node.back_ends())
+        server_api::serve(port, node.back_ends(), webhook_policy)
     });
     let (mut damage, mut stale) = (None, None);
     tokio::select! {
@@ -184,7 +186,7 @@ async fn run_core(
         never = reload::keep(hangups, running) => match never {},
     }
     tokio::select! {
-        () = drain_core(&node, push, back_ends, args.drain()) => {}
+        () = drain_core(&node, push, webhooks, back_ends, args.drain()) => {}
         () = signals.next() => stale = None,
     }
     match damage {
@@ -201,14 +203,14 @@ async fn run_core(
 async fn drain_core(
     node: &CoreNode,
     push: Option<push::Running>,
+    webhooks: super::webhooks::Worker,
     back_ends: Option<server_api::Serving>,
     timeout: Duration,
 ) {
-    // First, while the node still leads the shards that store its progress.
+    // First, while the node still leads the shards that store their progress.
     let began = Instant::now();
-    if let Some(push) = push {
-        push.stop().await;
-    }
+    let push = futures_util::future::OptionFuture::from(push.map(push::Running::stop));
+    tokio::join!(push, webhooks.stop());
     let timeout = timeout.saturating_sub(began.elapsed());
     // Concurrently: the node still answers the requests in flight, and a slow one delays nothing.
     let served = async {

@@ -12,6 +12,7 @@ use futures_util::future::BoxFuture;
 use throng_core::BackEnds;
 use throng_protocol::cluster::{Answer, Refusal, Request};
 use throng_protocol::ids::{AppId, GroupId, ShardId};
+use throng_server_api::webhooks::UrlPolicy;
 use throng_server_api::{Cluster, Key};
 use throng_transport::tcp::{TcpPort, TcpTls};
 use throng_transport::{BindError, Certificate};
@@ -47,7 +48,7 @@ pub fn new_key(app: &str, kid: &str) -> Result<Key, Failure> {
 
 /// What answers requests of back ends.
 #[derive(Debug)]
-struct OfNode(BackEnds);
+struct OfNode(BackEnds, UrlPolicy);
 
 impl Cluster for OfNode {
     fn ask(&self, request: Request) -> BoxFuture<'_, Answer> {
@@ -60,6 +61,10 @@ impl Cluster for OfNode {
 
     fn admit_call(&self, app: &AppId, group: Option<&GroupId>) -> Result<(), Refusal> {
         self.0.admit_call(app, group)
+    }
+
+    fn webhook_policy(&self) -> UrlPolicy {
+        self.1.clone()
     }
 }
 
@@ -107,9 +112,9 @@ pub async fn listen(
 }
 
 /// Serves back ends at a port.
-pub fn serve(port: TcpPort, back_ends: BackEnds) -> Serving {
+pub fn serve(port: TcpPort, back_ends: BackEnds, webhook_policy: UrlPolicy) -> Serving {
     let stop = CancellationToken::new();
-    let cluster = Arc::new(OfNode(back_ends));
+    let cluster = Arc::new(OfNode(back_ends, webhook_policy));
     let task = tokio::spawn(throng_server_api::serve(port, cluster, stop.clone()));
     Serving { stop, task }
 }

@@ -536,7 +536,9 @@ fn plans(held: &LockedFolder, tls: &Path, args: &UpArgs, push: &Push) -> Result<
             settings: Default::default(),
             nodes: nodes.clone(),
             push: push.section.clone(),
+            webhooks: Default::default(),
         };
+        file.webhooks.allow_loopback = true;
         (file.settings.planes, file.settings.pool) = layout.topology.role(index, nodes.len());
         // A cluster starts with every shard on every node.
         file.settings.shards.replicas = nodes.len();

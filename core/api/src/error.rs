@@ -178,27 +178,29 @@ fn status(code: Code) -> StatusCode {
     }
 }
 
+impl From<ApiError> for ErrorDetail {
+    fn from(
+        ApiError {
+            code, text, limit, ..
+        }: ApiError,
+    ) -> Self {
+        Self {
+            code: code.number(),
+            name: code.name().to_owned(),
+            text,
+            retryable: code.class() != Class::Fatal,
+            scope: limit.map(|(exceeded, _)| exceeded.scope.name()),
+            kind: limit.map(|(exceeded, _)| exceeded.kind.name()),
+            retry_after_ms: limit.map(|(_, wait_ms)| wait_ms),
+        }
+    }
+}
+
 impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
-        let Self {
-            status,
-            code,
-            text,
-            limit,
-        } = self;
-        let retry_after_ms = limit.map(|(_, wait_ms)| wait_ms);
-        let retryable = code.class() != Class::Fatal;
-        let body = Json(ErrorBody {
-            error: ErrorDetail {
-                code: code.number(),
-                name: code.name().to_owned(),
-                text,
-                retryable,
-                scope: limit.map(|(exceeded, _)| exceeded.scope.name()),
-                kind: limit.map(|(exceeded, _)| exceeded.kind.name()),
-                retry_after_ms,
-            },
-        });
+        let (status, error) = (self.status, ErrorDetail::from(self));
+        let (retryable, retry_after_ms) = (error.retryable, error.retry_after_ms);
+        let body = Json(ErrorBody { error });
         match status {
             StatusCode::UNAUTHORIZED => {
                 (status, [(header::WWW_AUTHENTICATE, "Bearer")], body).into_response()

@@ -9,7 +9,7 @@
 //! generated from the handlers and served at `/openapi.json`.
 //!
 //! This crate is stateless except for a one-second cache of API keys, and does not route to shards or
-//! leaders.
+//! leaders. It also has the [worker](webhooks::deliver) that sends events to webhooks, whose progress the cluster stores.
 
 #![expect(unused_qualifications, reason = "utoipa's macro writes them")]
 
@@ -29,6 +29,7 @@ mod devices;
 mod direct;
 mod erasure;
 mod error;
+pub mod events;
 mod fields;
 mod found;
 mod groups;
@@ -65,6 +66,7 @@ pub mod token;
 mod unread;
 mod user_groups;
 mod users;
+pub mod webhooks;
 
 use std::fmt;
 use std::sync::Arc;
@@ -103,6 +105,11 @@ pub trait Cluster: fmt::Debug + Send + Sync + 'static {
     /// Whether a shard is known to have an outage, as opposed to an election.
     fn is_down(&self, _shard: ShardId) -> bool {
         false
+    }
+
+    /// The URLs that the operator allows for webhooks. By default, only public ones.
+    fn webhook_policy(&self) -> webhooks::UrlPolicy {
+        webhooks::UrlPolicy::default()
     }
 }
 
@@ -186,6 +193,7 @@ pub fn router(cluster: Arc<dyn Cluster>) -> Router {
         .merge(presence::routes())
         .merge(device_routes())
         .merge(push::routes())
+        .merge(events::routes().merge(webhooks::routes()))
         .routes(routes!(openapi::read_document))
         .split_for_parts();
     let parameters = Arc::new(KnownParameters::of(&document));

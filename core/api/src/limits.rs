@@ -74,3 +74,48 @@ pub const PRESENCE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The smallest number accepted as Unix milliseconds, in 2001. A smaller one is probably in seconds.
 pub const UNIX_MS_MIN: u64 = 1_000_000_000_000;
+
+/// The longest long poll of events; it is below the idle timeout of common proxies.
+pub const EVENTS_WAIT_MAX: Duration = Duration::from_secs(30);
+
+/// Events in a webhook request, and by default in a page.
+pub const EVENTS_BATCH_MAX: u32 = 100;
+
+/// The size of the events of one page or webhook request, with room for the envelope in 1 MiB.
+pub const EVENTS_BYTES_MAX: usize = 1024 * 1024 - 1024;
+
+/// How long a read of events waits for a shard before it counts as missing: longer than an election.
+pub const EVENTS_SHARD_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The first pause between two polls of idle shards. It doubles.
+pub const EVENTS_POLL_MIN: Duration = Duration::from_millis(25);
+
+/// The longest such pause, which is the latency of the first event after a silence.
+pub const EVENTS_POLL_MAX: Duration = Duration::from_millis(500);
+
+/// How long enabling events waits for the leaders of all shards to apply the setting. They usually take one heartbeat.
+pub const EVENTS_ENABLE_WAIT: Duration = Duration::from_secs(10);
+
+/// The groups in one filter; every poll carries them.
+pub const FILTER_GROUPS_MAX: usize = 100;
+
+/// The length of a webhook's URL, which common servers and proxies accept.
+pub const WEBHOOK_URL_BYTES_MAX: usize = 2_048;
+
+/// How long a receiver may take to respond. Standard Webhooks recommends 15 to 30 s.
+pub const WEBHOOK_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The pause after a webhook's first failure. It doubles.
+pub const WEBHOOK_BACKOFF_MIN: Duration = Duration::from_secs(1);
+
+/// The longest pause between two attempts, also with `Retry-After`.
+pub const WEBHOOK_BACKOFF_MAX: Duration = Duration::from_secs(300);
+
+/// How often a node looks for webhooks to start or stop. It reads only its own replicas.
+pub const WEBHOOK_DISCOVERY_INTERVAL: Duration = Duration::from_millis(500);
+
+/// How long the previous secret signs after a rotation by default: time to deploy the new one.
+pub const ROTATION_OVERLAP_S: u64 = 24 * 3_600;
+
+/// The longest overlap of two secrets.
+pub const ROTATION_OVERLAP_S_MAX: u64 = 30 * 24 * 3_600;

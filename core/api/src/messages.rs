@@ -108,16 +108,18 @@ pub struct Message {
     at_ms: u64,
     /// The sender; null for the app.
     sender: Option<String>,
+    /// The sender's user number, by which the event `user.erased` names a user; null for the app.
+    sender_number: Option<u64>,
     /// The id by which the sender's retries are deduplicated.
     client_message_id: String,
     /// The body, if it is text. For a change, the current body of its message.
-    text: Option<String>,
+    pub(crate) text: Option<String>,
     /// The body in base64.
     body: String,
 }
 
 impl Message {
-    fn new(epoch: Epoch, entry: Entry) -> Self {
+    pub(crate) fn new(epoch: Epoch, entry: Entry) -> Self {
         Self {
             place: changes::place(epoch, entry.seq),
             seq: entry.seq.0,
@@ -135,6 +137,7 @@ impl Message {
             ts: entry.ts.0.to_string(),
             at_ms: entry.ts.0 >> 16,
             sender: (entry.sender_number != UserNumber(0)).then(|| entry.sender.to_string()),
+            sender_number: Some(entry.sender_number.0).filter(|number| *number != 0),
             client_message_id: entry.client_message_id.to_string(),
             text: std::str::from_utf8(&entry.body).ok().map(str::to_owned),
             body: STANDARD.encode(&entry.body),

@@ -10,7 +10,7 @@ use utoipa::openapi::{ContentBuilder, OpenApi as Document, PathItem, Ref, Respon
 use utoipa::{Modify, OpenApi, PartialSchema as _, ToSchema as _};
 
 use crate::error::{ErrorBody, ErrorDetail};
-use crate::{Api, call_limit, parameters};
+use crate::{Api, call_limit, parameters, webhooks};
 
 #[derive(OpenApi)]
 #[openapi(
@@ -36,6 +36,8 @@ use crate::{Api, call_limit, parameters};
         (name = "rate limits", description = "Rate limits of groups, channels and users; slow mode"),
         (name = "delivery", description = "Delivery policies of groups and channels"),
         (name = "presence", description = "Online status of users, and its visibility in groups"),
+        (name = "events", description = "The stream of an app's events"),
+        (name = "webhooks", description = "Endpoints that receive the stream of events"),
         (name = "settings", description = "Settings of the app"),
         (name = "api", description = "This document"),
     ),
@@ -87,7 +89,23 @@ pub fn rendered(mut document: Document) -> Bytes {
             with_any(operation, !call_limit::is_exempt(&method, route));
         }
     }
-    serde_json::to_vec_pretty(&document).unwrap_or_default().into()
+    let schemas = &mut document.components.get_or_insert_default().schemas;
+    schemas.insert(
+        webhooks::Payload::name().into_owned(),
+        webhooks::Payload::schema(),
+    );
+    let webhooks = webhooks::documented_request();
+    serde_json::to_vec_pretty(&WithWebhooks { document, webhooks })
+        .unwrap_or_default()
+        .into()
+}
+
+/// utoipa lacks the `webhooks` section of OpenAPI 3.1.
+#[derive(serde::Serialize)]
+struct WithWebhooks {
+    #[serde(flatten)]
+    document: Document,
+    webhooks: serde_json::Value,
 }
 
 /// Get the OpenAPI document

@@ -21,8 +21,8 @@ use tokio_util::task::TaskTracker;
 
 use crate::error::ApiError;
 use crate::limits::{
-    BUFFER_BYTES, CONNECTIONS_MAX, GOODBYE, HANDSHAKE_TIMEOUT, HEAD_TIMEOUT, REQUEST_TIMEOUT, RETRY_AFTER_S,
-    WRITE_TIMEOUT,
+    BUFFER_BYTES, CONNECTIONS_MAX, EVENTS_WAIT_MAX, GOODBYE, HANDSHAKE_TIMEOUT, HEAD_TIMEOUT,
+    REQUEST_TIMEOUT, RETRY_AFTER_S, WRITE_TIMEOUT,
 };
 use crate::patient::Patient;
 use crate::unread::Unread;
@@ -123,7 +123,11 @@ async fn finished(handshake: TcpHandshake) -> io::Result<Option<TcpLink>> {
 
 /// Applies the request timeout, which covers both the cluster and a slow body.
 async fn in_time(request: Request, next: Next) -> Response {
-    match timeout(REQUEST_TIMEOUT, next.run(request)).await {
+    let long_poll = match request.uri().path() {
+        "/v1/events" => EVENTS_WAIT_MAX,
+        _ => Duration::ZERO,
+    };
+    match timeout(REQUEST_TIMEOUT + long_poll, next.run(request)).await {
         Ok(response) => response,
         Err(_) => ApiError::too_slow().into_response(),
     }

@@ -8,6 +8,7 @@ use utoipa::ToSchema;
 
 use crate::caller::Caller;
 use crate::error::{ApiError, ErrorBody};
+use crate::events::Reader;
 use crate::input::{Input, clearable};
 use crate::notifications::NotificationLevel;
 use crate::profiles::execute;
@@ -24,6 +25,8 @@ pub struct Settings {
     notification_level: Option<NotificationLevel>,
     /// Whether clients may open direct chats.
     direct_chats: bool,
+    /// Whether events are recorded for `GET /v1/events` and webhooks.
+    events: bool,
 }
 
 /// An update of the settings. An omitted field is kept; `null` restores its default.
@@ -42,6 +45,9 @@ pub struct SettingsPatch {
     /// Whether clients may open direct chats; default `false`.
     #[serde(default, deserialize_with = "clearable")]
     direct_chats: Option<bool>,
+    /// Whether events are recorded for `GET /v1/events` and webhooks; default `false`. Changes from before are not recorded.
+    #[serde(default, deserialize_with = "clearable")]
+    events: Option<bool>,
 }
 
 /// Get the settings of the app
@@ -81,8 +87,14 @@ pub async fn update_settings(
         clients_set_titles: patch.clients_set_titles,
         notification_level: patch.notification_level.map(|level| level.map(|level| level.0)),
         direct_chats: patch.direct_chats,
+        events: patch.events,
     };
-    settings(&api, ProfileRequest::SetSettings { app, update }).await
+    let reader = Reader::new(api.cluster.clone(), app.clone());
+    let settings = settings(&api, ProfileRequest::SetSettings { app, update }).await?;
+    if let Some(is_on) = patch.events {
+        reader.await_recording(is_on).await?;
+    }
+    Ok(settings)
 }
 
 async fn settings(api: &Api, request: ProfileRequest) -> Result<Json<Settings>, ApiError> {
@@ -92,6 +104,7 @@ async fn settings(api: &Api, request: ProfileRequest) -> Result<Json<Settings>, 
             clients_set_titles: settings.clients_set_titles,
             notification_level: settings.notification_level.map(NotificationLevel),
             direct_chats: settings.direct_chats,
+            events: settings.events,
         })),
         other => Err(unexpected(&Reply::Profile(other))),
     }

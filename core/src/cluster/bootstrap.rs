@@ -85,6 +85,8 @@ fn refresh(cluster: &Cluster, meta: &Replica) -> bool {
     let Ok(Some(state)) = meta.read(ClusterState::read) else {
         return false;
     };
+    // A failed read has stopped the replica.
+    let _ = meta.read(|view| cluster.shards.context().events.load(view));
     cluster.identity.follow(&state);
     cluster.peers.follow(&state.map);
     if cluster.metadata.set(state) {

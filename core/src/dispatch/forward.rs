@@ -71,6 +71,11 @@ pub(crate) async fn for_back_end(ctx: &Context, request: &Request) -> Answer {
             .await
             .map(Reply::Users);
     }
+    if matches!(request, Request::Events(request) if super::events::is_local(request)) {
+        return dispatch::answer(ctx, PeerId::Core(ctx.cluster.id()), request.clone())
+            .boxed()
+            .await;
+    }
     call_for_back_end(ctx, shard_for(ctx, request)?, request).await
 }
 
@@ -115,6 +120,7 @@ fn shard_for(ctx: &Context, request: &Request) -> Result<ShardId, Refusal> {
             .shard_of(PlacementKey::Session(&request.app, &request.user))
             .or(Ok(META_SHARD)),
         Request::Push(request) => super::push::route(ctx, request),
+        Request::Events(request) => super::events::route(ctx, request),
         Request::Limits(_) => super::rate_limits::route(ctx),
         Request::Meta(_) | Request::User(_) | Request::Node(_) => {
             let text = "not a request of an app's back end";

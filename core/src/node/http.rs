@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cluster::traffic::PeerTraffic;
 use crate::dispatch::Context;
+use crate::dispatch::events::led_webhooks;
 use crate::dispatch::push::workers::unserved_shards;
 use crate::node::metrics::{self, Metrics};
 use crate::node::readiness::Readiness;
@@ -92,6 +93,7 @@ async fn metrics(State(monitored): State<Arc<Monitored>>) -> Response {
     metrics.observe_traffic(&traffic.paths(cluster));
     cluster.rate_limits.observe();
     metrics.observe_unserved_push(unserved_shards(ctx));
+    metrics.webhooks.observe(&led_webhooks(ctx), cluster.now_ms());
     metrics.observe_level(cluster.level());
     metrics.observe_readiness(&Readiness::of(cluster));
     match metrics::render(registry, &push_metrics(ctx).await) {

@@ -4,6 +4,7 @@
 mod certificates;
 mod storage;
 mod traffic;
+mod webhooks;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -26,6 +27,7 @@ use crate::shard::replica::ReplicaGauges;
 use certificates::Certificates;
 use storage::StorageMetrics;
 use traffic::TrafficMetrics;
+use webhooks::WebhookMetrics;
 
 /// All metrics of a node: the shared counters, and gauges that are sampled at each scrape.
 #[derive(Debug, Default)]
@@ -40,6 +42,7 @@ pub(super) struct Metrics {
     traffic: TrafficMetrics,
     store: StoreCounts,
     pub storage: StorageMetrics,
+    pub webhooks: WebhookMetrics,
     /// The replicas of the last scrape.
     exported_shards: parking_lot::Mutex<BTreeSet<ShardId>>,
     halted: Gauge,
@@ -197,6 +200,7 @@ impl Metrics {
         self.register_replicas(&mut registry);
         self.register_faults(&mut registry);
         self.storage.register(&mut registry);
+        self.webhooks.register(&mut registry);
         self.traffic.register(&mut registry);
         self.certificates.register(&mut registry);
         registry

@@ -66,6 +66,7 @@ pub(super) async fn start(
     let context = ShardContext {
         node: config.id,
         timing: config.shard_timing(),
+        events: crate::shard::EventRecorder::new(Arc::clone(&parts.clock)),
         clock: parts.clock,
         sweep_every: parts.sweep_every,
         counters: Counters::default(),
@@ -206,7 +207,10 @@ async fn open_meta(
 ) -> Result<(Opened, Option<ClusterState>), CoreError> {
     let meta = shards.open(META_SHARD, Plane::Meta).await;
     let meta = meta.map_err(|error| start_error(config, META_SHARD, error))?;
-    let stored = meta.reader().read(|view, _| ClusterState::read(view));
+    let stored = meta.reader().read(|view, _| {
+        shards.context().events.load(view)?;
+        ClusterState::read(view)
+    });
     let stored = stored.map_err(|error| shard_error(META_SHARD, &error))?;
     Ok((meta, stored))
 }

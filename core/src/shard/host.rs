@@ -307,6 +307,7 @@ impl ShardHost {
             reader,
             opened.observed,
             self.context.counters.clone(),
+            self.context.events.clone(),
         );
         let hosted = Hosted {
             replica: Arc::new(replica),

@@ -1,5 +1,6 @@
 //! Incremental purge of deleted data that is too large for one command, run by the shard's leader. The same steps backfill the
-//! by-user index of memberships that predate level 2. On a session shard, they remove the expired tombstones of inboxes.
+//! by-user index of memberships that predate level 2. On a session shard, they remove the expired tombstones of inboxes; on the others, also
+//! expired events.
 //!
 //! The remaining work is replicated state, so any later leader resumes where this one stopped. A step that is proposed twice
 //! removes the next records.
@@ -11,8 +12,8 @@ use throng_state::command::{Command, InboxCommand, ManagementCommand, MessageCom
 use throng_state::{ApplyError, Reply as StateReply, View, query};
 use tokio::time::sleep;
 
-use super::ShardContext;
 use super::leader_task::while_leading;
+use super::{ShardContext, events};
 use crate::limits::PURGE_PAUSE;
 use crate::shard::replica::Replica;
 
@@ -24,7 +25,7 @@ pub(super) async fn run(context: Arc<ShardContext>, replica: Arc<Replica>) {
 /// Purges in steps, and polls for more work when none is left. Returns only if the replica has failed.
 async fn lead(context: &ShardContext, replica: &Replica) {
     loop {
-        let Ok(next) = replica.read(|view| next_step(view, replica.plane(), context.clock.now_ms())) else {
+        let Ok(next) = replica.read(|view| next_step(context, view, replica.plane())) else {
             return;
         };
         if let Some(command) = next
@@ -39,14 +40,15 @@ async fn lead(context: &ShardContext, replica: &Replica) {
 }
 
 /// The command of the next step, if there is work.
-fn next_step(view: &dyn View, plane: Plane, now_ms: u64) -> Result<Option<Command>, ApplyError> {
+fn next_step(context: &ShardContext, view: &dyn View, plane: Plane) -> Result<Option<Command>, ApplyError> {
+    let now_ms = context.clock.now_ms();
     Ok(match plane {
         Plane::Session => {
             let is_due = query::inbox_expiry_ms(view)?.is_some_and(|due_ms| due_ms <= now_ms);
             let expire = InboxCommand::Expire { proposed_ms: now_ms };
             is_due.then_some(Command::Session(SessionCommand::Inbox(expire)))
         }
-        _ if !query::is_doomed(view, plane)? => None,
+        _ if !query::is_doomed(view, plane)? => events::next_trim(context, view)?,
         Plane::Message => Some(Command::Message(MessageCommand::Purge)),
         _ => Some(Command::Management(ManagementCommand::Purge)),
     })

@@ -151,6 +151,7 @@ pub(super) fn flow_of(command: &Command) -> Option<Flow> {
             | SessionCommand::Keep { app, .. },
         ) => Some(Flow::app(app)),
         Command::Session(SessionCommand::ChangeNotifySettings(change)) => Some(Flow::app(&change.app)),
+        Command::Events(throng_state::command::EventsCommand::Webhook { app, .. }) => Some(Flow::app(app)),
         _ => None,
     }
 }

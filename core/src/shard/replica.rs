@@ -19,6 +19,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::crowd::Source;
 use super::diffusion::{JournalSignals, has_journal};
+use super::events::EventRecorder;
 use super::inbox_updates::InboxUpdates;
 use super::observer::Observed;
 use super::queues::{Queues, flow_of};
@@ -80,6 +81,7 @@ pub(crate) struct Replica {
     observed: Observed,
     queues: Queues,
     counters: Counters,
+    events: EventRecorder,
     leasing: Mutex<()>,
     /// Whether the shard is known to have the newest level.
     newest: AtomicBool,
@@ -98,6 +100,7 @@ impl Replica {
         reader: StateReader,
         observed: Observed,
         counters: Counters,
+        events: EventRecorder,
     ) -> Self {
         Self {
             queues: Queues::new(info.id, counters.clone()),
@@ -106,6 +109,7 @@ impl Replica {
             reader,
             observed,
             counters,
+            events,
             leasing: Mutex::new(()),
             newest: AtomicBool::new(false),
             is_transfer_only: AtomicBool::new(false),
@@ -201,8 +205,12 @@ impl Replica {
             );
             return Err(refused(Code::Unavailable, text));
         }
+        let marked = level
+            .records_events()
+            .then(|| self.events.mark(command))
+            .flatten();
         Ok(Encoded {
-            bytes: command.encode(level),
+            bytes: marked.as_ref().unwrap_or(command).encode(level),
             flow: flow_of(command),
             source: match command {
                 Command::Message(MessageCommand::Append(message)) => {

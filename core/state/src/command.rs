@@ -5,6 +5,7 @@
 //! every other check runs in `apply`.
 
 mod capped;
+mod events;
 mod inbox;
 mod notifications;
 mod push;
@@ -28,6 +29,7 @@ use throng_protocol::model::{
 use throng_protocol::placement::{ClusterMap, Placement};
 
 pub use capped::{CappedChange, CappedCommand};
+pub use events::{Cause, EventsCommand, RecordEvents};
 pub use inbox::{InboxCommand, InboxKey};
 pub use notifications::{ChangeNotifySettings, SetNotifyDefault};
 pub use push::{AppPushChange, PushCommand};
@@ -59,13 +61,15 @@ pub enum Command {
     Digest,
     /// To any shard but meta: a step of a user erasure.
     Erase(crate::erasure::Step),
+    /// About events and webhooks.
+    Events(EventsCommand),
 }
 
 impl Command {
     /// The level that introduced the command. It is proposed only from that level on.
     pub fn since(&self) -> Level {
         match self {
-            Self::Erase(_) | Self::Meta(MetaCommand::Erasure(_)) => Level::THIRD,
+            Self::Erase(_) | Self::Events(_) | Self::Meta(MetaCommand::Erasure(_)) => Level::THIRD,
             Self::Raise { level } => {
                 Level::new((*level).max(Level::SECOND.number())).unwrap_or(Level::NEWEST)
             }

@@ -175,6 +175,10 @@ records! {
     InboxPurgedRecord: THIRD 1;
     InboxExpiryRecord: THIRD 1;
     InboxWatermarksRecord: THIRD 1;
+    EventRecord: THIRD 1;
+    EventsTrimmedRecord: THIRD 1;
+    ClosedLogRecord: THIRD 1;
+    WebhookRecord: THIRD 1;
 }
 
 #[cfg(test)]

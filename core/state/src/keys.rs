@@ -111,6 +111,10 @@
 //! | 0xa2 | session    | user number u64              | `InboxPurgedRecord`     | the highest purged version of an inbox |
 //! | 0xa3 | session    | log index u64                | `InboxExpiryRecord`     | inbox tombstones queued for purging |
 //! | 0xa4 | session    |                              | `InboxWatermarksRecord` | the last batch of references from each message shard |
+//! | 0xb0 | management, message | stream u64, log index u64 | `EventRecord`    | references of events |
+//! | 0xb1 | management, message | stream u64          | `EventsTrimmedRecord`   | the low watermarks of event streams |
+//! | 0xb2 | message    | channel u64                  | `ClosedLogRecord`       | names of deleted channels whose events wait |
+//! | 0xb3 | management | app, name                    | `WebhookRecord`         | webhooks |
 //! | 0xe0 | not meta   | user number u64              | `ErasedRecord`          | tombstones of erased users |
 //! | 0xf0 | any        |                              | `LevelRecord`           | the shard's cluster version, if above 1 |
 
@@ -118,6 +122,7 @@ mod deletion;
 mod devices;
 mod diffusion;
 mod erasure;
+mod events;
 mod inbox;
 mod management;
 mod message;
@@ -136,10 +141,13 @@ use throng_protocol::ids::{
     UserGroupId, UserId, UserNumber,
 };
 
+use crate::events::Stream;
+
 pub use deletion::*;
 pub use devices::*;
 pub use diffusion::*;
 pub use erasure::*;
+pub use events::*;
 pub use inbox::*;
 pub use management::*;
 pub use message::*;

@@ -11,6 +11,7 @@ pub mod devices;
 pub mod digest;
 pub mod effect;
 pub mod erasure;
+pub mod events;
 pub mod format;
 pub mod keys;
 mod level;
@@ -115,6 +116,15 @@ pub fn apply_within(
         }
         (Plane::Management | Plane::Message | Plane::Session, Command::Erase(step)) => {
             erasure::apply(view, index, bounds, plane, step, &mut effects)
+        }
+        (_, Command::Events(command)) if events::is_valid_on(plane, command) => {
+            let at = message::At {
+                view,
+                index,
+                bounds,
+                level,
+            };
+            events::apply(&at, plane, command, &mut effects)
         }
         // Refusing would be a decision that a build with more commands takes differently.
         _ => {

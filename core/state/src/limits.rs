@@ -293,3 +293,18 @@ pub const PUSH_RECIPIENTS_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// Journal records that one batch of references reads, or one command trims. `apply` waits meanwhile.
 pub const JOURNAL_SCAN_MAX: usize = 512;
+
+/// Event records fetched by one scan. One holds at most 500 names, 37 KB.
+pub const EVENT_SCAN_RECORDS: usize = 32;
+
+/// Events that one read examines, which bounds the cost of a selective filter to a few milliseconds.
+pub const EVENTS_EXAMINED_MAX: usize = 2_000;
+
+/// Size of a page of events, unless its only event is larger. Either fits into a frame.
+pub const EVENT_PAGE_BYTES_TARGET: usize = 128 * 1024;
+
+/// Records that one trim removes. At 40 steps a second, a shard trims faster than it can append.
+pub const EVENT_TRIM_WRITES_MAX: usize = 2_000;
+
+/// Bytes that one trim decodes.
+pub const EVENT_TRIM_BYTES_MAX: usize = 256 * 1024;

@@ -29,7 +29,7 @@ use self::incarnation::{ClockError, HighWater, Incarnation};
 use self::rosters::Rosters;
 use self::tokens::Tokens;
 use crate::codec::DecodeError;
-use crate::command::{ClusterKey, MessageCommand};
+use crate::command::{Cause, ClusterKey, EventsCommand, MessageCommand};
 use crate::effect::Effects;
 use crate::outbox::Delivery;
 use crate::record::{
@@ -217,6 +217,9 @@ impl Remains {
         let sent = match Command::decode(command)? {
             Command::Message(MessageCommand::Append(message)) => message.proposed_ms,
             Command::Message(MessageCommand::Change(change)) => change.proposed_ms,
+            Command::Events(EventsCommand::Record(record)) if matches!(record.cause, Cause::Message(_)) => {
+                record.proposed_ms
+            }
             _ => 0,
         };
         self.newest_ms = self.newest_ms.max(sent);

@@ -161,6 +161,8 @@ pub enum Reply {
     },
     /// To `NextGeneration`.
     Generation(u64),
+    /// To `Webhook`: the webhook afterwards, if it exists.
+    Webhook(Option<Box<throng_protocol::cluster::events::Webhook>>),
 }
 
 impl Reply {

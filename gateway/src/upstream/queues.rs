@@ -108,7 +108,7 @@ pub(super) fn flow_of(request: &Request) -> Option<Flow> {
             NotifyRequest::AppDefaults { .. } => None,
         },
         Request::Devices(request) => Some(Flow::app(&request.app)),
-        Request::Push(_) => None,
+        Request::Push(_) | Request::Events(_) => None,
         Request::Shard { request, .. } => shard_flow(request),
         Request::Channel { request, .. } => match request {
             ChannelRequest::Page { grant, .. }

@@ -102,6 +102,8 @@ pub struct AppSettings {
     pub notification_level: Option<NotifyLevel>,
     /// Whether clients may open direct chats.
     pub direct_chats: bool,
+    /// Whether shards record [events](super::events).
+    pub events: bool,
 }
 
 /// A partial update of [`AppSettings`]: `None` keeps a setting.
@@ -115,6 +117,8 @@ pub struct AppSettingsUpdate {
     pub notification_level: Option<Option<NotifyLevel>>,
     /// See [`AppSettings::direct_chats`].
     pub direct_chats: Option<bool>,
+    /// See [`AppSettings::events`].
+    pub events: Option<bool>,
 }
 
 impl AppSettingsUpdate {
@@ -125,6 +129,7 @@ impl AppSettingsUpdate {
             clients_set_titles: self.clients_set_titles.unwrap_or(old.clients_set_titles),
             notification_level: self.notification_level.unwrap_or(old.notification_level),
             direct_chats: self.direct_chats.unwrap_or(old.direct_chats),
+            events: self.events.unwrap_or(old.events),
         }
     }
 }

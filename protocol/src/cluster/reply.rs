@@ -321,6 +321,8 @@ pub enum Reply {
     },
     /// To `Blocks`: the blocked users, ascending by number.
     Blocks(Vec<(UserNumber, crate::ids::UserId)>),
+    /// The reply to a request about events.
+    Events(Box<super::events::EventsReply>),
 }
 
 /// Most channels that [`Reply::Fenced`] names: enough for a person to read, and bounded.

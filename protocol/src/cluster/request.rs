@@ -71,6 +71,8 @@ pub enum Request {
     Devices(Box<super::DeviceRequest>),
     /// About offline push.
     Push(Box<super::push::PushRequest>),
+    /// About events and webhooks.
+    Events(Box<super::events::EventsRequest>),
 }
 
 /// What is asked of the meta shard: the cluster's map, apps and their keys.

@@ -100,14 +100,13 @@ impl Request {
             | Self::Notify(_)
             | Self::Devices(_)
             | Self::User(super::UserRequest::Numbers { .. })
+            | Self::Events(_)
             | Self::Push(_) => Some(THIRD_LEVEL_SINCE),
             Self::Group {
-                request: super::GroupRequest::ListMembers { .. } | super::GroupRequest::Departed { .. },
-                ..
-            } => Some(THIRD_LEVEL_SINCE),
-            Self::Group {
                 request:
-                    super::GroupRequest::Delivery { .. }
+                    super::GroupRequest::ListMembers { .. }
+                    | super::GroupRequest::Departed { .. }
+                    | super::GroupRequest::Delivery { .. }
                     | super::GroupRequest::SetDelivery { .. }
                     | super::GroupRequest::SetPresence { .. }
                     | super::GroupRequest::Capped(_)

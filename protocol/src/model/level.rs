@@ -180,6 +180,12 @@ impl Level {
         self.0 >= Self::THIRD.0
     }
 
+    /// Whether shards record events and store webhooks.
+    #[inline]
+    pub fn records_events(self) -> bool {
+        self.0 >= Self::THIRD.0
+    }
+
     /// Whether the meta shard stores rate limits.
     #[inline]
     pub fn stores_rate_limits(self) -> bool {

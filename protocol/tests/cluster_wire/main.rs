@@ -6,6 +6,7 @@
 #![expect(clippy::unwrap_used, reason = "tests fail by panicking")]
 
 mod capped;
+mod event_stream;
 mod events;
 mod exercise;
 mod inbox;
@@ -64,6 +65,7 @@ fn every_message_matches_its_golden_bytes() {
         shards::add(&mut samples);
         inbox::add(&mut samples);
         events::add(&mut samples);
+        event_stream::add(&mut samples);
         let (encoded, requests) = samples.finish();
         let mut now: BTreeMap<_, _> = encoded
             .into_iter()

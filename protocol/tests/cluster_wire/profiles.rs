@@ -11,6 +11,7 @@ const SETTINGS: AppSettingsUpdate = AppSettingsUpdate {
     clients_set_titles: Some(false),
     notification_level: Some(Some(NotifyLevel::Named)),
     direct_chats: Some(true),
+    events: Some(true),
 };
 
 pub fn add(samples: &mut Samples) {

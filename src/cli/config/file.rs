@@ -15,6 +15,7 @@ use throng_protocol::settings::{Kind, Reload, Setting, Value};
 use super::push::PushSettings;
 use super::schema::NodeFile;
 use crate::cli::host_port::HostPort;
+use crate::cli::webhooks::WebhookSettings;
 
 settings! {
     /// The file of `throng core`.
@@ -44,6 +45,9 @@ settings! {
         /// Offline push. Without this section, the node sends no pushes. Give all core nodes the same section: the leader of a
         /// group's management shard sends its pushes.
         push: Option<PushSettings> = None => Restart;
+        /// The outgoing requests of webhooks. By default, receivers must be HTTPS servers with public addresses. Use the same values on
+        /// all nodes: the leader of a management shard sends the requests.
+        webhooks: WebhookSettings = WebhookSettings::default();
     }
 }
 

@@ -39,6 +39,7 @@ pub fn core(args: &NodeArgs, text: &Text) -> Result<(CoreFile, Sources, push::Pr
     if own(&file)?.server_api.is_some() {
         public_certificate(&file.tls, TcpTls::load, &sources)?;
     }
+    file.webhooks.load(&sources)?;
     let providers = match &file.push {
         Some(section) => push::load(section, &sources)?,
         None => push::Providers::default(),

@@ -23,6 +23,7 @@ fn check_core(file: &CoreFile, sources: &Sources) -> Result<(), Failure> {
     if let Some(section) = &file.push {
         push::validate(section, sources)?;
     }
+    file.webhooks.validate(sources)?;
     let checked = file.settings.check();
     let checked = checked.and_then(|()| core_config_without_io(file, me).check());
     checked.map_err(|why| match first_word(&why) {
@@ -427,6 +428,36 @@ mod tests {
         let failure =
             validate(CORE.as_str(), large_id.as_bytes(), &Overlay::default()).expect_err("too large");
         assert!(failure.what.contains("`nodes[1].id`"), "{failure}");
+    }
+
+    #[test]
+    fn wrong_settings_of_events_are_refused_without_showing_a_secret() {
+        for (key, value, message) in [
+            (
+                "webhooks.allow_origins",
+                r#"["https://*.example.com"]"#,
+                "a wildcard",
+            ),
+            (
+                "webhooks.allow_origins",
+                r#"["http://a", "http://b/hidden"]"#,
+                "allow_origins[1]",
+            ),
+            ("events.retention_seconds", "259200000", "must be 1 to 7776000"),
+            (
+                "webhooks.proxy",
+                "socks5://user:hidden@proxy",
+                "must start with http://",
+            ),
+        ] {
+            let mut overlay = Overlay::default();
+            overlay.flag(key, value);
+            let failure = validate(CORE.as_str(), CORE.as_bytes(), &overlay).expect_err(value);
+            assert!(
+                failure.what.contains(message) && !failure.to_string().contains("hidden"),
+                "{failure}"
+            );
+        }
     }
 
     #[test]

@@ -99,7 +99,7 @@ fn an_operator_asks_it_without_a_key_at_hand(folder: &Path) {
     };
     let (code, made) = ask(&["PUT", "/v1/groups/village", r#"{"creator": "ann"}"#]);
     assert_eq!((code, &made["creator"]), (Some(0), &Value::from("ann")));
-    let enabled = serde_json::json!({"clients_set_profiles": true, "clients_set_titles": true, "notification_level": null, "direct_chats": true});
+    let enabled = serde_json::json!({"clients_set_profiles": true, "clients_set_titles": true, "notification_level": null, "direct_chats": true, "events": false});
     assert_eq!(ask(&["GET", "/v1/settings"]), (Some(0), enabled), "under `up`");
     let (code, refused) = ask(&["GET", "/v1/groups/nowhere"]);
     assert_eq!(

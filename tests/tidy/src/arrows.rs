@@ -32,7 +32,10 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     // Requests go to whoever carries them out: the binary gives it a core node.
-    ("throng-server-api", &["throng-protocol", "throng-transport"]),
+    (
+        "throng-server-api",
+        &["throng-protocol", "throng-transport", "throng-http"],
+    ),
     // Hosted like the Server API.
     ("throng-push", &["throng-protocol", "throng-http"]),
     // Outgoing HTTP. TLS configurations come from the transport.
@@ -83,6 +86,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
             "throng-state",
             "throng-raft-store",
             "throng-core",
+            "throng-server-api",
             "throng-push",
             "throng-gateway",
             "throng-client",

@@ -46,7 +46,7 @@ const HOMES: &[(&str, &[&str])] = &[
     ("rusqlite", &["throng-client-sqlite"]),
     ("uniffi", &["throng-ffi", "throng-bindgen"]),
     ("foyer", &["throng-gateway"]),
-    ("jiff", &["throng-core"]),
+    ("jiff", &["throng-core", "throng-server-api"]),
     ("object_store", &["throng"]),
     // Backups stream through a client that throng-http builds.
     ("reqwest", &["throng-http", "throng", "throng-conformance"]),

@@ -16,6 +16,7 @@ use throng_protocol::cluster::{
     self, Answer, AppKey, MetaRequest, PeerId, REQUEST_LANE, Refusal, Reply, Request, TokenAlgorithm,
 };
 use throng_protocol::ids::{AppId, GroupId, NodeId, ShardId};
+use throng_server_api::webhooks::UrlPolicy;
 use throng_server_api::{Cluster, Key, router};
 use throng_transport::dev_ca::DevCa;
 use throng_transport::{ClusterEndpoint, ClusterPool, ClusterTls};
@@ -58,6 +59,10 @@ impl Cluster for OfNode {
 
     fn admit_call(&self, app: &AppId, group: Option<&GroupId>) -> Result<(), Refusal> {
         self.back_ends.admit_call(app, group)
+    }
+
+    fn webhook_policy(&self) -> UrlPolicy {
+        UrlPolicy::new(true, Vec::new())
     }
 }
 

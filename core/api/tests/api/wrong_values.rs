@@ -17,6 +17,11 @@ async fn furnished() -> World {
     world
         .done("PUT", "/v1/groups/town/user-groups/staff", Value::Null)
         .await;
+    world.done("PATCH", "/v1/settings", json!({"events": true})).await;
+    // No worker runs here.
+    world
+        .done("PUT", "/v1/webhooks/hook", json!({"url": "http://127.0.0.1:1/"}))
+        .await;
     world
 }
 
@@ -31,6 +36,7 @@ fn path(operation: &Operation, wrong: &str, value: &str) -> String {
         "{device}" => "phone",
         "{scope}" => "user",
         "{role}" => "mod",
+        "{name}" => "hook",
         "{user_group}" => "staff",
         "{message}" => "1-1",
         other => other,
@@ -60,6 +66,9 @@ fn valid_body(operation: &Operation) -> Value {
         "assign_roles" => json!({"roles": []}),
         "put_access" => json!({"private": false}),
         "set_list_updates" => json!({"interval_s": 5}),
+        "put_webhook" => json!({"url": "http://127.0.0.1:1/"}),
+        "seek_webhook" => json!({"since": "now"}),
+        "skip_webhook_event" => json!({"event": "evt_1_1_0"}),
         "set_policy" => json!({"join": "open"}),
         "set_group_notifications"
         | "set_channel_notifications"

@@ -11,8 +11,8 @@ const ERASURE_NOTICE: u8 = 0x1b;
 const REWRITTEN: u8 = 0x5e;
 pub(crate) const ERASED: u8 = 0xe0;
 
-/// The management tables whose keys end with the number of a user who may no longer be a member.
-pub(crate) const SCRUBBED_MANAGEMENT: [u8; 4] = [LEDGER, LISTED, IN_USER_GROUP, BLOCKED_USER];
+/// The management tables whose keys end with the number of a user who may no longer be a member, and the references of events.
+pub(crate) const SCRUBBED_MANAGEMENT: [u8; 5] = [LEDGER, LISTED, IN_USER_GROUP, BLOCKED_USER, EVENT];
 
 /// The message tables that refer to users. Entries come first, because an edit copies the sender's name into a new mention.
 pub(crate) const SCRUBBED_MESSAGE: [u8; 4] = [ENTRY, FENCE, LET_IN, MENTION];

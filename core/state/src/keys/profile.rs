@@ -12,6 +12,14 @@ pub fn app_settings(app: &AppId) -> Key {
     Parts::new(APP_SETTINGS).name(app.as_str()).done()
 }
 
+/// The settings of all apps, as a range.
+pub(crate) fn all_app_settings() -> (Bytes, Bytes) {
+    (
+        Parts::new(APP_SETTINGS).bytes(),
+        Parts::new(APP_SETTINGS + 1).bytes(),
+    )
+}
+
 /// A user's profile. It is keyed by the number, so the next user of the name cannot inherit it.
 pub fn profile(number: UserNumber) -> Key {
     Parts::new(PROFILE).u64(number.0).done()

@@ -13,7 +13,7 @@ use crate::keys::MembershipIndex;
 use crate::outbox::{Quota, RosterChange};
 use crate::outcome::Outcome;
 use crate::record::{GroupRecord, UserRecord, corrupt, read};
-use crate::{View, keys};
+use crate::{View, events, keys};
 
 /// Removes the profiles. The tombstones prevent new ones.
 pub(crate) fn remove_profiles(batch: &mut Batch<'_>, subjects: &[Marked<'_>]) -> Outcome<Option<Bytes>> {
@@ -96,9 +96,12 @@ pub(crate) fn release(batch: &mut Batch<'_>, subjects: &[Marked<'_>]) -> Outcome
     Ok(None)
 }
 
-/// Removes the users' blocks, mutes, kicks and places on access lists, also in groups that they had left.
+/// Removes the users' blocks, mutes, kicks and places on access lists, also in groups that they had left, and their names in events.
 pub(crate) fn scrub(batch: &mut Batch<'_>, subjects: &[Marked<'_>], cursor: &[u8]) -> Outcome<Option<Bytes>> {
-    batch.visit_tables(&keys::SCRUBBED_MANAGEMENT, cursor, |batch, key, _| {
+    batch.visit_tables(&keys::SCRUBBED_MANAGEMENT, cursor, |batch, key, value| {
+        if keys::table(key) == keys::EVENT {
+            return events::scrub(key, value, subjects)?.map_or(Ok(()), |record| batch.put(key, &record));
+        }
         let mut numbers = keys::last_number(key)
             .into_iter()
             .chain(keys::blocking_number(key));

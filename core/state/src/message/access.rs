@@ -150,6 +150,9 @@ fn delete_all(
     for channel in channels {
         delete(at, app, group, *channel, effects)?;
     }
+    if at.level.records_events() {
+        crate::events::close_logs(at, app, channels, effects)?;
+    }
     if at.level.scrubs_channels() && !channels.is_empty() {
         let list = DeletedChannelsRecord {
             app: app.clone(),

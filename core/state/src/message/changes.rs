@@ -144,7 +144,7 @@ pub(super) fn seq_of(key: &[u8]) -> Result<Seq, ApplyError> {
 
 /// An entry as readers see it: a message as it is now, a change with what it left of its target. `changed` is
 /// what is known of a message's changes.
-pub(super) fn shown(
+pub(crate) fn shown(
     view: &dyn View,
     channel: ChannelNumber,
     seq: Seq,

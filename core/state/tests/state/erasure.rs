@@ -29,7 +29,7 @@ const GONE: u64 = 4;
 /// The number of the next user with the name of [`GONE`].
 const SUCCESSOR: UserNumber = UserNumber(5);
 
-/// One shard of each plane at level 3, and a group `g` of users 1 to 4 with two channels.
+/// One shard of each plane at level 3 with events on, and a group `g` of users 1 to 4 with two channels.
 struct World {
     meta: MapView,
     management: MapView,
@@ -73,7 +73,7 @@ impl World {
     }
 
     fn manage(&mut self, command: &Command) -> Reply {
-        let reply = self.management.reply(command);
+        let reply = self.management.reply(&recorded(command));
         self.deliver();
         reply
     }
@@ -107,7 +107,7 @@ impl World {
             qualities: qualities.boxed(),
             ..message(sender, self.ids, &format!("text of {sender}"))
         };
-        self.message.reply(&append(&message));
+        self.message.reply(&recorded(&append(&message)));
     }
 
     fn change(&mut self, by: u64, channel: usize, seq: u64, change: Change) {
@@ -156,6 +156,7 @@ impl World {
                 cursor,
                 proposed_ms: NOW,
             });
+            let step = recorded(&step);
             let shard = match plane {
                 Plane::Management => &mut self.management,
                 Plane::Message => &mut self.message,

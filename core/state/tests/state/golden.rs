@@ -9,6 +9,7 @@ mod deliveries;
 mod devices;
 mod diffusion;
 mod erasure;
+mod events;
 mod inbox;
 mod notifications;
 mod profiles;

@@ -20,6 +20,7 @@ mod diffusion_model;
 mod direct;
 mod end;
 mod erasure;
+mod events;
 mod fence_model;
 mod fences;
 mod golden;

@@ -650,3 +650,10 @@ pub fn create_private(group_name: &str, name: &str, private: bool) -> Command {
         private,
     })
 }
+
+/// The command as a leader proposes it for an app that has events on.
+pub fn recorded(command: &Command) -> Command {
+    command
+        .recording(|_| true, || NOW)
+        .unwrap_or_else(|| command.clone())
+}

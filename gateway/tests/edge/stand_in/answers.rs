@@ -65,9 +65,11 @@ impl State {
             }),
             Request::Limits(request) => self.limits.answer(request),
             Request::Notify(request) => self.notifications.answer(request),
-            Request::Node(_) | Request::Profile(_) | Request::Devices(_) | Request::Push(_) => {
-                Ok(Reply::Done)
-            }
+            Request::Node(_)
+            | Request::Profile(_)
+            | Request::Devices(_)
+            | Request::Push(_)
+            | Request::Events(_) => Ok(Reply::Done),
         }
     }
 

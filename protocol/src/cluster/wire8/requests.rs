@@ -37,7 +37,8 @@ fn parts(request: &Request) -> (Option<u8>, Bytes, Bytes) {
         | Request::Limits(_)
         | Request::Notify(_)
         | Request::Devices(_)
-        | Request::Push(_) => {
+        | Request::Push(_)
+        | Request::Events(_) => {
             return (None, Bytes::new(), Bytes::new());
         }
     };

@@ -41,6 +41,7 @@ fn name(command: &Command) -> String {
         Command::Session(SessionCommand::Device(command)) => super::devices::name(command).to_owned(),
         Command::Session(SessionCommand::OutboxAcked { .. }) => "session outbox acked".to_owned(),
         Command::Session(SessionCommand::Inbox(command)) => super::inbox::name(command).to_owned(),
+        Command::Events(command) => super::events::name(command).to_owned(),
         Command::Raise { .. } => "raise".to_owned(),
         Command::Digest => "digest".to_owned(),
         Command::Erase(step) => format!("erase {:?}", step.task).to_lowercase(),
@@ -169,6 +170,7 @@ pub fn all() -> Vec<(String, Command)> {
     let commands = commands.chain(super::inbox::commands());
     let commands = commands.chain(super::profiles::commands());
     let commands = commands.chain(super::push::commands());
+    let commands = commands.chain(super::events::commands());
     let commands = commands.chain([super::rate_limits::command()]);
     commands.map(|command| (name(&command), command)).collect()
 }

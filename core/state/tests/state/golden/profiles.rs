@@ -16,6 +16,7 @@ const SETTINGS: AppSettingsUpdate = AppSettingsUpdate {
     clients_set_titles: Some(false),
     notification_level: Some(Some(throng_protocol::notify::NotifyLevel::Named)),
     direct_chats: Some(true),
+    events: Some(true),
 };
 
 fn profile() -> UserProfileUpdate {

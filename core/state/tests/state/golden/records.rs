@@ -82,6 +82,7 @@ fn samples() -> Vec<Sample> {
     all.extend(super::inbox::records());
     all.extend(super::profiles::records());
     all.extend(super::push::records());
+    all.extend(super::events::records());
     all.extend(super::rate_limits::records());
     all.extend(of_users());
     all

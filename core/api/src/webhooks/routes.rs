@@ -1,0 +1,419 @@
+//! The endpoints that manage webhooks.
+
+use axum::Json;
+use axum::extract::{FromRequestParts, State};
+use axum::http::Uri;
+use axum::http::request::Parts;
+use futures_util::future::try_join_all;
+use serde::{Deserialize, Serialize};
+use throng_http::Secret;
+use throng_protocol::cluster::events::{EventFilter, Webhook, WebhookChange};
+use throng_protocol::code::Code;
+use url::Url;
+use utoipa::ToSchema;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::status::{WebhookStatus, next_event};
+use crate::Api;
+use crate::caller::Caller;
+use crate::error::{ApiError, ErrorBody};
+use crate::events::{self, Reader, parse_filter, parse_id};
+use crate::input::{Input, Names, Spoken};
+use crate::limits::{ROTATION_OVERLAP_S, ROTATION_OVERLAP_S_MAX, WEBHOOK_URL_BYTES_MAX};
+
+type Status = Result<Json<WebhookStatus>, ApiError>;
+
+pub fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::default()
+        .routes(routes!(list_webhooks))
+        .routes(routes!(put_webhook, get_webhook, delete_webhook))
+        .routes(routes!(pause_webhook, resume_webhook))
+        .routes(routes!(seek_webhook))
+        .routes(routes!(skip_webhook_event))
+        .routes(routes!(rotate_webhook_secret))
+}
+
+/// The caller's webhook that the path names.
+struct Addressed {
+    reader: Reader,
+    name: String,
+}
+
+impl FromRequestParts<Api> for Addressed {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, api: &Api) -> Result<Self, ApiError> {
+        let Caller { app } = Caller::from_request_parts(parts, api).await?;
+        let Names(name) = Names::<String>::from_request_parts(parts, api).await?;
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+        if name.len() > 64
+            || !name.starts_with(|first: char| first.is_ascii_alphanumeric())
+            || !name.bytes().all(is_allowed)
+        {
+            let text = "`name` has 1 to 64 ASCII letters, digits, `-`, `_` and `.`, and begins with a letter or digit";
+            return Err(ApiError::invalid(text));
+        }
+        let reader = Reader::new(api.cluster.clone(), app);
+        Ok(Self { reader, name })
+    }
+}
+
+impl Addressed {
+    async fn get(&self) -> Result<Webhook, ApiError> {
+        self.existing(self.reader.webhooks(Some(&self.name)).await?.pop())
+    }
+
+    async fn change(&self, change: WebhookChange) -> Result<Webhook, ApiError> {
+        self.existing(self.reader.change_webhook(&self.name, change).await?)
+    }
+
+    fn existing(&self, webhook: Option<Webhook>) -> Result<Webhook, ApiError> {
+        webhook
+            .ok_or_else(|| ApiError::new(Code::TargetUnknown, format!("there is no webhook {}", self.name)))
+    }
+
+    async fn status(&self, webhook: Webhook) -> Status {
+        Ok(Json(WebhookStatus::read(&self.reader, webhook).await?))
+    }
+
+    async fn status_with_secret(&self, webhook: Webhook) -> Status {
+        let secret = Some(webhook.secret.clone());
+        let mut status = self.status(webhook).await?;
+        status.secret = secret;
+        Ok(status)
+    }
+
+    /// The cursor of `since`, once the shards have accepted it.
+    async fn resolve(&self, since: &str) -> Result<String, ApiError> {
+        let cursor = self.reader.start(since).await?;
+        self.reader
+            .next_event(cursor.clone(), &EventFilter::default())
+            .await?;
+        Ok(cursor.to_string())
+    }
+}
+
+/// The webhooks of an app.
+#[derive(Debug, Serialize, ToSchema)]
+struct Webhooks {
+    /// The webhooks, ordered by name.
+    webhooks: Vec<WebhookStatus>,
+}
+
+/// A deleted webhook.
+#[derive(Debug, Serialize, ToSchema)]
+struct DeletedWebhook {
+    /// Its name.
+    name: String,
+}
+
+/// A webhook to create or update.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct NewWebhook {
+    /// The receiver: HTTPS on a public address, unless the operator has allowed its origin.
+    #[schema(example = "https://hooks.example.com/throng")]
+    url: String,
+    /// Types or patterns such as `message.*`; default: all.
+    types: Option<Vec<String>>,
+    /// At most 100 groups; default: all. `user.erased` has no group, and passes.
+    groups: Option<Vec<String>>,
+    /// The secret of a new webhook: `whsec_` and the base64 of 24 to 64 bytes; default: random.
+    secret: Option<String>,
+    /// The start of a new webhook, as in `GET /v1/events`; default `now`. An existing webhook keeps its position.
+    since: Option<String>,
+}
+
+/// A new position.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct WebhookSeek {
+    /// A cursor, `oldest`, `now`, or a time in Unix milliseconds (as a string) or RFC 3339.
+    #[schema(example = "oldest")]
+    since: String,
+}
+
+/// An event to skip.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct WebhookSkip {
+    /// The webhook's `next_event`.
+    #[schema(example = "evt_101_5321_0")]
+    event: String,
+}
+
+/// A rotation of the secret.
+#[derive(Default, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct WebhookRotation {
+    /// The new secret; default: random. Repeating a given one changes nothing, except that it can shorten the overlap.
+    secret: Option<String>,
+    /// How long the current secret signs too, at most 30 days; default: a day.
+    overlap_seconds: Option<u64>,
+}
+
+/// List the app's webhooks
+#[utoipa::path(
+    get,
+    path = "/v1/webhooks",
+    tag = "webhooks",
+    responses((status = OK, description = "The webhooks", body = Webhooks)),
+)]
+async fn list_webhooks(State(api): State<Api>, Caller { app }: Caller) -> Result<Json<Webhooks>, ApiError> {
+    let reader = Reader::new(api.cluster, app);
+    let webhooks = reader.webhooks(None).await?.into_iter();
+    let webhooks = try_join_all(webhooks.map(|webhook| WebhookStatus::read(&reader, webhook))).await?;
+    Ok(Json(Webhooks { webhooks }))
+}
+
+/// Create or update a webhook
+///
+/// An update replaces the URL and the filter, and keeps the secret and the position. Idempotent.
+#[utoipa::path(
+    put,
+    path = "/v1/webhooks/{name}",
+    tag = "webhooks",
+    params(("name" = String, Path, description = "The webhook")),
+    request_body = NewWebhook,
+    responses(
+        (status = OK, description = "The webhook, with its secret", body = WebhookStatus),
+        (status = FORBIDDEN, description = "Events are off, or the app has 8 webhooks", body = ErrorBody),
+        (status = CONFLICT, description = "The webhook exists with another secret", body = ErrorBody),
+        (status = GONE, description = "Events after `since` have expired", body = ErrorBody),
+    ),
+)]
+async fn put_webhook(State(api): State<Api>, webhook: Addressed, Input(new): Input<NewWebhook>) -> Status {
+    let url = parse_url(&api, &new.url).map_err(|problem| ApiError::invalid(format!("`url`: {problem}")))?;
+    let filter = parse_filter(new.types, new.groups)?;
+    let secret = given_or_random(new.secret.as_deref())?;
+    let cursor = match webhook.reader.webhooks(Some(&webhook.name)).await?.pop() {
+        Some(existing) if new.secret.is_some() && existing.secret != secret => {
+            let text = format!(
+                "the webhook exists with another secret; change it with `POST /v1/webhooks/{}/rotate`",
+                webhook.name
+            );
+            return Err(ApiError::new(Code::AlreadyExists, text));
+        }
+        Some(existing) => {
+            // It is unused, and may have expired since a script first created the webhook, but must be well-formed.
+            if let Some(since) = &new.since {
+                webhook.reader.start(since).await?;
+            }
+            existing.cursor
+        }
+        None if !events::is_on(&api, webhook.reader.app()).await => return Err(events::events_off()),
+        None => webhook.resolve(new.since.as_deref().unwrap_or("now")).await?,
+    };
+    let stored = webhook
+        .change(WebhookChange::Put {
+            url,
+            filter,
+            secret,
+            cursor,
+        })
+        .await?;
+    webhook.status_with_secret(stored).await
+}
+
+/// Get a webhook with its lag and last error
+#[utoipa::path(
+    get,
+    path = "/v1/webhooks/{name}",
+    tag = "webhooks",
+    params(("name" = String, Path, description = "The webhook")),
+    responses(
+        (status = OK, description = "The webhook", body = WebhookStatus),
+        (status = NOT_FOUND, description = "No such webhook", body = ErrorBody),
+    ),
+)]
+async fn get_webhook(webhook: Addressed) -> Status {
+    webhook.status(webhook.get().await?).await
+}
+
+/// Delete a webhook
+///
+/// Idempotent.
+#[utoipa::path(
+    delete,
+    path = "/v1/webhooks/{name}",
+    tag = "webhooks",
+    params(("name" = String, Path, description = "The webhook")),
+    responses((status = OK, description = "The webhook does not exist any more", body = DeletedWebhook)),
+)]
+async fn delete_webhook(webhook: Addressed) -> Result<Json<DeletedWebhook>, ApiError> {
+    webhook
+        .reader
+        .change_webhook(&webhook.name, WebhookChange::Delete)
+        .await?;
+    Ok(Json(DeletedWebhook { name: webhook.name }))
+}
+
+/// Pause a webhook
+///
+/// Its events wait until they expire. One request may still be in flight. Idempotent.
+#[utoipa::path(
+    put,
+    path = "/v1/webhooks/{name}/pause",
+    tag = "webhooks",
+    params(("name" = String, Path, description = "The webhook")),
+    responses(
+        (status = OK, description = "The webhook", body = WebhookStatus),
+        (status = NOT_FOUND, description = "No such webhook", body = ErrorBody),
+    ),
+)]
+async fn pause_webhook(webhook: Addressed) -> Status {
+    webhook
+        .status(webhook.change(WebhookChange::SetPaused(true)).await?)
+        .await
+}
+
+/// Resume a webhook
+///
+/// It also reactivates a disabled webhook, and ends the backoff of a failing one. Idempotent.
+#[utoipa::path(
+    delete,
+    path = "/v1/webhooks/{name}/pause",
+    tag = "webhooks",
+    params(("name" = String, Path, description = "The webhook")),
+    responses(
+        (status = OK, description = "The webhook", body = WebhookStatus),
+        (status = NOT_FOUND, description = "No such webhook", body = ErrorBody),
+    ),
+)]
+async fn resume_webhook(webhook: Addressed) -> Status {
+    webhook
+        .status(webhook.change(WebhookChange::SetPaused(false)).await?)
+        .await
+}
+
+/// Rewind a webhook, or move it forward
+///
+/// `now` skips all waiting events.
+#[utoipa::path(
+    post,
+    path = "/v1/webhooks/{name}/seek",
+    tag = "webhooks",
+    params(("name" = String, Path, description = "The webhook")),
+    request_body = WebhookSeek,
+    responses(
+        (status = OK, description = "The webhook", body = WebhookStatus),
+        (status = NOT_FOUND, description = "No such webhook", body = ErrorBody),
+        (status = GONE, description = "Events after `since` have expired", body = ErrorBody),
+    ),
+)]
+async fn seek_webhook(webhook: Addressed, Input(seek): Input<WebhookSeek>) -> Status {
+    let (expected, cursor) = (None, webhook.resolve(&seek.since).await?);
+    webhook
+        .status(webhook.change(WebhookChange::Seek { expected, cursor }).await?)
+        .await
+}
+
+/// Skip the next event of a webhook
+///
+/// It unblocks a webhook whose receiver refuses one event. Idempotent: an event that the webhook has passed changes nothing.
+#[utoipa::path(
+    post,
+    path = "/v1/webhooks/{name}/skip",
+    tag = "webhooks",
+    params(("name" = String, Path, description = "The webhook")),
+    request_body = WebhookSkip,
+    responses(
+        (status = OK, description = "The webhook", body = WebhookStatus),
+        (status = NOT_FOUND, description = "No such webhook", body = ErrorBody),
+    ),
+)]
+async fn skip_webhook_event(webhook: Addressed, Input(skip): Input<WebhookSkip>) -> Status {
+    let has_passed = async |stored: &Webhook| {
+        let cursor = webhook.reader.start(&stored.cursor).await?;
+        Ok::<_, ApiError>(
+            parse_id(&skip.event).is_some_and(|(shard, position)| cursor.has_passed(shard, position)),
+        )
+    };
+    let stored = webhook.get().await?;
+    if has_passed(&stored).await? {
+        return webhook.status(stored).await;
+    }
+    let next = next_event(&webhook.reader, &stored).await?;
+    match next.events.first() {
+        Some(event) if event.id == skip.event => {}
+        _ if next.missing > 0 => return Err(ApiError::new(Code::Unavailable, "a shard does not respond")),
+        Some(event) => {
+            return Err(ApiError::invalid(format!(
+                "`event`: only the next event can be skipped, which is {}",
+                event.id
+            )));
+        }
+        None => return Err(ApiError::invalid("`event`: no event is waiting")),
+    }
+    let (expected, cursor) = (Some(stored.cursor), next.cursor.to_string());
+    let stored = webhook
+        .change(WebhookChange::Seek {
+            expected,
+            cursor: cursor.clone(),
+        })
+        .await?;
+    if stored.cursor != cursor && !has_passed(&stored).await? {
+        return Err(ApiError::new(
+            Code::Unavailable,
+            "the webhook has moved meanwhile",
+        ));
+    }
+    webhook.status(stored).await
+}
+
+/// Rotate the secret of a webhook
+///
+/// During the overlap, requests carry the signatures of both secrets. Another rotation ends the oldest secret at once.
+#[utoipa::path(
+    post,
+    path = "/v1/webhooks/{name}/rotate",
+    tag = "webhooks",
+    params(("name" = String, Path, description = "The webhook")),
+    request_body = Option<WebhookRotation>,
+    responses(
+        (status = OK, description = "The webhook, with its new secret", body = WebhookStatus),
+        (status = NOT_FOUND, description = "No such webhook", body = ErrorBody),
+    ),
+)]
+async fn rotate_webhook_secret(webhook: Addressed, Spoken(rotation): Spoken<WebhookRotation>) -> Status {
+    let secret = given_or_random(rotation.secret.as_deref())?;
+    let overlap_s = rotation.overlap_seconds.unwrap_or(ROTATION_OVERLAP_S);
+    if overlap_s > ROTATION_OVERLAP_S_MAX {
+        return Err(ApiError::invalid(format!(
+            "`overlap_seconds` is 0 to {ROTATION_OVERLAP_S_MAX}, not {overlap_s}"
+        )));
+    }
+    let previous_until_ms = match overlap_s {
+        // Whatever the clock of the delivering node says.
+        0 => 0,
+        _ => webhook.reader.overview().await?.now_ms + overlap_s * 1_000,
+    };
+    let stored = webhook
+        .change(WebhookChange::Rotate {
+            secret,
+            previous_until_ms,
+        })
+        .await?;
+    webhook.status_with_secret(stored).await
+}
+
+/// Validates and normalizes a receiver's URL. An error never quotes its path, which may be a secret.
+fn parse_url(api: &Api, text: &str) -> Result<String, String> {
+    let mut url = Url::parse(text).map_err(|error| format!("it is not a URL ({error})"))?;
+    url.set_fragment(None);
+    if url.as_str().len() > WEBHOOK_URL_BYTES_MAX {
+        return Err(format!("it is longer than {WEBHOOK_URL_BYTES_MAX} bytes"));
+    }
+    api.cluster.webhook_policy().check(&url)?;
+    Uri::try_from(url.as_str()).map_err(|error| format!("it is not a URL ({error})"))?;
+    Ok(url.into())
+}
+
+fn given_or_random(secret: Option<&str>) -> Result<String, ApiError> {
+    let Some(secret) = secret else {
+        return Ok(Secret::format(&rand::random()));
+    };
+    Secret::parse(secret).map_err(|error| ApiError::invalid(format!("`secret`: {error}")))?;
+    Ok(secret.split_whitespace().collect())
+}

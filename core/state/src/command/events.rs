@@ -1,0 +1,91 @@
+//! The commands about events and webhooks.
+
+use serde::{Deserialize, Serialize};
+use throng_protocol::cluster::events::WebhookChange;
+use throng_protocol::ids::AppId;
+
+use super::{Command, ManagementCommand, MessageCommand};
+use crate::erasure::Step;
+use crate::events::Stream;
+
+/// A command to a management or message shard.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum EventsCommand {
+    /// Applies another command and records its events. Answer: that of the cause.
+    Record(Box<RecordEvents>),
+    /// Removes the oldest references of a stream. Answer: [`Purged`](crate::reply::Reply::Purged).
+    Trim {
+        /// The stream.
+        stream: Stream,
+        /// References from this time on stay, Unix milliseconds.
+        before_ms: u64,
+    },
+    /// Changes a webhook. Answer: [`Webhook`](crate::reply::Reply::Webhook).
+    Webhook {
+        /// The app.
+        app: AppId,
+        /// The webhook.
+        name: String,
+        /// The change.
+        change: WebhookChange,
+    },
+}
+
+/// A command of apps that have events on. `apply` cannot read the meta shard, so the proposer adds that fact.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecordEvents {
+    /// The streams of those apps. Only an erasure step can have several.
+    pub streams: Vec<Stream>,
+    /// The leader's clock when it proposed this, Unix milliseconds.
+    pub proposed_ms: u64,
+    /// The command.
+    pub cause: Cause,
+}
+
+/// The commands that can cause events. Unlike [`Command`], it cannot nest, which bounds the decoder's recursion.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Cause {
+    /// To a management shard.
+    Management(ManagementCommand),
+    /// To a message shard.
+    Message(MessageCommand),
+    /// To either.
+    Erase(Step),
+}
+
+impl Command {
+    /// The command as one that also records its events; `None` if it causes none, or none of its apps `records` them.
+    pub fn recording(&self, records: impl Fn(&AppId) -> bool, now_ms: impl FnOnce() -> u64) -> Option<Self> {
+        let stream = |app| records(app).then(|| Stream::of(app));
+        let (streams, cause) = match self {
+            Self::Management(command) => {
+                let stream = stream(crate::events::group_of(command)?.app)?;
+                (vec![stream], Cause::Management(command.clone()))
+            }
+            Self::Message(command) => {
+                let claims = match command {
+                    MessageCommand::Append(message) => &message.claims,
+                    MessageCommand::Change(change) => &change.claims,
+                    _ => return None,
+                };
+                (vec![stream(&claims.app)?], Cause::Message(command.clone()))
+            }
+            Self::Erase(step) => {
+                let subjects = step.subjects.iter();
+                let mut streams: Vec<Stream> = subjects.filter_map(|subject| stream(&subject.app)).collect();
+                streams.sort_unstable();
+                streams.dedup();
+                (
+                    Some(streams).filter(|streams| !streams.is_empty())?,
+                    Cause::Erase(step.clone()),
+                )
+            }
+            _ => return None,
+        };
+        Some(Self::Events(EventsCommand::Record(Box::new(RecordEvents {
+            streams,
+            proposed_ms: now_ms(),
+            cause,
+        }))))
+    }
+}

@@ -1,0 +1,260 @@
+//! Events for app back ends, by change data capture: a command's events are derived from its writes.
+//!
+//! A command writes one [`EventRecord`] per app, under its log index, so a reference commits atomically with its cause. A refused or
+//! repeated command writes nothing and has no events. References hold no message content.
+
+mod management;
+mod webhook;
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+use throng_protocol::cluster::erased_user;
+use throng_protocol::cluster::events::EventType;
+use throng_protocol::ids::{AppId, ChannelNumber};
+use throng_protocol::model::EntryKind;
+use throng_protocol::placement::Plane;
+
+pub(crate) use management::group_of;
+
+use crate::command::{Cause, EventsCommand, RecordEvents};
+use crate::effect::Effects;
+use crate::erasure::{self, Marked, is_among};
+use crate::format::Stored as _;
+use crate::limits::{EVENT_SCAN_RECORDS, EVENT_TRIM_BYTES_MAX, EVENT_TRIM_WRITES_MAX};
+use crate::message::{self, At};
+use crate::outcome::Outcome;
+use crate::record::{
+    ClosedLogRecord, EntryRecord, EventRecord, EventReference, EventsTrimmedRecord, LogRecord, Record,
+    corrupt, read, read_present,
+};
+use crate::{ApplyError, Effect, Reply, View, codec, keys};
+
+/// The id of an app's events: a hash of its name, which keeps keys short. Only operators name apps.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Stream(pub u64);
+
+impl Stream {
+    /// The stream of an app.
+    pub fn of(app: &AppId) -> Self {
+        let hash: [u8; 32] = Sha256::digest(app.as_str()).into();
+        Self(u64::from_be_bytes(std::array::from_fn(|at| hash[at])))
+    }
+}
+
+/// The references of one command, each with its stream.
+type Captured = Vec<(Stream, EventReference)>;
+
+/// Whether a shard of a plane can apply a command.
+pub(crate) fn is_valid_on(plane: Plane, command: &EventsCommand) -> bool {
+    match command {
+        EventsCommand::Record(record) => match record.cause {
+            Cause::Management(_) => plane == Plane::Management,
+            Cause::Message(_) => plane == Plane::Message,
+            Cause::Erase(_) => plane != Plane::Meta,
+        },
+        EventsCommand::Trim { .. } => matches!(plane, Plane::Management | Plane::Message),
+        EventsCommand::Webhook { .. } => plane == Plane::Management,
+    }
+}
+
+pub(crate) fn apply(at: &At<'_>, plane: Plane, command: &EventsCommand, effects: &mut Effects) -> Outcome {
+    match command {
+        EventsCommand::Record(command) => record(at, plane, command, effects),
+        EventsCommand::Trim { stream, before_ms } => trim(at.view, *stream, *before_ms, effects),
+        EventsCommand::Webhook { app, name, change } => webhook::apply(at, app, name, change, effects),
+    }
+}
+
+fn record(at: &At<'_>, plane: Plane, command: &RecordEvents, effects: &mut Effects) -> Outcome {
+    let reply = match &command.cause {
+        Cause::Management(cause) => crate::management::apply(at.view, at.bounds, cause, effects),
+        Cause::Message(cause) => message::apply(at, cause, effects),
+        Cause::Erase(step) => erasure::apply(at.view, at.index, at.bounds, plane, step, effects),
+    }?;
+    let captured = match (&command.cause, plane) {
+        (Cause::Management(cause), _) => management::of_command(at.view, cause, effects.as_slice())?,
+        (Cause::Erase(step), Plane::Management) => management::of_erasure(at.view, step, effects.as_slice())?,
+        _ => new_entries(at.view, effects.as_slice())?,
+    };
+    let mut streams: BTreeMap<Stream, Vec<EventReference>> = BTreeMap::new();
+    for (stream, reference) in captured {
+        if command.streams.contains(&stream) {
+            streams.entry(stream).or_default().push(reference);
+        }
+    }
+    for (stream, references) in streams {
+        // Fair queuing and clock skew reorder proposals, and a start by time needs ascending times.
+        let at_ms = command.proposed_ms.max(last_ms(at.view, stream)?);
+        effects.put(keys::event(stream, at.index), &EventRecord { at_ms, references });
+    }
+    Ok(reply)
+}
+
+/// The references of the entries that a command has appended. An append writes its entry and then announces the new head.
+fn new_entries(view: &dyn View, effects: &[Effect]) -> Result<Captured, ApplyError> {
+    let (mut captured, mut last_entry) = (Vec::new(), None);
+    for effect in effects {
+        match effect {
+            Effect::Put { key, value } if keys::is_entry(key) => last_entry = Some((key, value)),
+            Effect::Advanced { channel, head } => {
+                let appended = last_entry.take_if(|(key, _)| **key == keys::entry(*channel, *head));
+                let Some((key, value)) = appended else { continue };
+                let entry = EntryRecord::decode(key, value)?;
+                let kind = match entry.kind {
+                    EntryKind::Message => EventType::MessageCreated,
+                    EntryKind::Modify => EventType::MessageEdited,
+                    EntryKind::Recall => EventType::MessageRecalled,
+                    EntryKind::Delete => EventType::MessageDeleted,
+                    EntryKind::Expand => EventType::MessageExpanded,
+                    // The notice of a change in another channel, which has its own event there.
+                    _ => continue,
+                };
+                let log: LogRecord = read_present(view, &keys::log(*channel))?;
+                let reference = EventReference::Message {
+                    kind,
+                    channel: *channel,
+                    seq: *head,
+                    target: entry.target,
+                };
+                captured.push((Stream::of(&log.info.app), reference));
+            }
+            _ => {}
+        }
+    }
+    Ok(captured)
+}
+
+/// Keeps the names of an app's channels that are being deleted, if the app has references here. Events may be off by now.
+pub(crate) fn close_logs(
+    at: &At<'_>,
+    app: &AppId,
+    channels: &[ChannelNumber],
+    effects: &mut Effects,
+) -> Result<(), ApplyError> {
+    let stream = Stream::of(app);
+    let Some((_, last)) = last_record(at.view, stream)? else {
+        return Ok(());
+    };
+    let mut closed = Vec::new();
+    for &number in channels {
+        let log = read::<LogRecord>(at.view, &keys::log(number))?;
+        if let Some(LogRecord { info, epoch, .. }) = log.filter(|log| log.info.app == *app) {
+            let (group, channel) = (info.group, info.channel);
+            effects.put(
+                keys::closed_log(number),
+                &ClosedLogRecord {
+                    group,
+                    channel,
+                    epoch,
+                },
+            );
+            closed.push(number);
+        }
+    }
+    if !closed.is_empty() {
+        // It expires together with the last reference that can need the names.
+        let references = vec![EventReference::Closed(closed)];
+        effects.put(keys::event(stream, at.index), &EventRecord { references, ..last });
+    }
+    Ok(())
+}
+
+/// Replaces the names of erased users in a stored record. Returns it if it has changed.
+pub(crate) fn scrub(
+    key: &[u8],
+    value: &[u8],
+    subjects: &[Marked<'_>],
+) -> Result<Option<EventRecord>, ApplyError> {
+    let (mut record, mut has_changed) = (EventRecord::decode(key, value)?, false);
+    for reference in &mut record.references {
+        let EventReference::Members { members, .. } = reference else {
+            continue;
+        };
+        for (user, number) in members {
+            if is_among(subjects, *number) && *user != erased_user() {
+                (*user, has_changed) = (erased_user(), true);
+            }
+        }
+    }
+    Ok(has_changed.then_some(record))
+}
+
+/// Removes a prefix of a stream, and raises its low watermark.
+fn trim(view: &dyn View, stream: Stream, before_ms: u64, effects: &mut Effects) -> Outcome {
+    let before = read::<EventsTrimmedRecord>(view, &keys::events_trimmed(stream))?;
+    let (mut trimmed, mut bytes, mut more) = (before, 0, false);
+    visit(view, stream, 0, |index, record, size| {
+        if record.at_ms >= before_ms {
+            return Ok(false);
+        }
+        for reference in &record.references {
+            if let EventReference::Closed(channels) = reference {
+                channels
+                    .iter()
+                    .for_each(|channel| effects.delete(keys::closed_log(*channel)));
+            } else {
+                let at_ms = record.at_ms.max(trimmed.map_or(0, |trimmed| trimmed.at_ms));
+                trimmed = Some(EventsTrimmedRecord { index, at_ms });
+            }
+        }
+        effects.delete(keys::event(stream, index));
+        bytes += size;
+        more = true;
+        Ok(effects.as_slice().len() < EVENT_TRIM_WRITES_MAX && bytes < EVENT_TRIM_BYTES_MAX)
+    })?;
+    if let Some(trimmed) = trimmed.filter(|_| trimmed != before) {
+        effects.put(keys::events_trimmed(stream), &trimmed);
+    }
+    Ok(Reply::Purged { more })
+}
+
+/// Visits the records of a stream from a log index on, each with its index and size, while `visitor` returns `true`. Returns whether
+/// it reached the end.
+pub(crate) fn visit(
+    view: &dyn View,
+    stream: Stream,
+    mut index: u64,
+    mut visitor: impl FnMut(u64, EventRecord, usize) -> Result<bool, ApplyError>,
+) -> Result<bool, ApplyError> {
+    while index < u64::MAX {
+        let (from, to) = keys::events_from(stream, index);
+        let found = view.scan(&from, &to, EVENT_SCAN_RECORDS)?;
+        for (key, value) in &found {
+            let (at, record) = decode(key, value)?;
+            if !visitor(at, record, value.len())? {
+                return Ok(false);
+            }
+            index = at + 1;
+        }
+        if found.len() < EVENT_SCAN_RECORDS {
+            break;
+        }
+    }
+    Ok(true)
+}
+
+/// The time of a stream's last record; 0 if it has none. The store caches this lookup.
+fn last_ms(view: &dyn View, stream: Stream) -> Result<u64, ApplyError> {
+    let mut found = Ok(0);
+    view.show_last_numbered(&keys::events_of(stream), &mut |key, value| {
+        let at_ms =
+            EventRecord::split(value).and_then(|(level, payload)| codec::decode_start(payload, level));
+        found = at_ms.map_err(|error| corrupt(key, error.to_string()));
+    })?;
+    found
+}
+
+/// The last record of a stream, with its log index.
+pub(crate) fn last_record(view: &dyn View, stream: Stream) -> Result<Option<(u64, EventRecord)>, ApplyError> {
+    let (from, to) = keys::events_from(stream, 0);
+    let last = view.scan_back(&from, &to, 1)?.pop();
+    last.map(|(key, value)| decode(&key, &value)).transpose()
+}
+
+/// A stored record, with its log index.
+pub(crate) fn decode(key: &[u8], value: &[u8]) -> Result<(u64, EventRecord), ApplyError> {
+    let (_, index) = keys::event_of(key).ok_or_else(|| corrupt(key, "not an event key".to_owned()))?;
+    Ok((index, EventRecord::decode(key, value)?))
+}

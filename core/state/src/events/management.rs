@@ -1,0 +1,265 @@
+//! The events of management commands.
+
+use throng_protocol::cluster::erased_user;
+use throng_protocol::cluster::events::EventType;
+use throng_protocol::ids::{ChannelId, Epoch, GroupId, GroupRef, UserId, UserNumber};
+use throng_protocol::model::AccessChange;
+
+use super::{Captured, Stream};
+use crate::command::{CappedChange, ManagementCommand as Command, RoleChange};
+use crate::erasure::{Step, Task};
+use crate::record::{
+    ChannelRecord, EventReference, GroupRecord, MemberRecord, Record, UserRecord, read, read_present,
+};
+use crate::{ApplyError, Effect, View, keys};
+
+/// The group of a command that can cause events.
+pub(crate) fn group_of(command: &Command) -> Option<GroupRef<'_>> {
+    let (app, group) = match command {
+        Command::CreateGroup { app, group, .. }
+        | Command::CreateChannel { app, group, .. }
+        | Command::Join { app, group, .. }
+        | Command::JoinAll { app, group, .. }
+        | Command::Leave { app, group, .. }
+        | Command::Kick { app, group, .. }
+        | Command::Mute { app, group, .. }
+        | Command::ArchiveChannel { app, group, .. }
+        | Command::Roles { app, group, .. }
+        | Command::Access { app, group, .. }
+        | Command::SetLimits { app, group, .. }
+        | Command::SetListInterval { app, group, .. }
+        | Command::SetPresence { app, group, .. } => (app, group),
+        Command::Remove(remove) => (&remove.app, &remove.group),
+        Command::SetRetention(set) => (&set.app, &set.group),
+        Command::SetDelivery(set) => (&set.app, &set.group),
+        Command::SetHeading(set) => (&set.app, &set.group),
+        Command::SetNotifyDefault(set) => (&set.app, &set.group),
+        Command::Capped(command) => match command.change {
+            CappedChange::SetBlock { .. } => return None,
+            _ => (&command.app, &command.group),
+        },
+        Command::RegisterUser { .. }
+        | Command::RegisterUsers { .. }
+        | Command::AddNumberRange { .. }
+        | Command::OutboxAcked { .. }
+        | Command::Purge
+        | Command::SetProfile(_)
+        | Command::Push(_) => return None,
+    };
+    Some(GroupRef { app, group })
+}
+
+/// The references of a command with these effects. `view` is the state before it.
+pub(super) fn of_command(
+    view: &dyn View,
+    command: &Command,
+    effects: &[Effect],
+) -> Result<Captured, ApplyError> {
+    let Some(of) = group_of(command) else {
+        return Ok(Vec::new());
+    };
+    if !changes_state(view, effects)? {
+        return Ok(Vec::new());
+    }
+    let references = match single_event(view, of, command)? {
+        Some(reference) => vec![reference],
+        None => {
+            let ending = match command {
+                Command::Leave { .. } => EventType::MemberLeft,
+                _ => EventType::MemberRemoved,
+            };
+            lifecycle_events(view, of.group, ending, effects)?
+        }
+    };
+    let stream = Stream::of(of.app);
+    Ok(references
+        .into_iter()
+        .map(|reference| (stream, reference))
+        .collect())
+}
+
+/// The references of an erasure step: ended memberships, and the release of the name.
+pub(super) fn of_erasure(view: &dyn View, step: &Step, effects: &[Effect]) -> Result<Captured, ApplyError> {
+    let mut captured = Vec::new();
+    for effect in effects {
+        let Effect::Delete { key } = effect else { continue };
+        if let (Task::Leave, Some(number)) = (step.task, keys::member_number(key))
+            && let Some((app, group)) = keys::group_of(key)
+            && view.get(&keys::group(&app, &group))?.is_some()
+        {
+            let reference = members(EventType::MemberRemoved, &group, (erased_user(), number));
+            captured.push((Stream::of(&app), reference));
+        }
+        if step.task == Task::Release
+            && keys::table(key) == keys::USER
+            && let Some(app) = keys::first_app(key)
+        {
+            let UserRecord { number } = read_present(view, key)?;
+            captured.push((Stream::of(&app), EventReference::Erased(number)));
+        }
+    }
+    Ok(captured)
+}
+
+fn changes_state(view: &dyn View, effects: &[Effect]) -> Result<bool, ApplyError> {
+    for effect in effects {
+        let (key, after) = match effect {
+            Effect::Put { key, value } => (key, Some(value)),
+            Effect::Delete { key } => (key, None),
+            _ => continue,
+        };
+        if view.get(key)?.as_ref() != after {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// The event of a command that has exactly one whenever it changes anything; `None` for other commands.
+fn single_event(
+    view: &dyn View,
+    of: GroupRef<'_>,
+    command: &Command,
+) -> Result<Option<EventReference>, ApplyError> {
+    let deleted = |kind, channel: Option<&ChannelId>| {
+        let GroupRecord { epoch, .. } = read_present(view, &keys::group(of.app, of.group))?;
+        Ok(Some(group(kind, of.group, channel, epoch)))
+    };
+    let channel = match command {
+        Command::Mute {
+            user,
+            number,
+            until_ms,
+            ..
+        } => {
+            return Ok(Some(EventReference::Members {
+                kind: if *until_ms == 0 {
+                    EventType::MemberUnmuted
+                } else {
+                    EventType::MemberMuted
+                },
+                group: of.group.clone(),
+                members: vec![(user.clone(), *number)],
+                muted_until_ms: *until_ms,
+                roles: Vec::new(),
+            }));
+        }
+        Command::Roles {
+            change: RoleChange::Assign {
+                user, number, roles, ..
+            },
+            ..
+        } => {
+            let mut roles = roles.clone();
+            roles.sort_unstable();
+            roles.dedup();
+            return Ok(Some(EventReference::Members {
+                kind: EventType::MemberRolesChanged,
+                group: of.group.clone(),
+                members: vec![(user.clone(), *number)],
+                muted_until_ms: 0,
+                roles,
+            }));
+        }
+        Command::Access { change, .. } => match change {
+            AccessChange::DeleteGroup { .. } => return deleted(EventType::GroupDeleted, None),
+            AccessChange::DeleteChannel { channel, .. } => {
+                return deleted(EventType::ChannelDeleted, Some(channel));
+            }
+            AccessChange::SetList { channel, .. }
+            | AccessChange::LetIn { channel, .. }
+            | AccessChange::PutOut { channel, .. } => Some(channel),
+            _ => None,
+        },
+        Command::ArchiveChannel { channel, .. } => Some(channel),
+        Command::SetRetention(set) => Some(&set.channel),
+        Command::SetDelivery(set) => set.channel.as_ref(),
+        Command::SetHeading(set) => set.channel.as_ref(),
+        Command::SetNotifyDefault(set) => set.channel.as_ref(),
+        Command::Roles { .. }
+        | Command::SetLimits { .. }
+        | Command::SetListInterval { .. }
+        | Command::SetPresence { .. } => None,
+        Command::Capped(command) if matches!(command.change, CappedChange::SetCap(_)) => None,
+        _ => return Ok(None),
+    };
+    let kind = channel.map_or(EventType::GroupChanged, |_| EventType::ChannelChanged);
+    Ok(Some(group(kind, of.group, channel, Epoch(0))))
+}
+
+/// The events of a new group, new channels, and memberships that begin or end, in the order of the writes.
+fn lifecycle_events(
+    view: &dyn View,
+    name: &GroupId,
+    ending: EventType,
+    effects: &[Effect],
+) -> Result<Vec<EventReference>, ApplyError> {
+    let mut references = Vec::new();
+    for effect in effects {
+        let (key, value) = match effect {
+            Effect::Put { key, value } => (key, Some(value)),
+            Effect::Delete { key } => (key, None),
+            _ => continue,
+        };
+        let created = match (keys::table(key), keys::member_number(key), value) {
+            (keys::GROUP, _, Some(_)) if view.get(key)?.is_none() => {
+                group(EventType::GroupCreated, name, None, Epoch(0))
+            }
+            (keys::CHANNEL, _, Some(value)) if view.get(key)?.is_none() => {
+                let channel = ChannelRecord::decode(key, value)?.info.channel;
+                group(EventType::ChannelCreated, name, Some(&channel), Epoch(0))
+            }
+            (_, Some(number), Some(value)) => {
+                let user = MemberRecord::decode(key, value)?.name;
+                add_member(&mut references, EventType::MemberJoined, name, (user, number));
+                continue;
+            }
+            (_, Some(number), None) => {
+                if let Some(member) = read::<MemberRecord>(view, key)? {
+                    add_member(&mut references, ending, name, (member.name, number));
+                }
+                continue;
+            }
+            _ => continue,
+        };
+        // A command may write a new record several times.
+        if !references.contains(&created) {
+            references.push(created);
+        }
+    }
+    Ok(references)
+}
+
+/// Adds a member to the last reference if that has the same type.
+fn add_member(
+    references: &mut Vec<EventReference>,
+    kind: EventType,
+    group: &GroupId,
+    member: (UserId, UserNumber),
+) {
+    match references.last_mut() {
+        Some(EventReference::Members {
+            kind: last, members, ..
+        }) if *last == kind => members.push(member),
+        _ => references.push(members(kind, group, member)),
+    }
+}
+
+fn members(kind: EventType, group: &GroupId, member: (UserId, UserNumber)) -> EventReference {
+    EventReference::Members {
+        kind,
+        group: group.clone(),
+        members: vec![member],
+        muted_until_ms: 0,
+        roles: Vec::new(),
+    }
+}
+
+fn group(kind: EventType, group: &GroupId, channel: Option<&ChannelId>, epoch: Epoch) -> EventReference {
+    EventReference::Group {
+        kind,
+        group: group.clone(),
+        channel: channel.cloned(),
+        epoch,
+    }
+}

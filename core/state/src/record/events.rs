@@ -1,0 +1,85 @@
+//! The records of events and webhooks.
+
+use throng_protocol::cluster::events::{EventType, Webhook};
+
+use super::*;
+
+/// Management and message: the events that one command caused in one app.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EventRecord {
+    /// The leader's clock when it proposed the command, but at least the previous record's; Unix milliseconds. It is read without the rest.
+    pub at_ms: u64,
+    /// The references, in the order of their events.
+    pub references: Vec<EventReference>,
+}
+
+/// The stored form of one event, or of one for each of several members.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum EventReference {
+    /// An entry of a log. Names and content are looked up at each read.
+    Message {
+        /// The type.
+        kind: EventType,
+        /// The channel.
+        channel: ChannelNumber,
+        /// The entry.
+        seq: Seq,
+        /// The changed message; 0 for a new one.
+        target: Seq,
+    },
+    /// Members of a group.
+    Members {
+        /// The type.
+        kind: EventType,
+        /// The group.
+        group: GroupId,
+        /// The members. An erasure replaces a name in place, so offsets are stable.
+        members: Vec<(UserId, UserNumber)>,
+        /// The end of a mute, Unix milliseconds; 0 for other types.
+        muted_until_ms: u64,
+        /// The roles after a change of roles.
+        roles: Vec<RoleId>,
+    },
+    /// A group or one of its channels.
+    Group {
+        /// The type.
+        kind: EventType,
+        /// The group.
+        group: GroupId,
+        /// The channel.
+        channel: Option<ChannelId>,
+        /// The group's epoch before a deletion; 0 for other types.
+        epoch: Epoch,
+    },
+    /// An erased user.
+    Erased(UserNumber),
+    /// No event: when it is trimmed, no earlier reference needs the [`ClosedLogRecord`]s of these channels.
+    Closed(Vec<ChannelNumber>),
+}
+
+/// Management and message: the low watermark of a stream; absent until an event is trimmed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EventsTrimmedRecord {
+    /// The log index of the last trimmed event.
+    pub index: u64,
+    /// The latest time of any trimmed event, Unix milliseconds.
+    pub at_ms: u64,
+}
+
+/// Message: the names of a deleted channel, for its remaining references.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClosedLogRecord {
+    /// The group.
+    pub group: GroupId,
+    /// The channel.
+    pub channel: ChannelId,
+    /// The epoch of its log.
+    pub epoch: Epoch,
+}
+
+/// Management: a webhook.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WebhookRecord {
+    /// The webhook.
+    pub webhook: Webhook,
+}

@@ -1,0 +1,273 @@
+//! Events for app back ends: a change feed that every management and message shard keeps per app, and the requests that read it.
+//!
+//! A shard orders its events by the Raft log index of the causing command. The Server API merges the shards' feeds into one stream.
+
+mod webhook;
+
+use serde::{Deserialize, Serialize};
+
+use super::{ClusterIdentity, Entry, Reply, Request};
+use crate::ids::{AppId, ChannelId, Epoch, GroupId, RoleId, Seq, ShardId, UserId, UserNumber};
+
+pub use webhook::{
+    ActiveWebhook, WEBHOOKS_PER_APP_MAX, Webhook, WebhookChange, WebhookError, WebhookProgress, WebhookState,
+    webhook_shard,
+};
+
+/// The most events in one page.
+pub const EVENTS_PAGE_MAX: u32 = 500;
+
+macro_rules! event_types {
+    ($($variant:ident = $name:literal,)*) => {
+        /// The type of an event. It is stored, so the order of variants is fixed.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+        pub enum EventType {
+            $(#[doc = concat!("`", $name, "`.")] $variant,)*
+        }
+
+        impl EventType {
+            /// All types.
+            pub const ALL: &[Self] = &[$(Self::$variant),*];
+
+            /// The name in the Server API.
+            pub fn name(self) -> &'static str {
+                match self {
+                    $(Self::$variant => $name,)*
+                }
+            }
+        }
+    };
+}
+
+event_types! {
+    MessageCreated = "message.created",
+    MessageEdited = "message.edited",
+    MessageRecalled = "message.recalled",
+    MessageDeleted = "message.deleted",
+    MessageExpanded = "message.expanded",
+    MemberJoined = "member.joined",
+    MemberLeft = "member.left",
+    MemberRemoved = "member.removed",
+    MemberMuted = "member.muted",
+    MemberUnmuted = "member.unmuted",
+    MemberRolesChanged = "member.roles_changed",
+    ChannelCreated = "channel.created",
+    ChannelChanged = "channel.changed",
+    ChannelDeleted = "channel.deleted",
+    GroupCreated = "group.created",
+    GroupChanged = "group.changed",
+    GroupDeleted = "group.deleted",
+    UserErased = "user.erased",
+}
+
+/// Selects events. An empty list selects all.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EventFilter {
+    /// The types.
+    pub types: Vec<EventType>,
+    /// The groups. An event without a group always passes.
+    pub groups: Vec<GroupId>,
+}
+
+impl EventFilter {
+    /// Whether it selects events of a type in a group.
+    pub fn selects(&self, kind: EventType, group: Option<&GroupId>) -> bool {
+        (self.types.is_empty() || self.types.contains(&kind))
+            && group.is_none_or(|group| self.groups.is_empty() || self.groups.contains(group))
+    }
+}
+
+/// The position of an event in its shard's feed.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct EventPosition {
+    /// The Raft log index of the causing command.
+    pub index: u64,
+    /// The number of earlier events of that command.
+    pub offset: u32,
+}
+
+/// The inclusive start of a read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum EventStart {
+    /// A position.
+    At(EventPosition),
+    /// A time, in Unix milliseconds.
+    Time(u64),
+    /// The end of the feed. The page is empty.
+    End,
+}
+
+/// A read of one shard's feed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EventQuery {
+    /// The start.
+    pub start: EventStart,
+    /// The wanted events.
+    pub filter: EventFilter,
+    /// At most [`EVENTS_PAGE_MAX`].
+    pub limit: u32,
+    /// Whether events include their messages. Only such a read is linearizable; any other relies on the leader lease.
+    pub with_messages: bool,
+}
+
+/// One event.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Event {
+    /// Its position.
+    pub position: EventPosition,
+    /// The time of the command in Unix milliseconds. It never decreases along a feed.
+    pub at_ms: u64,
+    /// Its type.
+    pub kind: EventType,
+    /// The object that changed.
+    pub subject: EventSubject,
+}
+
+/// The object of an event.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum EventSubject {
+    /// A message.
+    Message(Box<MessageEvent>),
+    /// A member.
+    Member {
+        /// The group.
+        group: GroupId,
+        /// The member's name.
+        user: UserId,
+        /// The member's number.
+        number: UserNumber,
+        /// The end of a mute, Unix milliseconds; 0 for other types.
+        muted_until_ms: u64,
+        /// The roles after a change of roles; empty for other types.
+        roles: Vec<RoleId>,
+    },
+    /// A group or one of its channels.
+    Group {
+        /// The group.
+        group: GroupId,
+        /// The channel.
+        channel: Option<ChannelId>,
+        /// For a deletion: no deleted log has a later epoch, and every later log does. 0 for other types.
+        epoch: Epoch,
+    },
+    /// An erased user.
+    User(UserNumber),
+}
+
+/// A new or changed message.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MessageEvent {
+    /// The group.
+    pub group: GroupId,
+    /// The channel.
+    pub channel: ChannelId,
+    /// The epoch of its log.
+    pub epoch: Epoch,
+    /// The entry that caused the event.
+    pub seq: Seq,
+    /// The message: that entry, or its target.
+    pub target: Seq,
+    /// The author of the entry; `None` for the app, and if the entry is gone or was not requested.
+    pub by: Option<(UserId, UserNumber)>,
+    /// The message at the time of the read; `None` if retention or a deletion of its channel removed it, or it was not requested.
+    pub message: Option<Entry>,
+}
+
+/// Consecutive selected events of one shard.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EventPage {
+    /// The events, ascending.
+    pub events: Vec<Event>,
+    /// The start of the next page.
+    pub next: EventPosition,
+    /// Whether a limit ended the page. It may be empty even so.
+    pub has_more: bool,
+}
+
+/// A node's local view of the cluster. It may lag the meta shard's leader.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EventsOverview {
+    /// The cluster and its incarnation.
+    pub identity: ClusterIdentity,
+    /// The management and message shards.
+    pub shards: Vec<ShardId>,
+    /// The node's clock, Unix milliseconds.
+    pub now_ms: u64,
+    /// How long events are kept.
+    pub retention_ms: u64,
+}
+
+/// A request about events. Only core nodes and operators may send it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum EventsRequest {
+    /// To the receiving node.
+    Overview,
+    /// To the receiving node: the active webhooks on the shards that it leads.
+    ActiveWebhooks,
+    /// Whether a shard's leader records an app's events.
+    IsRecording {
+        /// The shard.
+        shard: ShardId,
+        /// The app.
+        app: AppId,
+    },
+    /// A page of an app's events. Answered with `Page`, `Expired` or `Ahead`.
+    Read {
+        /// The shard.
+        shard: ShardId,
+        /// The app.
+        app: AppId,
+        /// The read.
+        query: EventQuery,
+    },
+    /// An app's webhooks, or the one with a name. Linearizable.
+    Webhooks {
+        /// The app.
+        app: AppId,
+        /// The name.
+        name: Option<String>,
+    },
+    /// Changes a webhook. Idempotent. Answered with `Webhooks`, which has the webhook if it exists afterwards.
+    ChangeWebhook {
+        /// The app.
+        app: AppId,
+        /// The webhook.
+        name: String,
+        /// The change.
+        change: WebhookChange,
+    },
+}
+
+/// The reply to an [`EventsRequest`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum EventsReply {
+    /// To `Overview`.
+    Overview(EventsOverview),
+    /// To `ActiveWebhooks`.
+    ActiveWebhooks(Vec<ActiveWebhook>),
+    /// To `IsRecording`.
+    IsRecording(bool),
+    /// To `Read`.
+    Page(EventPage),
+    /// To `Read`: retention has removed events after the start.
+    Expired {
+        /// The latest time of any removed event, Unix milliseconds.
+        through_ms: u64,
+    },
+    /// To `Read`: the start lies beyond the shard's log.
+    Ahead,
+    /// To `Webhooks` and `ChangeWebhook`, ordered by name.
+    Webhooks(Vec<Webhook>),
+}
+
+impl From<EventsRequest> for Request {
+    fn from(request: EventsRequest) -> Self {
+        Self::Events(Box::new(request))
+    }
+}
+
+impl From<EventsReply> for Reply {
+    fn from(reply: EventsReply) -> Self {
+        Self::Events(Box::new(reply))
+    }
+}
