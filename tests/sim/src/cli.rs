@@ -29,6 +29,8 @@ const INBOX_EVERY: u64 = 3;
 const SCALE_OUT_EVERY: u64 = 5;
 /// Of every so many of those blocks, one also has seeds that run the scenarios `planes` and `grant_expiry`.
 const PLANES_EVERY: u64 = 6;
+/// Of every so many of those blocks, one also has a seed that runs the scenario `events`.
+const EVENTS_EVERY: u64 = 2;
 /// Seeds below which what they did is not judged: a few say little about a mean.
 const JUDGED_FROM: u64 = 20;
 /// A checked promise does not hold; the numbers are those of the product's own commands.
@@ -57,7 +59,7 @@ struct Args {
     /// Prints everything that happened, with --one.
     #[arg(long, requires = "one")]
     trace: bool,
-    /// Runs a scenario with the seed of --one, or 1, and prints its measurements: noisy_neighbour, error_bound, slow_mode, hot, inbox, lists, notifications, planes, grant_expiry, push or scale_out.
+    /// Runs a scenario with the seed of --one, or 1, and prints its measurements: noisy_neighbour, error_bound, slow_mode, events, hot, inbox, lists, notifications, planes, grant_expiry, push or scale_out.
     #[arg(long, value_name = "NAME", value_parser = scenario::named, conflicts_with_all = ["seeds", "start", "jobs", "trace", "planted_all"])]
     scenario: Option<Scenario>,
     /// The disk bandwidth for Raft logs in a scenario, which sets the throughput of a shard.
@@ -206,6 +208,7 @@ fn checked(seed: u64) -> Report {
         (16, block) if (block + 1).is_multiple_of(HOT_EVERY) => Some(scenario::hot::SCENARIO),
         (15, block) if (block + 1).is_multiple_of(LISTS_EVERY) => Some(scenario::lists::SCENARIO),
         (17, block) if (block + 1).is_multiple_of(SCALE_OUT_EVERY) => Some(scenario::scale_out::SCENARIO),
+        (18, block) if (block + 1).is_multiple_of(EVENTS_EVERY) => Some(scenario::events::SCENARIO),
         (1 | 2, block) if (block + 1).is_multiple_of(PLANES_EVERY) => Some(scenario::planes::SCENARIO),
         (3, block) if (block + 1).is_multiple_of(PLANES_EVERY) => Some(scenario::planes::GRANT_EXPIRY),
         _ => None,

@@ -50,6 +50,7 @@ pub const MISTAKES: &[Mistake] = &[
     mistake("dedupe_expires_early", "once"),
     mistake("deleted_channel_stays", "deleted"),
     rare("emptied_disk_votes", "acked_survives", 237),
+    mistake("event_of_another_app", "events"),
     mistake("everything_counts", "counted"),
     mistake("feed_without_fences", "fence_reads"),
     mistake("fence_not_judged_in_apply", "fence_sends"),
@@ -117,6 +118,8 @@ pub const MISTAKES: &[Mistake] = &[
     mistake("ts_without_max", "ascending"),
     mistake("unquoted_still_told", "deleted"),
     mistake("vote_not_saved", "one_leader"),
+    mistake("webhook_cursor_stored_first", "events"),
+    mistake("webhook_recalled_body", "events"),
     mistake("wide_mention_lost", "mentions"),
 ];
 

@@ -1,11 +1,12 @@
 //! Scenarios: a load of their own on a simulated cluster, with measurements that must stay within bounds.
 //!
 //! Most check latency and throughput, which need a steady load and fixed faults; the seed still decides network delays, disk
-//! latencies and jitter. `hot`, `inbox`, `lists`, `notifications`, `planes`, `push` and `scale_out` check safety under the seed's random faults.
+//! latencies and jitter. `events`, `hot`, `inbox`, `lists`, `notifications`, `planes`, `push` and `scale_out` check safety under the seed's random faults.
 
 use std::num::NonZeroU32;
 
 mod error_bound;
+pub(crate) mod events;
 pub(crate) mod hot;
 pub(crate) mod inbox;
 pub(crate) mod lists;
@@ -24,6 +25,7 @@ pub const LOG_KIB_PER_S: NonZeroU32 = NonZeroU32::new(1_024).expect("not zero");
 
 const ALL: &[Scenario] = &[
     error_bound::SCENARIO,
+    events::SCENARIO,
     hot::SCENARIO,
     inbox::SCENARIO,
     lists::SCENARIO,

@@ -75,16 +75,25 @@ fn skipping_needs_consent_stops_at_fences_and_leaves_no_message_out_of_date() {
     passes("hot");
 }
 
-#[test]
-fn pushes_are_neither_forbidden_nor_missed_and_depend_on_the_seed_alone() {
-    let run = || sim(&["--scenario", "push"]);
+/// The output of these scenarios includes a digest of all deliveries and their times.
+fn passes_twice_alike(scenario: &str) {
+    let run = || sim(&["--scenario", scenario]);
     let (first, second) = std::thread::scope(|scope| {
         let second = scope.spawn(run);
         (run(), second.join().unwrap())
     });
     assert!(first.status.success(), "{}", text(&first));
-    // The output includes a digest of all pushes and their times.
     assert_eq!(text(&first), text(&second));
+}
+
+#[test]
+fn pushes_are_neither_forbidden_nor_missed_and_depend_on_the_seed_alone() {
+    passes_twice_alike("push");
+}
+
+#[test]
+fn events_reach_stream_and_webhooks_in_order_and_wait_for_three_days() {
+    passes_twice_alike("events");
 }
 
 #[test]

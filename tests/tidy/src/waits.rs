@@ -81,6 +81,14 @@ const ALLOWED: &[(&str, &str)] = &[
         "cache expiry and late callers are what is tested; the clock is paused",
     ),
     (
+        "docs/events-search.py",
+        "pauses before it retries a failed request",
+    ),
+    (
+        "tests/replay/src/events/stream.rs",
+        "pauses before it retries a failed read, as a back end does",
+    ),
+    (
         "tests/replay/src/push.rs",
         "polls the push workers' status before a deadline, as an operator does",
     ),
@@ -171,6 +179,10 @@ const ALLOWED: &[(&str, &str)] = &[
     (
         "tests/sim/src/rate_limits.rs",
         "paces the changes of rate limits; the time is simulated",
+    ),
+    (
+        "tests/sim/src/scenario/events.rs",
+        "paces the back ends and the receivers of the scenario; the time is simulated",
     ),
     (
         "tests/sim/src/scenario/hot.rs",
