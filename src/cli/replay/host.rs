@@ -5,21 +5,25 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use bytes::Bytes;
 use hyper::{Method, StatusCode};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 use throng_client::{ChannelId, Client, GroupId, NotifyLevel};
+use throng_protocol::cluster::events::{EVENTS_PAGE_MAX, webhook_shard};
 use throng_protocol::cluster::push::WorkerStatus;
 use throng_protocol::cluster::{
     AppChange, AppOutcome, AppSettingsUpdate, Entry, FenceAt, Hindrance, NodeStatus, Permissions, Retention,
     ShardsChange, ShardsReport,
 };
-use throng_protocol::ids::{NodeId, ShardId};
+use throng_protocol::ids::{AppId, NodeId, ShardId};
 use throng_protocol::model::Level;
 use throng_protocol::push::PushPolicy;
 use throng_replay::{Error, Fenced, Host, Login, Node};
+use tokio::sync::Mutex;
 
 use crate::cli::admin::{Admin, ChannelOf, Fencing};
+use crate::cli::api_client::Connection;
 use crate::cli::cluster_file::{ClusterFile, NodeRecord};
 use crate::cli::failure::Failure;
 use crate::cli::sdk::{self, Sdk};
@@ -34,6 +38,15 @@ pub struct ClusterHost {
     admin: Admin,
     /// An embedded cluster is new, so it runs at the newest cluster version.
     is_embedded: bool,
+    stream: Mutex<StreamConnection>,
+}
+
+/// The kept-alive connection that reads the event stream.
+#[derive(Debug, Default)]
+struct StreamConnection {
+    open: Option<Connection>,
+    /// The number of connects so far; each begins with another core node.
+    connects: usize,
 }
 
 impl ClusterHost {
@@ -50,6 +63,7 @@ impl ClusterHost {
             sdk: Sdk::new(dir, file, patience)?,
             admin: Admin::connect(file).await?,
             is_embedded,
+            stream: Mutex::default(),
         })
     }
 
@@ -240,6 +254,38 @@ impl Host for ClusterHost {
 
     async fn push_status(&self) -> Result<Vec<WorkerStatus>, Error> {
         Ok(self.admin.push_status(None).await?)
+    }
+
+    async fn enable_events(&self, url: &str, secret: &str) -> Result<(), Error> {
+        self.call(Method::PATCH, "/v1/settings", json!({ "events": true }))
+            .await?;
+        let webhook = json!({ "url": url, "secret": secret });
+        Ok(self.call(Method::PUT, "/v1/webhooks/replay", webhook).await?)
+    }
+
+    async fn read_events(&self, since: &str) -> Result<(u16, Bytes), Error> {
+        let mut stream = self.stream.lock().await;
+        let mut connection = match stream.open.take() {
+            Some(connection) => connection,
+            None => {
+                stream.connects += 1;
+                Connection::open(&ClusterFile::read(&self.dir)?, stream.connects).await?
+            }
+        };
+        let since = utf8_percent_encode(since, NON_ALPHANUMERIC);
+        let path = format!("/v1/events?since={since}&limit={EVENTS_PAGE_MAX}&wait=1");
+        let (status, body) = connection.send(Method::GET, &path, Bytes::new(), None).await?;
+        stream.open = Some(connection).filter(|_| status.is_success());
+        Ok((status.as_u16(), body))
+    }
+
+    async fn webhook_shard(&self) -> Result<ShardId, Error> {
+        let map = self.admin.shards().await?.map;
+        let shard = AppId::new(&self.app)
+            .ok()
+            .and_then(|app| webhook_shard(&map, &app));
+        let what = "no management shard holds the app's webhooks";
+        Ok(shard.ok_or_else(|| Failure::new(what, "--events", "report this as a bug"))?)
     }
 
     async fn kick(&self, group: &GroupId, user: &str) -> Result<Fenced, Error> {

@@ -296,6 +296,34 @@ fn what_changes_have_made_of_messages_is_the_same_everywhere_under_faults() {
 }
 
 #[test]
+fn the_event_stream_and_a_webhook_equal_the_export_across_an_outage_of_the_receiver() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let trace = dir.path().join("trace.jsonl");
+    throng_cluster::trace::write(&trace, 400, 1).expect("a trace");
+    let trace = trace.display().to_string();
+    for refused in [["--embedded", "--unread-cases"], ["--cluster", "data"]] {
+        let output = throng().run([&["replay", &trace, "--events"], &refused[..]].concat());
+        assert_eq!(output.expect("replay runs").status.code(), Some(2), "{refused:?}");
+    }
+    let flags = [
+        "--embedded",
+        "--events",
+        "--observers=2",
+        "--changes=0.3",
+        "--kicks=3",
+    ];
+    let (code, report) = replay(&[&[trace.as_str()], &flags[..]].concat());
+    holds(&report, 400);
+    assert_eq!(code, Some(0), "{report}");
+    assert!(report["events_expected"].as_u64() > Some(500), "{report}");
+    assert_eq!(report["events_streamed"], report["events_delivered"], "{report}");
+    for count in ["events_missed", "events_reordered"] {
+        assert_eq!(report[count], 0, "{report}");
+    }
+    assert!(report["webhook_refused"].as_u64() > Some(0), "{report}");
+}
+
+#[test]
 fn topics_as_capped_groups_reach_inboxes_and_lists_through_changes_and_kicks() {
     let dir = tempfile::tempdir().expect("a directory");
     let trace = dir.path().join("trace.jsonl");

@@ -39,7 +39,8 @@ const MESSAGE_SHARDS: RangeInclusive<u32> = SHARDS_PER_PLANE_MAX + 1..=2 * SHARD
 /// A kind of fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
-    /// SIGKILL of the core node that leads a message shard; with `--push`, of the one that sends the group's pushes.
+    /// SIGKILL of the core node that leads a message shard; with `--push`, of the one that sends the group's pushes. With
+    /// `--events`, every other kill hits the node that delivers the webhook.
     LeaderKill,
     /// SIGKILL of an edge.
     EdgeKill,
@@ -289,6 +290,10 @@ async fn inject(context: &Context, kind: Kind, turn: u64, random: &mut StdRng) -
         Kind::LeaderKill => {
             let nodes = context.host.nodes()?;
             let shards = match context.push {
+                _ if context.has_webhook && turn.is_multiple_of(2) => {
+                    let shard = context.host.webhook_shard().await?;
+                    shard.0..=shard.0
+                }
                 Some(_) => {
                     let shard = context.host.management_shard(&context.group).await?;
                     shard.0..=shard.0

@@ -59,6 +59,8 @@ pub struct Setup {
     pub offline: OfflineUsers,
     /// See [`Context`].
     pub push: Option<Workload>,
+    /// See [`Context`].
+    pub has_webhook: bool,
 }
 
 /// The shared state of one replay.
@@ -97,6 +99,10 @@ pub struct Context {
     pub offline: OfflineUsers,
     /// The workload of `--push`.
     pub push: Option<Workload>,
+    /// Whether `--events` has registered a webhook.
+    pub has_webhook: bool,
+    /// The group and the user of each kick that has ended with a rejoin.
+    pub rejoins: Mutex<Vec<(GroupId, String)>>,
     /// All writes of notification settings.
     pub settings: Mutex<History>,
     /// What is stored beside the messages of the trace, for what must be unread.
@@ -137,6 +143,7 @@ impl Context {
             notify_cases,
             offline,
             push,
+            has_webhook,
         } = setup;
         let count = trace.lines.len();
         Self {
@@ -156,6 +163,8 @@ impl Context {
             notify_cases,
             offline,
             push,
+            has_webhook,
+            rejoins: Mutex::default(),
             settings: Mutex::default(),
             ledger: Ledger::default(),
             programs: ExternalObservers::default(),

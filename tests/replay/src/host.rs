@@ -7,6 +7,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use async_trait::async_trait;
+use bytes::Bytes;
 use throng_client::{ChannelId, Client, GroupId, NotifyLevel};
 use throng_protocol::cluster::push::WorkerStatus;
 use throng_protocol::cluster::{
@@ -94,6 +95,15 @@ pub trait Host: fmt::Debug + Send + Sync {
 
     /// The state of all push workers.
     async fn push_status(&self) -> Result<Vec<WorkerStatus>, Error>;
+
+    /// Enables the app's events through the Server API, and registers a webhook for all of them.
+    async fn enable_events(&self, url: &str, secret: &str) -> Result<(), Error>;
+
+    /// The status and body of one short long poll of `GET /v1/events`. After an error, the next call goes to another core node.
+    async fn read_events(&self, since: &str) -> Result<(u16, Bytes), Error>;
+
+    /// The shard whose leader delivers the app's webhooks.
+    async fn webhook_shard(&self) -> Result<ShardId, Error>;
 
     /// Kicks a member as the operator.
     async fn kick(&self, group: &GroupId, user: &str) -> Result<Fenced, Error>;

@@ -219,6 +219,7 @@ async fn kick(
     let joined = member.devices[0].join(group).await;
     joined.map_err(|error| refused("a kicked member cannot rejoin", &error))?;
     let rejoin = context.since(joined_us);
+    context.rejoins.lock().push((group.clone(), member.user.clone()));
     if let Some(channel) = &topic {
         context.topic_kicks.probe(context, &member.user, channel).await?;
     }

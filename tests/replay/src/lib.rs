@@ -28,6 +28,7 @@
 //! | unread counts (`--unread-cases` adds edge cases) | `readers` | `readers::recount` |
 //! | notification levels and badges (`--notify-cases`) | `readers::notify` | `readers::notify::{model, verdict}` |
 //! | offline push (`--push`, `--offline`) | `push`, `offline`, [`relay`] | `push::audit` |
+//! | the event stream and webhooks (`--events`) | `events` | `events::audit` |
 //!
 //! `context` is the state that these tasks share, and `record` writes the history for an independent checker. `docs/develop/replay.md`
 //! describes the command and the trace format.
@@ -37,11 +38,13 @@ mod changes;
 mod chaos;
 mod context;
 mod error;
+mod events;
 mod external;
 mod fences;
 mod gate;
 mod host;
 mod kicks;
+mod loopback;
 mod members;
 mod observers;
 mod offline;
@@ -63,6 +66,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::OptionFuture;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use throng_client::{Client, GroupId, State};
@@ -71,6 +75,7 @@ use tokio::task::JoinSet;
 use self::audit::{ChannelHistory, DeliveryLog, Verdict};
 use self::context::{Context, Setup};
 pub use self::error::Error;
+use self::events::Consumers;
 use self::external::{ExternalObserver, ExternalSpec};
 pub use self::host::{Fenced, Host, Login, Node};
 use self::members::{Member, Received};
@@ -149,6 +154,9 @@ pub struct Options {
     /// Register devices for the offline users, and audit their pushes at a relay on loopback; needs --embedded and --offline
     #[arg(long, requires = "offline", conflicts_with_all = ["changes", "unread_cases", "notify_cases"])]
     push: bool,
+    /// Audit the event stream, and a webhook whose receiver on loopback refuses during the middle third; needs --embedded
+    #[arg(long, conflicts_with_all = ["unread_cases", "notify_cases"])]
+    events: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -244,11 +252,13 @@ impl Replay {
             relay,
         } = self;
         let record = options.record.as_deref().map(Record::create).transpose()?;
-        let programs = external::all(&options.programs).into_iter();
+        let record = record.map(Arc::new);
         let mut watchers = observer_names(&options);
-        watchers.extend(programs.map(|one| one.name));
+        watchers.extend(external::all(&options.programs).into_iter().map(|one| one.name));
         let is_capped = options.group_kind == GroupKind::Capped;
         let topics = is_capped.then(|| Topics::new(&group, &trace)).transpose()?;
+        let consumers = OptionFuture::from(options.events.then(|| Consumers::start(&host)));
+        let consumers = consumers.await.transpose()?;
         let mut participants = connect(&*host, &trace, &options).await?;
         match &topics {
             Some(topics) => {
@@ -283,24 +293,22 @@ impl Replay {
             scenario,
             notify_cases: options.notify_cases,
             push,
+            has_webhook: options.events,
         };
         let context = Arc::new(Context::new(setup, gate, kick_gate));
         if context.changes.any() || options.push {
             changes::allow_mentions(&context).await?;
         }
+        if let Some(consumers) = &consumers {
+            consumers.schedule_outage(&context);
+        }
         let mut report = match options.group_kind {
-            GroupKind::Super => {
-                play(
-                    &options,
-                    context.clone(),
-                    plan,
-                    kick_indices,
-                    record.map(Arc::new),
-                )
-                .await?
-            }
+            GroupKind::Super => play(&options, context.clone(), plan, kick_indices, record).await?,
             GroupKind::Capped => play_topics(&options, &context, plan, kick_indices).await?,
         };
+        if let Some(consumers) = consumers {
+            report.events = Some(consumers.judge(&context, &watchers).await?);
+        }
         report.placement = shards::judge(&*context.host, &options).await?;
         report.resumes += close(&context).await;
         Ok(report)
@@ -692,6 +700,7 @@ fn summary(
             .then(|| context.changes.judge(context, observed)),
         unread: None,
         push: None,
+        events: None,
         skipping: None,
         topics: None,
         placement: None,

@@ -57,6 +57,11 @@ pub fn mentioned_at(seed: u64, index: usize) -> Mentioned {
     }
 }
 
+/// The user names of all readers.
+pub fn names() -> impl Iterator<Item = String> {
+    (0..READERS).map(name)
+}
+
 /// The user name of a reader.
 fn name(number: usize) -> String {
     format!("reader-{}", number + 1)

@@ -5,10 +5,9 @@
 
 mod batch;
 
-use std::net::{Ipv4Addr, TcpListener};
 use std::sync::Arc;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
-use std::{fmt, io, thread};
+use std::{fmt, io};
 
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, State};
@@ -17,10 +16,11 @@ use axum::response::IntoResponse;
 use axum::routing::post;
 use bytes::Bytes;
 use parking_lot::Mutex;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 
-use self::batch::Secret;
+pub(crate) use self::batch::Secret;
 pub use self::batch::{Pushed, PushedMessage, Verdict};
+use crate::loopback::Server;
 
 /// The largest request body: 500 pushes with the longest tokens and texts fit.
 const BODY_BYTES_MAX: usize = 16 << 20;
@@ -51,7 +51,7 @@ type Script = Box<dyn FnMut(&[Pushed]) -> Response + Send>;
 pub struct Relay {
     url: String,
     shared: Arc<Shared>,
-    running: Option<(oneshot::Sender<()>, thread::JoinHandle<()>)>,
+    _server: Server,
 }
 
 struct Shared {
@@ -71,9 +71,6 @@ struct Log {
 impl Relay {
     /// Starts a relay with a random secret on a free port. It accepts every push.
     pub fn start() -> io::Result<Self> {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-        listener.set_nonblocking(true)?;
-        let url = format!("http://{}/push", listener.local_addr()?);
         let shared = Arc::new(Shared {
             secret: Mutex::new(Secret::random()),
             script: Mutex::new(Box::new(|_| Response::Accept)),
@@ -83,26 +80,11 @@ impl Relay {
             .route("/push", post(receive))
             .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
             .with_state(shared.clone());
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()?;
-        let (stop, stopped) = oneshot::channel();
-        let serve = async move {
-            let listener = tokio::net::TcpListener::from_std(listener)?;
-            tokio::select! {
-                served = axum::serve(listener, router).into_future() => served,
-                _ = stopped => Ok(()),
-            }
-        };
-        let thread = thread::Builder::new().name("relay".to_owned()).spawn(move || {
-            if let Err(error) = runtime.block_on(serve) {
-                tracing::error!(%error, "the recording relay has stopped");
-            }
-        })?;
+        let server = Server::start("relay", router)?;
         Ok(Self {
-            url,
+            url: format!("http://{}/push", server.addr),
             shared,
-            running: Some((stop, thread)),
+            _server: server,
         })
     }
 
@@ -156,15 +138,6 @@ impl Relay {
     /// The defect of each request that was refused for its signature or its body.
     pub fn invalid(&self) -> Vec<String> {
         self.shared.log.borrow().invalid.clone()
-    }
-}
-
-impl Drop for Relay {
-    fn drop(&mut self) {
-        if let Some((stop, thread)) = self.running.take() {
-            drop(stop);
-            let _ = thread.join();
-        }
     }
 }
 

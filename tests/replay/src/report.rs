@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use super::audit::Verdict;
 use super::changes::ChangeReport;
+use super::events::EventReport;
 use super::push::PushReport;
 use super::readers::verdict::UnreadReport;
 use super::rotation::RotationReport;
@@ -61,6 +62,9 @@ pub struct Report {
     /// The result of the push audit; absent without `--push`.
     #[serde(flatten)]
     pub push: Option<PushReport>,
+    /// The result of `--events`; absent without it.
+    #[serde(flatten)]
+    pub events: Option<EventReport>,
     /// The result of `--skipping`; absent without it.
     #[serde(flatten)]
     pub skipping: Option<SkipReport>,
@@ -203,9 +207,16 @@ impl Report {
         }
         let unread = self.unread.as_ref().and_then(UnreadReport::failure);
         unless(unread.is_none(), unread.unwrap_or_default());
+        failures.extend(self.optional_failures());
+        failures
+    }
+
+    /// The failed checks of the optional audits.
+    fn optional_failures(&self) -> Vec<String> {
         let badges = self.unread.as_ref().and_then(|unread| unread.badges.as_ref());
-        failures.extend(badges.and_then(|badges| badges.failure(self.sent)));
+        let mut failures = Vec::from_iter(badges.and_then(|badges| badges.failure(self.sent)));
         failures.extend(self.push.as_ref().and_then(|push| push.failure(self.sent)));
+        failures.extend(self.events.iter().flat_map(EventReport::failures));
         failures.extend(self.topics.as_ref().and_then(TopicReport::failure));
         failures.extend(self.skipping.as_ref().and_then(SkipReport::failure));
         failures.extend(
@@ -294,6 +305,7 @@ impl fmt::Display for Report {
         }
         let lines = [
             self.push.as_ref().map(PushReport::line),
+            self.events.as_ref().map(EventReport::line),
             self.skipping.as_ref().map(SkipReport::line),
             self.topics.as_ref().map(TopicReport::line),
             self.placement.as_ref().map(PlacementReport::line),
@@ -330,6 +342,7 @@ mod tests {
             changes: None,
             unread: None,
             push: None,
+            events: None,
             skipping: None,
             topics: None,
             placement: None,
@@ -340,7 +353,8 @@ mod tests {
     #[test]
     fn a_report_holds_only_if_every_figure_does() {
         assert!(report().passed());
-        let broken: [fn(&mut Report); 12] = [
+        let broken: [fn(&mut Report); 13] = [
+            |r| r.events.get_or_insert_default().findings.events_missed = 1,
             |r| r.topics.get_or_insert_default().inbox_wrong = 1,
             |r| r.topics.get_or_insert_default().lists.lists_wrong = 1,
             |r| r.skipping = Some(SkipReport::default()),

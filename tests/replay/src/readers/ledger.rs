@@ -46,6 +46,14 @@ impl Ledger {
         self.page(channel, |page| page.removed.push((seq, span)));
     }
 
+    /// The seqs of a channel's recalled or deleted messages, each with a time at which the removal was known to be done.
+    pub fn acked_removals(&self, channel: &ChannelId) -> Vec<(u64, u64)> {
+        let pages = self.0.lock();
+        let removed = pages.get(channel).into_iter().flat_map(|page| &page.removed);
+        let acked = removed.filter(|(_, span)| span.answered_us != u64::MAX);
+        acked.map(|(seq, span)| (*seq, span.answered_us)).collect()
+    }
+
     /// Notes the only edit of a message's mentions.
     pub fn edited(&self, channel: &ChannelId, seq: u64, span: Span, mentioned: Mentioned) {
         self.page(channel, |page| page.edits.extend([(seq, (span, mentioned))]));
