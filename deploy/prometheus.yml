@@ -211,3 +211,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} leads {{ $value }} management shards without a working push worker"
           description: "Run throng ctl push status. Give the node the same [push] section as the others, or fix the shard that it names."
+      - alert: ThrongWebhookDelayed
+        expr: |-
+          max by (job, app, webhook) (throng_core_webhook_lag_seconds) > 900
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the webhook {{ $labels.webhook }} of {{ $labels.app }} is {{ $value | humanizeDuration }} behind"
+          description: "Run throng ctl events status for that app: it shows the last error. Undelivered events expire after events.retention_seconds, 72 hours by default."

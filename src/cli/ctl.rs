@@ -7,6 +7,7 @@ mod app;
 mod backup;
 mod bulk;
 mod edge;
+mod events;
 mod fetch;
 mod leaders;
 mod limits;
@@ -86,6 +87,9 @@ pub enum CtlCommand {
     /// Show the state of offline push, pause or resume it, send a test notification, or explain a decision
     #[command(subcommand)]
     Push(push::PushCommand),
+    /// Follow an app's events, turn them on or off, or show the state of its webhooks
+    #[command(subcommand)]
+    Events(events::EventsCommand),
     /// Write cluster.json for manually started nodes, and register an app
     Adopt(adopt::AdoptArgs),
 }
@@ -109,6 +113,7 @@ pub async fn run(command: CtlCommand) -> Result<Exit, Failure> {
         CtlCommand::App(command) => app::run(command).await,
         CtlCommand::Limits(command) => limits::run(command).await,
         CtlCommand::Push(command) => push::run(command).await,
+        CtlCommand::Events(command) => events::run(command).await,
         CtlCommand::Api(args) => api::run(args).await,
         CtlCommand::Kick(member) => members::kick(member).await,
         CtlCommand::Mute { member, seconds } => members::mute(member, seconds).await,

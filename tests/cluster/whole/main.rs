@@ -19,6 +19,8 @@ mod disks;
 mod environment;
 mod erasure;
 mod errors;
+mod events;
+mod events_ctl;
 mod first_day;
 mod gathered_backup;
 mod hangup;

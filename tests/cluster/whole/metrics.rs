@@ -74,6 +74,9 @@ const PUSH_GAUGES: &[&str] = &[
     "throng_core_push_workers",
 ];
 
+/// The gauges of a core node that delivers a webhook.
+const WEBHOOK_GAUGES: &[&str] = &["throng_core_webhook_failures", "throng_core_webhook_lag_seconds"];
+
 /// Counters and histograms that docs/operate/monitoring.md names beside those: alerts are made of them.
 const DOCUMENTED: &[&str] = &[
     "throng_core_log_holds_exceeded",
@@ -198,7 +201,9 @@ fn faults(families: &BTreeMap<String, Family>) -> Vec<String> {
                 "is a counter, and its samples do not end with _total",
             ),
             "gauge" => must(
-                [GAUGES, PUSH_GAUGES, BUSY_GAUGES].concat().contains(&&**name),
+                [GAUGES, PUSH_GAUGES, BUSY_GAUGES, WEBHOOK_GAUGES]
+                    .concat()
+                    .contains(&&**name),
                 "is a gauge, and nobody says that it may fall",
             ),
             "histogram" => must(
@@ -243,6 +248,14 @@ pub fn check_push(system: &[Process]) {
     }
 }
 
+/// Fails if a metric of a system with a webhook breaks a rule, or if a webhook gauge is missing.
+pub fn check_webhooks(system: &[Process]) {
+    let samples = samples(system);
+    for name in WEBHOOK_GAUGES {
+        assert!(samples.contains(*name), "{name} is missing");
+    }
+}
+
 /// Fails if a metric of the processes of a system breaks a rule.
 pub fn keep_the_rules(system: &[Process]) {
     let (mut seen, mut samples) = (BTreeSet::new(), BTreeSet::new());
@@ -258,6 +271,8 @@ pub fn keep_the_rules(system: &[Process]) {
         }
     }
     samples.extend(RATE_LIMIT_SERIES.map(String::from));
+    // They need a webhook; `check_webhooks` checks them.
+    samples.extend(WEBHOOK_GAUGES.iter().map(|name| (*name).to_owned()));
     // It needs a flood; gateway/tests/edge/rate_limits/refusals.rs checks it.
     samples.insert("throng_gateway_rate_limit_cached_total".to_owned());
     let asked: BTreeSet<&str> = deployed().filter(|name| !is_of_push(name)).collect();
