@@ -57,6 +57,10 @@ const LEFT_OUT: &[(&str, &str)] = &[
         "needs packages of its own; tests/cluster/whole/python.rs runs it with them",
     ),
     (
+        "tests/events/run",
+        "tests/cluster/whole/events.rs runs its checks",
+    ),
+    (
         "tests/push/run",
         "many minutes; `.ci/release push-providers` runs it",
     ),
@@ -103,6 +107,11 @@ const FILLED_IN: &[(&str, &str)] = &[
     ("http://ADDRESS/", "http://$(observed)/"),
     ("--cluster DIR ", "--cluster throng-data "),
     ("http://127.0.0.1:9000/push", "$(example_relay)"),
+    ("http://127.0.0.1:9000/events", "$(example_receiver)"),
+    (
+        "python3 docs/events-search.py",
+        r#""$EVENTS_PYTHON" docs/events-search.py"#,
+    ),
 ];
 
 /// Examples that do not run here: their page, a text in them, and where they run.
@@ -168,6 +177,11 @@ const ELSEWHERE: &[(&str, &str, &str)] = &[
         "`example_relay` of tests/cluster/whole/pages/shell.rs, at a port that is free",
     ),
     (
+        "docs/events.md",
+        "python3 docs/events-receiver.py",
+        "`example_receiver` of tests/cluster/whole/pages/shell.rs, at a port that is free",
+    ),
+    (
         "docs/develop/replay.md",
         "throng replay docs/sample-trace.jsonl",
         "docs/tour.md has the same command",
@@ -229,6 +243,19 @@ fn the_examples_of_push_run_with_the_example_relay() {
 }
 
 #[test]
+fn the_examples_of_events_run_with_the_example_receiver() {
+    if crate::events::interpreter().is_some() {
+        type_examples(|path| path == "docs/events.md");
+    }
+}
+
+#[test]
 fn the_examples_of_every_other_page_run_in_their_order() {
-    type_examples(|path| !["README.md", "docs/backend/server-api.md", "docs/push.md"].contains(&path));
+    let tested = [
+        "README.md",
+        "docs/backend/server-api.md",
+        "docs/events.md",
+        "docs/push.md",
+    ];
+    type_examples(|path| !tested.contains(&path));
 }

@@ -65,10 +65,13 @@ class Cluster:
                 command, cwd=home, stdin=subprocess.PIPE, stdout=output, stderr=output, start_new_session=True
             )
 
-    def wait_until_ready(self) -> None:
+    def wait_until_serving(self) -> None:
         until("the start of the cluster", self._serves)
         self._file = json.loads((self.dir / "cluster.json").read_bytes())
         self._tls = ssl.create_default_context(cafile=self.dir / self._file["ca_cert"])
+
+    def wait_until_ready(self) -> None:
+        self.wait_until_serving()
         until("the push workers", lambda: all(one["state"] == "running" for one in self.status()["workers"]))
 
     def stop(self) -> None:

@@ -27,13 +27,15 @@ const BEGINS: &str = "@@@ ";
 const PRELUDE: &str = r#"
 exec 9<&0 </dev/null
 observed() { grep -o '"observe": *"[^"]*"' throng-data/cluster.json | head -n 1 | cut -d '"' -f 4; }
-example_relay() {
-    mkfifo "$STARTED/relay"
-    # The first directory of PATH has a stand-in for python3.
-    env PATH="${PATH#*:}" python3 docs/push-relay.py throng-data/push-relay.secret 0 >"$STARTED/relay" 2>>"$STARTED/errors" 9<&- &
-    relay=$!
-    (cat <&9; kill -KILL "$relay") >/dev/null 2>&1 &
-    exec 3<"$STARTED/relay"
+# The first directory of PATH has a stand-in for python3.
+example_relay() { example_server env PATH="${PATH#*:}" python3 docs/push-relay.py throng-data/push-relay.secret 0; }
+example_receiver() { example_server "$EVENTS_PYTHON" docs/events-receiver.py webhook.json 0; }
+example_server() {
+    mkfifo "$STARTED/server"
+    "$@" >"$STARTED/server" 2>>"$STARTED/errors" 9<&- &
+    server=$!
+    (cat <&9; kill -KILL "$server") >/dev/null 2>&1 &
+    exec 3<"$STARTED/server"
     read -r url <&3
     cat <&3 >/dev/null 2>&1 &
     echo "$url"
@@ -103,6 +105,7 @@ pub fn run(root: &Path, page: &Page, data: Option<&Path>) {
         .env("BINARY", throng().path())
         .env("STARTED", &started)
         .env("SERVES", SERVES)
+        .env("EVENTS_PYTHON", crate::events::venv().join("bin/python3"))
         .stderr(File::create(&errors).expect("made"));
     let mut typed = Running::start(&mut shell).expect("a shell");
     let (status, said) = typed.rest(PATIENCE).unwrap_or_else(|error| {

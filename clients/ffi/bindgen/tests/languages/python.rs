@@ -70,7 +70,9 @@ fn the_package_passes_its_linter_and_type_checker_and_has_api_docs() {
     };
     let relay = format!("{PROJECT}/../../docs/push-relay.py");
     let push_tests = format!("{PROJECT}/../../tests/push");
-    let sources = [PROJECT, &relay, &push_tests];
+    let events = ["tests/events", "docs/events-receiver.py", "docs/events-search.py"];
+    let events = events.map(|path| format!("{PROJECT}/../../{path}"));
+    let sources = [PROJECT, &relay, &push_tests, &events[0], &events[1], &events[2]];
     said(tool("ruff").args(["check", "--no-cache"]).args(sources));
     said(
         tool("ruff")
@@ -78,6 +80,12 @@ fn the_package_passes_its_linter_and_type_checker_and_has_api_docs() {
             .args(sources),
     );
     said(tool("mypy").args([&format!("--config-file={push_tests}/pyproject.toml"), &push_tests]));
+    said(
+        tool("mypy")
+            .arg(format!("--config-file={push_tests}/pyproject.toml"))
+            .args(&events)
+            .env("MYPYPATH", &push_tests),
+    );
     let settings = format!("--config-file={PROJECT}/pyproject.toml");
     let programs = [
         "examples/bot/bot.py",

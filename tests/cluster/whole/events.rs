@@ -1,0 +1,44 @@
+//! Webhooks and the examples of docs/events.md, checked from outside by tests/events.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+const CHECKS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/events");
+
+/// The virtual environment of the checks and the examples.
+pub fn venv() -> PathBuf {
+    Path::new(env!("CARGO_TARGET_TMPDIR")).join("events")
+}
+
+/// An interpreter with the `standardwebhooks` library.
+pub fn interpreter() -> Option<PathBuf> {
+    throng_tools::python(&venv(), &Path::new(CHECKS).join("requirements.txt"))
+}
+
+#[test]
+fn webhooks_are_signed_and_survive_bad_receivers_and_the_search_follows_changes() {
+    let Some(python) = interpreter() else { return };
+    let output = Command::new(python)
+        .arg(format!("{CHECKS}/main.py"))
+        .args(["--json", "--seed", "1", "--binary", env!("CARGO_BIN_EXE_throng")])
+        .output()
+        .expect("Python runs");
+    assert!(
+        output.status.success(),
+        "{}\n{}",
+        String::from_utf8_lossy(&output.stdout),
+        String::from_utf8_lossy(&output.stderr)
+    );
+}
+
+#[test]
+fn the_manual_shows_the_receiver_that_is_tested() {
+    let block = format!(
+        "```python\n{}```",
+        include_str!("../../../docs/events-receiver.py")
+    );
+    assert!(
+        include_str!("../../../docs/events.md").contains(&block),
+        "copy docs/events-receiver.py into docs/events.md"
+    );
+}
