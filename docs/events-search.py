@@ -48,7 +48,12 @@ class Api:
     def items(self, path: str, field: str, **query: object) -> Iterator[tuple[Json, Any]]:
         """All items of a paginated list, each with its page."""
         while True:
-            page = self.get(path, **query)
+            try:
+                page = self.get(path, **query)
+            except HTTPError as error:
+                if error.code in (404, 410):  # Deleted since it was listed; the stream has that event.
+                    return
+                raise
             yield from ((page, item) for item in page[field])
             if page["next"] is None:
                 return
@@ -149,6 +154,9 @@ def main() -> None:
         commands.add_parser(name, help=effect).add_argument("cluster", type=Path, help="the directory of cluster.json")
     commands.add_parser("find", help="print the best messages with all words").add_argument("words", nargs="+")
     args = parser.parse_args()
+    needed = Path(args.index) if args.command == "find" else args.cluster / "cluster.json"
+    if not needed.is_file():
+        parser.error(f"{needed} does not exist")
     db = sqlite3.connect(args.index)
     db.executescript(SCHEMA)
     if args.command == "find":
