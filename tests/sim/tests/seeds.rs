@@ -80,7 +80,7 @@ fn passes_twice_alike(scenario: &str) {
     let run = || sim(&["--scenario", scenario]);
     let (first, second) = std::thread::scope(|scope| {
         let second = scope.spawn(run);
-        (run(), second.join().unwrap())
+        (run(), second.join().expect("it does not panic"))
     });
     assert!(first.status.success(), "{}", text(&first));
     assert_eq!(text(&first), text(&second));

@@ -47,8 +47,8 @@ pub fn types(events: &[Value]) -> Vec<&str> {
         .collect()
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn the_stream_has_every_change_once_at_any_page_size() {
+/// A world with two messages, a repeated send, an edit, a recall and a kick.
+async fn with_changes() -> World {
     let world = recording().await;
     world.town().await;
     for key in ["a", "a", "b"] {
@@ -63,7 +63,13 @@ async fn the_stream_has_every_change_once_at_any_page_size() {
     world
         .done("DELETE", "/v1/groups/town/members/eve", Value::Null)
         .await;
-    let (events, end) = read(&world, "oldest", "").await;
+    world
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_stream_has_every_change_once_at_any_page_size() {
+    let world = with_changes().await;
+    let (events, _) = read(&world, "oldest", "").await;
     let (messages, management): (Vec<Value>, Vec<Value>) = events
         .iter()
         .cloned()
@@ -122,7 +128,12 @@ async fn the_stream_has_every_change_once_at_any_page_size() {
             std::slice::from_ref(last)
         );
     }
+}
 
+#[tokio::test(flavor = "multi_thread")]
+async fn the_events_of_a_deleted_group_keep_their_ids_and_names() {
+    let world = with_changes().await;
+    let (messages, end) = read(&world, "oldest", "&types=message.created").await;
     world.done("DELETE", "/v1/groups/town", Value::Null).await;
     let (deleted, _) = read(&world, &end, "").await;
     assert_eq!(
