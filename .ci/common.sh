@@ -9,6 +9,21 @@ export CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false CARGO_PROFILE_DEV_CODEG
 
 target=${CARGO_TARGET_DIR:-target}
 
+# Tests that take a minute or more each on two slow cores. .ci/run skips them, and `.ci/release long-tests` runs them.
+# shellcheck disable=SC2034
+long_tests=(
+    a_browser_runs_the_web_app_at_desktop_and_phone_width
+    conformance::the_wrappers_of_the_rust_sdk_pass_a_sample
+    crashes::a_round_of_every_fault_loses_nothing_and_leaves_equal_logs
+    gathered_backup::a_backup_during_a_replay_and_a_move
+    kotlin::the_page_the_example_and_the_tests_of_the_library_run
+    tokens::an_edge_takes_what_each_example_of_the_page_signs
+    web::the_client_for_browsers_takes_every_vector_goes_on_and_is_small
+    web::the_manual_and_the_examples_run_with_the_installed_client
+    web::the_sdk_keeps_order_drops_removed_messages_and_crosses_slow_links
+    web::what_a_window_cannot_send_or_keep_is_not_lost
+)
+
 step() {
     local title=$1 from=$SECONDS
     shift
