@@ -2,7 +2,7 @@
 //!
 //! A type is declared once, with `serde`. The order of its fields and variants is the format. To add a field:
 //!
-//! 1. Mark it `#[serde(with = "Since::<3>")]`, with the number of the unreleased level.
+//! 1. Mark it `#[serde(with = "Since::<N>")]`, where N is a level that no release has.
 //! 2. In the table below, give every stored type that contains it a next version at that level, unless it has one.
 //! 3. Set the field in the samples of `core/state/tests/state/golden`, and add the lines that the test prints.
 //!

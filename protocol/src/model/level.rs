@@ -15,7 +15,7 @@ impl Level {
     pub const FIRST: Self = Self(1);
     /// Release `524a827`.
     pub const SECOND: Self = Self(2);
-    /// Not released yet: its encodings may still change.
+    /// Release `c1c21dc`.
     pub const THIRD: Self = Self(3);
     /// The highest level that this build supports.
     pub const NEWEST: Self = Self::THIRD;

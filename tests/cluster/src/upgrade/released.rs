@@ -12,7 +12,7 @@ use crate::process::Binary;
 use crate::tell;
 
 /// Every release, oldest first. CONTRIBUTING.md lists the same.
-pub const RELEASES: [Release; 2] = [
+pub const RELEASES: [Release; 3] = [
     Release {
         commit: "f3a9132",
         level: Level::FIRST,
@@ -20,6 +20,10 @@ pub const RELEASES: [Release; 2] = [
     Release {
         commit: "524a827",
         level: Level::SECOND,
+    },
+    Release {
+        commit: "c1c21dc",
+        level: Level::THIRD,
     },
 ];
 
