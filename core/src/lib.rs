@@ -10,6 +10,8 @@
 //! API. `throng-state` defines the effect of a command, and `throng-raft-store` makes it durable. This crate connects the two over the
 //! network; it knows nothing of clients and sessions.
 //!
+//! Large entry points return boxed futures, because the body of an `async fn` is compiled again in every crate that awaits it.
+//!
 //! # Layers
 //!
 //! From the highest to the lowest:

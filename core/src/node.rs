@@ -19,6 +19,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use throng_protocol::cluster::{Answer, NodeStatus, Refusal, Request};
 use throng_protocol::code::{CLOSE_NORMAL, Code};
 use throng_protocol::ids::{AppId, GroupId, NodeId, ShardId};
@@ -106,25 +107,31 @@ impl CoreNode {
         Self::open(config, settings, clock).await
     }
 
-    async fn open(config: CoreConfig, settings: CoreSettings, clock: SharedClock) -> Result<Self, CoreError> {
-        config.check().map_err(CoreError::Config)?;
-        let tls = start::load_tls(&config)?;
-        let store = start::open_store(&config).await?;
-        let endpoint = ClusterEndpoint::bind(config.listen, &tls)?;
-        let observe = match config.observe {
-            Some(address) => Some(start::bind_http(address).await?),
-            None => None,
-        };
-        let parts = CoreParts {
-            clock,
-            store,
-            endpoint,
-            observe,
-            sweep_every: SWEEP_INTERVAL,
-        };
-        let node = Self::start_on_with_settings(config, settings, parts).await?;
-        reload::begin(node.certificates(), &tls);
-        Ok(node)
+    fn open(
+        config: CoreConfig,
+        settings: CoreSettings,
+        clock: SharedClock,
+    ) -> BoxFuture<'static, Result<Self, CoreError>> {
+        Box::pin(async move {
+            config.check().map_err(CoreError::Config)?;
+            let tls = start::load_tls(&config)?;
+            let store = start::open_store(&config).await?;
+            let endpoint = ClusterEndpoint::bind(config.listen, &tls)?;
+            let observe = match config.observe {
+                Some(address) => Some(start::bind_http(address).await?),
+                None => None,
+            };
+            let parts = CoreParts {
+                clock,
+                store,
+                endpoint,
+                observe,
+                sweep_every: SWEEP_INTERVAL,
+            };
+            let node = Self::start_on_with_settings(config, settings, parts).await?;
+            reload::begin(node.certificates(), &tls);
+            Ok(node)
+        })
     }
 
     /// [`Self::start`] on parts that are there already; of the settings, those that say where they
@@ -135,15 +142,17 @@ impl CoreNode {
     }
 
     /// [`Self::start_on`] with all settings. They override the fields of `config` that mean the same.
-    pub async fn start_on_with_settings(
+    pub fn start_on_with_settings(
         config: CoreConfig,
         settings: CoreSettings,
         parts: CoreParts,
-    ) -> Result<Self, CoreError> {
-        let config = config.with_settings(&settings);
-        let checked = config.check().and_then(|()| settings.check());
-        checked.map_err(CoreError::Config)?;
-        start::start(&config, settings, parts).await
+    ) -> BoxFuture<'static, Result<Self, CoreError>> {
+        Box::pin(async move {
+            let config = config.with_settings(&settings);
+            let checked = config.check().and_then(|()| settings.check());
+            checked.map_err(CoreError::Config)?;
+            start::start(&config, settings, parts).await
+        })
     }
 
     /// Where the node listens.
@@ -220,52 +229,60 @@ impl CoreNode {
         self.until(Readiness::own_shards_led).await;
     }
 
-    async fn until(&self, holds: fn(&Readiness) -> bool) {
-        let mut metadata = self.cluster.metadata.subscribe();
-        // Fails only if the node is gone, which `self` rules out.
-        let _ = metadata.wait_for(Option::is_some).await;
-        while !holds(&Readiness::of(&self.cluster)) {
-            tokio::time::sleep(READY_PAUSE).await;
-        }
+    fn until(&self, holds: fn(&Readiness) -> bool) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let mut metadata = self.cluster.metadata.subscribe();
+            // Fails only if the node is gone, which `self` rules out.
+            let _ = metadata.wait_for(Option::is_some).await;
+            while !holds(&Readiness::of(&self.cluster)) {
+                tokio::time::sleep(READY_PAUSE).await;
+            }
+        })
     }
 
     /// Transfers a shard that this node leads to another voter, and waits until this node has stepped down.
-    pub async fn transfer_leader(&self, shard: ShardId, to: NodeId) -> Result<(), String> {
-        let replica = self
-            .cluster
-            .shards
-            .get(shard)
-            .ok_or_else(|| format!("shard {shard} is not on this node"))?;
-        replica.handle().transfer_leader(to).await?;
-        let mut leadership = replica.handle().watch_leadership();
-        let gone = tokio::time::timeout(TRANSFER_TIMEOUT, leadership.wait_for(|now| !now.leads)).await;
-        match gone {
-            Ok(_) => Ok(()),
-            Err(_) => Err(format!("node {to} did not take over leadership of shard {shard}")),
-        }
+    pub fn transfer_leader(&self, shard: ShardId, to: NodeId) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async move {
+            let replica = self
+                .cluster
+                .shards
+                .get(shard)
+                .ok_or_else(|| format!("shard {shard} is not on this node"))?;
+            replica.handle().transfer_leader(to).await?;
+            let mut leadership = replica.handle().watch_leadership();
+            let gone = tokio::time::timeout(TRANSFER_TIMEOUT, leadership.wait_for(|now| !now.leads)).await;
+            match gone {
+                Ok(_) => Ok(()),
+                Err(_) => Err(format!("node {to} did not take over leadership of shard {shard}")),
+            }
+        })
     }
 
     /// Stops this node's replica of a shard, with its tasks, while the other replicas keep serving. Its data stays. If it leads, the
     /// shard fails over; call [`Self::transfer_leader`] first to avoid that. The meta shard's replica cannot be stopped.
-    pub async fn stop_replica(&self, shard: ShardId) -> Result<(), String> {
-        if shard == META_SHARD {
-            return Err("every node needs its replica of the meta shard".to_owned());
-        }
-        match self.cluster.shards.suspend(shard).await {
-            true => Ok(()),
-            false => Err(format!("shard {shard} is not on this node")),
-        }
+    pub fn stop_replica(&self, shard: ShardId) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async move {
+            if shard == META_SHARD {
+                return Err("every node needs its replica of the meta shard".to_owned());
+            }
+            match self.cluster.shards.suspend(shard).await {
+                true => Ok(()),
+                false => Err(format!("shard {shard} is not on this node")),
+            }
+        })
     }
 
     /// Starts a replica that the map places on this node and that is not running. It catches up from the shard's leader.
-    pub async fn start_replica(&self, shard: ShardId) -> Result<(), String> {
-        let cluster = &self.cluster;
-        let state = cluster.metadata.current();
-        let info = state.and_then(|state| state.map.shard(shard).cloned());
-        let info = info.filter(|info| info.voters.contains(&cluster.id()));
-        let info = info.ok_or_else(|| format!("the map does not place shard {shard} on this node"))?;
-        let started = cluster.shards.start(info, &cluster.peers, &self.ctx).await;
-        started.map_err(|error| format!("shard {shard} cannot be started: {error}"))
+    pub fn start_replica(&self, shard: ShardId) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async move {
+            let cluster = &self.cluster;
+            let state = cluster.metadata.current();
+            let info = state.and_then(|state| state.map.shard(shard).cloned());
+            let info = info.filter(|info| info.voters.contains(&cluster.id()));
+            let info = info.ok_or_else(|| format!("the map does not place shard {shard} on this node"))?;
+            let started = cluster.shards.start(info, &cluster.peers, &self.ctx).await;
+            started.map_err(|error| format!("shard {shard} cannot be started: {error}"))
+        })
     }
 
     /// Stops at once, handing nothing over: other nodes notice by their election timeouts.
@@ -284,18 +301,20 @@ impl CoreNode {
         self.stopped.cancelled().await;
     }
 
-    async fn halt(&self, code: u32, reason: &str) {
-        // Whoever serves ends before what is served: the end of the node is not told as a failure of
-        // its replicas.
-        self.stop.cancel();
-        self.endpoint.close(code, reason);
-        let _ = tokio::time::timeout(CLOSE_TIMEOUT, self.endpoint.wait_idle()).await;
-        self.tasks.close();
-        self.tasks.wait().await;
-        self.ctx.push_engine.set(None);
-        self.cluster.shards.shutdown().await;
-        tracing::info!("stopped");
-        self.stopped.cancel();
+    fn halt<'a>(&'a self, code: u32, reason: &'a str) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            // Whoever serves ends before what is served: the end of the node is not told as a failure of
+            // its replicas.
+            self.stop.cancel();
+            self.endpoint.close(code, reason);
+            let _ = tokio::time::timeout(CLOSE_TIMEOUT, self.endpoint.wait_idle()).await;
+            self.tasks.close();
+            self.tasks.wait().await;
+            self.ctx.push_engine.set(None);
+            self.cluster.shards.shutdown().await;
+            tracing::info!("stopped");
+            self.stopped.cancel();
+        })
     }
 }
 
@@ -307,28 +326,33 @@ pub struct BackEnds {
 
 impl BackEnds {
     /// Executes a request, possibly more than once. All requests are idempotent; a kick is so unless the user rejoins in between.
-    pub async fn ask(&self, request: &Request) -> Answer {
-        let in_flight = self.ctx.requests.token();
-        if self.ctx.cluster.draining.is_cancelled() {
-            return Err(refused(Code::Draining, "the node is draining"));
-        }
-        let cluster = &self.ctx.cluster;
-        if cluster.shards.halted().is_some() && cluster.identity.is_isolated() {
-            // No peer accepts a forwarded request, so retries would only delay the refusal.
-            let text = "this core node has stopped serving: use another one; its /readyz gives the reason";
-            return Err(refused(Code::StoreFailed, text));
-        }
-        let answer = forward::for_back_end(&self.ctx, request).await;
-        self.ctx.cluster.counters().count_back_end_request(&answer);
-        drop(in_flight);
-        answer
+    pub fn ask<'a>(&'a self, request: &'a Request) -> BoxFuture<'a, Answer> {
+        Box::pin(async move {
+            let in_flight = self.ctx.requests.token();
+            if self.ctx.cluster.draining.is_cancelled() {
+                return Err(refused(Code::Draining, "the node is draining"));
+            }
+            let cluster = &self.ctx.cluster;
+            if cluster.shards.halted().is_some() && cluster.identity.is_isolated() {
+                // No peer accepts a forwarded request, so retries would only delay the refusal.
+                let text =
+                    "this core node has stopped serving: use another one; its /readyz gives the reason";
+                return Err(refused(Code::StoreFailed, text));
+            }
+            let answer = forward::for_back_end(&self.ctx, request).await;
+            self.ctx.cluster.counters().count_back_end_request(&answer);
+            drop(in_flight);
+            answer
+        })
     }
 
     /// [`Self::ask`] for the node's own push engine and webhook worker. The request is not counted as a back end's, and a draining
     /// node still accepts it, so that they can store their progress.
-    pub async fn ask_for_push(&self, request: &Request) -> Answer {
-        let _in_flight = self.ctx.requests.token();
-        forward::for_back_end(&self.ctx, request).await
+    pub fn ask_for_push<'a>(&'a self, request: &'a Request) -> BoxFuture<'a, Answer> {
+        Box::pin(async move {
+            let _in_flight = self.ctx.requests.token();
+            forward::for_back_end(&self.ctx, request).await
+        })
     }
 
     /// The shards that this node leads with a quorum and is fit to serve.

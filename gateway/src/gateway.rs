@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use throng_protocol::cluster::{Claim, PeerId};
 use throng_protocol::code::Code;
 use throng_transport::clock::now_ms;
@@ -129,49 +130,51 @@ impl Gateway {
         Self::open(config, settings, time, Vec::new()).await
     }
 
-    async fn open(
+    fn open(
         config: GatewayConfig,
         settings: GatewaySettings,
         time: TimeSource,
         balancers: Vec<IpNetwork>,
-    ) -> Result<Self, GatewayError> {
-        config.check().map_err(GatewayError::Config)?;
-        let files = &config.cluster_tls;
-        let cluster_tls = ClusterTls::load(&files.ca, &files.cert, &files.key, &config.cluster)?;
-        if cluster_tls.me() != PeerId::Edge(config.id) {
-            return Err(GatewayError::OtherIdentity {
-                expected: config.id.0,
-                found: cluster_tls.me(),
-            });
-        }
-        let tls = ServerTls::load(&config.tls.cert, &config.tls.key)?;
-        let observe = match config.observe {
-            Some(address) => Some(bind(address).await?),
-            None => None,
-        };
-        let web_socket = match config.web_socket {
-            Some(address) => Some(WebSocketPort::bind(
-                address,
-                TcpTls::load(&config.tls.cert, &config.tls.key)?,
-            )?),
-            None => None,
-        };
-        if let Some(port) = &web_socket {
-            port.trust_proxies(balancers);
-        }
-        let parts = GatewayParts {
-            time,
-            clients: ClientSide::bind(&config, &tls)?,
-            cluster: ClusterEndpoint::outgoing(&cluster_tls)?,
-            observe,
-            web_socket,
-            pages: PageStore::open(&config).await,
-        };
-        let gateway = Self::start_on_with_settings(config, settings, parts)?;
-        let in_use = gateway.certificates();
-        in_use.begin(reload::CLIENTS, tls.certificate());
-        reload::begin_cluster(in_use, &cluster_tls);
-        Ok(gateway)
+    ) -> BoxFuture<'static, Result<Self, GatewayError>> {
+        Box::pin(async move {
+            config.check().map_err(GatewayError::Config)?;
+            let files = &config.cluster_tls;
+            let cluster_tls = ClusterTls::load(&files.ca, &files.cert, &files.key, &config.cluster)?;
+            if cluster_tls.me() != PeerId::Edge(config.id) {
+                return Err(GatewayError::OtherIdentity {
+                    expected: config.id.0,
+                    found: cluster_tls.me(),
+                });
+            }
+            let tls = ServerTls::load(&config.tls.cert, &config.tls.key)?;
+            let observe = match config.observe {
+                Some(address) => Some(bind(address).await?),
+                None => None,
+            };
+            let web_socket = match config.web_socket {
+                Some(address) => Some(WebSocketPort::bind(
+                    address,
+                    TcpTls::load(&config.tls.cert, &config.tls.key)?,
+                )?),
+                None => None,
+            };
+            if let Some(port) = &web_socket {
+                port.trust_proxies(balancers);
+            }
+            let parts = GatewayParts {
+                time,
+                clients: ClientSide::bind(&config, &tls)?,
+                cluster: ClusterEndpoint::outgoing(&cluster_tls)?,
+                observe,
+                web_socket,
+                pages: PageStore::open(&config).await,
+            };
+            let gateway = Self::start_on_with_settings(config, settings, parts)?;
+            let in_use = gateway.certificates();
+            in_use.begin(reload::CLIENTS, tls.certificate());
+            reload::begin_cluster(in_use, &cluster_tls);
+            Ok(gateway)
+        })
     }
 
     /// [`Self::start`] on parts that are there already; of the settings, those that say where they
@@ -309,50 +312,54 @@ impl Gateway {
 
     /// Waits until the edge has the list of erased users, and reaches the leader of every shard, or enough of them if others stay
     /// out of reach.
-    pub async fn ready(&self) {
-        let mut states = self.shared.subscribe();
-        loop {
-            let shared = Arc::clone(&states.borrow_and_update());
-            let serves = async {
-                shared.revoked_tokens.until_loaded().await;
-                shared.upstream.reached().await;
-            };
-            tokio::select! {
-                biased;
-                Ok(()) = states.changed() => {}
-                () = serves => return,
+    pub fn ready(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let mut states = self.shared.subscribe();
+            loop {
+                let shared = Arc::clone(&states.borrow_and_update());
+                let serves = async {
+                    shared.revoked_tokens.until_loaded().await;
+                    shared.upstream.reached().await;
+                };
+                tokio::select! {
+                    biased;
+                    Ok(()) = states.changed() => {}
+                    () = serves => return,
+                }
             }
-        }
+        })
     }
 
     /// Tells clients to go to other edges, takes nobody new, and waits until all have left or the
     /// time is over; then closes what is left and stops. Returns how many clients had to be closed.
-    pub async fn drain(self, within: Duration) -> usize {
-        let until = Instant::now() + within;
-        tracing::info!("stopping: draining {} clients to other edges", self.clients.len());
-        self.workers.refuse_new();
-        let edges = Arc::clone(&self.edges.borrow());
-        let notice = DrainNotice::new(self.clients.len(), within, edges);
-        self.shared.get().drain.send_replace(Some(notice));
-        self.clients.close();
-        let all_left = timeout_at(until, self.clients.wait()).await.is_ok();
-        let left = if all_left { 0 } else { self.clients.len() };
-        if left > 0 {
-            // Sessions end themselves at the deadline and say so to their clients.
-            let _ = timeout(FAREWELL * 2, self.clients.wait()).await;
-        }
-        self.workers
-            .close(u32::from(Code::Draining.number()), "the edge has stopped");
-        let _ = timeout(FAREWELL, self.workers.wait_idle()).await;
-        // Core nodes would go on counting this edge for seconds if the process ended before they have heard of it.
-        self.stop.cancel();
-        self.cluster.close(0, "the edge has stopped");
-        let _ = timeout(FAREWELL, self.cluster.wait_idle()).await;
-        if let Some(store) = self.shared.get().pages.store() {
-            store.close().await;
-        }
-        tracing::info!(closed = left, "stopped");
-        left
+    pub fn drain(self, within: Duration) -> BoxFuture<'static, usize> {
+        Box::pin(async move {
+            let until = Instant::now() + within;
+            tracing::info!("stopping: draining {} clients to other edges", self.clients.len());
+            self.workers.refuse_new();
+            let edges = Arc::clone(&self.edges.borrow());
+            let notice = DrainNotice::new(self.clients.len(), within, edges);
+            self.shared.get().drain.send_replace(Some(notice));
+            self.clients.close();
+            let all_left = timeout_at(until, self.clients.wait()).await.is_ok();
+            let left = if all_left { 0 } else { self.clients.len() };
+            if left > 0 {
+                // Sessions end themselves at the deadline and say so to their clients.
+                let _ = timeout(FAREWELL * 2, self.clients.wait()).await;
+            }
+            self.workers
+                .close(u32::from(Code::Draining.number()), "the edge has stopped");
+            let _ = timeout(FAREWELL, self.workers.wait_idle()).await;
+            // Core nodes would go on counting this edge for seconds if the process ended before they have heard of it.
+            self.stop.cancel();
+            self.cluster.close(0, "the edge has stopped");
+            let _ = timeout(FAREWELL, self.cluster.wait_idle()).await;
+            if let Some(store) = self.shared.get().pages.store() {
+                store.close().await;
+            }
+            tracing::info!(closed = left, "stopped");
+            left
+        })
     }
 }
 

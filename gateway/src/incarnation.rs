@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use futures_util::FutureExt as _;
 use throng_protocol::cluster::{Claim, ClusterIdentity};
 use throng_protocol::ids::NodeId;
 use throng_transport::ClusterEndpoint;
@@ -160,12 +161,14 @@ impl Follower {
     }
 }
 
+/// The task is boxed, so that tokio's task machinery is compiled once instead of once per task.
 fn spawn<F: Future<Output: Send> + Send + 'static>(
     stop: &CancellationToken,
     shared: Arc<Shared>,
     task: impl FnOnce(Arc<Shared>) -> F,
 ) {
-    tokio::spawn(stop.clone().run_until_cancelled_owned(task(shared)));
+    let task = task(shared).map(drop).boxed();
+    tokio::spawn(stop.clone().run_until_cancelled_owned(task));
 }
 
 async fn bind_history_cache(shared: &Shared, identity: ClusterIdentity) {

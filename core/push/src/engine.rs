@@ -13,6 +13,7 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use throng_protocol::cluster::push::{Skip, WorkerStatus};
 use throng_protocol::ids::{AppId, ShardId};
@@ -57,30 +58,32 @@ impl Engine {
     }
 
     /// Runs the workers on the current runtime. After `stop`, it finishes the batches in flight and stores its progress.
-    pub async fn run(&self, stop: CancellationToken) {
-        let mut tasks = JoinSet::new();
-        let supervising = async {
-            loop {
-                while let Some(Ok(shard)) = tasks.try_join_next() {
-                    self.workers.lock().remove(&shard);
+    pub fn run(&self, stop: CancellationToken) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let mut tasks = JoinSet::new();
+            let supervising = async {
+                loop {
+                    while let Some(Ok(shard)) = tasks.try_join_next() {
+                        self.workers.lock().remove(&shard);
+                    }
+                    self.follow_leadership(&mut tasks);
+                    sleep(LEADERSHIP_CHECK_EVERY).await;
                 }
-                self.follow_leadership(&mut tasks);
-                sleep(LEADERSHIP_CHECK_EVERY).await;
+            };
+            tokio::select! {
+                biased;
+                () = stop.cancelled() => {}
+                () = self.shared.refresh_forever() => {}
+                () = self.share_limits_forever() => {}
+                () = supervising => {}
             }
-        };
-        tokio::select! {
-            biased;
-            () = stop.cancelled() => {}
-            () = self.shared.refresh_forever() => {}
-            () = self.share_limits_forever() => {}
-            () = supervising => {}
-        }
-        self.workers
-            .lock()
-            .values()
-            .for_each(|worker| worker.stop.cancel());
-        while tasks.join_next().await.is_some() {}
-        self.workers.lock().clear();
+            self.workers
+                .lock()
+                .values()
+                .for_each(|worker| worker.stop.cancel());
+            while tasks.join_next().await.is_some() {}
+            self.workers.lock().clear();
+        })
     }
 
     fn follow_leadership(&self, tasks: &mut JoinSet<ShardId>) {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use throng_protocol::code::Code;
 use tokio::time::{Instant, timeout_at};
 
@@ -12,25 +13,27 @@ use crate::limits::EVACUATE_ROUNDS;
 impl CoreNode {
     /// Transfers leadership to other nodes, lets requests in flight finish, and stops. Takes at most about `limit`; shards not
     /// transferred by then fail over. Returns the number of transfer offers.
-    pub async fn drain(&self, limit: Duration) -> usize {
-        let (began, leads) = (Instant::now(), self.claims_to_lead().len());
-        let deadline = began + limit;
-        self.cluster.draining.cancel();
-        tracing::info!("stopping: transferring leadership of {leads} shards first");
-        self.cluster.abdicate();
-        let offers = timeout_at(deadline, evacuate_all(&self.cluster)).await;
-        let offers = offers.unwrap_or(leads * EVACUATE_ROUNDS);
-        let (kept, ms) = (self.claims_to_lead().len(), began.elapsed().as_millis());
-        tracing::info!(
-            offers,
-            ms,
-            "{} of {leads} shards were handed over",
-            leads.saturating_sub(kept)
-        );
-        self.ctx.requests.close();
-        let finished = self.ctx.requests.wait();
-        let _ = timeout_at(deadline.min(Instant::now() + CLOSE_TIMEOUT), finished).await;
-        self.halt(u32::from(Code::Draining.number()), "draining").await;
-        offers
+    pub fn drain(&self, limit: Duration) -> BoxFuture<'_, usize> {
+        Box::pin(async move {
+            let (began, leads) = (Instant::now(), self.claims_to_lead().len());
+            let deadline = began + limit;
+            self.cluster.draining.cancel();
+            tracing::info!("stopping: transferring leadership of {leads} shards first");
+            self.cluster.abdicate();
+            let offers = timeout_at(deadline, evacuate_all(&self.cluster)).await;
+            let offers = offers.unwrap_or(leads * EVACUATE_ROUNDS);
+            let (kept, ms) = (self.claims_to_lead().len(), began.elapsed().as_millis());
+            tracing::info!(
+                offers,
+                ms,
+                "{} of {leads} shards were handed over",
+                leads.saturating_sub(kept)
+            );
+            self.ctx.requests.close();
+            let finished = self.ctx.requests.wait();
+            let _ = timeout_at(deadline.min(Instant::now() + CLOSE_TIMEOUT), finished).await;
+            self.halt(u32::from(Code::Draining.number()), "draining").await;
+            offers
+        })
     }
 }

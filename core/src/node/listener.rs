@@ -253,7 +253,8 @@ impl Listener {
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.tasks.spawn(until_cancelled(self.stop.clone(), task));
+        self.tasks
+            .spawn(until_cancelled(self.stop.clone(), Box::pin(task)));
     }
 }
 

@@ -5,6 +5,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::placement::{ClusterMap, NodeInfo};
 use throng_raft_store::rebuild::RecoverOptions;
@@ -74,16 +75,18 @@ pub async fn recover(folder: &Path, node: NodeInfo) -> Result<ClusterMap, CoreEr
 }
 
 /// [`recover`] with options.
-pub async fn recover_with(
+pub fn recover_with(
     folder: &Path,
     node: NodeInfo,
     options: RecoverOptions,
-) -> Result<ClusterMap, CoreError> {
-    must_be_store(folder)?;
-    let store = NodeStore::open(folder, &StoreOptions::default());
-    let store = store.map_err(|error| CoreError::store(folder, error))?;
-    let map = rebuild::rebuild_with(&store, node, options).await;
-    map.map_err(|error| failed(folder, &error))
+) -> BoxFuture<'_, Result<ClusterMap, CoreError>> {
+    Box::pin(async move {
+        must_be_store(folder)?;
+        let store = NodeStore::open(folder, &StoreOptions::default());
+        let store = store.map_err(|error| CoreError::store(folder, error))?;
+        let map = rebuild::rebuild_with(&store, node, options).await;
+        map.map_err(|error| failed(folder, &error))
+    })
 }
 
 /// Opening any other directory would create a store in it.

@@ -196,7 +196,8 @@ impl CoreNode {
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.tasks.spawn(until_cancelled(self.stop.clone(), task));
+        self.tasks
+            .spawn(until_cancelled(self.stop.clone(), Box::pin(task)));
     }
 }
 

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 use parking_lot::RwLock;
 use throng_protocol::ids::ShardId;
 use throng_protocol::placement::{Plane, ShardInfo};
@@ -85,7 +85,8 @@ impl Opened {
 
 impl Hosted {
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.tasks.spawn(until_cancelled(self.stop.clone(), task));
+        self.tasks
+            .spawn(until_cancelled(self.stop.clone(), Box::pin(task)));
     }
 
     async fn stop_tasks(&self) {
@@ -376,7 +377,9 @@ async fn supervise(replica: Arc<Replica>, listener: Arc<dyn LogListener>) {
 }
 
 /// Runs `task` until it ends or `stop` is cancelled.
-pub(crate) async fn until_cancelled(stop: CancellationToken, task: impl Future<Output = ()>) {
+///
+/// The task is boxed, so that tokio's task machinery is compiled once instead of once per task.
+pub(crate) async fn until_cancelled(stop: CancellationToken, task: BoxFuture<'static, ()>) {
     tokio::select! {
         () = task => {}
         () = stop.cancelled() => {}

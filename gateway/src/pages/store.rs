@@ -11,6 +11,7 @@ use foyer::{
     FsDeviceBuilder, HybridCache, HybridCacheBuilder, HybridCachePolicy, HybridCacheProperties, Location,
     PsyncIoEngineConfig, RecoverMode, S3FifoConfig,
 };
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use throng_pages::{Kept, Unit};
 use throng_protocol::cluster::ClusterIdentity;
@@ -106,25 +107,27 @@ impl PageStore {
     }
 
     /// As the settings of an edge say. A folder that cannot be used is told in the log, and is no reason not to serve.
-    pub async fn open(config: &GatewayConfig) -> Option<Self> {
-        let settings = &config.pages;
-        let in_memory = Self::in_memory(settings.memory_bytes)?;
-        let Some(path) = settings.folder.clone() else {
-            return Some(in_memory);
-        };
-        let place = path.display().to_string();
-        let folder = Folder::new(path, settings.disk_bytes, &config.cluster_tls.ca);
-        let opened = timeout(PAGE_DISK_OPENING, Self::on_disk(folder, settings.memory_bytes)).await;
-        match opened.unwrap_or_else(|_| Err(format!("it did not answer within {PAGE_DISK_OPENING:?}"))) {
-            Ok(store) => {
-                tracing::info!(folder = place, "history is cached in memory and on disk");
-                Some(store)
+    pub fn open(config: &GatewayConfig) -> BoxFuture<'_, Option<Self>> {
+        Box::pin(async move {
+            let settings = &config.pages;
+            let in_memory = Self::in_memory(settings.memory_bytes)?;
+            let Some(path) = settings.folder.clone() else {
+                return Some(in_memory);
+            };
+            let place = path.display().to_string();
+            let folder = Folder::new(path, settings.disk_bytes, &config.cluster_tls.ca);
+            let opened = timeout(PAGE_DISK_OPENING, Self::on_disk(folder, settings.memory_bytes)).await;
+            match opened.unwrap_or_else(|_| Err(format!("it did not answer within {PAGE_DISK_OPENING:?}"))) {
+                Ok(store) => {
+                    tracing::info!(folder = place, "history is cached in memory and on disk");
+                    Some(store)
+                }
+                Err(why) => {
+                    tracing::warn!("history is cached in memory only, as {place} cannot be used: {why}");
+                    Some(in_memory)
+                }
             }
-            Err(why) => {
-                tracing::warn!("history is cached in memory only, as {place} cannot be used: {why}");
-                Some(in_memory)
-            }
-        }
+        })
     }
 
     async fn on_disk(folder: Folder, memory_bytes: usize) -> Result<Self, String> {

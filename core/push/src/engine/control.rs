@@ -1,6 +1,6 @@
 //! Answers `push status`, `push test` and `push explain`.
 
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 use throng_protocol::cluster::push::{
     Explanation, PushReply, PushRequest, RoundStage, TestResult, WorkerState, WorkerStatus,
 };
@@ -19,27 +19,29 @@ use crate::{Push, Transcript, Verdict};
 
 impl Engine {
     /// Answers `WorkerStatus`, `Test` and `Explain` for a shard that this node leads. The core fills in `WorkerStatus::node`.
-    pub async fn answer(&self, request: PushRequest) -> Answer {
-        let reply = match request {
-            PushRequest::WorkerStatus { shard, app } => {
-                PushReply::Status(vec![self.status_of(shard, app.as_ref())])
-            }
-            PushRequest::Test {
-                app,
-                user,
-                device,
-                show,
-            } => PushReply::Test(self.test(&app, &user, device.as_ref(), show).await?),
-            PushRequest::Explain {
-                app,
-                user,
-                group,
-                channel,
-                seq,
-            } => PushReply::Explain(self.explain(app, &user, group, &channel, seq).await?),
-            _ => return Err(refused(Code::Internal, "not a request for the push engine")),
-        };
-        Ok(reply.into())
+    pub fn answer(&self, request: PushRequest) -> BoxFuture<'_, Answer> {
+        Box::pin(async move {
+            let reply = match request {
+                PushRequest::WorkerStatus { shard, app } => {
+                    PushReply::Status(vec![self.status_of(shard, app.as_ref())])
+                }
+                PushRequest::Test {
+                    app,
+                    user,
+                    device,
+                    show,
+                } => PushReply::Test(self.test(&app, &user, device.as_ref(), show).await?),
+                PushRequest::Explain {
+                    app,
+                    user,
+                    group,
+                    channel,
+                    seq,
+                } => PushReply::Explain(self.explain(app, &user, group, &channel, seq).await?),
+                _ => return Err(refused(Code::Internal, "not a request for the push engine")),
+            };
+            Ok(reply.into())
+        })
     }
 
     fn status_of(&self, shard: ShardId, app: Option<&AppId>) -> WorkerStatus {
