@@ -29,6 +29,7 @@ use throng_protocol::cluster::{NodeStatus, Refusal, ShardStatus};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, GroupId, NodeId, ShardId};
 use throng_protocol::placement::{META_SHARD, PlacementKey, Plane};
+use throng_protocol::sort;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -255,7 +256,7 @@ impl Cluster {
             .map(|replica| replica.status())
             .chain(damaged)
             .collect();
-        shards.sort_by_key(|status| status.shard);
+        sort::sort_by_key(&mut shards, |status| status.shard);
         NodeStatus {
             node: self.id(),
             shards,

@@ -1,6 +1,7 @@
 //! A stable sort whose code is shared by all element types.
 //!
-//! The standard library's sorts take about 5 KB of code for each element type and comparison, which adds up in the library for phones.
+//! The standard library's sorts take about 5 KB of code for each element type and comparison, which adds up in build time and in the library
+//! for phones.
 //! This one sorts indexes, at the price of an allocation and an indirect call per comparison.
 
 use std::cmp::Ordering;
@@ -21,6 +22,11 @@ pub fn sort_by<T>(items: &mut [T], compare: impl Fn(&T, &T) -> Ordering) {
         }
         sources[at] = at;
     }
+}
+
+/// Like [`slice::sort_by_key`].
+pub fn sort_by_key<T, K: Ord>(items: &mut [T], key: impl Fn(&T) -> K) {
+    sort_by(items, |one, other| key(one).cmp(&key(other)));
 }
 
 #[inline(never)]

@@ -27,6 +27,8 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 
 use self::file::WalFile;
+use throng_protocol::sort;
+
 use crate::store::Op;
 use crate::store::folder::{self, OpenError};
 
@@ -161,7 +163,7 @@ pub(crate) fn recover(dir: &Path, salt: &Salt, checkpointed: u64) -> Result<Reco
             }
         }
     }
-    recovered.records.sort_by_key(|record| record.lsn);
+    sort::sort_by_key(&mut recovered.records, |record| record.lsn);
     let whole = (checkpointed + 1..)
         .zip(&recovered.records)
         .take_while(|(lsn, record)| *lsn == record.lsn);

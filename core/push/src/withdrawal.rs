@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use throng_protocol::push::RoundKind;
+use throng_protocol::sort;
 
 use self::shown::Content;
 pub(crate) use self::shown::{Finding, Shown};
@@ -112,7 +113,7 @@ impl Table {
             .filter_map(|entry| Some((entry.lateness(now_ms)?, entry)))
             .filter(|(_, entry)| ready(entry.shown.provider))
             .collect();
-        due.sort_by_key(|(lateness, _)| Reverse(*lateness));
+        sort::sort_by_key(&mut due, |(lateness, _)| Reverse(*lateness));
         let (mut checks, mut channels) = (Vec::new(), BTreeSet::new());
         for (_, entry) in due {
             let channel = entry.shown.message().channel_number;

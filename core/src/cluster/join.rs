@@ -14,6 +14,7 @@ use throng_planted::planted;
 use throng_protocol::cluster::{JOIN_SINCE, MetaRequest, Reply, Request};
 use throng_protocol::ids::NodeId;
 use throng_protocol::placement::{ClusterMap, META_SHARD};
+use throng_protocol::sort;
 use throng_raft_store::Member;
 use throng_raft_store::wire::{RaftAnswer, RaftBody, RaftRequest, Stand};
 use tokio::time::{Instant, sleep, timeout};
@@ -366,7 +367,7 @@ pub(super) fn peers_of(cluster: &Cluster, replica: &Replica) -> Vec<NodeId> {
             .collect(),
     };
     let mut peers: Vec<NodeId> = nodes.into_iter().filter(|node| *node != cluster.id()).collect();
-    peers.sort_by_key(|node| Some(*node) != leader);
+    sort::sort_by_key(&mut peers, |node| Some(*node) != leader);
     peers
 }
 

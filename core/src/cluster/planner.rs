@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use throng_protocol::ids::{NodeId, Region};
 use throng_protocol::placement::{Placement, Plane, ShardInfo, rendezvous};
+use throng_protocol::sort;
 
 use crate::limits::{META_VOTERS_MAX, REPLICAS_MIN};
 use flow::{Network, SINK, Vertex};
@@ -52,7 +53,7 @@ impl Planner<'_> {
             placed.extend(planned);
         }
         let mut planned = placed.split_off(fixed.len());
-        planned.sort_by_key(|shard| shard.id);
+        sort::sort_by_key(&mut planned, |shard| shard.id);
         Some(planned)
     }
 
@@ -93,7 +94,7 @@ impl Planner<'_> {
             .zip(voters)
             .zip(leaders)
             .map(|((shard, mut voters), leader)| {
-                voters.sort_by_key(|node| !leader.contains(node));
+                sort::sort_by_key(&mut voters, |node| !leader.contains(node));
                 ShardInfo {
                     id: shard.id,
                     plane,

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::GroupLimits;
 use throng_protocol::ids::NodeId;
 use throng_protocol::placement::{ClusterMap, FIRST_MAP, NodeInfo, Plane};
+use throng_protocol::sort;
 use throng_raft_store::heed_store::MAP_BYTES;
 use throng_raft_store::{NODE_MAX, ShardTiming};
 
@@ -194,7 +195,7 @@ impl CoreConfig {
             id: self.id,
             address: self.address(),
         });
-        nodes.sort_by_key(|node| node.id);
+        sort::sort_by_key(&mut nodes, |node| node.id);
         let InitialShards {
             management,
             message,

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use throng_protocol::cluster::{GroupMembers, NodeGroups};
 use throng_protocol::ids::NodeId;
+use throng_protocol::sort;
 
 use super::CoreNode;
 use crate::cluster::membership;
@@ -82,7 +83,7 @@ pub fn discard_blocker(peers: &BTreeMap<NodeId, PeerReport>) -> Option<DiscardBl
     };
     // Only the newest report of a shard counts: a replica that was removed keeps its last membership.
     let mut groups: Vec<&GroupMembers> = reports().flat_map(|(_, report)| &report.groups).collect();
-    groups.sort_by_key(|group| (group.term, group.leads));
+    sort::sort_by_key(&mut groups, |group| (group.term, group.leads));
     let groups: BTreeMap<_, _> = groups.into_iter().map(|group| (group.shard, group)).collect();
     // This store may have the last copy of a shard that no peer reports.
     let mut shards = reports().flat_map(|(_, report)| &report.shards);

@@ -22,6 +22,7 @@ use throng_protocol::model::Level;
 use throng_protocol::placement::{
     ClusterMap, NodeInfo, Placement, PlacementKey, Plane, SHARDS_PER_PLANE_MAX, ShardInfo,
 };
+use throng_protocol::sort;
 
 use self::channels::Channels;
 use self::erasures::Erasures;
@@ -202,7 +203,7 @@ impl Remains {
                 plane: Plane::Message,
                 voters: Vec::new(),
             });
-            map.shards.sort_by_key(|shard| shard.id);
+            sort::sort_by_key(&mut map.shards, |shard| shard.id);
         }
     }
 

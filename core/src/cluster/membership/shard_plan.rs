@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use throng_protocol::cluster::{GroupMembers, Hindrance, ShardsChange, ShardsReport};
 use throng_protocol::ids::{NodeId, PoolId, Region, ShardId};
 use throng_protocol::placement::{ClusterMap, Plane, SHARDS_PER_PLANE_MAX, ShardInfo, rendezvous};
+use throng_protocol::sort;
 
 use super::plan::{Survey, concurrent_change, hindrance, named};
 use super::pool_plan;
@@ -25,7 +26,7 @@ impl Survey {
         let leads = |node: &NodeId, group: &GroupMembers| matches!(self.nodes.get(node), Some(Some(reported)) if reported.groups.contains(group));
         let voters = self.groups().into_iter().map(|(shard, group)| {
             let mut voters = group.voters.clone();
-            voters.sort_by_key(|node| !leads(node, group));
+            sort::sort_by_key(&mut voters, |node| !leads(node, group));
             (shard, voters)
         });
         ShardsReport {
@@ -125,7 +126,7 @@ impl Survey {
             }
         }
         plan.map.shards.extend(stranded);
-        plan.map.shards.sort_by_key(|shard| shard.id);
+        sort::sort_by_key(&mut plan.map.shards, |shard| shard.id);
         Ok(())
     }
 
@@ -220,7 +221,9 @@ impl Survey {
         self.check_majority(voters)?;
         // A leader that stays keeps leading, and an unavailable node is the last choice.
         let unavailable = self.unavailable(voters);
-        voters.sort_by_key(|node| (Some(node) != actual.first(), unavailable.contains(node)));
+        sort::sort_by_key(voters, |node| {
+            (Some(node) != actual.first(), unavailable.contains(node))
+        });
         plan.placement.moving.insert(shard, actual.clone());
         Ok(())
     }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use throng_protocol::cluster::{NodesReply, Refusal, ShardsChange, ShardsReport};
 use throng_protocol::ids::{AppId, NodeId, ShardId};
 use throng_protocol::placement::{META_SHARD, Plane, ShardInfo};
+use throng_protocol::sort;
 use throng_state::command::{Command, MetaCommand};
 use throng_state::{Reply, query};
 use tokio::time::{Instant, sleep};
@@ -179,7 +180,7 @@ fn progress(seen: &Survey, waiting: &mut BTreeMap<ShardId, Instant>, awaits_lead
         }
     }
     super::pool_plan::forget_former_roles(&mut plan);
-    plan.map.shards.sort_by_key(|shard| shard.id);
+    sort::sort_by_key(&mut plan.map.shards, |shard| shard.id);
     plan
 }
 

@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use throng_planted::planted;
 use throng_protocol::ids::{AppId, NodeId};
 use throng_protocol::rate_limit::{Charge, Kind, Scope, Subject};
+use throng_protocol::sort;
 
 use crate::limits::{DEBITS_PENDING_MAX, DEBITS_PER_HEARTBEAT_MAX};
 
@@ -73,7 +74,7 @@ impl DebitQueues {
         let pending = self.by_peer.lock().remove(&peer).unwrap_or_default();
         let mut pending: Vec<(Key, u32)> = pending.0.into_iter().collect();
         if pending.len() > DEBITS_PER_HEARTBEAT_MAX {
-            pending.sort_by_key(|((scope, ..), cost)| (*scope, Reverse(*cost)));
+            sort::sort_by_key(&mut pending, |((scope, ..), cost)| (*scope, Reverse(*cost)));
             pending.truncate(DEBITS_PER_HEARTBEAT_MAX);
         }
         let mut by_app: BTreeMap<AppId, Vec<Charge>> = BTreeMap::new();

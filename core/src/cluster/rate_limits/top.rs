@@ -10,6 +10,7 @@ use std::time::Duration;
 use throng_protocol::cluster::{EdgeUsage, TOP_ROWS_MAX};
 use throng_protocol::ids::{AppId, ChannelId};
 use throng_protocol::rate_limit::{Kind, Subject};
+use throng_protocol::sort;
 use tokio::time::Instant;
 
 use super::{Demand, Tally};
@@ -166,7 +167,7 @@ fn keep_top(rows: &mut BTreeMap<Key, Row>, count: usize) {
     let top = |score: fn(&Row) -> u64| {
         let scores = rows.values().map(score).enumerate();
         let mut ranked: Vec<(usize, u64)> = scores.filter(|(_, score)| *score > 0).collect();
-        ranked.sort_by_key(|(_, score)| Reverse(*score));
+        sort::sort_by_key(&mut ranked, |(_, score)| Reverse(*score));
         ranked.into_iter().take(count).map(|(index, _)| index)
     };
     let (busiest, most_limited) = (top(|row| row.admitted), top(|row| row.refused + row.excess));

@@ -13,6 +13,7 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::ShardId;
 use throng_protocol::model::Level;
 use throng_protocol::placement::{ClusterMap, PlacementKey, Plane};
+use throng_protocol::sort;
 use throng_state::command::{Command, MetaCommand};
 use throng_state::erasure::{Checkpoint, JobCommand, Step, Task};
 use throng_state::query;
@@ -143,7 +144,7 @@ impl<'a> Batch<'a> {
         jobs.retain(|job| Stage::of(&job.checkpoint) == stage);
         let checkpoint = jobs.iter().map(|job| &job.checkpoint).max()?.clone();
         jobs.retain(|job| job.checkpoint == checkpoint);
-        jobs.sort_by_key(|job| job.requested_ms);
+        sort::sort_by_key(&mut jobs, |job| job.requested_ms);
         jobs.truncate(ERASURE_BATCH_MAX);
         Some(Self {
             ctx,

@@ -6,6 +6,7 @@ use throng_protocol::cluster::{Answer, Refusal, Reply};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ShardId};
 use throng_protocol::placement::Plane;
+use throng_protocol::sort;
 use throng_state::query;
 
 use crate::dispatch::{Context, forward};
@@ -23,7 +24,7 @@ pub(super) async fn status(ctx: &Context, app: Option<&AppId>) -> Result<PushRep
         .map(|shard| ask_leader(ctx, shard.id, app.cloned()))
         .collect();
     let mut workers = join_all(calls).await;
-    workers.sort_by_key(|worker| worker.shard);
+    sort::sort_by_key(&mut workers, |worker| worker.shard);
     Ok(PushReply::Status(workers))
 }
 

@@ -8,6 +8,7 @@
 use std::cmp::Reverse;
 
 use throng_protocol::ids::{Badge, GroupRef, UserNumber};
+use throng_protocol::sort;
 
 use super::access::HeldBadge;
 use crate::effect::Effects;
@@ -264,6 +265,6 @@ fn stored(view: &dyn View, of: GroupRef<'_>, number: UserNumber) -> Result<Vec<A
 /// Adds intervals to a history, and evicts those that ended first.
 fn append(spans: &mut Vec<AccessSpan>, ended: impl IntoIterator<Item = AccessSpan>) {
     spans.extend(ended);
-    spans.sort_by_key(|span| span.until_ms);
+    sort::sort_by_key(spans, |span| span.until_ms);
     spans.drain(..spans.len().saturating_sub(ACCESS_SPANS_MAX));
 }

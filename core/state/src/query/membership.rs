@@ -2,6 +2,7 @@
 
 use throng_protocol::cluster::{GroupKind, Selection};
 use throng_protocol::ids::{AppId, GroupId, GroupRef, UserId, UserNumber};
+use throng_protocol::sort;
 
 use crate::keys::MembershipIndex;
 use crate::management::{direct, membership};
@@ -43,7 +44,7 @@ pub fn memberships(
     for index in indexes {
         groups.extend(scan_index(view, *index, app, number, after, limit)?);
     }
-    groups.sort_by(|one, other| one.0.cmp(&other.0));
+    sort::sort_by(&mut groups, |one, other| one.0.cmp(&other.0));
     groups.truncate(limit);
     Ok(Some(groups))
 }

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use throng_protocol::cluster::inbox::{InboxState, JournalPosition};
 use throng_protocol::ids::{AppId, Badge, ChannelNumber, GroupId, Seq, ShardId, Ts, UserNumber};
 use throng_protocol::model::{ChannelInfo, Level};
+use throng_protocol::sort;
 
 use super::Rebuild;
 use crate::effect::Effects;
@@ -120,7 +121,7 @@ impl Rebuild {
     /// Writes the rosters, audiences and journal of a message shard.
     pub(super) fn put_rosters(&self, shard: ShardId, effects: &mut Effects) {
         let mut logs: Vec<LogRecord> = self.logs_on(shard).filter(|log| log.capped).collect();
-        logs.sort_by_key(|log| self.rosters.tail(log.info.number));
+        sort::sort_by_key(&mut logs, |log| self.rosters.tail(log.info.number));
         let mut channels: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
         for (log, index) in logs.iter().rev().zip((0..self.incarnation.first_counter()).rev()) {
             let (info, channel) = (&log.info, log.info.number);

@@ -9,6 +9,7 @@ use throng_protocol::limits::{LIST_GROUPS_MAX, LIST_ROWS_MAX, LIST_VERSION_BYTES
 use throng_protocol::listing::{ListRow, pack};
 use throng_protocol::message::ListGroup;
 use throng_protocol::notify::EffectiveLevel;
+use throng_protocol::sort;
 
 use super::ListState;
 use crate::limits::{LIST_BYTES_MAX, LIST_CONTENTS_MAX};
@@ -194,11 +195,11 @@ fn shrink(group: &mut ListGroup, now_s: u64, room: usize) {
         let most = (group.rows.len() * room / untitled / 2).min(LIST_ROWS_MAX);
         group.rows.sort_by_cached_key(rank);
         group.rows.truncate(most);
-        group.rows.sort_by(|one, other| one.channel.cmp(&other.channel));
+        sort::sort_by(&mut group.rows, |one, other| one.channel.cmp(&other.channel));
     }
     let mut left = room.saturating_sub(size(group, now_s));
     let mut ranked: Vec<&ListRow> = group.rows.iter().collect();
-    ranked.sort_by_key(|row| rank(row));
+    sort::sort_by_key(&mut ranked, |row| rank(row));
     for (channel, title) in ranked.iter().filter_map(|row| titles.remove_entry(&row.channel)) {
         // Its length takes up to two bytes, and its flag one.
         let Some(rest) = left.checked_sub(title.len() + 3) else {
