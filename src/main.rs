@@ -1,10 +1,9 @@
 //! The throng binary: all server roles and operator tools.
 //!
-//! It only parses the command line, assembles the workspace's packages, and turns their results into text, JSON and exit codes.
-//! Product logic does not belong here.
+//! It only chooses the allocator. The commands are libraries in the directories beside this file, so that they compile in parallel.
 
-mod cli;
+mod allocator;
 
 fn main() -> std::process::ExitCode {
-    cli::run()
+    throng_cli::run(allocator::release_free_memory)
 }

@@ -26,7 +26,6 @@ pub mod process;
 pub mod proxy;
 pub mod raid;
 pub mod regions;
-pub mod s3;
 pub mod sdk;
 pub mod shards;
 pub mod status;

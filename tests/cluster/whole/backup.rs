@@ -7,7 +7,7 @@ use std::process::{Command, Output};
 use rustix::process::Signal;
 use serde_json::Value;
 use throng_cluster::process::Running;
-use throng_cluster::s3;
+use throng_s3_store as s3;
 
 use crate::{START, throng, up};
 

@@ -13,8 +13,8 @@ use serde_json::{Value, json};
 use throng_client::{ChannelId, Code, Direction, GroupId, Seq};
 use throng_cluster::nodes::Nodes;
 use throng_cluster::process::Running;
-use throng_cluster::s3;
 use throng_cluster::sdk::connect;
+use throng_s3_store as s3;
 
 use crate::backup::run_with_store;
 use crate::{START, throng};

@@ -47,9 +47,20 @@ const HOMES: &[(&str, &[&str])] = &[
     ("uniffi", &["throng-ffi", "throng-bindgen"]),
     ("foyer", &["throng-gateway"]),
     ("jiff", &["throng-core", "throng-server-api"]),
-    ("object_store", &["throng"]),
-    // Backups stream through a client that throng-http builds.
-    ("reqwest", &["throng-http", "throng", "throng-conformance"]),
+    ("object_store", &["throng-backup"]),
+    ("s3s", &["throng-s3-store"]),
+    // Backups, `up` and the process tests use a client that throng-http builds.
+    (
+        "reqwest",
+        &[
+            "throng-http",
+            "throng-backup",
+            "throng-server",
+            "throng-dev",
+            "throng",
+            "throng-conformance",
+        ],
+    ),
     ("mimalloc", &["throng", "throng-bench"]),
 ];
 

@@ -7,7 +7,7 @@ use crate::{File, Finding, Tree};
 const UNSAFE_IN: &[(&str, &str)] = &[
     ("raft-store/src/lmdb.rs", "opening a memory map is unsafe in heed"),
     (
-        "src/cli/allocator.rs",
+        "src/allocator.rs",
         "the mimalloc crate does not wrap `mi_collect`",
     ),
     (

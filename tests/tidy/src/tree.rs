@@ -46,9 +46,8 @@ impl File {
     /// Whether the whole file is test code.
     #[must_use]
     pub fn is_test(&self) -> bool {
-        // The binary ships replay.
-        let path = self.path.strip_prefix("tests/replay/").unwrap_or(&self.path);
-        path.split('/')
+        self.path
+            .split('/')
             .any(|part| matches!(part, "tests" | "tests.rs" | "benches"))
             || self.path.ends_with("_test.rs")
     }

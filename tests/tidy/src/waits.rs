@@ -85,11 +85,11 @@ const ALLOWED: &[(&str, &str)] = &[
         "pauses before it retries a failed request",
     ),
     (
-        "tests/replay/src/events/stream.rs",
+        "tools/replay/src/events/stream.rs",
         "pauses before it retries a failed read, as a back end does",
     ),
     (
-        "tests/replay/src/push.rs",
+        "tools/replay/src/push.rs",
         "polls the push workers' status before a deadline, as an operator does",
     ),
     (
@@ -261,19 +261,19 @@ const ALLOWED: &[(&str, &str)] = &[
         "polls the push status and the mocks' counts before a deadline, as an operator does",
     ),
     (
-        "tests/replay/src/chaos.rs",
+        "tools/replay/src/chaos.rs",
         "polls `/readyz` of restarted nodes until a deadline",
     ),
     (
-        "tests/replay/src/readers/notify/script.rs",
+        "tools/replay/src/readers/notify/script.rs",
         "waits for a setting to expire, and polls until a deadline for caches of the app's default",
     ),
     (
-        "tests/replay/src/readers/reader.rs",
+        "tools/replay/src/readers/reader.rs",
         "polls until a deadline for a retention pass, which sends no notification",
     ),
     (
-        "tests/replay/src/rotation.rs",
+        "tools/replay/src/rotation.rs",
         "paces the senders during a key rotation",
     ),
 ];

@@ -1,0 +1,209 @@
+//! Parses a process's region, release and certificate expiry from its Prometheus metrics.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use throng_transport::Lifetime;
+
+use crate::when;
+
+/// How long before expiry a manually renewed certificate is reported.
+const EXPIRY_WARNING_S: u64 = 14 * 24 * 3_600;
+
+/// The facts that a process reports about itself.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct About {
+    /// Whether its metrics were fetched.
+    pub heard: bool,
+    /// The region it was given.
+    pub region: Option<String>,
+    /// The release it runs.
+    pub version: Option<String>,
+    /// The newest wire version that it supports; none for the first release, which does not report it.
+    pub wire: Option<u16>,
+    /// The level of the cluster, as it knows it.
+    pub level: Option<u16>,
+    /// The certificates it uses.
+    pub certificates: Vec<Certificate>,
+}
+
+/// A certificate in use.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Certificate {
+    /// Its purpose, in one word.
+    pub what: String,
+    /// The expiry time, Unix seconds.
+    pub ends_s: u64,
+    /// Whether the process renews it automatically, as with development certificates.
+    pub renews_itself: bool,
+}
+
+impl About {
+    /// Parses the Prometheus text format.
+    pub fn read(metrics: &str) -> Self {
+        let series: Vec<Series<'_>> = metrics.lines().filter_map(series).collect();
+        let of = |ending: &'static str| series.iter().filter(move |series| series.name.ends_with(ending));
+        let label = |name| of("_info").find_map(|info| info.labels.get(name).cloned());
+        let level = of("throng_level").find_map(|level| level.value.parse().ok());
+        let certificate = |series: &Series<'_>| {
+            Some(Certificate {
+                what: series.labels.get("certificate")?.clone(),
+                // Whole seconds, possibly written as 1.8e9.
+                ends_s: series.value.parse::<f64>().ok()? as u64,
+                renews_itself: series.labels.get("renews").is_some_and(|who| who == "itself"),
+            })
+        };
+        Self {
+            heard: true,
+            region: label("region").filter(|region| !region.is_empty()),
+            version: label("version"),
+            wire: label("wire").and_then(|wire| wire.parse().ok()),
+            // An edge reports 0 until it has learned the level.
+            level: level.filter(|level| *level > 0),
+            certificates: of("_certificate_end_timestamp_seconds")
+                .filter_map(certificate)
+                .collect(),
+        }
+    }
+}
+
+impl Certificate {
+    /// A warning with the fix, if the certificate needs manual renewal soon.
+    pub fn problem(&self, now_s: u64) -> Option<String> {
+        if self.renews_itself || self.ends_s >= now_s.saturating_add(EXPIRY_WARNING_S) {
+            return None;
+        }
+        let when = match self.ends_s.checked_sub(now_s) {
+            None => "has expired".to_owned(),
+            Some(left) => format!("expires in {}", when::span(Duration::from_secs(left))),
+        };
+        let what = &self.what;
+        Some(format!(
+            "its certificate `{what}` {when}: replace its files, then send SIGHUP to the process"
+        ))
+    }
+}
+
+impl From<&Lifetime> for Certificate {
+    fn from(lifetime: &Lifetime) -> Self {
+        Self {
+            what: lifetime.purpose.to_owned(),
+            ends_s: lifetime.ends_s,
+            renews_itself: lifetime.renews_itself,
+        }
+    }
+}
+
+/// Now, Unix seconds.
+pub fn now_s() -> u64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH);
+    now.map_or(0, |now| now.as_secs())
+}
+
+/// One line of a metric.
+struct Series<'a> {
+    name: &'a str,
+    labels: BTreeMap<String, String>,
+    value: &'a str,
+}
+
+fn series(line: &str) -> Option<Series<'_>> {
+    let name = line.split(['{', ' ']).next()?;
+    if name.is_empty() || name == "#" {
+        return None;
+    }
+    let mut rest = &line[name.len()..];
+    let mut labels = BTreeMap::new();
+    if let Some(inside) = rest.strip_prefix('{') {
+        rest = inside;
+        while !rest.starts_with('}') {
+            let (label, after) = rest.trim_start_matches(',').split_once("=\"")?;
+            let (value, after) = unquoted(after)?;
+            labels.insert(label.to_owned(), value);
+            rest = after;
+        }
+        rest = &rest[1..];
+    }
+    let value = rest.split_whitespace().next()?;
+    Some(Series { name, labels, value })
+}
+
+/// The value of a label, and what comes after its quote.
+fn unquoted(text: &str) -> Option<(String, &str)> {
+    let mut value = String::new();
+    let mut characters = text.char_indices();
+    while let Some((at, character)) = characters.next() {
+        match character {
+            '"' => return Some((value, &text[at + 1..])),
+            '\\' => value.push(match characters.next()?.1 {
+                'n' => '\n',
+                other => other,
+            }),
+            other => value.push(other),
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const METRICS: &str = "# HELP throng_gateway_info Which edge this is.\n\
+        # TYPE throng_gateway_info gauge\n\
+        throng_gateway_info{edge=\"edge-1\",region=\"a \\\"b\\\", {c}\",version=\"0.1.0\"} 1\n\
+        throng_build_info{version=\"0.1.0\",wire=\"9\"} 1\n\
+        throng_level 2\n\
+        throng_gateway_connections 7\n\
+        throng_gateway_certificate_end_timestamp_seconds{certificate=\"clients\",renews=\"by hand\"} 1800000000\n\
+        throng_gateway_certificate_end_timestamp_seconds{certificate=\"cluster\",renews=\"itself\"} 1800000000.0\n\
+        # EOF\n";
+
+    #[test]
+    fn region_and_certificates_are_read_whatever_is_in_a_name() {
+        let about = About::read(METRICS);
+        assert_eq!(about.region.as_deref(), Some("a \"b\", {c}"));
+        assert_eq!(
+            (about.version.as_deref(), about.wire, about.level),
+            (Some("0.1.0"), Some(9), Some(2))
+        );
+        let certificates = about.certificates.iter();
+        let certificates: Vec<_> = certificates
+            .map(|one| (&*one.what, one.ends_s, one.renews_itself))
+            .collect();
+        assert_eq!(
+            certificates,
+            [
+                ("clients", 1_800_000_000, false),
+                ("cluster", 1_800_000_000, true)
+            ]
+        );
+        let unnamed = About::read("throng_core_info{core=\"core-1\",region=\"\"} 1\nbroken{a=\"b\n{} \n");
+        let nothing = About {
+            heard: true,
+            ..About::default()
+        };
+        assert_eq!(unnamed, nothing);
+    }
+
+    #[test]
+    fn a_certificate_is_told_of_two_weeks_before_its_end() {
+        let about = About::read(METRICS);
+        let told = |days_left: i64| {
+            let now_s = 1_800_000_000_u64.saturating_add_signed(-days_left * 24 * 3_600);
+            let problems = about.certificates.iter();
+            problems
+                .filter_map(|certificate| certificate.problem(now_s))
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(told(14), Vec::<String>::new());
+        let soon = told(13);
+        assert_eq!(soon.len(), 1, "the other renews itself");
+        assert!(
+            soon[0].starts_with("its certificate `clients` expires in 13 days: "),
+            "{soon:?}"
+        );
+        assert!(told(1)[0].contains("expires in 1 day: "));
+        assert!(told(-1)[0].contains("has expired"));
+    }
+}

@@ -1,0 +1,527 @@
+//! The admin client: cluster wire requests, authenticated with the operator's certificate.
+
+mod access;
+mod apps;
+mod digest;
+mod discovery;
+mod identity;
+mod limits;
+mod nodes;
+mod push;
+mod shards;
+mod upgrade;
+
+use std::collections::HashSet;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use throng_output::failure::Failure;
+use throng_protocol::cluster::{
+    self, Anchor, Answer, ApiKey, ChannelInfo, ChannelRequest, Claim, Direction, FenceAt, FenceRequest,
+    GroupRequest, LeadersStatus, MetaRequest, NodeRequest, NodeStatus, OnlineAt, Page, PeerId, Permissions,
+    REQUEST_LANE, Refusal, Reply, Request, UserRequest,
+};
+use throng_protocol::code::Class;
+use throng_protocol::ids::{AppId, ChannelId, GroupId, NodeId, RoleId, Seq, ShardId, UserId, UserNumber};
+use throng_protocol::limits::PAGE_ENTRIES_MAX;
+use throng_transport::{ClusterConnectError, ClusterEndpoint, ClusterPool, ClusterTls, PoolError};
+use tokio::time::Instant;
+
+pub use self::access::ChannelOf;
+pub(crate) use self::identity::REJOIN;
+pub use self::limits::NodeUsage;
+use crate::cluster_file::{ClusterFile, app_id};
+use crate::host_port::HostPort;
+use crate::{tls, waiting};
+
+/// How long a request may take, elections and restarts included.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+/// How long one node may take to answer.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long a node may take to say how it is: somebody waits, and most nodes may be dead.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Between two rounds over the nodes while no leader is known: a fraction of an election.
+const ROUND_PAUSE: Duration = Duration::from_millis(100);
+
+/// What a kick or a mute came to.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Fencing {
+    /// The version the change has in the group.
+    pub version: u64,
+    /// Channels whose shard has not taken it yet; it takes it before it sequences anything more of the
+    /// user.
+    pub pending: Vec<ChannelId>,
+    /// Further such channels, not named.
+    pub more: u32,
+}
+
+/// What a single node answered.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum NodeAnswer<T> {
+    /// This.
+    This(T),
+    /// It runs a version that does not know the question.
+    Older,
+    /// Nothing, in time.
+    Nothing,
+}
+
+/// Why a node has not answered.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Silence {
+    /// It and this command do not take each other's certificates, for this reason.
+    Untrusted(String),
+    /// It is of an older release, which does not know the question.
+    Older,
+    /// It does not run, cannot be reached, or is busy.
+    NoAnswer,
+    /// It has the data of another cluster or incarnation. Holds cause and remedy, worded to follow the node's name.
+    Stranger(String),
+}
+
+impl Silence {
+    fn of(error: PoolError) -> Self {
+        match error {
+            PoolError::Connect(ClusterConnectError::Untrusted { reason, .. }) => Self::Untrusted(reason),
+            _ => Self::NoAnswer,
+        }
+    }
+}
+
+/// Core nodes, and where they are.
+type Places = Vec<(NodeId, HostPort)>;
+
+/// An operator's connection to the core nodes.
+#[derive(Debug)]
+pub struct Admin {
+    pool: ClusterPool,
+    /// Held while the cluster identity is chosen.
+    choosing: tokio::sync::Mutex<()>,
+    nodes: Places,
+    file: ClusterFile,
+    discovered: discovery::Discovered,
+}
+
+impl Admin {
+    /// Prepares access to the cluster of a file; connects when asked something.
+    pub async fn connect(file: &ClusterFile) -> Result<Self, Failure> {
+        let files = tls::admin_files(&file.tls);
+        let tls =
+            ClusterTls::load(&files.ca, &files.cert, &files.key, file.cluster_name()?).map_err(|error| {
+                tls::failure(&error).because("the directory is set by `tls` in cluster.json, or by --tls")
+            })?;
+        let endpoint = ClusterEndpoint::outgoing(&tls).map_err(|error| {
+            Failure::new(error.to_string(), "this machine", "free a UDP port and try again")
+        })?;
+        endpoint.set_claim(file.cluster_id()?.map_or(Claim::Open, Claim::Cluster));
+        let nodes = file
+            .cores()
+            .map(|(id, node)| (NodeId(id), node.addr.clone()))
+            .collect();
+        Ok(Self {
+            pool: ClusterPool::new(Arc::new(endpoint)),
+            choosing: tokio::sync::Mutex::default(),
+            nodes,
+            file: file.clone(),
+            discovered: discovery::Discovered::default(),
+        })
+    }
+
+    /// An app's keys of the Server API, without their secrets.
+    pub async fn api_keys(&self, app: &str) -> Result<Vec<ApiKey>, Failure> {
+        match self
+            .ask(Request::Meta(MetaRequest::ApiKeys { app: app_id(app)? }))
+            .await?
+        {
+            Reply::ApiKeys(keys) => Ok(keys),
+            other => Err(surprise(&other)),
+        }
+    }
+
+    /// Adds a key of the Server API.
+    pub async fn add_api_key(&self, app: &str, key: ApiKey) -> Result<(), Failure> {
+        let app = app_id(app)?;
+        self.only_done(Request::Meta(MetaRequest::AddApiKey { app, key }))
+            .await
+    }
+
+    /// Removes a key of the Server API.
+    pub async fn remove_api_key(&self, app: &str, kid: &str) -> Result<(), Failure> {
+        let (app, kid) = (app_id(app)?, kid.to_owned());
+        self.only_done(Request::Meta(MetaRequest::RemoveApiKey { app, kid }))
+            .await
+    }
+
+    async fn only_done(&self, request: Request) -> Result<(), Failure> {
+        match self.ask(request).await? {
+            Reply::Done => Ok(()),
+            other => Err(surprise(&other)),
+        }
+    }
+
+    /// A channel by its name.
+    pub async fn channel(&self, app: &str, group: &str, channel: &str) -> Result<ChannelInfo, Failure> {
+        let group = GroupId::new(group).map_err(|error| name("group", &error))?;
+        let channel = ChannelId::new(channel).map_err(|error| name("channel", &error))?;
+        match self
+            .ask(GroupRequest::Channel { channel }.of(&app_id(app)?, &group))
+            .await?
+        {
+            Reply::Channel { info, .. } => Ok(info),
+            other => Err(surprise(&other)),
+        }
+    }
+
+    /// Reads a channel's log from its first entry to its end, page by page, each confirmed by a quorum,
+    /// with the fences in it.
+    pub async fn read_log(
+        &self,
+        info: &ChannelInfo,
+        mut take: impl FnMut(&Page) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let mut position = Seq(0);
+        loop {
+            let request = ChannelRequest::Page {
+                anchor: Anchor::Seq(position),
+                direction: Direction::After,
+                limit: PAGE_ENTRIES_MAX,
+                grant: None,
+                fences: true,
+            }
+            .of(info.shard, info.number);
+            let page = match self.ask(request).await? {
+                Reply::Page(page) => page,
+                other => return Err(surprise(&other)),
+            };
+            take(&page)?;
+            match page.entries.last() {
+                Some(last) if last.seq < page.head => position = last.seq,
+                // The page that reaches the end has told the fences after its last entry.
+                Some(_) | None => return Ok(()),
+            }
+        }
+    }
+
+    /// The fences of a channel's log, in order.
+    pub async fn fences(&self, app: &str, group: &str, channel: &str) -> Result<Vec<FenceAt>, Failure> {
+        let info = self.channel(app, group, channel).await?;
+        let mut fences = Vec::new();
+        self.read_log(&info, |page| {
+            fences.extend(page.fences.iter().cloned());
+            Ok(())
+        })
+        .await?;
+        Ok(fences)
+    }
+
+    /// Kicks a member as the operator.
+    pub async fn kick(&self, app: &str, group: &str, user: &str) -> Result<Fencing, Failure> {
+        let (app, group, user, number) = self.who(app, group, user).await?;
+        let request = FenceRequest::Kick {
+            user,
+            number,
+            by: None,
+            since: None,
+        }
+        .of(&app, &group);
+        self.fence(request).await
+    }
+
+    /// Makes a role of a group, or gives it other permissions.
+    pub async fn put_role(
+        &self,
+        app: &str,
+        group: &str,
+        role: &str,
+        permissions: Permissions,
+    ) -> Result<Fencing, Failure> {
+        let request = FenceRequest::PutRole {
+            role: RoleId::new(role).map_err(|error| name("role", &error))?,
+            permissions,
+        }
+        .of(
+            &app_id(app)?,
+            &GroupId::new(group).map_err(|error| name("group", &error))?,
+        );
+        self.fence(request).await
+    }
+
+    /// Makes `role` the only role of a member.
+    pub async fn assign_role(
+        &self,
+        app: &str,
+        group: &str,
+        user: &str,
+        role: &str,
+    ) -> Result<Fencing, Failure> {
+        let (app, group, user, number) = self.who(app, group, user).await?;
+        let roles = vec![RoleId::new(role).map_err(|error| name("role", &error))?];
+        let request = FenceRequest::AssignRoles { user, number, roles };
+        self.fence(request.of(&app, &group)).await
+    }
+
+    async fn fence(&self, request: Request) -> Result<Fencing, Failure> {
+        match self.ask(request).await? {
+            Reply::Fenced {
+                version,
+                pending,
+                more,
+            } => Ok(Fencing {
+                version,
+                pending,
+                more,
+            }),
+            other => Err(surprise(&other)),
+        }
+    }
+
+    async fn who(
+        &self,
+        app: &str,
+        group: &str,
+        user: &str,
+    ) -> Result<(AppId, GroupId, UserId, UserNumber), Failure> {
+        let (app, group) = (
+            app_id(app)?,
+            GroupId::new(group).map_err(|error| name("group", &error))?,
+        );
+        let user = UserId::new(user).map_err(|error| name("user", &error))?;
+        // A number that is never issued stands for a name that nobody has.
+        let number = self.number_of(&app, &user).await?.unwrap_or_default();
+        Ok((app, group, user, number))
+    }
+
+    async fn number_of(&self, app: &AppId, user: &UserId) -> Result<Option<UserNumber>, Failure> {
+        let request = Request::User(UserRequest::KnownNumber {
+            app: app.clone(),
+            user: user.clone(),
+        });
+        match self.ask(request).await? {
+            Reply::KnownUser(number) => Ok(number),
+            other => Err(surprise(&other)),
+        }
+    }
+
+    /// Whether an app has a user of this name.
+    pub async fn has_user(&self, app: &str, user: &str) -> Result<bool, Failure> {
+        let user = UserId::new(user).map_err(|error| name("user", &error))?;
+        Ok(self.number_of(&app_id(app)?, &user).await?.is_some())
+    }
+
+    /// The edges at which a user is online; none if nobody has that name.
+    pub async fn edges_of(&self, app: &str, user: &str) -> Result<Option<Vec<OnlineAt>>, Failure> {
+        let (app, user) = (
+            app_id(app)?,
+            UserId::new(user).map_err(|error| name("user", &error))?,
+        );
+        let Some(number) = self.number_of(&app, &user).await? else {
+            return Ok(None);
+        };
+        match self
+            .ask(Request::User(UserRequest::Online { app, user, number }))
+            .await?
+        {
+            Reply::Online(Some(edges)) => Ok(Some(edges)),
+            Reply::Online(None) => Err(Failure::new(
+                "this cluster has no session shards, so it does not track presence",
+                "the cluster",
+                "check the metrics of its edges; new clusters have session shards by default",
+            )),
+            other => Err(surprise(&other)),
+        }
+    }
+
+    /// What a core node knows of leaders, after it has handed some shards that it leads to another node.
+    pub async fn leaders(
+        &self,
+        node: NodeId,
+        hand_over: Option<(Vec<ShardId>, NodeId)>,
+    ) -> NodeAnswer<LeadersStatus> {
+        let Some((_, addr)) = self.nodes.iter().find(|(id, _)| *id == node) else {
+            return NodeAnswer::Nothing;
+        };
+        let limit = match hand_over {
+            Some(_) => ANSWER_TIMEOUT,
+            None => STATUS_TIMEOUT,
+        };
+        let request = Request::Node(NodeRequest::Leaders { hand_over });
+        match self.ask_node(node, addr, &request, limit).await {
+            Ok(Ok(Reply::Leaders(status))) => NodeAnswer::This(status),
+            Err(Silence::Older) => NodeAnswer::Older,
+            _ => NodeAnswer::Nothing,
+        }
+    }
+
+    /// One node's replicas, unless it cannot be asked now.
+    pub async fn status(&self, node: NodeId) -> Result<NodeStatus, Silence> {
+        let Some((_, addr)) = self.nodes.iter().find(|(id, _)| *id == node) else {
+            return Err(Silence::NoAnswer);
+        };
+        match self
+            .ask_node(node, addr, &Request::Node(NodeRequest::Status), STATUS_TIMEOUT)
+            .await?
+        {
+            Ok(Reply::Status(status)) => Ok(status),
+            _ => Err(Silence::NoAnswer),
+        }
+    }
+
+    /// Asks until a node answers for its shard, following leaders; says why if that takes long.
+    fn ask(&self, request: Request) -> BoxFuture<'_, Result<Reply, Failure>> {
+        Box::pin(async move { waiting::or_say_why(&self.file, self.ask_patiently(request)).await })
+    }
+
+    async fn ask_patiently(&self, request: Request) -> Result<Reply, Failure> {
+        let deadline = Instant::now() + PATIENCE;
+        let mut last = "no node responded".to_owned();
+        let (mut hint, mut places) = (None, self.nodes.clone());
+        // In the middle of an upgrade other nodes know the question.
+        let mut older = HashSet::new();
+        loop {
+            let (mut untrusted, mut answered, mut stranger) = (0, false, None);
+            let mut order = places.clone();
+            order.sort_by_key(|(id, _)| Some(*id) != hint);
+            hint = None;
+            for (id, addr) in order {
+                match self.ask_node(id, &addr, &request, ANSWER_TIMEOUT).await {
+                    Ok(Ok(reply)) => return Ok(reply),
+                    Ok(Err(Refusal::NotLeader { leader })) => {
+                        if let Some(leader) = leader.filter(|leader| older.contains(leader)) {
+                            return Err(Failure::older(format!("core-{leader}")));
+                        }
+                        answered = true;
+                        last = "no leader was found".to_owned();
+                        hint = leader.filter(|leader| *leader != id);
+                        if let Some(leader) = hint {
+                            if places.iter().all(|(known, _)| *known != leader) {
+                                self.learn_places(id, &mut places).await;
+                            }
+                            break;
+                        }
+                    }
+                    Ok(Err(Refusal::Code { code, text })) => {
+                        if code.class() == Class::Fatal {
+                            let what = format!("{} ({})", text, code.name());
+                            return Err(Failure::new(what, format!("core-{id}"), "correct the request"));
+                        }
+                        (answered, last) = (true, text);
+                    }
+                    Ok(Err(Refusal::RateLimited(limited))) => (answered, last) = (true, limited.to_string()),
+                    Ok(Err(Refusal::GrantStale | Refusal::NoAccess)) => {
+                        "a node rejected a grant, but the request had none".clone_into(&mut last);
+                    }
+                    Err(Silence::Untrusted(why)) => (untrusted, last) = (untrusted + 1, why),
+                    Err(Silence::Older) => {
+                        older.insert(id);
+                    }
+                    Err(Silence::NoAnswer) => {}
+                    Err(Silence::Stranger(why)) => stranger = Some(format!("core-{id} {why}")),
+                }
+            }
+            if let Some(id) = older.iter().next().filter(|_| !answered) {
+                return Err(Failure::older(format!("core-{id}")));
+            }
+            if let Some(why) = stranger.filter(|_| !answered) {
+                return Err(self.only_strangers(&why));
+            }
+            if untrusted == places.len() {
+                return Err(self.failure(&last, tls::RENEW_ADMIN));
+            }
+            if Instant::now() > deadline {
+                return Err(self.failure(
+                    &last,
+                    "check that a majority of its nodes runs (`throng ctl status --cluster DIR`)",
+                ));
+            }
+            if hint.is_none() {
+                tokio::time::sleep(ROUND_PAUSE).await;
+            }
+        }
+    }
+
+    fn failure(&self, why: &str, next: &str) -> Failure {
+        Failure::new(format!("the cluster did not respond: {why}"), self.places(), next)
+    }
+
+    fn places(&self) -> String {
+        let places: Vec<String> = self.nodes.iter().map(|(_, addr)| addr.to_string()).collect();
+        places.join(", ")
+    }
+
+    fn ask_node<'a>(
+        &'a self,
+        id: NodeId,
+        addr: &'a HostPort,
+        request: &'a Request,
+        limit: Duration,
+    ) -> BoxFuture<'a, Result<Answer, Silence>> {
+        Box::pin(async move {
+            let asked = async {
+                let addr = addr.look_up().await.map_err(|_| Silence::NoAnswer)?;
+                self.vet(id, addr).await?;
+                ask_node(
+                    &self.pool,
+                    id,
+                    std::future::ready(Ok::<_, ()>(addr)),
+                    request,
+                    limit,
+                )
+                .await
+            };
+            let answer = tokio::time::timeout(limit, asked).await;
+            answer.unwrap_or(Err(Silence::NoAnswer))
+        })
+    }
+}
+
+/// Queries one core node. The limit includes the lookup of its address.
+pub async fn ask_node<E>(
+    pool: &ClusterPool,
+    id: NodeId,
+    addr: impl Future<Output = Result<SocketAddr, E>>,
+    request: &Request,
+    limit: Duration,
+) -> Result<Answer, Silence> {
+    let asked = async {
+        let addr = addr.await.map_err(|_| Silence::NoAnswer)?;
+        call(pool, id, addr, request, limit).await
+    };
+    tokio::time::timeout(limit, asked)
+        .await
+        .unwrap_or(Err(Silence::NoAnswer))
+}
+
+fn call<'a>(
+    pool: &'a ClusterPool,
+    id: NodeId,
+    addr: SocketAddr,
+    request: &'a Request,
+    limit: Duration,
+) -> BoxFuture<'a, Result<Answer, Silence>> {
+    Box::pin(async move {
+        let lane = pool.rpc(PeerId::Core(id), addr, REQUEST_LANE).await;
+        let lane = lane.map_err(Silence::of)?;
+        let version = lane.version();
+        let request = request.encode(version).map_err(|_| Silence::Older)?;
+        let answer = lane.call(request, limit).await;
+        let answer = answer.map_err(|_| Silence::NoAnswer)?;
+        cluster::decode_answer(&answer, version).map_err(|_| Silence::NoAnswer)
+    })
+}
+
+fn name(what: &str, error: &throng_protocol::ids::NameError) -> Failure {
+    Failure::usage(error.to_string(), format!("the {what} name"), "use another name")
+}
+
+fn surprise(reply: &Reply) -> Failure {
+    Failure::new(
+        format!("unexpected reply from a node: {reply:?}"),
+        "the cluster wire",
+        "upgrade nodes and tools together",
+    )
+}

@@ -1,0 +1,74 @@
+//! Admin requests for channel access lists and retention.
+
+use throng_output::failure::Failure;
+use throng_protocol::cluster::{FenceRequest, Retention};
+use throng_protocol::ids::{AppId, ChannelId, GroupId};
+use throng_protocol::model::AccessChange;
+
+use super::{Admin, Fencing, app_id};
+
+/// A channel by its app, its group and its name.
+#[derive(Debug, Clone, Copy)]
+pub struct ChannelOf<'a> {
+    /// The app.
+    pub app: &'a str,
+    /// The group.
+    pub group: &'a GroupId,
+    /// The channel.
+    pub channel: &'a ChannelId,
+}
+
+impl Admin {
+    /// Makes a channel private, with nobody on its access list but those who were there by name.
+    pub async fn make_private(&self, of: ChannelOf<'_>) -> Result<Fencing, Failure> {
+        let change = AccessChange::SetList {
+            channel: of.channel.clone(),
+            private: true,
+            roles: Vec::new(),
+            user_groups: Vec::new(),
+        };
+        self.change_access(app_id(of.app)?, of.group, change).await
+    }
+
+    /// Puts a member on the access list of a channel.
+    pub async fn let_in(&self, of: ChannelOf<'_>, user: &str) -> Result<Fencing, Failure> {
+        let (app, group, user, number) = self.who(of.app, of.group.as_str(), user).await?;
+        let change = AccessChange::LetIn {
+            channel: of.channel.clone(),
+            members: vec![(user, number)],
+        };
+        self.change_access(app, &group, change).await
+    }
+
+    /// Takes a user off the access list of a channel.
+    pub async fn put_out(&self, of: ChannelOf<'_>, user: &str) -> Result<Fencing, Failure> {
+        let (app, group, user, number) = self.who(of.app, of.group.as_str(), user).await?;
+        let change = AccessChange::PutOut {
+            channel: of.channel.clone(),
+            user,
+            number,
+        };
+        self.change_access(app, &group, change).await
+    }
+
+    async fn change_access(
+        &self,
+        app: AppId,
+        group: &GroupId,
+        change: AccessChange,
+    ) -> Result<Fencing, Failure> {
+        let by = None;
+        self.fence(FenceRequest::ChangeAccess { change, by }.of(&app, group))
+            .await
+    }
+
+    /// Says how long a channel keeps what was said.
+    pub async fn keep(&self, of: ChannelOf<'_>, retention: Retention) -> Result<Fencing, Failure> {
+        let request = FenceRequest::SetRetention {
+            channel: of.channel.clone(),
+            retention,
+            by: None,
+        };
+        self.fence(request.of(&app_id(of.app)?, of.group)).await
+    }
+}

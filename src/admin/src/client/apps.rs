@@ -1,0 +1,110 @@
+//! Admin requests for apps, their token keys and their settings.
+
+use throng_output::failure::Failure;
+use throng_protocol::cluster::{
+    APPS_PAGE_MAX, AppChange, AppKey, AppOutcome, AppSettingsUpdate, AppSummary, AppsReply, AppsRequest,
+    MetaRequest, NodeRequest, ProfileReply, ProfileRequest, Reply, Request, UpgradeReply, UpgradeRequest,
+};
+use throng_protocol::model::Level;
+
+use super::{Admin, app_id, surprise};
+
+impl Admin {
+    /// An app's token keys, oldest first; `None` if it does not exist.
+    pub async fn app_keys(&self, app: &str) -> Result<Option<Vec<AppKey>>, Failure> {
+        match self.ask(MetaRequest::App { app: app_id(app)? }.into()).await? {
+            Reply::App(keys) => Ok(keys),
+            other => Err(surprise(&other)),
+        }
+    }
+
+    /// All apps, including deleted ones.
+    pub async fn apps(&self) -> Result<Vec<AppSummary>, Failure> {
+        let mut apps: Vec<AppSummary> = Vec::new();
+        loop {
+            let after = apps.last().map(|last| last.app.clone());
+            let page = match self
+                .ask(MetaRequest::Apps(AppsRequest::List { after }).into())
+                .await?
+            {
+                Reply::Apps(AppsReply::List(page)) => page,
+                other => return Err(surprise(&other)),
+            };
+            let is_last = page.len() < APPS_PAGE_MAX;
+            apps.extend(page);
+            if is_last {
+                return Ok(apps);
+            }
+        }
+    }
+
+    /// Changes an app atomically.
+    pub async fn change_app(&self, app: &str, change: AppChange) -> Result<AppOutcome, Failure> {
+        let app = app_id(app)?;
+        match self
+            .ask(MetaRequest::Apps(AppsRequest::Change { app, change }).into())
+            .await
+        {
+            Ok(Reply::Apps(AppsReply::Outcome(outcome))) => Ok(outcome),
+            Ok(other) => Err(surprise(&other)),
+            Err(failure) if failure == Failure::older(&failure.place) => Ok(AppOutcome::NeedsUpgrade),
+            Err(failure) => Err(failure),
+        }
+    }
+
+    /// Creates an app with `first` as its key, unless it exists or was deleted; at any cluster version. Returns the app's keys, or
+    /// `None` if it was deleted.
+    pub async fn register_app(&self, app: &str, first: AppKey) -> Result<Option<Vec<AppKey>>, Failure> {
+        if let Some(keys) = self.app_keys(app).await? {
+            return Ok(Some(keys));
+        }
+        let create = AppChange::Create {
+            key: first.clone(),
+            restore_data: false,
+        };
+        if self.change_app(app, create).await? == AppOutcome::NeedsUpgrade {
+            let (app, keys) = (app_id(app)?, vec![first]);
+            self.only_done(MetaRequest::PutApp { app, keys }.into()).await?;
+        }
+        self.app_keys(app).await
+    }
+
+    /// Whether the cluster version has the settings of [`Self::enable_client_features`].
+    pub async fn has_client_features(&self) -> Result<bool, Failure> {
+        match self
+            .ask(NodeRequest::Upgrade(UpgradeRequest::Level).into())
+            .await?
+        {
+            Reply::Upgrade(UpgradeReply::Level(level)) => {
+                Ok(Level::new(level).is_none_or(|level| level.stores_profiles()))
+            }
+            other => Err(surprise(&other)),
+        }
+    }
+
+    /// Lets an app's clients set profiles and titles, and open direct chats. Does nothing below the cluster version that has them.
+    pub async fn enable_client_features(&self, app: &str) -> Result<(), Failure> {
+        if !self.has_client_features().await? {
+            return Ok(());
+        }
+        let update = AppSettingsUpdate {
+            clients_set_profiles: Some(true),
+            clients_set_titles: Some(true),
+            direct_chats: Some(true),
+            ..AppSettingsUpdate::default()
+        };
+        self.update_settings(app, update).await
+    }
+
+    /// Changes some of an app's settings.
+    pub async fn update_settings(&self, app: &str, update: AppSettingsUpdate) -> Result<(), Failure> {
+        let app = app_id(app)?;
+        match self
+            .ask(Request::Profile(ProfileRequest::SetSettings { app, update }))
+            .await?
+        {
+            Reply::Profile(ProfileReply::Settings(_)) => Ok(()),
+            other => Err(surprise(&other)),
+        }
+    }
+}

@@ -1,0 +1,51 @@
+//! Admin requests for consistency checks between replicas.
+
+use throng_output::failure::Failure;
+use throng_protocol::cluster::{DigestReply, MetaRequest, NodeRequest, Refusal, Reply, Request};
+use throng_protocol::ids::ShardId;
+use throng_protocol::placement::{ClusterMap, NodeInfo};
+
+use super::{ANSWER_TIMEOUT, Admin, Silence, surprise};
+use crate::host_port::HostPort;
+
+impl Admin {
+    /// The error of [`Self::digest`] for an unreachable node.
+    pub const NO_ANSWER: &str = "the node does not answer";
+
+    /// The shards and their voters.
+    pub async fn shard_map(&self) -> Result<ClusterMap, Failure> {
+        match self.ask(Request::Meta(MetaRequest::Map)).await? {
+            Reply::Map(map) => Ok(map),
+            other => Err(surprise(&other)),
+        }
+    }
+
+    /// Makes all replicas of a shard compute a digest. Returns its log index.
+    pub async fn start_digest(&self, shard: ShardId) -> Result<u64, Failure> {
+        match self
+            .ask(Request::Node(NodeRequest::StartDigest { shard }))
+            .await?
+        {
+            Reply::Digest(DigestReply::Started(index)) => Ok(index),
+            other => Err(surprise(&other)),
+        }
+    }
+
+    /// The state of one replica's digest, or why the node does not report it.
+    pub async fn digest(&self, node: &NodeInfo, shard: ShardId, index: u64) -> Result<DigestReply, String> {
+        let known = self.nodes.iter().find(|(id, _)| *id == node.id);
+        let addr = known.map(|(_, addr)| addr.clone());
+        let addr = addr.or_else(|| node.address.parse::<HostPort>().ok());
+        let addr = addr.ok_or("its address is unknown")?;
+        let request = Request::Node(NodeRequest::Digest { shard, index });
+        match self.ask_node(node.id, &addr, &request, ANSWER_TIMEOUT).await {
+            Ok(Ok(Reply::Digest(reply))) => Ok(reply),
+            Ok(Ok(other)) => Err(surprise(&other).what),
+            Ok(Err(Refusal::Code { text, .. })) => Err(text),
+            Ok(Err(_)) => Err("the replica is not running".to_owned()),
+            Err(Silence::Untrusted(why)) => Err(why),
+            Err(Silence::Stranger(why)) => Err(format!("it {why}")),
+            Err(_) => Err(Self::NO_ANSWER.to_owned()),
+        }
+    }
+}

@@ -1,0 +1,173 @@
+//! Keeps an operator's commands on one cluster, and on its latest incarnation.
+//!
+//! The cluster is the one that `cluster.json` records, or else the one that most nodes serve. The handshake then refuses all other
+//! nodes, and halts those of an earlier incarnation.
+
+use std::net::SocketAddr;
+
+use futures_util::future::BoxFuture;
+use throng_output::failure::Failure;
+use throng_protocol::cluster::{Claim, ClusterIdentity, PeerId};
+use throng_protocol::ids::NodeId;
+use throng_transport::{ClusterConnectError, PoolError};
+use tokio::time::timeout;
+
+use super::{Admin, STATUS_TIMEOUT, Silence};
+
+/// The remedy for a node with data from before a recovery.
+pub const REJOIN: &str = "stop it, move its data aside, start it, and add it with `throng ctl node add`; if the recovery \
+    was a mistake, see docs/operate/identity.md";
+
+/// The remedy for a node with another cluster's data.
+const GIVE_BACK: &str =
+    "stop it, move that data aside, and give it its own data directory back, or an empty one";
+
+impl Admin {
+    /// The identity of the cluster, once a node that has one has responded.
+    pub fn identity(&self) -> Option<ClusterIdentity> {
+        self.pool.claim().member()
+    }
+
+    /// Connects to a node, and fails unless it serves the chosen identity or has none.
+    pub(super) async fn vet(&self, node: NodeId, addr: SocketAddr) -> Result<(), Silence> {
+        let theirs = match self.pool.connection(PeerId::Core(node), addr).await {
+            Ok(connection) => connection.claim(),
+            Err(PoolError::Connect(ClusterConnectError::Identity { theirs, .. })) => *theirs,
+            Err(error) => return Err(Silence::of(error)),
+        };
+        if theirs == Claim::Open || theirs == self.pool.claim() {
+            return Ok(());
+        }
+        self.choose(theirs).await;
+        let own = self.pool.claim();
+        if own.member().is_some() && own == theirs {
+            return Ok(());
+        }
+        if own.member().is_some() {
+            // The first handshake may have preceded the choice. This one shows an old node the later incarnation.
+            self.pool.probe(node, &addr.to_string()).await;
+        }
+        Err(Silence::Stranger(describe(own, theirs)))
+    }
+
+    /// Fails if the node with the Server API at `url` has halted over its identity, or belongs to another cluster than
+    /// `cluster.json`. A node that does not respond passes: the cluster port need not be reachable for Server API requests.
+    pub(crate) fn check_server_api<'a>(&'a self, url: &'a str) -> BoxFuture<'a, Result<(), Failure>> {
+        Box::pin(async move {
+            let found = self
+                .file
+                .cores()
+                .find(|(_, node)| node.server_api.as_deref() == Some(url));
+            let Some((id, node)) = found else {
+                return Ok(());
+            };
+            let probe = self.pool.probe(NodeId(id), node.addr.as_str());
+            let Ok(Some(theirs)) = timeout(STATUS_TIMEOUT, probe).await else {
+                return Ok(());
+            };
+            let own = self.pool.claim();
+            let is_foreign = matches!((own, theirs.store()), (Claim::Cluster(cluster), Some(store)) if store.id() != cluster);
+            if is_foreign || matches!(theirs, Claim::Halted { .. }) {
+                return Err(self.only_strangers(&format!("core-{id} {}", describe(own, theirs))));
+            }
+            Ok(())
+        })
+    }
+
+    /// Chooses the identity by a survey of all nodes, or moves on to a later incarnation that `seen` shows.
+    async fn choose(&self, seen: Claim) {
+        let _choosing = self.choosing.lock().await;
+        let mut claims = vec![seen];
+        let chosen = match self.pool.claim() {
+            Claim::Member(own) => seen.latest().filter(|other| other.supersedes(own)),
+            own => {
+                let places = self.nodes.iter().map(|(node, addr)| (*node, addr.to_string()));
+                let surveyed = self.pool.survey(places.collect()).await;
+                if !surveyed.is_empty() {
+                    claims = surveyed.into_iter().map(|(_, claim)| claim).collect();
+                }
+                match own {
+                    Claim::Cluster(id) => ClusterIdentity::latest(id, &claims),
+                    _ => ClusterIdentity::plurality(&claims).map(|(identity, _)| identity),
+                }
+            }
+        };
+        if let Some(identity) = chosen {
+            self.pool.set_claim(Claim::Member(identity));
+        }
+    }
+
+    /// The failure of a command that has found only nodes with the wrong data; `why` describes one of them.
+    pub(super) fn only_strangers(&self, why: &str) -> Failure {
+        Failure::new(
+            "no reachable core node serves the cluster of cluster.json",
+            self.places(),
+            "check --cluster, and that its nodes run at the addresses in cluster.json; if the cluster was replaced on purpose, run `throng ctl adopt` again",
+        )
+        .because(why)
+    }
+}
+
+/// Cause and remedy for a node that claims `theirs`, as a predicate of its name.
+fn describe(own: Claim, theirs: Claim) -> String {
+    let is_superseded = matches!(
+        theirs,
+        Claim::Halted {
+            successor: Some(_),
+            ..
+        }
+    );
+    let id = match own {
+        Claim::Cluster(id) => Some(id),
+        _ => own.member().map(ClusterIdentity::id),
+    };
+    match (theirs.store(), id) {
+        // No node of the recorded cluster was found, so the file may be the wrong one: advise nothing destructive.
+        (Some(store), Some(id)) if store.id() != id && own.member().is_none() => format!(
+            "belongs to another cluster ({}) than cluster.json ({id}): check --cluster, and the node's data directory; if the \
+             cluster was replaced on purpose, run `throng ctl adopt` again",
+            store.id()
+        ),
+        (Some(store), Some(id)) if store.id() != id => {
+            format!(
+                "has the data of another cluster ({}, not {id}): {GIVE_BACK}",
+                store.id()
+            )
+        }
+        (Some(store), _) if is_superseded || own.member().is_some_and(|own| own.supersedes(store)) => {
+            format!(
+                "has data from before a recovery (incarnation {}): {REJOIN}",
+                store.incarnation()
+            )
+        }
+        (Some(_), Some(_)) if matches!(theirs, Claim::Halted { .. }) => {
+            "has data of this cluster, but has halted because most of its configured nodes served another one: keep its data, correct \
+             their data directories, and restart it"
+                .to_owned()
+        }
+        _ => format!(
+            "has other data ({theirs}) than its peers: find the nodes with the wrong data directory, stop them, move that data \
+             aside, and give them their own back, or an empty one"
+        ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_node_is_told_to_give_up_what_may_be_the_only_right_data() {
+        let of = |cluster: u8| ClusterIdentity::derive(&[cluster; 32], 1, &[cluster; 32]);
+        let recorded = Claim::Cluster(of(1).id());
+        let outvoted = Claim::Halted {
+            store: of(1),
+            successor: None,
+        };
+        assert!(describe(recorded, outvoted).contains("keep its data"));
+        let foreign = Claim::Member(of(2));
+        let text = describe(recorded, foreign);
+        assert!(text.contains("ctl adopt") && !text.contains("empty"), "{text}");
+        assert!(describe(Claim::Member(of(1)), foreign).contains("move that data aside"));
+    }
+}

@@ -1,0 +1,82 @@
+//! Admin requests for cluster membership and draining.
+
+use throng_output::failure::Failure;
+use throng_protocol::cluster::{
+    ClusterNodes, Hindrance, MetaRequest, NodeRequest, NodesChange, NodesReply, NodesRequest, Reply, Request,
+};
+use throng_protocol::ids::{NodeId, ShardId};
+
+use super::{ANSWER_TIMEOUT, Admin, PATIENCE, Places, Silence, surprise};
+
+impl Admin {
+    /// The core nodes, and how far a change of them is.
+    pub async fn core_nodes(&self) -> Result<ClusterNodes, Failure> {
+        match self.ask_of_nodes(NodesRequest::Survey).await? {
+            NodesReply::Cluster(nodes) => Ok(nodes),
+            other => Err(surprise(&Reply::Nodes(other))),
+        }
+    }
+
+    /// Changes which core nodes there are, or only says what is in the way.
+    pub async fn change_nodes(
+        &self,
+        change: NodesChange,
+        dry_run: bool,
+        force: bool,
+    ) -> Result<Result<ClusterNodes, Hindrance>, Failure> {
+        let request = NodesRequest::Change {
+            change,
+            dry_run,
+            force,
+        };
+        match self.ask_of_nodes(request).await? {
+            NodesReply::Cluster(nodes) => Ok(Ok(nodes)),
+            NodesReply::Hindered(hindrance) => Ok(Err(hindrance)),
+            other => Err(surprise(&Reply::Nodes(other))),
+        }
+    }
+
+    /// Has a node lead nothing until it is started again. Returns the shards that nobody has taken from it.
+    pub async fn drain(&self, node: NodeId) -> Result<Vec<ShardId>, Failure> {
+        let place = format!("core-{node}");
+        let silent = || {
+            Failure::new(
+                "the core node does not answer, and may still lead shards",
+                &place,
+                "retry, or check with `throng ctl leaders`",
+            )
+        };
+        let (_, addr) = self.nodes.iter().find(|(id, _)| *id == node).ok_or_else(silent)?;
+        let request = Request::Node(NodeRequest::Nodes(NodesRequest::Drain));
+        match self.ask_node(node, addr, &request, PATIENCE).await {
+            Ok(Ok(Reply::Nodes(NodesReply::Drained(kept)))) => Ok(kept),
+            Ok(Ok(other)) => Err(surprise(&other)),
+            Err(Silence::Older) => Err(Failure::older(place)),
+            _ => Err(silent()),
+        }
+    }
+
+    pub(super) async fn ask_of_nodes(&self, request: NodesRequest) -> Result<NodesReply, Failure> {
+        match self.ask(Request::Node(NodeRequest::Nodes(request))).await? {
+            Reply::Nodes(reply) => Ok(reply),
+            other => Err(surprise(&other)),
+        }
+    }
+
+    /// Adds the nodes that a core node knows and `cluster.json` does not: one that was added since may lead.
+    pub(super) async fn learn_places(&self, from: NodeId, places: &mut Places) {
+        let Some((_, addr)) = places.iter().find(|(id, _)| *id == from).cloned() else {
+            return;
+        };
+        let asked = self.ask_node(from, &addr, &Request::Meta(MetaRequest::Map), ANSWER_TIMEOUT);
+        if let Ok(Ok(Reply::Map(map))) = asked.await {
+            for node in map.nodes {
+                if let Ok(addr) = node.address.parse()
+                    && places.iter().all(|(id, _)| *id != node.id)
+                {
+                    places.push((node.id, addr));
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! Admin requests for offline push.
+
+use throng_output::failure::Failure;
+use throng_protocol::cluster::push::{Explanation, PushReply, PushRequest, TestResult, WorkerStatus};
+use throng_protocol::cluster::{ChannelInfo, ChannelRequest, Reply};
+use throng_protocol::ids::{AppId, ChannelId, DeviceId, GroupId, Position, Seq, ShardId, UserId};
+use throng_protocol::placement::PlacementKey;
+use throng_protocol::push::{Paused, PushPolicy};
+
+use super::{Admin, app_id, surprise};
+
+impl Admin {
+    /// The state of all push workers, with the providers of one app or of all.
+    pub async fn push_status(&self, app: Option<AppId>) -> Result<Vec<WorkerStatus>, Failure> {
+        match self.push(PushRequest::Status { app }).await? {
+            PushReply::Status(reports) => Ok(reports),
+            other => Err(surprise(&other.into())),
+        }
+    }
+
+    /// The shard whose leader sends a group's pushes.
+    pub async fn management_shard(&self, app: &str, group: &GroupId) -> Result<ShardId, Failure> {
+        let map = self.shard_map().await?;
+        let shard = map
+            .shard_of(PlacementKey::Group(&app_id(app)?, group))
+            .map(|shard| shard.id);
+        shard.ok_or_else(|| surprise(&Reply::Map(map)))
+    }
+
+    /// Replaces a group's overrides of the app's push policy.
+    pub async fn set_push_policy(
+        &self,
+        app: &str,
+        group: &GroupId,
+        policy: PushPolicy,
+    ) -> Result<(), Failure> {
+        let request = PushRequest::Policy {
+            app: app_id(app)?,
+            group: Some(group.clone()),
+            set: Some(policy),
+        };
+        self.push(request).await.map(drop)
+    }
+
+    /// The pauses of an app's pushes.
+    pub async fn push_pauses(&self, app: AppId) -> Result<Paused, Failure> {
+        self.pauses_after(PushRequest::Apps { apps: vec![app] }).await
+    }
+
+    /// Pauses or resumes an app or one of its providers, and returns the app's pauses.
+    pub async fn pause_push(
+        &self,
+        app: AppId,
+        provider: Option<String>,
+        paused: bool,
+    ) -> Result<Paused, Failure> {
+        self.pauses_after(PushRequest::Pause {
+            app,
+            provider,
+            paused,
+        })
+        .await
+    }
+
+    /// Sends a test notification to one or all of a user's devices. With `show`, the results have transcripts.
+    pub async fn test_push(
+        &self,
+        app: AppId,
+        user: UserId,
+        device: Option<DeviceId>,
+        show: bool,
+    ) -> Result<Vec<TestResult>, Failure> {
+        match self
+            .push(PushRequest::Test {
+                app,
+                user,
+                device,
+                show,
+            })
+            .await?
+        {
+            PushReply::Test(results) => Ok(results),
+            other => Err(surprise(&other.into())),
+        }
+    }
+
+    /// The push decision for a user and a message.
+    pub async fn explain_push(
+        &self,
+        app: AppId,
+        user: UserId,
+        group: GroupId,
+        channel: ChannelId,
+        seq: Seq,
+    ) -> Result<Explanation, Failure> {
+        match self
+            .push(PushRequest::Explain {
+                app,
+                user,
+                group,
+                channel,
+                seq,
+            })
+            .await?
+        {
+            PushReply::Explain(explanation) => Ok(explanation),
+            other => Err(surprise(&other.into())),
+        }
+    }
+
+    /// Fails if a channel's log has another epoch than the position.
+    pub async fn check_epoch(&self, info: &ChannelInfo, position: Position) -> Result<(), Failure> {
+        let request = ChannelRequest::Messages {
+            epoch: position.epoch,
+            seqs: vec![position.seq],
+            grant: None,
+        };
+        self.ask(request.of(info.shard, info.number)).await.map(drop)
+    }
+
+    async fn pauses_after(&self, request: PushRequest) -> Result<Paused, Failure> {
+        match self.push(request).await? {
+            PushReply::Apps(mut apps) if apps.len() == 1 => Ok(apps.remove(0).0.paused),
+            other => Err(surprise(&other.into())),
+        }
+    }
+
+    async fn push(&self, request: PushRequest) -> Result<PushReply, Failure> {
+        match self.ask(request.into()).await? {
+            Reply::Push(reply) => Ok(*reply),
+            other => Err(surprise(&other)),
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! Admin requests for the placement of shards.
+
+use std::collections::BTreeMap;
+
+use futures_util::future::{BoxFuture, join_all};
+use throng_output::failure::Failure;
+use throng_protocol::cluster::{
+    Hindrance, NodeRequest, NodesReply, NodesRequest, Reply, Request, ShardsChange, ShardsReport,
+};
+use throng_protocol::ids::NodeId;
+use throng_protocol::placement::NodeRole;
+
+use super::{Admin, STATUS_TIMEOUT, surprise};
+
+impl Admin {
+    /// The wanted and the actual voters of all shards, from the leader of the meta shard.
+    pub async fn shards(&self) -> Result<ShardsReport, Failure> {
+        let request = NodesRequest::Shards {
+            change: None,
+            dry_run: false,
+        };
+        match self.ask_of_nodes(request).await? {
+            NodesReply::Shards(report) => Ok(*report),
+            other => Err(surprise(&Reply::Nodes(other))),
+        }
+    }
+
+    /// Commits a change, or only plans it. Does not wait for the replicas to move.
+    pub async fn change_shards(
+        &self,
+        change: &ShardsChange,
+        dry_run: bool,
+    ) -> Result<Result<ShardsReport, Hindrance>, Failure> {
+        let change = Some(change.clone());
+        match self
+            .ask_of_nodes(NodesRequest::Shards { change, dry_run })
+            .await?
+        {
+            NodesReply::Shards(report) => Ok(Ok(*report)),
+            NodesReply::Hindered(hindrance) => Ok(Err(hindrance)),
+            other => Err(surprise(&Reply::Nodes(other))),
+        }
+    }
+
+    /// The newest map of any reachable node, if it has a replication factor. Needs no quorum, and has no actual voters.
+    pub async fn placed(&self) -> Option<ShardsReport> {
+        self.newest_placement()
+            .await
+            .filter(|report| report.placement.replicas.is_some())
+    }
+
+    /// The newest map of any reachable node, with the roles that the reachable nodes declare now. Needs no quorum.
+    pub async fn declared(&self) -> Option<ShardsReport> {
+        let (newest, replies) = tokio::join!(self.newest_placement(), self.ask_members(NodesRequest::Look));
+        let mut report = newest?;
+        for (node, reply) in replies {
+            if let NodesReply::Node(groups) = reply {
+                report.placement.roles.insert(node, groups.role);
+            }
+        }
+        report
+            .placement
+            .roles
+            .retain(|_, role| *role != NodeRole::default());
+        Some(report)
+    }
+
+    /// Each reachable node's local copy of the map.
+    pub async fn placements(&self) -> BTreeMap<NodeId, ShardsReport> {
+        let replies = self.ask_members(NodesRequest::Placement).await.into_iter();
+        let reports = replies.filter_map(|(node, reply)| match reply {
+            NodesReply::Shards(report) => Some((node, *report)),
+            _ => None,
+        });
+        reports.collect()
+    }
+
+    async fn newest_placement(&self) -> Option<ShardsReport> {
+        let reports = self.placements().await.into_values();
+        reports.max_by_key(|report| report.map.version)
+    }
+
+    /// Queries all members concurrently, and returns the replies that arrive in time.
+    fn ask_members(&self, request: NodesRequest) -> BoxFuture<'_, Vec<(NodeId, NodesReply)>> {
+        Box::pin(async move {
+            let request = &Request::Node(NodeRequest::Nodes(request));
+            let members = self.nodes.iter().filter(|(id, _)| !self.is_former(id.0));
+            let queries = members.map(|(id, addr)| async move {
+                match self.ask_node(*id, addr, request, STATUS_TIMEOUT).await {
+                    Ok(Ok(Reply::Nodes(reply))) => Some((*id, reply)),
+                    _ => None,
+                }
+            });
+            join_all(queries).await.into_iter().flatten().collect()
+        })
+    }
+}

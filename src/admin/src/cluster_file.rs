@@ -1,0 +1,352 @@
+//! `DIR/cluster.json`, through which tools find a running cluster. It contains the app secret, so its mode is 0600.
+
+mod credentials;
+
+use std::fs;
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+use throng_output::failure::Failure;
+use throng_output::{json, text};
+use throng_protocol::cluster::ClusterId;
+use throng_protocol::ids::AppId;
+use throng_transport::cluster::check_cluster_name;
+
+use crate::host_port::HostPort;
+
+/// The name of the file in DIR.
+pub const NAME: &str = "cluster.json";
+
+/// The reason in a failure to load the CA.
+pub const CA_CERT_SOURCE: &str = "the path is set by `ca_cert` in cluster.json";
+
+/// The file. The fields and their names are stable.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClusterFile {
+    /// Where clients connect, `host:port`.
+    pub edges: Vec<String>,
+    /// The edges' WebSocket URLs. Only `throng up` writes them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub web_sockets: Vec<String>,
+    /// Hex SHA-256 hashes by which browsers pin the edges' development certificate, newest first. Only `throng up` writes them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub certificate_hashes: Vec<String>,
+    /// The name on the edges' certificate, if it is neither the host that clients connect to nor `localhost`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub server_name: Option<String>,
+    /// The HTTP Server API at one of the core nodes; absent where none is known.
+    pub server_api: Option<String>,
+    /// The link of the web page, if `throng up` serves one. Whoever has it signs in with any name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub page: Option<String>,
+    /// The CA that clients and tools trust, PEM.
+    pub ca_cert: PathBuf,
+    /// The app whose tokens tools make.
+    pub app_id: String,
+    /// The secret of one of its token keys; empty if it has none.
+    pub app_secret: String,
+    /// The id of that key, which is the `kid` of tokens.
+    #[serde(default = "credentials::first_key_id")]
+    pub app_key_id: String,
+    /// Its key of the Server API, if one was made for this file.
+    #[serde(default)]
+    pub api_key: Option<String>,
+    /// The cluster's name.
+    pub cluster: String,
+    /// The cluster's id; commands refuse nodes with any other. Absent if an older release wrote the file or ran the cluster then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_id: Option<String>,
+    /// Folder of the certificates that tools of operators use on the cluster wire.
+    pub tls: PathBuf,
+    /// Every process.
+    pub nodes: Vec<NodeRecord>,
+}
+
+/// One process of the cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeRecord {
+    /// `core-1`, `edge-1`, …
+    pub id: String,
+    /// What it does.
+    pub roles: Vec<String>,
+    /// Its process; `null` when somebody else started it.
+    pub pid: Option<u32>,
+    /// Where others reach it (UDP).
+    pub addr: HostPort,
+    /// HTTP for health and metrics.
+    pub observe: Option<HostPort>,
+    /// The Server API, of core nodes.
+    #[serde(default)]
+    pub server_api: Option<String>,
+    /// Its data folder.
+    pub dir: Option<PathBuf>,
+}
+
+impl NodeRecord {
+    /// The number after `core-`, for core nodes.
+    pub fn core_id(&self) -> Option<u64> {
+        self.id.strip_prefix("core-")?.parse().ok()
+    }
+}
+
+impl ClusterFile {
+    /// Reads the file of a cluster.
+    pub fn read(dir: &Path) -> Result<Self, Failure> {
+        let path = dir.join(NAME);
+        if matches!(path.try_exists(), Ok(false)) {
+            return Err(Failure::no_cluster(dir));
+        }
+        let text = text::read("reading", &path)?;
+        json::parse(text.as_bytes()).map_err(|error| {
+            Failure::new(
+                format!("invalid cluster file: {error}"),
+                path.display().to_string(),
+                "restart `throng up` on this directory to regenerate the file",
+            )
+        })
+    }
+
+    /// The cluster's name. Validated on use, because a file for commands that do not need it may leave it blank.
+    pub(crate) fn cluster_name(&self) -> Result<&str, Failure> {
+        check_cluster_name(&self.cluster).map_err(|why| invalid("cluster", why))?;
+        Ok(&self.cluster)
+    }
+
+    /// The cluster's id, validated on use like [`Self::cluster_name`].
+    pub fn cluster_id(&self) -> Result<Option<ClusterId>, Failure> {
+        let parsed = self.cluster_id.as_deref().map(str::parse::<ClusterId>);
+        parsed.transpose().map_err(|why| invalid("cluster_id", why))
+    }
+
+    /// Replaces the file as one step, readable by this user alone. The app's keys stay as they are on disk: they may have been
+    /// rotated since this process read them.
+    pub fn write(&self, dir: &Path) -> Result<(), Failure> {
+        let _lock = credentials::lock(dir);
+        self.with_keys_of(dir).prepare(dir)?.put()
+    }
+
+    /// Writes the file beside its place, so that what is yet to be done for it is not done in vain on a full disk.
+    pub fn prepare(&self, dir: &Path) -> Result<Prepared, Failure> {
+        let path = dir.join(NAME);
+        let text = serde_json::to_vec_pretty(self).map_err(|error| {
+            // A path: JSON has no other way to write one.
+            let next = "use directory names that are valid UTF-8";
+            Failure::usage(
+                format!("the file cannot be written: {error}"),
+                path.display().to_string(),
+                next,
+            )
+        })?;
+        Prepared::new(&path, &text).map_err(|error| Failure::io("writing", &path, &error))
+    }
+
+    /// Adds a core node after the others, with their roles, unless it is listed.
+    pub fn add_core(&mut self, id: u64, addr: HostPort) {
+        if self.cores().any(|(known, _)| known == id) {
+            return;
+        }
+        let last = self.nodes.iter().rposition(|node| node.core_id().is_some());
+        let record = NodeRecord {
+            id: format!("core-{id}"),
+            roles: last
+                .map(|last| self.nodes[last].roles.clone())
+                .unwrap_or_default(),
+            pid: None,
+            addr,
+            observe: None,
+            server_api: None,
+            dir: None,
+        };
+        self.nodes.insert(last.map_or(0, |last| last + 1), record);
+    }
+
+    /// The core nodes, by number.
+    pub fn cores(&self) -> impl Iterator<Item = (u64, &NodeRecord)> {
+        self.nodes
+            .iter()
+            .filter_map(|node| node.core_id().map(|id| (id, node)))
+    }
+}
+
+/// Validates the value of `app_id` on use, like [`ClusterFile::cluster_name`].
+pub fn app_id(text: &str) -> Result<AppId, Failure> {
+    AppId::new(text).map_err(|why| invalid("app_id", why))
+}
+
+fn invalid(field: &str, why: impl std::fmt::Display) -> Failure {
+    Failure::usage(
+        format!("the value of `{field}` is invalid: {why}"),
+        NAME,
+        "correct it",
+    )
+}
+
+/// A private file that is whole and on disk, and not at its place yet. Unless it is put there, nothing stays of it.
+#[derive(Debug)]
+pub struct Prepared {
+    temporary: PathBuf,
+    path: PathBuf,
+}
+
+impl Prepared {
+    fn new(path: &Path, bytes: &[u8]) -> io::Result<Self> {
+        let prepared = Self {
+            temporary: path.with_extension("tmp"),
+            path: path.to_owned(),
+        };
+        match fs::remove_file(&prepared.temporary) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+            _ => {}
+        }
+        let mut file = fs::OpenOptions::new()
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(&prepared.temporary)?;
+        file.write_all(bytes)?;
+        file.sync_all()?;
+        Ok(prepared)
+    }
+
+    /// Puts the file at its place, where a reader sees the old one or this one.
+    pub fn put(self) -> Result<(), Failure> {
+        fs::rename(&self.temporary, &self.path).map_err(|error| Failure::io("writing", &self.path, &error))
+    }
+}
+
+impl Drop for Prepared {
+    fn drop(&mut self) {
+        // Gone already where it was put.
+        let _ = fs::remove_file(&self.temporary);
+    }
+}
+
+/// Writes a file of mode 0600 so that a reader sees the old one or the new one, never a part.
+pub fn write_private(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let prepared = Prepared::new(path, bytes)?;
+    fs::rename(&prepared.temporary, path)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
+    use super::*;
+
+    fn sample() -> ClusterFile {
+        let addr: HostPort = "edge-1.example:7443".parse().expect("an address");
+        ClusterFile {
+            edges: vec![addr.to_string()],
+            web_sockets: vec!["wss://chat.example/".to_owned()],
+            certificate_hashes: vec!["ab".repeat(32)],
+            page: None,
+            server_name: Some("chat.example".to_owned()),
+            server_api: None,
+            ca_cert: "tls/ca.pem".into(),
+            app_id: "demo".to_owned(),
+            app_secret: "secret".to_owned(),
+            app_key_id: "1".to_owned(),
+            api_key: None,
+            cluster: "throng".to_owned(),
+            cluster_id: Some("0".repeat(32)),
+            tls: "tls".into(),
+            nodes: vec![NodeRecord {
+                id: "core-2".to_owned(),
+                roles: vec!["message".to_owned()],
+                pid: Some(7),
+                addr,
+                observe: None,
+                server_api: None,
+                dir: None,
+            }],
+        }
+    }
+
+    #[test]
+    fn the_file_comes_back_as_written_and_is_private() {
+        let dir = tempfile::tempdir().expect("a folder");
+        sample().write(dir.path()).expect("written");
+        sample().write(dir.path()).expect("written over");
+        assert_eq!(ClusterFile::read(dir.path()), Ok(sample()));
+        let mode = fs::metadata(dir.path().join(NAME))
+            .expect("there")
+            .permissions()
+            .mode();
+        assert_eq!(mode & 0o777, 0o600);
+        assert_eq!(sample().cores().map(|(id, _)| id).collect::<Vec<_>>(), [2]);
+    }
+
+    #[test]
+    fn a_writer_with_an_old_copy_keeps_the_rotated_keys() {
+        let dir = tempfile::tempdir().expect("a folder");
+        sample().write(dir.path()).expect("written");
+        let keys = [crate::token::key("2", "new")];
+        let rotated = ClusterFile::update(dir.path(), |file| {
+            file.follow_keys(&keys);
+            file.api_key = Some("replaced".to_owned());
+        });
+        let rotated = rotated.expect("updated");
+        assert_eq!((&*rotated.app_key_id, &*rotated.app_secret), ("2", "new"));
+        sample().write(dir.path()).expect("written over");
+        assert_eq!(ClusterFile::read(dir.path()), Ok(rotated));
+    }
+
+    #[test]
+    fn a_wrong_value_is_reported_with_its_field() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let refusal = |pointer: &str, value: serde_json::Value| {
+            let mut file = serde_json::to_value(sample()).expect("JSON");
+            *file.pointer_mut(pointer).expect("a field") = value;
+            fs::write(dir.path().join(NAME), file.to_string()).expect("written");
+            ClusterFile::read(dir.path()).expect_err(pointer).what
+        };
+        let sample = serde_json::to_value(sample()).expect("JSON");
+        for (object, path) in [("", ""), ("/nodes/0", "nodes[0].")] {
+            let fields = sample.pointer(object).and_then(serde_json::Value::as_object);
+            for field in fields.expect("an object").keys() {
+                let what = refusal(&format!("{object}/{field}"), 0.5.into());
+                assert!(what.contains(&format!("`{path}{field}`")), "{what}");
+            }
+        }
+        assert!(refusal("/nodes/0/addr", "host".into()).contains("`nodes[0].addr`"));
+    }
+
+    #[tokio::test]
+    async fn a_blank_field_fails_only_its_use() {
+        use crate::client::Admin;
+        use crate::token;
+        let dir = tempfile::tempdir().expect("a folder");
+        let mut file = sample();
+        file.cluster.clear();
+        file.app_secret = "x".repeat(32);
+        file.write(dir.path()).expect("written");
+        let mut file = ClusterFile::read(dir.path()).expect("read");
+        token::sign(&file, "ann", token::LIFETIME).expect("signed");
+        let refused = Admin::connect(&file).await.expect_err("no name");
+        assert!(refused.what.contains("`cluster`"), "{refused}");
+
+        file.app_id.clear();
+        file.write(dir.path()).expect("written");
+        let file = ClusterFile::read(dir.path()).expect("read");
+        let refused = token::sign(&file, "ann", token::LIFETIME).expect_err("no app");
+        assert!(refused.what.contains("`app_id`"), "{refused}");
+    }
+
+    #[test]
+    fn no_cluster_and_a_broken_file_are_told_apart() {
+        let dir = tempfile::tempdir().expect("a folder");
+        assert_eq!(
+            ClusterFile::read(dir.path()),
+            Err(Failure::no_cluster(dir.path()))
+        );
+        fs::write(dir.path().join(NAME), "{").expect("written");
+        assert!(
+            ClusterFile::read(dir.path())
+                .expect_err("broken")
+                .what
+                .starts_with("invalid cluster file")
+        );
+    }
+}

@@ -1,0 +1,140 @@
+//! Queries `/readyz` and `/metrics` at a process's `observe` address.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use http_body_util::{BodyExt as _, Empty, Limited};
+use hyper::Request;
+use hyper::client::conn::http1;
+use hyper::header::HOST;
+use hyper_util::rt::TokioIo;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use crate::about::About;
+use crate::host_port::HostPort;
+
+/// How long a process may take to answer: it is looked at by somebody who waits.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// Bytes of an answer: the metrics of a node with hundreds of shards are a tenth of that.
+const ANSWER_BYTES_MAX: usize = 1024 * 1024;
+
+/// What an edge says.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Health {
+    /// `cluster.json` does not say where to ask.
+    Unasked,
+    /// It does not answer.
+    Silent,
+    /// It answers.
+    Told {
+        /// What it lacks to serve, if it does.
+        missing: Option<String>,
+        /// Connected clients.
+        clients: Option<u64>,
+        /// Shards that it serves nobody, as it reaches no leader of them.
+        unreached: u64,
+    },
+}
+
+/// Asks an edge.
+pub async fn of_edge(observe: Option<&HostPort>) -> Health {
+    let Some(observe) = observe else {
+        return Health::Unasked;
+    };
+    let (ready, metrics) = tokio::join!(get(observe, "/readyz"), get(observe, "/metrics"));
+    let Some((is_ready, said)) = ready else {
+        return Health::Silent;
+    };
+    let counted = |name| metrics.as_ref().and_then(|(_, text)| value(text, name));
+    Health::Told {
+        missing: (!is_ready).then(|| said.trim().to_owned()),
+        clients: counted("throng_gateway_connections"),
+        unreached: counted("throng_gateway_unreached_shards").unwrap_or(0),
+    }
+}
+
+/// Asks any process what it is; nothing is known of one that does not answer.
+pub async fn about(observe: Option<&HostPort>) -> About {
+    let metrics = match observe {
+        Some(observe) => get(observe, "/metrics").await,
+        None => None,
+    };
+    metrics.map_or_else(About::default, |(_, text)| About::read(&text))
+}
+
+/// What a process counts.
+#[derive(Debug, Clone)]
+pub struct Figures(String);
+
+impl Figures {
+    /// Reads what Prometheus reads.
+    pub fn of(metrics: String) -> Self {
+        Self(metrics)
+    }
+
+    /// A figure without labels.
+    pub fn count(&self, name: &str) -> Option<u64> {
+        value(&self.0, name)
+    }
+
+    /// The series of a metric with labels: the text between the braces, and the value.
+    pub fn series(&self, name: &str) -> impl Iterator<Item = (&str, u64)> {
+        self.0.lines().filter_map(move |line| {
+            let (labels, value) = line.strip_prefix(name)?.strip_prefix('{')?.rsplit_once("} ")?;
+            Some((labels, value.trim().parse().ok()?))
+        })
+    }
+}
+
+/// Asks any process what it counts; `None` if it does not answer, or nobody knows where to ask.
+pub async fn figures(observe: Option<&HostPort>) -> Option<Figures> {
+    let (well, metrics) = get(observe?, "/metrics").await?;
+    well.then(|| Figures::of(metrics))
+}
+
+/// The value of a metric without labels.
+fn value(metrics: &str, name: &str) -> Option<u64> {
+    let line = metrics
+        .lines()
+        .find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))?;
+    line.trim().parse().ok()
+}
+
+/// Whether a path is answered with success, and the text.
+fn get<'a>(observe: &'a HostPort, path: &'a str) -> BoxFuture<'a, Option<(bool, String)>> {
+    Box::pin(async move {
+        let asked = async {
+            let stream = TcpStream::connect(observe.as_str()).await.ok()?;
+            let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.ok()?;
+            // Ends with the answer.
+            tokio::spawn(connection);
+            let request = Request::get(path).header(HOST, observe.as_str());
+            let answer = sender
+                .send_request(request.body(Empty::<Bytes>::new()).ok()?)
+                .await
+                .ok()?;
+            let well = answer.status().is_success();
+            let body = Limited::new(answer.into_body(), ANSWER_BYTES_MAX)
+                .collect()
+                .await
+                .ok()?;
+            Some((well, String::from_utf8_lossy(&body.to_bytes()).into_owned()))
+        };
+        timeout(PATIENCE, asked).await.ok().flatten()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_metric_is_found_by_its_whole_name() {
+        let text = "# TYPE a gauge\nthrong_gateway_connections_max 9\nthrong_gateway_connections 7\n# EOF\n";
+        assert_eq!(value(text, "throng_gateway_connections"), Some(7));
+        assert_eq!(value(text, "throng_gateway"), None);
+    }
+}

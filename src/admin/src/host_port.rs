@@ -1,0 +1,154 @@
+//! `HOST:PORT` addresses, whose host is an IP address or a DNS name.
+
+use std::fmt;
+use std::io;
+use std::net::SocketAddr;
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+use throng_protocol::settings::{Kind, Value};
+
+/// Bytes of a host's name at most (RFC 1035, 2.3.4).
+const HOST_BYTES_MAX: usize = 253;
+
+/// An address as somebody wrote it. A name is looked up each time it is used: it may stand for another machine tomorrow.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct HostPort(String);
+
+/// A text is no address.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NoHostPort(String);
+
+impl Value for HostPort {
+    fn kind() -> Kind {
+        Kind::Text
+    }
+
+    fn to_toml(&self) -> Option<String> {
+        self.to_string().to_toml()
+    }
+}
+
+impl fmt::Display for NoHostPort {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self(text) = self;
+        write!(
+            f,
+            "`{text}` is not an address; use HOST:PORT, as in 127.0.0.1:7101, [::1]:7101 or core-1.example:7101"
+        )
+    }
+}
+
+impl std::error::Error for NoHostPort {}
+
+impl HostPort {
+    /// The address as it was written.
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+
+    /// The IP address and port; `None` if it has a name, which has to be looked up.
+    pub fn ip(&self) -> Option<SocketAddr> {
+        self.0.parse().ok()
+    }
+
+    /// Whether others can be told to come here: one listens at "all addresses" or at "any port", and nobody is there.
+    pub fn is_a_place(&self) -> bool {
+        let place = |addr: SocketAddr| !addr.ip().is_unspecified() && addr.port() != 0;
+        self.ip().map_or(!self.0.ends_with(":0"), place)
+    }
+
+    /// The IP address that the host stands for now; the first if there are several.
+    pub async fn look_up(&self) -> io::Result<SocketAddr> {
+        if let Some(addr) = self.ip() {
+            return Ok(addr);
+        }
+        let mut found = tokio::net::lookup_host(&self.0).await?;
+        found
+            .next()
+            .ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, "the host name does not resolve"))
+    }
+}
+
+impl FromStr for HostPort {
+    type Err = NoHostPort;
+
+    fn from_str(text: &str) -> Result<Self, NoHostPort> {
+        let is_name = |host: &str| {
+            let fits = |c: char| c.is_alphanumeric() || matches!(c, '-' | '_' | '.');
+            (1..=HOST_BYTES_MAX).contains(&host.len()) && host.chars().all(fits)
+        };
+        let named = text.rsplit_once(':');
+        let named = named.is_some_and(|(host, port)| is_name(host) && port.parse::<u16>().is_ok());
+        match named || text.parse::<SocketAddr>().is_ok() {
+            true => Ok(Self(text.to_owned())),
+            false => Err(NoHostPort(text.to_owned())),
+        }
+    }
+}
+
+impl TryFrom<String> for HostPort {
+    type Error = NoHostPort;
+
+    fn try_from(text: String) -> Result<Self, NoHostPort> {
+        text.parse()
+    }
+}
+
+impl From<HostPort> for String {
+    fn from(address: HostPort) -> Self {
+        address.0
+    }
+}
+
+impl From<SocketAddr> for HostPort {
+    fn from(addr: SocketAddr) -> Self {
+        Self(addr.to_string())
+    }
+}
+
+impl fmt::Display for HostPort {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&self.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_and_ip_addresses_with_a_port_are_taken_and_nothing_else() {
+        for text in [
+            "127.0.0.1:7101",
+            "[::1]:7101",
+            "core-1.example:7101",
+            "core_1:1",
+            "localhost:0",
+        ] {
+            assert_eq!(text.parse::<HostPort>().map(String::from), Ok(text.to_owned()));
+        }
+        for text in [
+            "",
+            "core-1",
+            ":7101",
+            "core-1:",
+            "core-1:65536",
+            "::1:7101",
+            "https://core-1:7101",
+            "core 1:7101",
+        ] {
+            assert_eq!(text.parse::<HostPort>(), Err(NoHostPort(text.to_owned())));
+        }
+    }
+
+    #[test]
+    fn nobody_is_sent_to_all_addresses_or_to_any_port() {
+        let is_a_place = |text: &str| text.parse::<HostPort>().expect("an address").is_a_place();
+        assert!(is_a_place("10.0.0.5:7443") && is_a_place("edge.example:7443"));
+        for nowhere in ["0.0.0.0:7443", "[::]:7443", "127.0.0.1:0", "edge.example:0"] {
+            assert!(!is_a_place(nowhere), "{nowhere}");
+        }
+    }
+}

@@ -1,0 +1,25 @@
+//! An operator's access to a running cluster: `cluster.json`, the admin client, the Server API client and health diagnosis.
+//!
+//! The body of an `async fn` is compiled in each crate that polls it. So the large futures are boxed behind plain functions, and only
+//! small wrappers around them are `pub async fn`.
+
+pub mod about;
+pub mod api_client;
+pub mod api_key;
+mod client;
+pub mod cluster_file;
+#[cfg(test)]
+mod fixtures;
+pub mod health;
+pub mod host_port;
+pub mod ids;
+pub mod names;
+pub mod probe;
+pub mod shard_change;
+pub mod tls;
+pub mod token;
+pub mod verdict;
+pub mod waiting;
+pub mod when;
+
+pub use self::client::{Admin, ChannelOf, Fencing, NodeAnswer, NodeUsage, Silence, ask_node};

@@ -1,0 +1,390 @@
+//! `throng ctl backup`: an online backup of the cluster, copied from one core node or [gathered](gather) from several.
+
+mod gather;
+mod survey;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::fs::DirBuilder;
+use std::io::ErrorKind;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use throng_admin::Admin;
+use throng_admin::cluster_file::ClusterFile;
+use throng_backup::{Object, TransferError, Upload, strip_scheme};
+use throng_core::{BackupFolder, Contents, CopyReader, OpenError};
+use throng_output::failure::{Exit, Failure};
+use throng_output::signals::Signals;
+use throng_output::tell;
+use throng_protocol::cluster::{BackupEvent, ShardBackupRequest};
+use throng_protocol::ids::{NodeId, ShardId};
+use throng_server::store_check::{self, Counts, shard_list};
+
+use self::survey::Survey;
+use super::leaders::core_node;
+use crate::s3;
+
+/// How long a backup waits for its node to apply the entries that other nodes have applied. A healthy follower needs milliseconds.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The pause between two status requests meanwhile.
+const CATCH_UP_PAUSE: Duration = Duration::from_millis(50);
+
+/// The arguments of `throng ctl backup`.
+#[derive(Debug, Clone, clap::Args)]
+pub struct BackupArgs {
+    /// Directory that contains cluster.json
+    #[arg(long, value_name = "DIR")]
+    cluster: PathBuf,
+    /// New local directory, or s3://BUCKET/NAME, which is staged in TMPDIR first; or the core node to copy, as `2` or `core-2`
+    #[arg(value_name = "DEST|NODE")]
+    first: PathBuf,
+    /// The destination, after a node; the node is ignored unless every node holds every shard
+    #[arg(value_name = "DEST")]
+    second: Option<PathBuf>,
+    /// Write a partial backup if some shards have no reachable replica
+    #[arg(long)]
+    allow_missing: bool,
+    /// Print the result as one JSON object
+    #[arg(long)]
+    json: bool,
+}
+
+impl BackupArgs {
+    /// Parses `[NODE] DEST`.
+    fn node_and_destination(&self) -> Result<(Option<NodeId>, &Path), Failure> {
+        let first = self.first.to_string_lossy();
+        match (core_node(&first), &self.second) {
+            (Ok(node), Some(folder)) => Ok((Some(NodeId(node)), folder)),
+            (Err(_), None) => Ok((None, &self.first)),
+            (Err(why), Some(_)) => Err(Failure::usage(
+                why,
+                first,
+                "pass one destination, optionally after a core node",
+            )),
+            (Ok(_), None) => Err(Failure::usage(
+                "the destination is missing after this core node",
+                first,
+                "add a directory or s3://BUCKET/NAME; if this is the directory, put ./ before it",
+            )),
+        }
+    }
+}
+
+/// The operator's choices about the source of a backup.
+#[derive(Debug, Clone, Copy)]
+pub struct Scope {
+    /// The node to copy, if every node holds every shard.
+    pub node: Option<NodeId>,
+    /// Whether shards without a reachable replica are left out.
+    pub allow_missing: bool,
+}
+
+/// A copy that was made.
+#[derive(Debug, serde::Serialize)]
+pub struct Copied {
+    /// The source of the meta shard.
+    node: String,
+    /// The source of each shard of a gathered backup.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    sources: BTreeMap<u32, String>,
+    /// The shards that may lack acked writes, because most of their replicas were unavailable.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    without_quorum: Vec<ShardId>,
+    folder: PathBuf,
+    bytes: u64,
+    /// The level that a release must know to open it.
+    level: u16,
+    holds: Option<Contents>,
+}
+
+impl fmt::Display for Copied {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let source = match self.sources.len() {
+            0 => self.node.clone(),
+            shards => format!("{shards} shards"),
+        };
+        let folder = self.folder.display();
+        let megabytes = self.bytes.div_ceil(1_000_000);
+        write!(f, "backed up {source} to {folder} ({megabytes} MB)")?;
+        self.holds
+            .as_ref()
+            .map_or(Ok(()), |holds| write!(f, "\n  {}", Counts(holds)))
+    }
+}
+
+/// Makes the copy.
+pub async fn run(args: BackupArgs) -> Result<Exit, Failure> {
+    let (node, folder) = args.node_and_destination()?;
+    let scope = Scope {
+        node,
+        allow_missing: args.allow_missing,
+    };
+    let place = folder.to_str().filter(|place| strip_scheme(place).is_some());
+    if place.is_none() {
+        s3::refuse_url(
+            folder,
+            "use s3://BUCKET/NAME, with AWS_ENDPOINT_URL for a store other than Amazon S3",
+        )?;
+    }
+    let file = ClusterFile::read(&args.cluster)?;
+    // Missing credentials and bad settings are reported before any connection is made.
+    let object = place.map(Object::at).transpose().map_err(s3::failure)?;
+    let admin = Admin::connect(&file).await?.discover().await;
+    let copied = match place.zip(object) {
+        None => copy(&admin, scope, folder).await?,
+        Some((place, object)) => copy_away(&admin, scope, place, &object).await?,
+    };
+    let is_complete = copied
+        .holds
+        .as_ref()
+        .is_some_and(|holds| holds.missing.is_empty());
+    if is_complete
+        && copied.without_quorum.is_empty()
+        && let Err(why) = admin.record_backup().await
+    {
+        tell::note(format_args!(
+            "the backup is complete, but the cluster's backup metric was not updated: {why}"
+        ));
+    }
+    match args.json {
+        true => tell::say(serde_json::to_string(&copied).unwrap_or_default()),
+        false => tell::say(copied),
+    }
+    Ok(Exit::Holds)
+}
+
+/// Backs up to an S3-compatible store. The copy is looked at here before it goes.
+async fn copy_away(admin: &Admin, scope: Scope, place: &str, object: &Object) -> Result<Copied, Failure> {
+    if object.exists().await.map_err(s3::failure)? {
+        return Err(Failure::usage(
+            "an object of this name already exists",
+            place,
+            "choose another name: backups are never overwritten",
+        ));
+    }
+    // Before the copy is made, which takes long: a key that may not write is found out now.
+    let upload = object.begin().await.map_err(s3::failure)?;
+    let mut signals = Signals::listen(false)?;
+    let copied = tokio::select! {
+        copied = copy_and_send(admin, scope, &upload) => copied,
+        () = signals.next() => Err(Failure::new("the backup was interrupted", place, "run the command again")),
+    };
+    if copied.is_err()
+        && let Err(cause) = upload.abort().await
+    {
+        tell::note(format_args!(
+            "the upload could not be aborted, so its parts may remain in the bucket: {cause}"
+        ));
+    }
+    Ok(Copied {
+        folder: place.into(),
+        ..copied?
+    })
+}
+
+async fn copy_and_send(admin: &Admin, scope: Scope, upload: &Upload<'_>) -> Result<Copied, Failure> {
+    let temporary = std::env::temp_dir();
+    // Removed when this is over, however it ends.
+    let here = tempfile::Builder::new().prefix("throng-copy-").tempdir();
+    let here = here.map_err(|error| Failure::io("staging the backup", &temporary, &error))?;
+    let folder = here.path().join("copy");
+    let copied = copy(admin, scope, &folder).await?;
+    let reader = CopyReader::open(&folder);
+    let mut reader =
+        reader.map_err(|error| Failure::new(error.to_string(), folder.display().to_string(), "try again"))?;
+    let bytes = reader.bytes();
+    let written = upload.write(&mut reader, bytes).await;
+    written.map_err(|error| match error {
+        TransferError::Local(error) => Failure::io("reading the backup", &temporary, &error),
+        TransferError::Store(error) => s3::failure(error),
+    })?;
+    Ok(copied)
+}
+
+/// Begins to write a copy into a new folder.
+pub fn begin(folder: &Path) -> Result<BackupFolder, Failure> {
+    // The secrets of all apps are in it.
+    match DirBuilder::new().mode(0o700).create(folder) {
+        // A missing parent is a typo or a volume that is not mounted, and the backup would land on the wrong disk.
+        Err(error) if error.kind() == ErrorKind::NotFound => {
+            return Err(Failure::usage(
+                "the parent directory of the backup does not exist",
+                folder.parent().unwrap_or(folder).display().to_string(),
+                "correct the path, mount the volume, or create that directory; nothing was written",
+            ));
+        }
+        Err(error) if error.kind() != ErrorKind::AlreadyExists => {
+            return Err(Failure::io("writing the backup", folder, &error));
+        }
+        _ => {}
+    }
+    BackupFolder::create(folder).map_err(|error| match error {
+        OpenError::Io { path, error } => Failure::io("writing the backup", &path, &error),
+        error => Failure::usage(
+            error.to_string(),
+            folder.display().to_string(),
+            "choose a new directory",
+        ),
+    })
+}
+
+/// What a copy holds, which has to be whole.
+pub async fn look_at(folder: &Path) -> Result<Contents, Failure> {
+    let copied = folder.to_owned();
+    let looked = tokio::task::spawn_blocking(move || store_check::apart(&copied)).await;
+    let found = looked.map_err(|error| Failure::io("verifying the backup", folder, &error.into()))??;
+    found.holds.inspect(store_check::warn_without_quorum).ok_or_else(|| {
+        let next = "this node's store is corrupt: back up another node, and restart this one to rebuild it from its peers";
+        let why = found.damage.unwrap_or_default();
+        Failure::new(format!("the backup is corrupt: {why}"), folder.display().to_string(), next)
+    })
+}
+
+/// Backs up the cluster into a new directory.
+pub async fn copy(admin: &Admin, scope: Scope, folder: &Path) -> Result<Copied, Failure> {
+    let nodes = admin.members().cores().map(|(id, _)| NodeId(id)).collect();
+    let survey = Survey::take(admin, nodes).await;
+    let single = match scope.node {
+        Some(node) if survey.is_placed() => {
+            tell::note(format_args!(
+                "the shards are spread over the nodes, so the backup is gathered from all of them, not only core-{node}"
+            ));
+            None
+        }
+        Some(node) => Some(node),
+        None => survey.single_source(admin).await,
+    };
+    let copied = match single {
+        Some(node) => copy_node(admin, node, folder).await?,
+        None => gather::run(admin, survey, scope.allow_missing, folder).await?,
+    };
+    match &copied.holds {
+        Some(holds) if !holds.missing.is_empty() && !scope.allow_missing => Err(Failure::new(
+            format!("the backup lacks {}", shard_list(&holds.missing)),
+            folder.display().to_string(),
+            "remove this directory, and run `throng ctl backup` without a node",
+        )),
+        _ => Ok(copied),
+    }
+}
+
+/// Copies the store of a node that holds every shard.
+async fn copy_node(admin: &Admin, node: NodeId, folder: &Path) -> Result<Copied, Failure> {
+    let wanted = admin.carried_out().await;
+    if let Some(missing) = await_applied(admin, node, &wanted).await {
+        return Err(lagging(node, folder, &missing));
+    }
+    let bytes = download(admin, node, None, folder).await?;
+    let holds = look_at(folder).await?;
+    if let Some(missing) = missing(&wanted, &holds.holding.ends) {
+        return Err(lagging(node, folder, &missing));
+    }
+    Ok(Copied {
+        node: format!("core-{node}"),
+        sources: BTreeMap::new(),
+        without_quorum: Vec::new(),
+        folder: folder.to_owned(),
+        bytes,
+        level: holds.holding.level,
+        holds: Some(holds),
+    })
+}
+
+/// Downloads a node's store, or `only` one shard of it, into a new directory. Returns the bytes received.
+async fn download(admin: &Admin, node: NodeId, only: Option<ShardId>, folder: &Path) -> Result<u64, Failure> {
+    let failed = |error: std::io::Error| Failure::io("writing the backup", folder, &error);
+    let mut lane = admin.backup(node, only.map(ShardBackupRequest::Copy)).await?;
+    let mut written = begin(folder)?;
+    let mut bytes = 0;
+    loop {
+        match lane.next().await? {
+            BackupEvent::Chunk(chunk) => {
+                written.write(&chunk).map_err(failed)?;
+                bytes += chunk.len() as u64;
+            }
+            BackupEvent::Done => break,
+            BackupEvent::Failed(why) => {
+                return Err(Failure::new(
+                    format!("core-{node} aborted the backup: {why}"),
+                    folder.display().to_string(),
+                    "retry; the incomplete backup in the directory will be overwritten",
+                ));
+            }
+        }
+    }
+    written.finish().map_err(failed)?;
+    Ok(bytes)
+}
+
+/// Waits until a node has applied the `wanted` entries; returns those that it still lacks after [`CATCH_UP_TIMEOUT`]. Having them in its
+/// log is not enough: the state would still contain the text that they delete.
+async fn await_applied(admin: &Admin, node: NodeId, wanted: &BTreeMap<u32, u64>) -> Option<String> {
+    let deadline = Instant::now() + CATCH_UP_TIMEOUT;
+    loop {
+        // The request for the backup reports an unknown or unreachable node.
+        let shards = admin.status(node).await.ok()?.shards;
+        let applied = shards
+            .iter()
+            .map(|shard| (shard.shard.0, shard.applied))
+            .collect();
+        let missing = missing(wanted, &applied)?;
+        if Instant::now() >= deadline {
+            return Some(missing);
+        }
+        tokio::time::sleep(CATCH_UP_PAUSE).await;
+    }
+}
+
+fn lagging(node: NodeId, folder: &Path, missing: &str) -> Failure {
+    Failure::new(
+        format!(
+            "core-{node} is lagging, and the backup lacks entries that other nodes had applied: {missing}"
+        ),
+        folder.display().to_string(),
+        "back up another core node, or retry when `throng ctl status` reports that everything serves",
+    )
+}
+
+/// What a copy lacks of that which was carried out before it was begun, by shards.
+fn missing(wanted: &BTreeMap<u32, u64>, ends: &BTreeMap<u32, u64>) -> Option<String> {
+    let lacks = wanted.iter().filter_map(|(shard, wanted)| {
+        let end = ends.get(shard).copied().unwrap_or_default();
+        let lacks = wanted.checked_sub(end).filter(|lacks| *lacks > 0)?;
+        Some(format!("{lacks} entries of shard {shard}"))
+    });
+    let lacks: Vec<String> = lacks.collect();
+    (!lacks.is_empty()).then(|| lacks.join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_backup_creates_no_parent_directory() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let parent = dir.path().join("unmounted");
+        let refused = begin(&parent.join("monday")).expect_err("refused");
+        assert!(refused.what.contains("parent directory"), "{refused}");
+        assert!(!parent.exists());
+        begin(&dir.path().join("monday")).expect("created");
+    }
+
+    #[test]
+    fn a_copy_has_to_hold_what_was_carried_out_before_it() {
+        let of = |ends: &[(u32, u64)]| ends.iter().copied().collect::<BTreeMap<u32, u64>>();
+        let wanted = of(&[(0, 7), (101, 50)]);
+        assert_eq!(missing(&wanted, &of(&[(0, 7), (101, 60), (102, 1)])), None);
+        assert_eq!(
+            missing(&wanted, &of(&[(0, 7), (101, 48)])).as_deref(),
+            Some("2 entries of shard 101")
+        );
+        assert_eq!(
+            missing(&wanted, &of(&[(101, 50)])).as_deref(),
+            Some("7 entries of shard 0")
+        );
+    }
+}

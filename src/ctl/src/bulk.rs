@@ -1,0 +1,73 @@
+//! `throng ctl members`: bulk import, export and removal of a group's members through the Server API.
+
+mod cell;
+mod client;
+mod export;
+mod import;
+mod layout;
+mod progress;
+mod reader;
+mod records;
+mod refused;
+mod remove;
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use throng_admin::cluster_file::ClusterFile;
+use throng_admin::{waiting, when};
+use throng_output::failure::{Exit, Failure};
+use throng_protocol::cluster::MEMBERS_PAGE_MAX;
+use throng_protocol::ids::GroupId;
+
+use self::client::Client;
+
+/// Users per request.
+const BATCH_USERS: usize = MEMBERS_PAGE_MAX as usize;
+
+/// The subcommands of `throng ctl members`.
+#[derive(Debug, Clone, clap::Subcommand)]
+pub enum MembersCommand {
+    /// Add the users in a list or CSV file to a group; safe to rerun after an interruption
+    Import(import::ImportArgs),
+    /// Write a group's members as CSV
+    Export(export::ExportArgs),
+    /// Remove all members who joined after a given time
+    Remove(remove::RemoveArgs),
+}
+
+/// The arguments that all subcommands share.
+#[derive(Debug, Clone, clap::Args)]
+pub struct GroupArgs {
+    /// Directory that contains cluster.json
+    #[arg(long, value_name = "DIR")]
+    cluster: PathBuf,
+    /// Group name
+    #[arg(long, value_parser = GroupId::new)]
+    group: GroupId,
+    /// How long a failing request is retried, such as 30s or 10m
+    #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = when::parse_span)]
+    patience: Duration,
+    /// Print the result as one JSON object
+    #[arg(long)]
+    json: bool,
+}
+
+/// Runs a subcommand.
+pub async fn run(command: MembersCommand) -> Result<Exit, Failure> {
+    let common = match &command {
+        MembersCommand::Import(args) => &args.common,
+        MembersCommand::Export(args) => &args.common,
+        MembersCommand::Remove(args) => &args.common,
+    };
+    let file = ClusterFile::read(&common.cluster)?;
+    let client = Client::connect(&file, common).await?;
+    let work = async {
+        match &command {
+            MembersCommand::Import(args) => import::run(&client, args).await,
+            MembersCommand::Export(args) => export::run(&client, args).await,
+            MembersCommand::Remove(args) => remove::run(&client, args).await,
+        }
+    };
+    waiting::or_say_why(&file, Box::pin(work)).await
+}

@@ -1,0 +1,36 @@
+//! Periodic progress lines on stderr.
+
+use std::fmt::Display;
+use std::time::{Duration, Instant};
+
+use throng_admin::when;
+use throng_output::tell;
+
+const INTERVAL: Duration = Duration::from_secs(2);
+
+/// Prints at most one line per [`INTERVAL`].
+#[derive(Debug)]
+pub struct Progress {
+    started: Instant,
+    printed: Instant,
+}
+
+impl Progress {
+    pub fn start() -> Self {
+        let now = Instant::now();
+        Self {
+            started: now,
+            printed: now,
+        }
+    }
+
+    pub fn report(&mut self, state: impl Display) {
+        if self.printed.elapsed() >= INTERVAL {
+            self.printed = Instant::now();
+            tell::note(format_args!(
+                "{state} after {}",
+                when::span(self.started.elapsed())
+            ));
+        }
+    }
+}

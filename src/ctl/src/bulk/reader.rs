@@ -1,0 +1,137 @@
+//! Streams the user names of a list or a CSV file. Every non-empty row below the header yields a name or a refusal.
+
+#[cfg(test)]
+mod tests;
+
+use std::io::{self, BufRead, BufReader, Cursor, Read};
+use std::path::Path;
+
+use throng_output::failure::Failure;
+use throng_output::text;
+use throng_protocol::ids::UserId;
+
+use super::cell;
+use super::layout::{self, Layout, LayoutArgs};
+use super::records::Records;
+use super::refused::Refused;
+
+/// Bytes from which the layout is detected.
+const SAMPLE_BYTES: u64 = 256 * 1024;
+
+/// Signatures of files that are mistaken for CSV.
+const BINARY: [(&[u8], &str); 3] = [
+    (b"PK\x03\x04", "an xlsx or ods workbook, or a ZIP archive"),
+    (b"\xd0\xcf\x11\xe0", "an xls workbook"),
+    (b"\x1f\x8b", "compressed with gzip"),
+];
+
+/// A valid name.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Row {
+    pub user: UserId,
+    pub line: u64,
+}
+
+/// Reads names.
+pub struct Reader {
+    records: Records<Box<dyn BufRead>>,
+    layout: Layout,
+    place: String,
+    has_seen_breaks: bool,
+}
+
+impl Reader {
+    /// Detects the encoding and layout. `place` names the input in messages.
+    pub fn new(mut input: impl Read + 'static, args: &LayoutArgs, place: &str) -> Result<Self, Failure> {
+        let failed = |error: io::Error| Failure::io("reading", Path::new(place), &error);
+        let mut magic = Vec::new();
+        input.by_ref().take(4).read_to_end(&mut magic).map_err(failed)?;
+        if let Some((_, kind)) = BINARY.iter().find(|(signature, _)| magic.starts_with(signature)) {
+            let what = format!("the file is not text: it is {kind}");
+            return Err(Failure::usage(what, place, "save or unpack it as CSV in UTF-8"));
+        }
+        let mut text = text::utf8(BufReader::new(Cursor::new(magic).chain(input))).map_err(failed)?;
+        let mut start = Vec::new();
+        text.by_ref()
+            .take(SAMPLE_BYTES)
+            .read_to_end(&mut start)
+            .map_err(failed)?;
+        let layout = layout::detect(&start, args, place)?;
+        let text: Box<dyn BufRead> = Box::new(Cursor::new(start).chain(text));
+        Ok(Self {
+            records: Records::new(text, layout.delimiter),
+            layout,
+            place: place.to_owned(),
+            has_seen_breaks: false,
+        })
+    }
+
+    /// The assumptions made about the file since the last call.
+    pub fn take_notes(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.layout.notes)
+    }
+
+    /// The next non-empty row, or `None` at the end.
+    pub fn next_row(&mut self) -> Result<Option<Result<Row, Refused>>, Failure> {
+        loop {
+            let has_record = self.records.advance().map_err(|error| {
+                let place = format!("{}, line {}", self.place, self.records.line);
+                let next = "correct the file; if quotes are part of the names, pass --lines";
+                Failure::usage(format!("the file cannot be read: {error}"), place, next)
+            })?;
+            if !has_record {
+                return Ok(None);
+            }
+            let (line, breaks) = (self.records.line, self.records.breaks);
+            // Two stray quotes turn the rows between them into one cell.
+            if breaks > 0 && !std::mem::replace(&mut self.has_seen_breaks, true) {
+                let last = line + breaks;
+                let note = format!(
+                    "lines {line} to {last} are one row, because a quoted cell spans them; later rows may do so too"
+                );
+                self.layout.notes.push(note);
+            }
+            if line <= self.layout.header_line || self.records.record.iter().all(is_blank) {
+                continue;
+            }
+            let raw = self.records.record.get(self.layout.column).unwrap_or_default();
+            let Ok(raw) = str::from_utf8(raw) else {
+                return Err(text::not_text(
+                    Path::new(&self.place),
+                    usize::try_from(line).unwrap_or(usize::MAX),
+                ));
+            };
+            return Ok(Some(match self.name(raw) {
+                Ok(user) => Ok(Row { user, line }),
+                Err(reason) => Err(Refused {
+                    user: raw.trim().to_owned(),
+                    line,
+                    reason,
+                }),
+            }));
+        }
+    }
+
+    /// Validates the user cell of the current record.
+    fn name(&self, raw: &str) -> Result<UserId, String> {
+        let name = raw.trim();
+        let is_csv = self.layout.delimiter.is_some();
+        let reason = if !self.records.record.iter().skip(self.layout.width).all(is_blank) {
+            "the row has too many cells: put a name that contains the separator in quotes"
+        } else if name.is_empty() {
+            "the user cell is empty"
+        } else if is_csv && name.starts_with('"') && !raw.starts_with('"') {
+            "there is a space before the opening quote"
+        } else if is_csv && (cell::is_artifact(name) || (self.layout.width > 1 && cell::is_total(name))) {
+            "this looks like a totals row, an error value or a code fence: put ' before it if it is a name"
+        } else {
+            let name = if is_csv { cell::unescape(name) } else { name };
+            return UserId::new(name).map_err(|error| error.to_string());
+        };
+        Err(reason.to_owned())
+    }
+}
+
+fn is_blank(cell: &[u8]) -> bool {
+    str::from_utf8(cell).is_ok_and(|cell| cell.trim().is_empty())
+}

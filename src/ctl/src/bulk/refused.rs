@@ -1,0 +1,102 @@
+//! The CSV file of rows that an import refused. It is created with the first such row.
+
+use std::fs::{self, File, Metadata};
+use std::io::{self, Write as _};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+use throng_output::failure::Failure;
+
+use super::cell;
+
+/// A row that was not imported.
+#[derive(Debug)]
+pub struct Refused {
+    pub user: String,
+    pub line: u64,
+    pub reason: String,
+}
+
+/// Writes refused rows.
+#[derive(Debug)]
+pub struct RefusedFile {
+    pub path: PathBuf,
+    pub rows: u64,
+    out: Option<csv::Writer<File>>,
+}
+
+impl RefusedFile {
+    /// Uses a path that the operator chose, unless it is the input under any name.
+    pub fn at(path: &Path, input: &Metadata) -> Result<Self, Failure> {
+        if fs::metadata(path).is_ok_and(|found| (found.dev(), found.ino()) == (input.dev(), input.ino())) {
+            let what = "the refused rows would overwrite the input";
+            return Err(Failure::usage(
+                what,
+                path.display().to_string(),
+                "pass another path to --refused",
+            ));
+        }
+        Ok(Self::new(path.to_owned()))
+    }
+
+    /// Uses `STEM.refused.csv` next to `input`, or a numbered name if that exists.
+    pub fn beside(input: &Path) -> Self {
+        let mut path = input.with_extension("refused.csv");
+        let mut number = 1_u64;
+        while path.symlink_metadata().is_ok() {
+            number += 1;
+            path = input.with_extension(format!("refused-{number}.csv"));
+        }
+        Self::new(path)
+    }
+
+    fn new(path: PathBuf) -> Self {
+        Self {
+            path,
+            rows: 0,
+            out: None,
+        }
+    }
+
+    pub fn add(&mut self, row: &Refused) -> Result<(), Failure> {
+        self.rows += 1;
+        self.write(row).map_err(|error| self.failed(&error))
+    }
+
+    pub fn flush(&mut self) -> Result<(), Failure> {
+        let flushed = self.out.as_mut().map_or(Ok(()), csv::Writer::flush);
+        flushed.map_err(|error| self.failed(&error))
+    }
+
+    fn write(&mut self, row: &Refused) -> io::Result<()> {
+        let mut out = match self.out.take() {
+            Some(out) => out,
+            None => {
+                let mut file = File::create(&self.path)?;
+                file.write_all("\u{feff}user,line,reason\n".as_bytes())?;
+                cell::writer(file)
+            }
+        };
+        // Escaping would turn these into names, which an import of this file would add. None of them starts a formula.
+        let is_no_name = cell::is_total(&row.user) || cell::is_artifact(&row.user);
+        out.write_record([
+            if is_no_name {
+                row.user.clone()
+            } else {
+                cell::escape(&row.user)
+            },
+            row.line.to_string(),
+            cell::escape_parts(&row.reason),
+        ])?;
+        self.out = Some(out);
+        Ok(())
+    }
+
+    fn failed(&self, error: &io::Error) -> Failure {
+        Failure::new(
+            format!("the refused rows cannot be written: {error}"),
+            self.path.display().to_string(),
+            "pass a writable path to --refused and rerun the import",
+        )
+    }
+}

@@ -1,0 +1,152 @@
+//! `throng ctl members remove`: removes the members who joined after a given time, for example in a raid.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use throng_admin::when;
+use throng_output::failure::{Exit, Failure};
+use throng_output::tell;
+use throng_protocol::ids::UserId;
+use throng_server_api::UNIX_MS_MIN;
+
+use super::client::Client;
+use super::progress::Progress;
+use super::{BATCH_USERS, GroupArgs};
+use crate::api::escape_controls;
+
+/// The arguments of `throng ctl members remove`.
+#[derive(Debug, Clone, clap::Args)]
+pub struct RemoveArgs {
+    #[command(flatten)]
+    pub(super) common: GroupArgs,
+    /// A time with its zone ("2026-12-20 10:31 UTC", 2026-12-20T11:31:00+01:00), Unix milliseconds, or a duration before now (30m, 2h)
+    #[arg(long, value_name = "TIME", value_parser = when::parse_moment)]
+    joined_after: u64,
+    /// List the members who would be removed, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+}
+
+#[derive(Debug, Default, Serialize)]
+struct Report {
+    group: String,
+    joined_after_ms: u64,
+    dry_run: bool,
+    /// Members who were examined.
+    members: usize,
+    matched: usize,
+    removed: usize,
+    unknown_join_time: usize,
+    /// Whether every channel had applied each removal when it was acknowledged.
+    done: bool,
+    /// The matching users of a dry run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    users: Option<Vec<UserId>>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Removed {
+    removed: usize,
+    done: bool,
+}
+
+/// Pages through the members and removes the matching ones. Removals do not move the cursor.
+pub async fn run(client: &Client<'_>, args: &RemoveArgs) -> Result<Exit, Failure> {
+    let mut report = Report {
+        group: args.common.group.to_string(),
+        joined_after_ms: args.joined_after,
+        dry_run: args.dry_run,
+        done: true,
+        users: (args.dry_run && args.common.json).then(Vec::new),
+        ..Report::default()
+    };
+    if let Err(failure) = scan(client, args, &mut report).await {
+        if report.removed > 0 {
+            tell::note(format_args!(
+                "stopped after removing at least {} members",
+                report.removed
+            ));
+        }
+        return Err(failure);
+    }
+    let (group, matched, members) = (&report.group, report.matched, report.members);
+    let time = when::exact_moment(args.joined_after);
+    let found = format!("{matched} of {members} members of {group} joined after {time}");
+    if args.common.json {
+        tell::say(escape_controls(
+            &serde_json::to_string(&report).unwrap_or_default(),
+        ));
+    } else if args.dry_run {
+        tell::note(format_args!("{found}; nothing was changed"));
+    } else {
+        tell::say(format_args!("{found}; removed: {}", report.removed));
+    }
+    let ahead = Duration::from_millis(args.joined_after.saturating_sub(when::now_ms()));
+    if matched == 0 && !ahead.is_zero() {
+        tell::note(format_args!(
+            "--joined-after is {} in the future; check its date and time zone, and this machine's clock",
+            when::span(ahead)
+        ));
+    }
+    if !report.done {
+        tell::note("some channels were still pending; they apply the removals once their shard has a quorum");
+    }
+    if report.unknown_join_time > 0 {
+        tell::note(format_args!(
+            "members without a join time are kept (the creator, and those from before cluster version 2): {}; \
+             `throng ctl members export` lists them with an empty `joined_at`",
+            report.unknown_join_time
+        ));
+    }
+    Ok(Exit::Holds)
+}
+
+async fn scan(client: &Client<'_>, args: &RemoveArgs, report: &mut Report) -> Result<(), Failure> {
+    let mut progress = Progress::start();
+    let mut after: Option<String> = None;
+    let mut batch = Vec::new();
+    loop {
+        let page = client.page(after.as_deref()).await?;
+        report.members += page.members.len();
+        for member in page.members {
+            match member.joined_at_ms {
+                Some(joined) if joined > args.joined_after => batch.push(member.user),
+                Some(_) => {}
+                None => report.unknown_join_time += 1,
+            }
+            if batch.len() == BATCH_USERS {
+                remove(client, std::mem::take(&mut batch), report).await?;
+            }
+        }
+        progress.report(format_args!(
+            "{} members examined and {} removed",
+            report.members, report.removed
+        ));
+        after = page.next;
+        if after.is_none() {
+            return remove(client, batch, report).await;
+        }
+    }
+}
+
+/// Removes a batch, or lists it in a dry run.
+async fn remove(client: &Client<'_>, users: Vec<UserId>, report: &mut Report) -> Result<(), Failure> {
+    report.matched += users.len();
+    if let Some(listed) = &mut report.users {
+        listed.extend(users);
+    } else if report.dry_run {
+        for user in users {
+            tell::say(escape_controls(user.as_str()));
+        }
+        tell::said()?;
+    } else if !users.is_empty() {
+        // The server would take an earlier date for Unix seconds. Both select the same members.
+        let joined_after_ms = report.joined_after_ms.max(UNIX_MS_MIN);
+        let body = json!({ "users": users, "joined_after_ms": joined_after_ms });
+        let response = client.post::<Removed>("removals", &body).await?;
+        report.removed += response.removed;
+        report.done &= response.done;
+    }
+    Ok(())
+}

@@ -1,0 +1,229 @@
+//! `throng ctl leaders spread`: balances shard leadership across core nodes, per plane and overall.
+
+use std::cmp::Reverse;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::path::PathBuf;
+
+use clap::Args;
+use throng_admin::{Admin, names};
+use throng_output::failure::{Exit, Failure};
+use throng_output::tell;
+use throng_protocol::ids::{NodeId, ShardId};
+use throng_protocol::placement::SHARDS_PER_PLANE_MAX;
+
+use super::{Seen, answers, take};
+
+/// The arguments of `throng ctl leaders spread`.
+#[derive(Debug, Clone, Args)]
+pub(super) struct SpreadArgs {
+    /// Directory that contains cluster.json
+    #[arg(long, value_name = "DIR")]
+    cluster: PathBuf,
+    /// Print the transfers without making them
+    #[arg(long)]
+    dry_run: bool,
+}
+
+/// The shards that nodes are to take from others.
+type Moves = BTreeMap<NodeId, BTreeSet<ShardId>>;
+
+/// Moves leaders until all core nodes that may lead have about as many.
+pub(super) async fn run(args: SpreadArgs) -> Result<Exit, Failure> {
+    let admin = Admin::open(&args.cluster).await?;
+    let seen = Seen::look(&admin).await;
+    if seen.shards.is_empty() {
+        return Err(Failure::new(
+            "no core node reports its leaders",
+            "the cluster",
+            "check that the core nodes run (`throng ctl status --cluster DIR`)",
+        ));
+    }
+    let moves = moves(&seen.shards, |shard| may_lead(&seen, shard));
+    let mut exit = Exit::Holds;
+    let unled = seen.unled();
+    if !unled.is_empty() {
+        tell::say(format!(
+            "no leader for {} yet: run this again",
+            names::shards(&unled)
+        ));
+        exit = Exit::Broken;
+    } else if moves.is_empty() {
+        tell::say("the leaders are already balanced; nothing was changed");
+    } else if !args.dry_run {
+        admin.remember(&args.cluster, |_| ());
+    }
+    for (to, shards) in moves {
+        if args.dry_run {
+            let shards: Vec<ShardId> = shards.into_iter().collect();
+            tell::say(format!("core-{to} would take {}", names::shards(&shards)));
+        } else if take(&admin, &seen, shards, to).await != Exit::Holds {
+            exit = Exit::Broken;
+        }
+    }
+    Ok(exit)
+}
+
+/// A shard's most preferred voters among those that answer.
+fn may_lead(seen: &Seen, shard: ShardId) -> Vec<NodeId> {
+    let there: Vec<NodeId> = answers(&seen.told)
+        .map(|(node, _)| node)
+        .filter(|node| seen.votes(*node, shard))
+        .collect();
+    let first = there.iter().filter_map(|node| seen.rank(*node)).min();
+    there
+        .into_iter()
+        .filter(|node| seen.rank(*node) == first)
+        .collect()
+}
+
+/// A shard with its planned leader, and the nodes that may lead it.
+struct Led {
+    shard: ShardId,
+    leader: NodeId,
+    candidates: Vec<NodeId>,
+}
+
+/// The transfers after which the candidates lead about as many shards of each plane, and in all.
+fn moves(shards: &BTreeMap<ShardId, Option<NodeId>>, candidates: impl Fn(ShardId) -> Vec<NodeId>) -> Moves {
+    let mut planes: BTreeMap<u32, Vec<Led>> = BTreeMap::new();
+    for (&shard, leader) in shards {
+        if let Some(leader) = *leader {
+            let candidates = candidates(shard);
+            planes.entry(plane(shard)).or_default().push(Led {
+                shard,
+                leader,
+                candidates,
+            });
+        }
+    }
+    let mut done: Vec<Led> = Vec::new();
+    for mut plane in planes.into_values() {
+        while let Some(transfers) = improvement(&plane, &done) {
+            for led in &mut plane {
+                led.leader = transfers.get(&led.shard).copied().unwrap_or(led.leader);
+            }
+        }
+        done.append(&mut plane);
+    }
+    let mut moves = Moves::new();
+    for led in done {
+        if shards.get(&led.shard) != Some(&Some(led.leader)) {
+            moves.entry(led.leader).or_default().insert(led.shard);
+        }
+    }
+    moves
+}
+
+/// Transfers that make a plane strictly more even, or take a shard from a node that may not lead it. The planes in `done` break ties.
+fn improvement(plane: &[Led], done: &[Led]) -> Option<BTreeMap<ShardId, NodeId>> {
+    let load =
+        |node: &NodeId| [plane, done].map(|shards| shards.iter().filter(|led| led.leader == *node).count());
+    for led in plane.iter().filter(|led| !led.candidates.contains(&led.leader)) {
+        if let Some(to) = led.candidates.iter().copied().min_by_key(load) {
+            return Some(BTreeMap::from([(led.shard, to)]));
+        }
+    }
+    let mut leaders: Vec<NodeId> = plane.iter().map(|led| led.leader).collect();
+    leaders.sort_by_key(|node| (Reverse(load(node)), *node));
+    leaders.dedup();
+    leaders.into_iter().find_map(|from| {
+        let (to, transfers) = paths(plane, from)
+            .into_iter()
+            .min_by_key(|(to, path)| (load(to), path.len()))?;
+        let [here, earlier] = load(&to);
+        ([here + 1, earlier] < load(&from)).then_some(transfers)
+    })
+}
+
+/// Augmenting paths, by breadth-first search: for each reachable node, the transfers after which it leads one shard more and `from` one less.
+fn paths(plane: &[Led], from: NodeId) -> BTreeMap<NodeId, BTreeMap<ShardId, NodeId>> {
+    let mut paths = BTreeMap::from([(from, BTreeMap::new())]);
+    let mut queue = VecDeque::from([(from, BTreeMap::new())]);
+    while let Some((node, path)) = queue.pop_front() {
+        for led in plane.iter().rev().filter(|led| led.leader == node) {
+            for &to in &led.candidates {
+                if let Entry::Vacant(entry) = paths.entry(to) {
+                    let longer = entry.insert(path.clone());
+                    longer.insert(led.shard, to);
+                    queue.push_back((to, longer.clone()));
+                }
+            }
+        }
+    }
+    paths
+}
+
+/// Shards of one plane bear about the same load. The meta shard counts as one of management.
+fn plane(shard: ShardId) -> u32 {
+    shard.0.saturating_sub(1) / SHARDS_PER_PLANE_MAX
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// How many shards each node leads, of each plane and in all.
+    fn counts(shards: &BTreeMap<ShardId, Option<NodeId>>, nodes: &[NodeId]) -> Vec<Vec<usize>> {
+        let of = |node: &NodeId, wanted: Option<u32>| {
+            let led = shards.iter().filter(|(shard, leader)| {
+                **leader == Some(*node) && wanted.is_none_or(|wanted| plane(**shard) == wanted)
+            });
+            led.count()
+        };
+        let kinds = [Some(0), Some(1), Some(2), None];
+        kinds
+            .iter()
+            .map(|kind| nodes.iter().map(|node| of(node, *kind)).collect())
+            .collect()
+    }
+
+    #[test]
+    fn all_nodes_lead_about_as_many_of_each_plane_and_in_all() {
+        let ids = (0..=6).chain(101..=108).chain([201, 202, 203]).map(ShardId);
+        let ids: Vec<ShardId> = ids.collect();
+        for case in 0_usize..500 {
+            // Nodes up to 6 lead; those that may are the first one to five.
+            let nodes: Vec<NodeId> = (1..=1 + case as u64 % 5).map(NodeId).collect();
+            let leader =
+                |place: usize| NodeId(((place * (case + 3) + case * case / 7) % (case % 6 + 1)) as u64 + 1);
+            let mut shards: BTreeMap<ShardId, Option<NodeId>> = ids
+                .iter()
+                .enumerate()
+                .map(|(place, shard)| (*shard, Some(leader(place))))
+                .collect();
+            for (node, taken) in moves(&shards, |_| nodes.clone()) {
+                for shard in taken {
+                    assert_ne!(shards.insert(shard, Some(node)), Some(Some(node)), "case {case}");
+                }
+            }
+            for counts in counts(&shards, &nodes) {
+                let (least, most) = (counts.iter().min().unwrap(), counts.iter().max().unwrap());
+                assert!(most - least <= 1, "case {case}: {counts:?}");
+            }
+            assert!(
+                shards.values().flatten().all(|leader| nodes.contains(leader)),
+                "case {case}"
+            );
+            assert!(moves(&shards, |_| nodes.clone()).is_empty(), "case {case}");
+        }
+    }
+
+    #[test]
+    fn leadership_passes_along_a_chain_of_nodes_that_share_shards() {
+        let shards = BTreeMap::from(
+            [(101, 1), (102, 1), (103, 2)].map(|(shard, node)| (ShardId(shard), Some(NodeId(node)))),
+        );
+        let voters = |shard: ShardId| vec![NodeId(2), NodeId(if shard.0 == 103 { 3 } else { 1 })];
+        let expected =
+            [(2, 102), (3, 103)].map(|(node, shard)| (NodeId(node), BTreeSet::from([ShardId(shard)])));
+        assert_eq!(moves(&shards, voters), Moves::from(expected));
+    }
+
+    #[test]
+    fn shards_without_a_leader_stay_and_nodes_are_needed() {
+        let shards = BTreeMap::from([(ShardId(0), None), (ShardId(1), Some(NodeId(1)))]);
+        assert!(moves(&shards, |_| vec![NodeId(1), NodeId(2)]).is_empty());
+        assert!(moves(&shards, |_| Vec::new()).is_empty());
+    }
+}

@@ -1,0 +1,129 @@
+//! `throng ctl`: cluster administration.
+
+mod adopt;
+mod api;
+mod api_key;
+mod app;
+mod backup;
+mod bulk;
+mod edge;
+mod events;
+mod fetch;
+#[cfg(test)]
+#[path = "../../admin/src/fixtures.rs"]
+mod fixtures;
+mod leaders;
+mod limits;
+mod members;
+mod node;
+mod pools;
+mod push;
+mod roles;
+mod s3;
+mod shards;
+mod status;
+mod upgrade;
+mod user;
+mod verify;
+
+use clap::Subcommand;
+use futures_util::future::LocalBoxFuture;
+use throng_output::failure::{Exit, Failure};
+use throng_server::nodes;
+
+/// The subcommands of `throng ctl`.
+#[derive(Debug, Clone, Subcommand)]
+pub enum CtlCommand {
+    /// Show cluster health, suggested fixes and the state of each process
+    Status(status::StatusArgs),
+    /// Show where a user is online, manage their notification settings and devices, or sign them out
+    User(user::UserArgs),
+    /// Show each edge's clients, history cache statistics and busiest channels
+    Edge(edge::EdgeArgs),
+    /// Show or transfer shard leadership
+    Leaders(leaders::LeadersArgs),
+    /// List, add, replace, remove or drain core nodes
+    #[command(subcommand)]
+    Node(node::NodeCommand),
+    /// List, balance, move, add or close shards
+    #[command(subcommand)]
+    Shards(shards::ShardsCommand),
+    /// List pools of dedicated core nodes, and assign apps or groups to them
+    #[command(subcommand)]
+    Pools(pools::PoolsCommand),
+    /// Show the progress of a rolling upgrade, or finish it
+    Upgrade(upgrade::UpgradeArgs),
+    /// Back up a running cluster to a directory or an S3-compatible store
+    Backup(backup::BackupArgs),
+    /// Download a backup from an S3-compatible store and verify it
+    Fetch(fetch::FetchArgs),
+    /// Check the integrity of a backup or of a stopped node's data, or compare the replicas of a running cluster
+    Verify(verify::VerifyArgs),
+    /// Disaster recovery: create a single-node cluster from a backup or from a surviving core node
+    Recover(nodes::RecoverArgs),
+    /// Remove a member from a group, which ends their sending and receiving
+    Kick(members::MemberArgs),
+    /// Temporarily stop a member from sending in a group
+    Mute {
+        #[command(flatten)]
+        #[expect(missing_docs, reason = "clap would take a doc comment for help text")]
+        member: members::MemberArgs,
+        /// Duration in seconds; 0 unmutes
+        #[arg(long)]
+        seconds: u64,
+    },
+    /// Import or export a group's members, or remove those who joined after a given time
+    #[command(subcommand)]
+    Members(bulk::MembersCommand),
+    /// Send a request to the Server API
+    Api(api::ApiArgs),
+    /// Manage an app's Server API keys
+    #[command(subcommand)]
+    ApiKey(api_key::ApiKeyCommand),
+    /// List, create or delete apps, and rotate their token keys
+    #[command(subcommand)]
+    App(app::AppCommand),
+    /// Show or change an app's rate limits, and show the busiest groups, channels and users
+    #[command(subcommand)]
+    Limits(limits::LimitsCommand),
+    /// Show the state of offline push, pause or resume it, send a test notification, or explain a decision
+    #[command(subcommand)]
+    Push(push::PushCommand),
+    /// Follow an app's events, turn them on or off, or show the state of its webhooks
+    #[command(subcommand)]
+    Events(events::EventsCommand),
+    /// Write cluster.json for manually started nodes, and register an app
+    Adopt(adopt::AdoptArgs),
+}
+
+/// Runs a subcommand.
+pub fn run(command: CtlCommand) -> LocalBoxFuture<'static, Result<Exit, Failure>> {
+    Box::pin(dispatch(command))
+}
+
+async fn dispatch(command: CtlCommand) -> Result<Exit, Failure> {
+    match command {
+        CtlCommand::Status(args) => status::run(args).await,
+        CtlCommand::User(args) => user::run(args).await,
+        CtlCommand::Edge(args) => edge::run(args).await,
+        CtlCommand::Leaders(args) => leaders::run(args).await,
+        CtlCommand::Node(command) => node::run(command).await,
+        CtlCommand::Shards(command) => shards::run(command).await,
+        CtlCommand::Pools(command) => pools::run(command).await,
+        CtlCommand::Upgrade(args) => upgrade::run(args).await,
+        CtlCommand::Backup(args) => backup::run(args).await,
+        CtlCommand::Fetch(args) => fetch::run(args).await,
+        CtlCommand::Verify(args) => verify::run(&args).await,
+        CtlCommand::Recover(args) => nodes::recover::run(args).await,
+        CtlCommand::ApiKey(command) => api_key::run(command).await,
+        CtlCommand::App(command) => app::run(command).await,
+        CtlCommand::Limits(command) => limits::run(command).await,
+        CtlCommand::Push(command) => push::run(command).await,
+        CtlCommand::Events(command) => events::run(command).await,
+        CtlCommand::Api(args) => api::run(args).await,
+        CtlCommand::Kick(member) => members::kick(member).await,
+        CtlCommand::Mute { member, seconds } => members::mute(member, seconds).await,
+        CtlCommand::Members(command) => bulk::run(command).await,
+        CtlCommand::Adopt(args) => adopt::run(args).await,
+    }
+}

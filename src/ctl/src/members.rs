@@ -1,0 +1,169 @@
+//! `throng ctl kick` and `mute`: moderation through the Server API.
+
+use std::path::PathBuf;
+
+use hyper::Method;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde::Deserialize;
+use throng_admin::cluster_file::ClusterFile;
+use throng_admin::{Admin, api_client};
+use throng_output::failure::{Exit, Failure};
+use throng_output::tell;
+
+/// The arguments shared by `throng ctl kick` and `mute`.
+#[derive(Debug, Clone, clap::Args)]
+pub struct MemberArgs {
+    /// Directory that contains cluster.json
+    #[arg(long, value_name = "DIR")]
+    cluster: PathBuf,
+    /// Group name
+    #[arg(long)]
+    group: String,
+    /// User name of the member
+    #[arg(long)]
+    user: String,
+    /// Print the result as one JSON object
+    #[arg(long)]
+    json: bool,
+}
+
+/// What taking a right away came to, as the Server API answers.
+#[derive(Debug, Deserialize)]
+struct Fenced {
+    version: u64,
+    done: bool,
+    pending: Vec<String>,
+    more: u32,
+}
+
+/// A group, whose version increases with every change.
+#[derive(Debug, Deserialize)]
+struct Group {
+    version: u64,
+}
+
+#[derive(Debug, Deserialize)]
+struct Refused {
+    error: Detail,
+}
+
+#[derive(Debug, Deserialize)]
+struct Detail {
+    name: String,
+    text: String,
+    retryable: bool,
+}
+
+/// Removes a member from a group.
+pub async fn kick(args: MemberArgs) -> Result<Exit, Failure> {
+    let what = format!("{} is removed from {}", args.user, args.group);
+    fence(&args, Method::DELETE, "", String::new(), &what).await
+}
+
+/// Lets a member send nothing for so many seconds, or send again if for none.
+pub async fn mute(args: MemberArgs, seconds: u64) -> Result<Exit, Failure> {
+    let (user, group) = (&args.user, &args.group);
+    if seconds == 0 {
+        let what = format!("{user} may send in {group} again");
+        return fence(&args, Method::DELETE, "/mute", String::new(), &what).await;
+    }
+    let what = format!("{user} may not send in {group} for {seconds} s");
+    let body = serde_json::json!({ "seconds": seconds }).to_string();
+    fence(&args, Method::PUT, "/mute", body, &what).await
+}
+
+/// Asks, and says what it came to. What some shard has not taken yet is no failure: the shard takes it as soon as it has
+/// a quorum, and sequences nothing before.
+async fn fence(
+    args: &MemberArgs,
+    method: Method,
+    rest: &str,
+    body: String,
+    what: &str,
+) -> Result<Exit, Failure> {
+    let file = ClusterFile::read(&args.cluster)?;
+    let part = |name| utf8_percent_encode(name, NON_ALPHANUMERIC);
+    let path = format!(
+        "/v1/groups/{}/members/{}{rest}",
+        part(&args.group),
+        part(&args.user)
+    );
+    let group = format!("/v1/groups/{}", part(&args.group));
+    let (status, answer) = api_client::ask(&file, Method::GET, &group, String::new()).await?;
+    if !status.is_success() {
+        return Err(refused(&answer, &path));
+    }
+    let before: Group = serde_json::from_slice(&answer).map_err(|error| strange(&error, &group))?;
+    let (status, answer) = api_client::ask(&file, method, &path, body).await?;
+    if !status.is_success() {
+        // Only a kick: a mute outlasts the membership, so an unmute of a former member has not reached its goal.
+        if rest.is_empty() && is_known_non_member(&file, &args.user, &answer).await {
+            report_non_member(args, before.version);
+            return Ok(Exit::Holds);
+        }
+        return Err(refused(&answer, &path));
+    }
+    let fenced: Fenced = serde_json::from_slice(&answer).map_err(|error| strange(&error, &path))?;
+    // A repeated request is answered with the version of the original change.
+    let is_repeat = fenced.version <= before.version;
+    let unchanged = if is_repeat { "; nothing was changed" } else { "" };
+    if args.json {
+        tell::say(String::from_utf8_lossy(&answer));
+        if is_repeat {
+            tell::note("nothing was changed");
+        }
+    } else if fenced.done {
+        tell::say(format_args!("{what}, in every channel{unchanged}"));
+    } else {
+        tell::say(format_args!(
+            "{what}; pending in channels {} and {} more. It takes effect there once their shard has a quorum{unchanged}",
+            fenced.pending.join(", "),
+            fenced.more
+        ));
+    }
+    Ok(Exit::Holds)
+}
+
+/// Whether a refusal is about an existing user who is no member. The Server API answers the same for a mistyped name.
+async fn is_known_non_member(file: &ClusterFile, user: &str, answer: &[u8]) -> bool {
+    if !serde_json::from_slice(answer).is_ok_and(|refused: Refused| refused.error.name == "not_member") {
+        return false;
+    }
+    let Ok(admin) = Admin::connect(file).await else {
+        return false;
+    };
+    let admin = admin.discover().await;
+    admin.has_user(&file.app_id, user).await.unwrap_or(false)
+}
+
+fn report_non_member(args: &MemberArgs, version: u64) {
+    let text = format!(
+        "{} is not a member of {}; nothing was changed",
+        args.user, args.group
+    );
+    if args.json {
+        tell::say(serde_json::json!({ "version": version, "done": true, "pending": [], "more": 0 }));
+        tell::note(text);
+    } else {
+        tell::say(text);
+    }
+}
+
+pub(super) fn refused(answer: &[u8], path: &str) -> Failure {
+    match serde_json::from_slice(answer) {
+        Ok(Refused { error }) => Failure::new(
+            format!("{} ({})", error.text, error.name),
+            path,
+            match error.retryable {
+                true => "retry shortly; `throng ctl status` shows which shards have a leader",
+                false => "correct the request",
+            },
+        ),
+        Err(error) => strange(&error, path),
+    }
+}
+
+pub(super) fn strange(error: &serde_json::Error, path: &str) -> Failure {
+    let what = format!("unexpected response from the Server API: {error}");
+    Failure::new(what, path, "upgrade nodes and tools together")
+}

@@ -1,0 +1,98 @@
+//! Updates `cluster.json` after a membership change.
+
+use throng_admin::cluster_file::{ClusterFile, NodeRecord};
+use throng_admin::host_port::HostPort;
+use throng_protocol::cluster::ClusterNodes;
+
+/// Adds core nodes that the file does not know, and takes out those that the cluster has no more. `observe` says where one of them
+/// serves HTTP.
+pub(super) fn align(file: &mut ClusterFile, seen: &ClusterNodes, observe: Option<(u64, HostPort)>) {
+    for node in &seen.nodes {
+        if let Some(addr) = node.address.as_ref().and_then(|address| address.parse().ok()) {
+            file.add_core(node.node.0, addr);
+        }
+    }
+    let is_known = |id: u64| seen.nodes.iter().any(|node| node.node.0 == id);
+    let gone: Vec<NodeRecord> = file
+        .nodes
+        .extract_if(.., |node| node.core_id().is_some_and(|id| !is_known(id)))
+        .collect();
+    if let Some((id, observe)) = observe {
+        let name = format!("core-{id}");
+        let node = file.nodes.iter_mut().find(|node| node.id == name);
+        node.into_iter()
+            .for_each(|node| node.observe = Some(observe.clone()));
+    }
+    // Whoever used the Server API of a node that is gone needs another.
+    if gone
+        .iter()
+        .any(|node| node.server_api.is_some() && node.server_api == file.server_api)
+    {
+        file.server_api = file.nodes.iter().find_map(|node| node.server_api.clone());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use throng_protocol::cluster::NodeStanding;
+    use throng_protocol::ids::NodeId;
+
+    use super::*;
+
+    #[test]
+    fn the_file_follows_the_cluster_and_keeps_what_it_knows() {
+        let record = |id: &str, port: u16| NodeRecord {
+            id: id.to_owned(),
+            roles: vec!["message".to_owned()],
+            pid: None,
+            addr: format!("127.0.0.1:{port}").parse().expect("an address"),
+            observe: None,
+            server_api: id.strip_prefix("core-").map(|id| format!("https://api-{id}")),
+            dir: None,
+        };
+        let mut file = ClusterFile {
+            edges: Vec::new(),
+            web_sockets: Vec::new(),
+            certificate_hashes: Vec::new(),
+            page: None,
+            server_name: None,
+            server_api: Some("https://api-3".to_owned()),
+            ca_cert: "ca".into(),
+            app_id: "demo".to_owned(),
+            app_secret: "secret".to_owned(),
+            app_key_id: "1".to_owned(),
+            api_key: None,
+            cluster: "throng".to_owned(),
+            cluster_id: None,
+            tls: "tls".into(),
+            nodes: vec![record("core-1", 1), record("core-3", 3), record("edge-1", 9)],
+        };
+        let standing = |id: u64| NodeStanding {
+            node: NodeId(id),
+            address: Some(format!("127.0.0.1:{id}")),
+            answers: true,
+            takes_part: true,
+            votes: 1,
+            leads: 0,
+        };
+        let seen = ClusterNodes {
+            placed: None,
+            version: 2,
+            shards: 1,
+            nodes: vec![standing(1), standing(4)],
+        };
+        let observe = Some((4, "127.0.0.1:44".parse().expect("an address")));
+        align(&mut file, &seen, observe);
+        let ids: Vec<&str> = file.nodes.iter().map(|node| &*node.id).collect();
+        assert_eq!(ids, ["core-1", "core-4", "edge-1"]);
+        assert_eq!(file.nodes[1].roles, ["message"]);
+        assert_eq!(
+            file.nodes[1].observe.as_ref().map(HostPort::as_str),
+            Some("127.0.0.1:44")
+        );
+        assert_eq!(file.server_api.as_deref(), Some("https://api-1"));
+        let before = file.clone();
+        align(&mut file, &seen, None);
+        assert_eq!(file, before);
+    }
+}

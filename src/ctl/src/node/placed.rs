@@ -1,0 +1,136 @@
+//! Per-shard checks and progress of `throng ctl node` in a cluster with a replication factor.
+
+use throng_admin::names;
+use throng_protocol::cluster::{ClusterNodes, NodeStanding, ShardsReport};
+use throng_protocol::ids::{NodeId, PoolId, ShardId};
+use throng_protocol::placement::{NodeRole, ShardInfo};
+
+/// The shards in which a node has yet to get its vote, and those in which it has yet to lose it.
+pub fn pending(placed: &ShardsReport, node: NodeId) -> (Vec<ShardId>, Vec<ShardId>) {
+    let (mut gains, mut losses) = (Vec::new(), Vec::new());
+    for shard in &placed.map.shards {
+        // A shard without a leader reports no voters, which does not mean that they change.
+        let voters = placed
+            .voters
+            .get(&shard.id)
+            .or_else(|| placed.placement.moving.get(&shard.id));
+        match (
+            voters.unwrap_or(&shard.voters).contains(&node),
+            shard.voters.contains(&node),
+        ) {
+            (false, true) => gains.push(shard.id),
+            (true, false) => losses.push(shard.id),
+            _ => {}
+        }
+    }
+    (gains, losses)
+}
+
+/// A node's part in the change in progress, worded to follow its name.
+pub fn progress(placed: &ShardsReport, node: &NodeStanding) -> Option<String> {
+    let (gains, losses) = pending(placed, node.node);
+    let parts = [("receives", gains), ("gives up", losses)]
+        .into_iter()
+        .filter(|(_, shards)| !shards.is_empty());
+    let mut parts: Vec<String> = parts
+        .map(|(verb, shards)| format!("{verb} {}", names::shards(&shards)))
+        .collect();
+    if node.address.is_none() {
+        parts.insert(0, "is leaving".to_owned());
+    } else if !parts.is_empty() && !node.answers {
+        parts.push("does not answer".to_owned());
+    }
+    (!parts.is_empty()).then(|| parts.join(" and "))
+}
+
+/// Whether all of a node's votes come from the change in progress. The target of a move may be an established member.
+pub fn is_joining(placed: &ShardsReport, node: NodeId) -> bool {
+    let mut shards = shards_of(placed, node).peekable();
+    shards.peek().is_some() && shards.all(|shard| placed.placement.is_incoming(shard.id, node))
+}
+
+/// The pool of a node that has no shard. Such a node joins without a move.
+pub fn idle_in_pool(seen: &ClusterNodes, node: NodeId) -> Option<&PoolId> {
+    let placed = seen.placed.as_ref()?;
+    match placed.placement.roles.get(&node)? {
+        NodeRole::Pool(pool) if shards_of(placed, node).next().is_none() => Some(pool),
+        _ => None,
+    }
+}
+
+/// Why a node may not be stopped, and the remedy. Other nodes may be down while each of its shards keeps a majority.
+pub fn drain_hindrance(seen: &ClusterNodes, placed: &ShardsReport, node: NodeId) -> Option<(String, String)> {
+    if placed.placement.is_changing() {
+        return Some((
+            "shards are being moved or added".to_owned(),
+            "wait for the change to complete: `throng ctl shards list` shows its progress".to_owned(),
+        ));
+    }
+    let answers = |other: &NodeId| {
+        seen.nodes
+            .iter()
+            .any(|known| known.node == *other && known.answers)
+    };
+    shards_of(placed, node).find_map(|shard| {
+        let others = shard.voters.iter().copied().filter(|other| *other != node);
+        let (running, silent): (Vec<NodeId>, Vec<NodeId>) = others.partition(answers);
+        let silent = names::nodes(&silent);
+        (running.len() * 2 <= shard.voters.len()).then(|| {
+            (
+                format!("shard {} would have no quorum: no answer from {silent}", shard.id),
+                format!("start or replace {silent} first"),
+            )
+        })
+    })
+}
+
+fn shards_of(placed: &ShardsReport, node: NodeId) -> impl Iterator<Item = &ShardInfo> {
+    placed
+        .map
+        .shards
+        .iter()
+        .filter(move |shard| shard.voters.contains(&node))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixtures::{moving, six_nodes};
+
+    /// Node 5 is down.
+    fn standing(id: u64) -> NodeStanding {
+        NodeStanding {
+            node: NodeId(id),
+            address: Some(String::new()),
+            answers: id != 5,
+            takes_part: id != 5,
+            votes: 1,
+            leads: 0,
+        }
+    }
+
+    #[test]
+    fn a_dead_node_prevents_only_the_drain_of_nodes_that_share_a_shard() {
+        let seen = ClusterNodes {
+            version: 2,
+            shards: 3,
+            nodes: (1..=6).map(standing).collect(),
+            placed: None,
+        };
+        assert_eq!(drain_hindrance(&seen, &six_nodes(), NodeId(1)), None);
+        let (what, _) = drain_hindrance(&seen, &six_nodes(), NodeId(4)).unwrap();
+        assert_eq!(what, "shard 101 would have no quorum: no answer from core-5");
+        assert!(drain_hindrance(&seen, &moving(), NodeId(2)).is_some());
+    }
+
+    #[test]
+    fn a_move_involves_two_nodes_and_neither_is_joining() {
+        let mut placed = moving();
+        placed.voters.clear();
+        let lines: Vec<String> = (1..=6)
+            .filter_map(|id| progress(&placed, &standing(id)))
+            .collect();
+        assert_eq!(lines, ["receives shard 101", "gives up shard 101"]);
+        assert!(!is_joining(&placed, NodeId(1)) && !is_joining(&placed, NodeId(6)));
+    }
+}

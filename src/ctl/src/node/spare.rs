@@ -1,0 +1,123 @@
+//! The safety check of `throng ctl node drain`: the remaining core nodes must be healthy, and their replicas must advance.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use throng_admin::Admin;
+use throng_admin::cluster_file::ClusterFile;
+use throng_admin::probe::look;
+use throng_admin::verdict::{Core, Seen};
+use throng_protocol::cluster::ShardStatus;
+use throng_protocol::ids::{NodeId, ShardId};
+use tokio::time::{Instant, sleep};
+
+use super::change::PAUSE;
+
+/// How long the remaining replicas may take to apply the entries that were committed when the check began; it includes an election.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The problems that make it unsafe to stop `node`. Nodes report a stall only after some seconds, so this also watches their replicas
+/// reach the highest applied index of each shard.
+pub async fn problems(file: &ClusterFile, admin: &Admin, node: u64) -> Vec<String> {
+    let mut seen = look(file, admin).await.shared_with(NodeId(node));
+    let (targets, deadline) = (highest_applied(&seen), Instant::now() + CATCH_UP_TIMEOUT);
+    loop {
+        let problems = seen.core_problems(node);
+        if !problems.is_empty() {
+            return problems;
+        }
+        let others = seen.cores.iter().filter(|core| core.id != node);
+        let lagging: Vec<String> = others.filter_map(|core| lagging(core, &targets)).collect();
+        if lagging.is_empty() || Instant::now() >= deadline {
+            return lagging;
+        }
+        sleep(PAUSE).await;
+        seen = look(file, admin).await.shared_with(NodeId(node));
+    }
+}
+
+fn replicas(core: &Core) -> impl Iterator<Item = &ShardStatus> {
+    core.status.iter().flat_map(|status| &status.shards)
+}
+
+fn highest_applied(seen: &Seen) -> BTreeMap<ShardId, u64> {
+    let mut highest = BTreeMap::new();
+    for replica in seen.cores.iter().flat_map(replicas) {
+        let applied: &mut u64 = highest.entry(replica.shard).or_default();
+        *applied = replica.applied.max(*applied);
+    }
+    highest
+}
+
+/// Describes the replicas of a node that have no leader, or have not reached their target.
+fn lagging(core: &Core, targets: &BTreeMap<ShardId, u64>) -> Option<String> {
+    let lags = |replica: &&ShardStatus| {
+        replica.leader.is_none()
+            || targets
+                .get(&replica.shard)
+                .is_some_and(|target| replica.applied < *target)
+    };
+    let shards: Vec<String> = replicas(core)
+        .filter(lags)
+        .map(|replica| replica.shard.to_string())
+        .collect();
+    (!shards.is_empty()).then(|| {
+        format!(
+            "{}: its replicas of shards {} have no leader, or do not advance to the entries that other nodes have applied",
+            core.name,
+            shards.join(", ")
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use throng_admin::about::About;
+    use throng_protocol::cluster::NodeStatus;
+
+    use super::*;
+
+    fn core(id: u64, leader: Option<u64>, applied: u64) -> Core {
+        let shards = vec![ShardStatus {
+            shard: ShardId(101),
+            leader: leader.map(NodeId),
+            term: 1,
+            last_log: applied,
+            applied,
+            failed: None,
+        }];
+        let node = NodeId(id);
+        Core {
+            id,
+            name: format!("core-{id}"),
+            address: String::new(),
+            status: Some(NodeStatus {
+                node,
+                shards,
+                snapshot: None,
+            }),
+            untrusted: None,
+            stranger: None,
+            about: About::default(),
+            too_far: None,
+        }
+    }
+
+    #[test]
+    fn a_replica_lags_without_a_leader_or_one_entry_below_its_target() {
+        let cores = vec![core(1, Some(1), 42), core(2, Some(1), 41)];
+        let edges = Vec::new();
+        let targets = highest_applied(&Seen {
+            cores,
+            edges,
+            placed: None,
+        });
+        let problem = lagging(&core(2, Some(1), 41), &targets).expect("it lags");
+        assert!(
+            problem.starts_with("core-2: its replicas of shards 101"),
+            "{problem}"
+        );
+        assert!(lagging(&core(2, None, 42), &targets).is_some());
+        assert_eq!(lagging(&core(2, Some(1), 42), &targets), None);
+    }
+}

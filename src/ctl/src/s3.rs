@@ -1,0 +1,56 @@
+//! S3 on the command line: distinguishes an object URL from a local directory, and reports the errors of a store.
+
+use std::path::Path;
+
+use throng_backup::{Error, ErrorKind};
+use throng_output::failure::{Exit, Failure};
+
+/// The error of a store as the failure of a command.
+pub fn failure(error: Error) -> Failure {
+    Failure {
+        what: error.what,
+        place: error.place,
+        why: error.why,
+        next: error.next,
+        exit: match error.kind {
+            ErrorKind::Usage => Exit::Usage,
+            ErrorKind::Failed => Exit::CouldNotRun,
+        },
+    }
+}
+
+/// Refuses a folder whose name looks like a URL, with the advice `next`: a backup would silently end up on this machine.
+pub fn refuse_url(folder: &Path, next: &str) -> Result<(), Failure> {
+    let text = folder.to_string_lossy();
+    if !looks_like_url(&text) {
+        return Ok(());
+    }
+    Err(Failure::usage(
+        "this looks like a URL that cannot be used here",
+        text,
+        format!("{next}; for a local directory of this name, put ./ before it"),
+    ))
+}
+
+/// One slash is enough, because tools that normalize paths merge the two.
+fn looks_like_url(text: &str) -> bool {
+    text.trim_start().split_once(':').is_some_and(|(scheme, rest)| {
+        let is_scheme = scheme.starts_with(|c: char| c.is_ascii_alphabetic())
+            && scheme
+                .chars()
+                .all(|c| c.is_ascii_alphanumeric() || "+-.".contains(c));
+        scheme.eq_ignore_ascii_case("s3") || (is_scheme && rest.starts_with('/'))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_colon_alone_makes_no_url() {
+        for folder in ["copy", "copy-12:00/a", "./gs://b/k", "/mnt/s3:/b", "12:/a"] {
+            assert_eq!(refuse_url(Path::new(folder), ""), Ok(()));
+        }
+    }
+}

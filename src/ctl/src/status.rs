@@ -1,0 +1,350 @@
+//! `throng ctl status`: cluster health and suggested fixes.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use serde::Serialize;
+use throng_admin::Admin;
+use throng_admin::about::About;
+use throng_admin::health::Health;
+use throng_admin::probe::look;
+use throng_admin::shard_change::factor;
+use throng_admin::verdict::{Core, Edge, Outage, Seen};
+use throng_output::failure::{Exit, Failure};
+use throng_output::tell;
+use throng_protocol::cluster::{ClusterIdentity, ShardsReport};
+use throng_protocol::ids::NodeId;
+use throng_protocol::placement::Placement;
+
+use super::shards::show;
+use crate::roles::{self, RoleFields};
+
+/// The arguments of `throng ctl status`.
+#[derive(Debug, Clone, clap::Args)]
+pub struct StatusArgs {
+    /// Directory that contains cluster.json
+    #[arg(long, value_name = "DIR")]
+    cluster: PathBuf,
+    /// Also list every replica: leader, term, last log index, applied index and any failure
+    #[arg(long)]
+    shards: bool,
+    /// Print the result as one JSON object
+    #[arg(long)]
+    json: bool,
+}
+
+#[derive(Debug, Serialize)]
+struct ShardLine {
+    node: u64,
+    shard: u32,
+    leader: Option<u64>,
+    term: u64,
+    last_log: u64,
+    applied: u64,
+    failed: Option<String>,
+    /// Whether it only waits.
+    #[serde(skip)]
+    waits: bool,
+}
+
+#[derive(Debug, Serialize)]
+struct NodeLine {
+    id: String,
+    address: String,
+    /// None where nobody knows one.
+    region: Option<String>,
+    /// What it runs and speaks with other nodes; none where nobody knows, or it does not say it.
+    version: Option<String>,
+    wire: Option<u16>,
+    answers: bool,
+    /// Cause and remedy, if it has the data of another cluster or incarnation.
+    wrong_data: Option<String>,
+    leads: usize,
+    /// Absent if no node reports a map.
+    #[serde(flatten)]
+    role: Option<RoleFields>,
+}
+
+#[derive(Debug, Serialize)]
+struct EdgeLine {
+    id: String,
+    address: String,
+    /// None where nobody knows one.
+    region: Option<String>,
+    version: Option<String>,
+    wire: Option<u16>,
+    /// None where nobody knows: `cluster.json` does not say where to ask.
+    ready: Option<bool>,
+    missing: Option<String>,
+    clients: Option<u64>,
+}
+
+#[derive(Debug, Serialize)]
+struct Status {
+    unreachable: Vec<String>,
+    shards: Vec<ShardLine>,
+    /// None where nobody who could be asked knows.
+    serves: Option<bool>,
+    verdict: String,
+    problems: Vec<String>,
+    /// The shards without a leader, including those of which no replica is reachable.
+    unavailable_shards: Vec<u32>,
+    /// The same by plane and pool, once the cluster has a replication factor.
+    outages: Vec<serde_json::Value>,
+    /// Placements that defeat the isolation of planes or pools.
+    warnings: Vec<String>,
+    /// How many more core nodes may fail, whichever they are.
+    tolerated_failures: usize,
+    /// What all nodes can do, as the core nodes know it.
+    level: Option<u16>,
+    /// None if no reachable node reports them.
+    cluster_id: Option<String>,
+    incarnation: Option<u32>,
+    nodes: Vec<NodeLine>,
+    edges: Vec<EdgeLine>,
+    /// Core nodes of `cluster.json` that were removed from the cluster or left out of a recovery.
+    not_members: Vec<String>,
+}
+
+/// Shows it.
+pub async fn run(args: StatusArgs) -> Result<Exit, Failure> {
+    let admin = Admin::open(&args.cluster).await?;
+    let (mut seen, declared) = tokio::join!(look(admin.file(), &admin), admin.declared());
+    // A node that has left the cluster is expected to be down, and counts for no quorum.
+    let runs = |core: &Core| core.status.is_some() || core.untrusted.is_some() || core.stranger.is_some();
+    seen.cores.retain(|core| !admin.is_former(core.id) || runs(core));
+    let mut status = status(&seen, declared.as_ref(), admin.identity());
+    let former = admin.file().cores().filter(|(id, _)| admin.is_former(*id));
+    status.not_members = former.map(|(_, node)| node.id.clone()).collect();
+    if args.json {
+        tell::say(serde_json::to_string(&status).unwrap_or_default());
+    } else {
+        tell::say(text(
+            &seen,
+            &declared.unwrap_or_default().placement,
+            &status,
+            args.shards,
+        ));
+    }
+    // Edges come and go: what the code tells is whether the core is whole.
+    let whole = status.unreachable.is_empty()
+        && status.unavailable_shards.is_empty()
+        && seen
+            .settled()
+            .replicas()
+            .all(|(_, replica)| replica.leader.is_some() && replica.failed.is_none());
+    Ok(if whole { Exit::Holds } else { Exit::Broken })
+}
+
+fn status(seen: &Seen, declared: Option<&ShardsReport>, identity: Option<ClusterIdentity>) -> Status {
+    let verdict = seen.verdict();
+    let outages = seen.outages();
+    let silent = seen.cores.iter().filter(|core| core.status.is_none());
+    let shards = seen.cores.iter().flat_map(|core| {
+        let shards = core.status.iter().flat_map(|status| &status.shards);
+        shards.map(|shard| ShardLine {
+            node: core.id,
+            shard: shard.shard.0,
+            leader: shard.leader.map(|leader| leader.0),
+            term: shard.term,
+            last_log: shard.last_log,
+            applied: shard.applied,
+            failed: shard.failed.clone(),
+            waits: shard.waits().is_some(),
+        })
+    });
+    Status {
+        unreachable: silent
+            .map(|core| format!("{} ({})", core.name, core.address))
+            .collect(),
+        shards: shards.collect(),
+        serves: verdict.serves,
+        verdict: verdict.text,
+        problems: outages
+            .iter()
+            .map(ToString::to_string)
+            .chain(verdict.problems)
+            .collect(),
+        unavailable_shards: seen.unavailable().iter().map(|shard| shard.0).collect(),
+        outages: outages.iter().map(Outage::json).collect(),
+        warnings: declared.map(roles::warnings).unwrap_or_default(),
+        tolerated_failures: seen.tolerated_failures(),
+        level: seen.cores.iter().filter_map(|core| core.about.level).max(),
+        cluster_id: identity.map(|identity| identity.id().to_string()),
+        incarnation: identity.map(ClusterIdentity::incarnation),
+        nodes: seen.cores.iter().map(|core| node_line(core, declared)).collect(),
+        edges: seen.edges.iter().map(edge_line).collect(),
+        not_members: Vec::new(),
+    }
+}
+
+fn node_line(core: &Core, declared: Option<&ShardsReport>) -> NodeLine {
+    NodeLine {
+        id: core.name.clone(),
+        address: core.address.clone(),
+        region: core.about.region.clone(),
+        version: core.about.version.clone(),
+        wire: core.about.wire,
+        answers: core.status.is_some(),
+        wrong_data: core.stranger.clone(),
+        leads: core.leads(),
+        role: declared.map(|report| RoleFields::of(&report.placement, NodeId(core.id))),
+    }
+}
+
+fn edge_line(edge: &Edge) -> EdgeLine {
+    let (ready, missing, clients) = match &edge.health {
+        Health::Unasked => (None, None, None),
+        Health::Silent => (Some(false), Some("it does not answer".to_owned()), None),
+        Health::Told { missing, clients, .. } => (Some(missing.is_none()), missing.clone(), *clients),
+    };
+    EdgeLine {
+        id: edge.name.clone(),
+        address: edge.address.clone(),
+        region: edge.about.region.clone(),
+        version: edge.about.version.clone(),
+        wire: edge.about.wire,
+        ready,
+        missing,
+        clients,
+    }
+}
+
+/// The verdict, what to do, and a line for each process.
+fn text(seen: &Seen, placement: &Placement, status: &Status, shards: bool) -> String {
+    let mut lines = vec![status.verdict.clone()];
+    lines.extend(status.problems.iter().map(|problem| format!("  {problem}")));
+    lines.extend(
+        status
+            .warnings
+            .iter()
+            .map(|warning| format!("  warning: {warning}")),
+    );
+    if !status.not_members.is_empty() {
+        lines.push(format!(
+            "  not in the cluster: {}. To bring a node back, start it on an empty data directory and run `throng ctl node add`; to \
+             forget it, run `throng ctl node refresh`",
+            status.not_members.join(", ")
+        ));
+    }
+    lines.push(String::new());
+    let row = |name: &str, address: &str, about: &About, says: String| {
+        let region = about.region.as_ref();
+        let region = region.map_or_else(String::new, |region| format!(", in {region:?}"));
+        format!("{name:<8} {address:<22} {says}{region}")
+    };
+    for core in &seen.cores {
+        let state = format!("{core}{}", roles::suffix(placement, NodeId(core.id)));
+        lines.push(row(&core.name, &core.address, &core.about, state));
+    }
+    for edge in &seen.edges {
+        lines.push(row(&edge.name, &edge.address, &edge.about, edge.to_string()));
+    }
+    if let Some(placed) = &seen.placed {
+        lines.push(format!(
+            "{}; further node failures tolerated: {}",
+            factor(placed),
+            status.tolerated_failures
+        ));
+        lines.extend(
+            show::plan(placed)
+                .iter()
+                .map(|step| format!("in progress: {step}")),
+        );
+    }
+    let identity = status.cluster_id.as_ref().zip(status.incarnation);
+    lines.extend(identity.map(|(id, incarnation)| format!("cluster {id}, incarnation {incarnation}")));
+    lines.extend(releases(seen, status.level));
+    if shards {
+        lines.push(String::new());
+        lines.extend(status.shards.iter().map(shard_line));
+    }
+    lines.join("\n")
+}
+
+/// The release of the nodes, if any of them reports one.
+fn releases(seen: &Seen, level: Option<u16>) -> Option<String> {
+    let cores = seen.cores.iter().map(|core| &core.about);
+    let all = cores.chain(seen.edges.iter().map(|edge| &edge.about));
+    let is_complete = all.clone().all(|about| about.heard);
+    let heard = all.filter(|about| about.heard);
+    let runs: BTreeSet<_> = heard.map(|about| (about.version.as_ref(), about.wire)).collect();
+    let (version, wire) = runs
+        .iter()
+        .find_map(|(version, wire)| Some(((*version)?, (*wire)?)))?;
+    // The first release says nothing of itself.
+    if runs.len() > 1 {
+        return Some("the nodes may run different releases: see `throng ctl upgrade`".to_owned());
+    }
+    let level = level.map_or_else(String::new, |level| format!(", at level {level}"));
+    let release = format!("throng {version} (wire {wire}){level}");
+    Some(match is_complete {
+        true => format!("all run {release}"),
+        false => format!("all nodes whose metrics are reachable run {release}"),
+    })
+}
+
+fn shard_line(line: &ShardLine) -> String {
+    let leader = line
+        .leader
+        .map_or_else(|| "none".to_owned(), |leader| leader.to_string());
+    let failed = match (&line.failed, line.waits) {
+        (None, _) => String::new(),
+        (Some(why), true) => format!(" {why}"),
+        (Some(why), false) => format!(" STOPPED: {why}"),
+    };
+    format!(
+        "core-{} shard {:<4} leader {leader:<5} term {:<5} log {:<9} applied {}{failed}",
+        line.node, line.shard, line.term, line.last_log, line.applied
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_release_is_attributed_to_all_nodes_only_if_each_reports_it() {
+        let known = About {
+            heard: true,
+            version: Some("0.1.0".to_owned()),
+            wire: Some(11),
+            ..About::default()
+        };
+        let with_core = |about| {
+            let core = Core {
+                id: 1,
+                name: "core-1".to_owned(),
+                address: String::new(),
+                status: None,
+                untrusted: None,
+                stranger: None,
+                about,
+                too_far: None,
+            };
+            let edge = Edge {
+                name: "edge-1".to_owned(),
+                address: String::new(),
+                health: Health::Unasked,
+                about: known.clone(),
+            };
+            releases(
+                &Seen {
+                    cores: vec![core],
+                    edges: vec![edge],
+                    placed: None,
+                },
+                Some(3),
+            )
+            .expect("a line")
+        };
+        assert_eq!(
+            with_core(known.clone()),
+            "all run throng 0.1.0 (wire 11), at level 3"
+        );
+        assert_eq!(
+            with_core(About::default()),
+            "all nodes whose metrics are reachable run throng 0.1.0 (wire 11), at level 3"
+        );
+    }
+}

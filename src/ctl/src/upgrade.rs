@@ -1,0 +1,299 @@
+//! `throng ctl upgrade`: reports each node's release and anything that blocks raising the cluster version (`level`).
+
+mod finish;
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+use serde::Serialize;
+use throng_admin::Admin;
+use throng_admin::cluster_file::ClusterFile;
+use throng_output::failure::{Exit, Failure};
+use throng_output::tell;
+use throng_protocol::cluster::{ClusterVersions, FIRST_VERSION, HoldsBack, KnownNode, PeerId};
+use throng_protocol::ids::EdgeId;
+
+/// The arguments of `throng ctl upgrade`.
+#[derive(Debug, Clone, Args)]
+#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
+pub struct UpgradeArgs {
+    /// Directory that contains cluster.json
+    #[arg(long, required = true, value_name = "DIR")]
+    cluster: Option<PathBuf>,
+    /// Print the result as one JSON object
+    #[arg(long)]
+    json: bool,
+    #[command(subcommand)]
+    command: Option<UpgradeCommand>,
+}
+
+/// The subcommands of `throng ctl upgrade`.
+#[derive(Debug, Clone, Subcommand)]
+enum UpgradeCommand {
+    /// Raise the cluster version (level). Irreversible: older releases can no longer join or open the data
+    Finish(finish::FinishArgs),
+}
+
+/// Shows what all nodes run, or finishes an upgrade.
+pub async fn run(args: UpgradeArgs) -> Result<Exit, Failure> {
+    let dir = match (args.command, args.cluster) {
+        (Some(UpgradeCommand::Finish(args)), _) => return finish::run(args).await,
+        // The command line asks for it.
+        (None, dir) => dir.unwrap_or_default(),
+    };
+    let admin = Admin::open(&dir).await?;
+    let seen = with_edges_of(admin.file(), admin.versions().await?, &[]);
+    Ok(show(&seen, args.json))
+}
+
+/// Says what there is. The exit code tells whether something keeps the level from rising.
+fn show(seen: &ClusterVersions, json: bool) -> Exit {
+    match json {
+        true => tell::say(serde_json::to_string(&Report::of(seen)).unwrap_or_default()),
+        false => tell::say(text(seen)),
+    }
+    match is_finished(seen) || seen.holding_back().next().is_none() {
+        true => Exit::Holds,
+        false => Exit::Broken,
+    }
+}
+
+/// Whether the level is as high as it gets with this release.
+fn is_finished(seen: &ClusterVersions) -> bool {
+    seen.level >= seen.newest
+}
+
+/// Adds the edges of `cluster.json` that no core node has seen since it started. Not while a core node of the first release runs: it
+/// reports no edges, and they may be connected to it.
+fn with_edges_of(file: &ClusterFile, mut seen: ClusterVersions, without: &[EdgeId]) -> ClusterVersions {
+    let is_first_release =
+        |node: &KnownNode| matches!(node.peer, PeerId::Core(_)) && node.wire == Some(FIRST_VERSION);
+    if seen.nodes.iter().any(is_first_release) {
+        return seen;
+    }
+    let edges = file
+        .nodes
+        .iter()
+        .filter_map(|node| node.id.strip_prefix("edge-")?.parse().ok());
+    for edge in edges.map(EdgeId) {
+        let peer = PeerId::Edge(edge);
+        if seen.nodes.iter().all(|node| node.peer != peer) {
+            seen.nodes.push(KnownNode {
+                peer,
+                build: None,
+                wire: None,
+                format: None,
+                level: None,
+                holds_back: (!without.contains(&edge)).then_some(HoldsBack::Away),
+            });
+        }
+    }
+    seen
+}
+
+fn name(peer: PeerId) -> String {
+    match peer {
+        PeerId::Core(node) => format!("core-{node}"),
+        PeerId::Edge(edge) => format!("edge-{edge}"),
+        PeerId::Admin => "an operator's tool".to_owned(),
+    }
+}
+
+fn text(seen: &ClusterVersions) -> String {
+    let mut lines: Vec<String> = seen.nodes.iter().map(line).collect();
+    lines.push(verdict(seen));
+    if !is_finished(seen) {
+        lines.extend(
+            seen.holding_back()
+                .map(|(peer, why)| format!("  {}", remedy(peer, why))),
+        );
+    }
+    lines.join("\n")
+}
+
+/// How far the upgrade is, and what to do next.
+fn verdict(seen: &ClusterVersions) -> String {
+    let ClusterVersions { level, newest, .. } = seen;
+    // Where the last attempt was interrupted, some folders are ahead.
+    let is_begun = seen.nodes.iter().any(|node| node.format > Some(*level));
+    let back = match is_begun {
+        true => "Finishing has begun: older releases already reject some data directories",
+        false => "Until then, you can roll back by starting the older release",
+    };
+    match (is_finished(seen), seen.holding_back().next()) {
+        (true, _) => {
+            format!(
+                "The cluster is at level {level}, the highest that its release supports: nothing is left to do."
+            )
+        }
+        (false, None) => {
+            format!(
+                "The cluster is at level {level} and can rise to {newest}: `throng ctl upgrade finish`. {back}."
+            )
+        }
+        (false, Some(_)) => {
+            format!("The cluster is at level {level} and cannot rise to {newest} yet. {back}. Blocked by:")
+        }
+    }
+}
+
+fn line(node: &KnownNode) -> String {
+    let KnownNode {
+        build,
+        wire,
+        format,
+        level,
+        holds_back,
+        ..
+    } = node;
+    let is_away = *holds_back == Some(HoldsBack::Away) || wire.is_none();
+    let runs = match (build, wire) {
+        (Some(build), _) => format!("runs {build}"),
+        (None, Some(_)) => "runs an older release".to_owned(),
+        (None, None) => String::new(),
+    };
+    let known = [
+        is_away.then(|| "is offline".to_owned()),
+        Some(runs).filter(|runs| !runs.is_empty()),
+        wire.map(|wire| format!("wire {wire}")),
+        format.map(|format| format!("data format {format}")),
+        level.map(|level| format!("level {level}")),
+    ];
+    let known: Vec<String> = known.into_iter().flatten().collect();
+    format!("{:<8} {}", name(node.peer), known.join(", "))
+}
+
+/// The suggested fix for a node that blocks raising the level.
+fn remedy(peer: PeerId, why: HoldsBack) -> String {
+    let name = name(peer);
+    match (why, peer) {
+        (HoldsBack::Older, _) => {
+            format!("{name} runs an older release: stop it and start it with the newer one")
+        }
+        (HoldsBack::Away, PeerId::Edge(edge)) => format!(
+            "{name} is offline: start it; if it is permanently gone, pass `--without-edge {edge}` to `throng ctl upgrade finish`"
+        ),
+        (HoldsBack::Away, _) => format!(
+            "{name} does not answer: start it, or fix the network to it; if it is permanently gone, pass `--without-core {}` to `throng \
+             ctl upgrade finish`",
+            name.trim_start_matches("core-")
+        ),
+    }
+}
+
+#[derive(Debug, Serialize)]
+struct Report {
+    level: u16,
+    /// The highest level that the release knows.
+    newest: u16,
+    finished: bool,
+    nodes: Vec<NodeReport>,
+    /// What keeps the level from rising, each with what to do.
+    held_back: Vec<String>,
+}
+
+#[derive(Debug, Serialize)]
+struct NodeReport {
+    id: String,
+    /// None for a release that does not say it, and where nobody knows.
+    version: Option<String>,
+    wire: Option<u16>,
+    format: Option<u16>,
+    level: Option<u16>,
+    /// `older` or `away`.
+    holds_back: Option<&'static str>,
+}
+
+impl Report {
+    fn of(seen: &ClusterVersions) -> Self {
+        let finished = is_finished(seen);
+        let node = |node: &KnownNode| NodeReport {
+            id: name(node.peer),
+            version: node.build.clone(),
+            wire: node.wire,
+            format: node.format,
+            level: node.level,
+            holds_back: node.holds_back.map(|why| match why {
+                HoldsBack::Older => "older",
+                HoldsBack::Away => "away",
+            }),
+        };
+        let held_back = seen.holding_back().filter(|_| !finished);
+        Self {
+            level: seen.level,
+            newest: seen.newest,
+            finished,
+            nodes: seen.nodes.iter().map(node).collect(),
+            held_back: held_back.map(|(peer, why)| remedy(peer, why)).collect(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use throng_protocol::ids::NodeId;
+
+    use super::*;
+
+    fn node(peer: PeerId, wire: Option<u16>, holds_back: Option<HoldsBack>) -> KnownNode {
+        let is_core = matches!(peer, PeerId::Core(_)) && wire == Some(9);
+        KnownNode {
+            peer,
+            build: (wire == Some(9)).then(|| "0.2.0".to_owned()),
+            wire,
+            format: is_core.then_some(1),
+            level: is_core.then_some(1),
+            holds_back,
+        }
+    }
+
+    fn seen(level: u16, nodes: Vec<KnownNode>) -> ClusterVersions {
+        ClusterVersions {
+            level,
+            newest: 2,
+            nodes,
+        }
+    }
+
+    #[test]
+    fn what_holds_the_level_back_is_named_with_what_to_do() {
+        let core = |id| PeerId::Core(NodeId(id));
+        let edge = |id| PeerId::Edge(EdgeId(id));
+        let nodes = vec![
+            node(core(1), Some(9), None),
+            node(core(2), Some(1), Some(HoldsBack::Older)),
+            node(core(3), None, Some(HoldsBack::Away)),
+            node(edge(1), Some(9), None),
+            node(edge(2), Some(9), Some(HoldsBack::Away)),
+        ];
+        assert_eq!(
+            text(&seen(1, nodes)).lines().collect::<Vec<_>>(),
+            [
+                "core-1   runs 0.2.0, wire 9, data format 1, level 1",
+                "core-2   runs an older release, wire 1",
+                "core-3   is offline",
+                "edge-1   runs 0.2.0, wire 9",
+                "edge-2   is offline, runs 0.2.0, wire 9",
+                "The cluster is at level 1 and cannot rise to 2 yet. Until then, you can roll back by starting the older release. Blocked by:",
+                "  core-2 runs an older release: stop it and start it with the newer one",
+                "  core-3 does not answer: start it, or fix the network to it; if it is permanently gone, pass `--without-core 3` to \
+                 `throng ctl upgrade finish`",
+                "  edge-2 is offline: start it; if it is permanently gone, pass `--without-edge 2` to `throng ctl upgrade finish`",
+            ]
+        );
+        let ready = text(&seen(1, vec![node(core(1), Some(9), None)]));
+        assert!(
+            ready.contains("can rise to 2: `throng ctl upgrade finish`"),
+            "{ready}"
+        );
+        let mut interrupted = seen(1, vec![node(core(1), Some(9), None)]);
+        interrupted.nodes[0].format = Some(2);
+        let interrupted = text(&interrupted);
+        assert!(
+            interrupted.ends_with("older releases already reject some data directories."),
+            "{interrupted}"
+        );
+        let finished = text(&seen(2, vec![node(core(3), None, Some(HoldsBack::Away))]));
+        assert!(finished.ends_with("nothing is left to do."), "{finished}");
+    }
+}

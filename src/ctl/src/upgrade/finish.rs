@@ -1,0 +1,241 @@
+//! `throng ctl upgrade finish`: offers a backup, then raises the cluster version.
+
+use std::io::{self, BufRead as _, IsTerminal as _};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+use throng_admin::Admin;
+use throng_output::failure::{Exit, Failure};
+use throng_output::tell;
+use throng_protocol::cluster::{ClusterVersions, PeerId};
+use throng_protocol::ids::{EdgeId, NodeId};
+use tokio::time::{Instant, sleep};
+
+use super::{is_finished, name, show, with_edges_of};
+use crate::backup;
+use crate::leaders::core_node;
+
+/// How long all shards may take to take the level over: an election of each, and more.
+const TAKE_OVER: Duration = Duration::from_secs(10);
+
+/// Between two questions whether they have: a fraction of an election.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// The arguments of `throng ctl upgrade finish`.
+#[derive(Debug, Clone, Args)]
+pub struct FinishArgs {
+    /// Directory that contains cluster.json
+    #[arg(long, value_name = "DIR")]
+    cluster: PathBuf,
+    /// First back up the cluster to this new directory; afterwards, only that backup allows a rollback
+    #[arg(long, value_name = "DIR", conflicts_with = "without_backup")]
+    backup: Option<PathBuf>,
+    /// Skip the backup
+    #[arg(long)]
+    without_backup: bool,
+    /// Ignore an edge that is permanently gone, as `2` or `edge-2`; may be repeated
+    #[arg(long, value_name = "ID", value_parser = edge)]
+    without_edge: Vec<u64>,
+    /// Give up on a dead core node, as `3` or `core-3`, so that it can be replaced afterwards; may be repeated
+    #[arg(long, value_name = "ID", value_parser = core_node)]
+    without_core: Vec<u64>,
+    /// Print the result as one JSON object
+    #[arg(long)]
+    json: bool,
+}
+
+fn edge(text: &str) -> Result<u64, String> {
+    let id = text.strip_prefix("edge-").unwrap_or(text);
+    id.parse()
+        .map_err(|_| "expected an edge id, such as 2 or edge-2".to_owned())
+}
+
+/// Raises the level, unless a node keeps it from rising.
+pub async fn run(args: FinishArgs) -> Result<Exit, Failure> {
+    let admin = Admin::open(&args.cluster).await?;
+    let without: Vec<EdgeId> = args.without_edge.iter().copied().map(EdgeId).collect();
+    let cores: Vec<NodeId> = args.without_core.iter().copied().map(NodeId).collect();
+    let mut seen = with_edges_of(admin.file(), admin.versions_without(&without).await?, &without);
+    check_ids(&admin, &seen, &without, &cores)?;
+    seen.give_up(&cores);
+    if is_finished(&seen) || seen.holding_back().next().is_some() {
+        if let Some(dir) = &args.backup {
+            tell::note(no_backup(dir, &seen));
+        }
+        let exit = show(&seen, args.json);
+        match args.json {
+            true => tell::note("nothing was changed"),
+            false => tell::say("nothing was changed"),
+        }
+        return Ok(exit);
+    }
+    if let Some(folder) = folder_for_copy(&args)? {
+        let node = seen.nodes.iter().find_map(|node| match node.peer {
+            PeerId::Core(id) if node.wire.is_some() => Some(id),
+            _ => None,
+        });
+        let copied = backup::copy(
+            &admin,
+            backup::Scope {
+                node,
+                allow_missing: false,
+            },
+            &folder,
+        )
+        .await;
+        tell::note(copied.map_err(or_copied_before)?);
+    }
+    let seen = admin.finish_upgrade(without, cores).await?;
+    admin.remember(&args.cluster, |_| ());
+    let seen = match is_finished(&seen) {
+        true => until_taken_over(&admin, seen).await,
+        false => seen,
+    };
+    Ok(show(&seen, args.json))
+}
+
+/// Refuses to give up on a node that the cluster never had.
+fn check_ids(
+    admin: &Admin,
+    seen: &ClusterVersions,
+    edges: &[EdgeId],
+    cores: &[NodeId],
+) -> Result<(), Failure> {
+    let is_unknown = |peer: &PeerId| {
+        let is_listed = admin.file().nodes.iter().any(|node| node.id == name(*peer));
+        !is_listed && seen.nodes.iter().all(|node| node.peer != *peer)
+    };
+    let cores = cores.iter().copied().filter(|node| admin.never_had(*node));
+    let mut peers = edges
+        .iter()
+        .copied()
+        .map(PeerId::Edge)
+        .chain(cores.map(PeerId::Core));
+    match peers.find(is_unknown) {
+        None => Ok(()),
+        Some(peer) => Err(Failure::usage(
+            format!("neither the cluster nor cluster.json knows {}", name(peer)),
+            "the command line",
+            "correct the id or omit the flag; `throng ctl upgrade` lists the nodes",
+        )),
+    }
+}
+
+/// The note for `--backup` on a cluster whose upgrade is finished or blocked.
+fn no_backup(dir: &Path, seen: &ClusterVersions) -> String {
+    let state = if is_finished(seen) {
+        "already finished"
+    } else {
+        "blocked"
+    };
+    format!(
+        "no backup was written to {}, because the upgrade is {state}; `throng ctl backup` takes one at any time",
+        dir.display()
+    )
+}
+
+/// A folder that takes no copy may have that of an attempt which was interrupted after it.
+fn or_copied_before(failure: Failure) -> Failure {
+    let next = match failure.exit {
+        Exit::Usage => {
+            "choose a new directory, or pass `--without-backup` if an interrupted attempt already wrote this backup"
+                .to_owned()
+        }
+        _ => failure.next,
+    };
+    Failure { next, ..failure }
+}
+
+/// Where a copy is to go, if one is wanted. On a terminal that is asked for if the command line does not say it.
+fn folder_for_copy(args: &FinishArgs) -> Result<Option<PathBuf>, Failure> {
+    if args.backup.is_some() || args.without_backup {
+        return Ok(args.backup.clone());
+    }
+    if !io::stdin().is_terminal() {
+        return Err(Failure::usage(
+            "after this step, a rollback to the older release requires a backup",
+            "the command line",
+            "pass `--backup DIR` to take one first, or `--without-backup`",
+        ));
+    }
+    tell::note(
+        "After this step, a rollback to the older release requires a backup.\nEnter a new directory for the backup, or an empty line to \
+         skip it:",
+    );
+    let mut folder = String::new();
+    let read = io::stdin().lock().read_line(&mut folder);
+    match read {
+        Ok(1..) => Ok(Some(folder.trim())
+            .filter(|folder| !folder.is_empty())
+            .map(PathBuf::from)),
+        _ => Err(Failure::usage(
+            "no input was given; nothing was changed",
+            "stdin",
+            "pass `--backup DIR` or `--without-backup`",
+        )),
+    }
+}
+
+/// Waits until every replica has taken the level over, which the leaders of the shards see to, and tells what there is then.
+async fn until_taken_over(admin: &Admin, mut seen: ClusterVersions) -> ClusterVersions {
+    let deadline = Instant::now() + TAKE_OVER;
+    let is_behind = |seen: &ClusterVersions| {
+        let behind = seen
+            .nodes
+            .iter()
+            .find(|node| node.level.is_some_and(|level| level < seen.level));
+        behind.map(|node| name(node.peer))
+    };
+    while let Some(behind) = is_behind(&seen) {
+        if Instant::now() > deadline {
+            tell::note(format_args!(
+                "{behind} has not applied the new level to all its shards yet; it will once they have leaders"
+            ));
+            break;
+        }
+        sleep(PAUSE).await;
+        if let Ok(now) = admin.versions().await {
+            seen = since(&seen, now);
+        }
+    }
+    seen
+}
+
+/// What there is now. The node that says it may not have heard yet that the level has risen.
+fn since(before: &ClusterVersions, now: ClusterVersions) -> ClusterVersions {
+    ClusterVersions {
+        level: now.level.max(before.level),
+        ..now
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_level_that_has_risen_is_not_forgotten_when_a_node_does_not_know_it_yet() {
+        let at = |level| ClusterVersions {
+            level,
+            newest: 2,
+            nodes: Vec::new(),
+        };
+        assert_eq!(since(&at(2), at(1)), at(2));
+        assert_eq!(since(&at(1), at(2)), at(2));
+    }
+
+    #[test]
+    fn a_skipped_backup_is_reported_with_the_reason() {
+        for (level, state) in [(2, "already finished"), (1, "blocked")] {
+            let seen = ClusterVersions {
+                level,
+                newest: 2,
+                nodes: Vec::new(),
+            };
+            let note = no_backup(Path::new("before"), &seen);
+            let start = format!("no backup was written to before, because the upgrade is {state};");
+            assert!(note.starts_with(&start), "{note}");
+        }
+    }
+}

@@ -1,0 +1,176 @@
+//! `throng chat`: a line-based terminal client.
+
+mod commands;
+mod entering;
+mod history;
+mod input;
+mod lines;
+mod listed;
+mod names;
+mod notifications;
+mod presence;
+mod shown;
+mod skips;
+mod talk;
+mod waiting;
+mod work;
+
+use std::fmt;
+use std::io::IsTerminal;
+use std::path::PathBuf;
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use futures_util::future::LocalBoxFuture;
+use throng_admin::cluster_file::ClusterFile;
+use throng_admin::ids;
+use throng_client::{ChannelId, Client, ConnectError, DeviceId, GroupId};
+use throng_output::failure::{Exit, Failure};
+use throng_output::signals::Signals;
+use throng_output::tell;
+
+use crate::sdk::Sdk;
+use entering::{Target, enter};
+use talk::Talk;
+use waiting::Waiting;
+
+/// How long a line is retried before chat says that it was not sent.
+const PATIENCE: Duration = Duration::from_secs(120);
+
+/// The content type of the signal that somebody writes a message.
+const TYPING: &str = "typing";
+
+/// The arguments of `throng chat`.
+#[derive(Debug, Clone, clap::Args)]
+pub struct ChatArgs {
+    /// Directory that contains cluster.json
+    #[arg(long, value_name = "DIR")]
+    cluster: PathBuf,
+    /// User name to sign in as
+    #[arg(long)]
+    user: String,
+    /// Group to join; created if missing
+    #[arg(long, required_unless_present = "with")]
+    group: Option<String>,
+    /// Open the direct chat with this user instead of a group
+    #[arg(long, value_name = "USER", conflicts_with_all = ["group", "channel"])]
+    with: Option<String>,
+    /// Channel to open; created if missing. Default: the group's default channel
+    #[arg(long)]
+    channel: Option<String>,
+    /// Use this token instead of signing one with the app secret
+    #[arg(long)]
+    token: Option<String>,
+    /// Print every message of a busy channel. Default: skip some in a terminal
+    #[arg(long)]
+    no_skip: bool,
+}
+
+/// Where one talks.
+#[derive(Debug, Clone)]
+struct Room {
+    group: GroupId,
+    channel: ChannelId,
+}
+
+/// Chats until the input ends or a signal comes.
+pub fn run(args: ChatArgs) -> LocalBoxFuture<'static, Result<Exit, Failure>> {
+    Box::pin(run_chat(args))
+}
+
+async fn run_chat(args: ChatArgs) -> Result<Exit, Failure> {
+    let mut signals = Signals::listen(false)?;
+    let user = ids::user(&args.user)?;
+    let target = match &args.with {
+        Some(peer) => Target::Direct(ids::user(peer)?),
+        None => Target::Group(
+            ids::group(args.group.as_deref().unwrap_or_default())?,
+            args.channel.as_deref().map(ids::channel).transpose()?,
+        ),
+    };
+    let file = ClusterFile::read(&args.cluster)?;
+    let sdk = Sdk::new(&args.cluster, &file, PATIENCE)?;
+    let client = sdk.start(user.as_str(), args.token.as_deref(), &device_name())?;
+    let mut waiting = Waiting::new(&client, &file.edges);
+    let allow_skip = is_interactive() && !args.no_skip;
+    let arrived = async {
+        // What is asked for goes out as soon as there is a session; if there never is one, the reason for that is told.
+        let entered = async { Ok::<_, Failure>(enter(&client, target, allow_skip).await) };
+        let ((), entered) = tokio::try_join!(open(&client, &sdk, &file.edges), entered)?;
+        Talk::begin(&client, entered?).await
+    };
+    let talk = tokio::select! {
+        talk = waiting.during(arrived) => talk,
+        () = signals.next() => return Ok(Exit::Holds),
+    };
+    let outcome = match talk {
+        Ok(talk) => {
+            if talk.user() != &user {
+                note(format_args!(
+                    "signed in as {}, the user in the token",
+                    names::piece(talk.user().as_str())
+                ));
+            }
+            talk.go_on(&mut waiting, &mut signals).await
+        }
+        Err(failure) => Err(failure),
+    };
+    client.close().await;
+    outcome.map(|()| Exit::Holds)
+}
+
+/// `chat-HOST`, which distinguishes a user's terminals in the logs. Chat receives no pushes, so it registers no device.
+fn device_name() -> String {
+    let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    let name = format!("chat-{}", host.trim());
+    match !host.is_empty() && DeviceId::new(&name).is_ok() {
+        true => name,
+        false => "chat".to_owned(),
+    }
+}
+
+/// Waits until an edge has let the client in.
+async fn open(client: &Client, sdk: &Sdk, edges: &[String]) -> Result<(), Failure> {
+    match tokio::time::timeout(PATIENCE, client.opened()).await {
+        Ok(opened) => opened.map_err(|reason| sdk.refused(&ConnectError::Closed(reason))),
+        Err(_) => Err(sdk.refused(&ConnectError::Unreachable {
+            edges: edges.join(", "),
+            seconds: PATIENCE.as_secs(),
+            last: match &*client.trouble().borrow() {
+                Some(trouble) => trouble.why.to_string(),
+                None => "nothing".to_owned(),
+            },
+        })),
+    }
+}
+
+/// Whether a person is reading. Only then may messages be skipped: a pipe or a script gets all of them.
+fn is_interactive() -> bool {
+    std::io::stdin().is_terminal() && std::io::stdout().is_terminal()
+}
+
+/// Whether a stream shows what is written in another way than the rest: a terminal does that can, and nobody asked for plain
+/// text.
+fn is_styled(stream: &impl IsTerminal) -> bool {
+    let plain = std::env::var_os("NO_COLOR").is_some_and(|set| !set.is_empty());
+    let dumb = std::env::var_os("TERM").is_none_or(|term| term == "dumb");
+    stream.is_terminal() && !plain && !dumb
+}
+
+/// A line of chat itself. No text of others can be written in its way, also where a terminal breaks a long line.
+fn note(line: impl fmt::Display) {
+    static STYLED: LazyLock<bool> = LazyLock::new(|| is_styled(&std::io::stderr()));
+    match *STYLED {
+        true => tell::note(format_args!("\x1b[2m{line}\x1b[0m")),
+        false => tell::note(line),
+    }
+}
+
+/// An entry or its like, after its number.
+fn say(number: impl fmt::Display, line: impl fmt::Display) {
+    static STYLED: LazyLock<bool> = LazyLock::new(|| is_styled(&std::io::stdout()));
+    match *STYLED {
+        true => tell::say(format_args!("\x1b[1m{number:>6}\x1b[0m  {line}")),
+        false => tell::say(format_args!("{number:>6}  {line}")),
+    }
+}

@@ -1,0 +1,204 @@
+//! Opens a channel optimistically: the subscription and the first reads are sent together, because most users are already members.
+//! Joining the group and creating the channel is the fallback.
+
+use std::pin::pin;
+
+use futures_util::future::{Either, join, select};
+use throng_client::{
+    ChannelId, Channels, Client, Code, Direction, From, GroupId, RequestError, Seq, SubscribeOptions,
+    Subscription, UserId,
+};
+use throng_output::failure::Failure;
+use throng_protocol::cluster::{direct_channel, direct_users};
+use tokio::time::timeout;
+
+use super::history::{Early, PAGE, PATIENCE, late};
+use super::{Room, is_interactive};
+use crate::sdk;
+
+/// A channel whose deliveries have begun, and what was read of it meanwhile.
+#[derive(Debug)]
+pub(super) struct Entered {
+    pub(super) place: Room,
+    pub(super) live: Subscription,
+    pub(super) early: Early,
+}
+
+/// The conversation that the command line names.
+#[derive(Debug)]
+pub(super) enum Target {
+    Group(GroupId, Option<ChannelId>),
+    Direct(UserId),
+}
+
+/// Opens the conversation, and creates it if necessary.
+pub(super) async fn enter(client: &Client, target: Target, allow_skip: bool) -> Result<Entered, Failure> {
+    let (group, named) = match target {
+        Target::Group(group, named) => (group, named),
+        Target::Direct(peer) => {
+            let (group, channel) = client.open_direct(&peer).await.map_err(|error| {
+                let mut failure = sdk::refused("the direct chat cannot be opened", peer.as_str(), &error);
+                if matches!(error.code, Some(Code::TargetUnknown | Code::InvalidField)) {
+                    failure.next = "name another user who has signed in before".into();
+                }
+                failure
+            })?;
+            (group, Some(channel))
+        }
+    };
+    enter_group(client, &group, named, allow_skip).await
+}
+
+/// Enters a channel, or the default one of the group. What is not there is made.
+async fn enter_group(
+    client: &Client,
+    group: &GroupId,
+    named: Option<ChannelId>,
+    allow_skip: bool,
+) -> Result<Entered, Failure> {
+    let likely = match &named {
+        Some(channel) => Some(channel.clone()),
+        None => match client.channels(group, None).await {
+            Ok(channels) => Some(default_of(group, channels)?),
+            Err(error) if is_absent(&error) => None,
+            Err(error) => {
+                return Err(sdk::refused(
+                    "the channels cannot be read",
+                    group.as_str(),
+                    &error,
+                ));
+            }
+        },
+    };
+    if let Some(channel) = likely {
+        match look(client, group, &channel, allow_skip).await {
+            Err(error) if is_absent(&error) => {}
+            entered => return entered.map_err(|error| unreadable(&channel, &error)),
+        }
+    }
+    let channel = make(client, group, named).await?;
+    let entered = look(client, group, &channel, allow_skip).await;
+    entered.map_err(|error| unreadable(&channel, &error))
+}
+
+/// Whether something is not there for the user, who may become a member or make it.
+fn is_absent(error: &RequestError) -> bool {
+    matches!(
+        error.code,
+        Some(Code::NotMember | Code::GroupUnknown | Code::ChannelUnknown)
+    )
+}
+
+fn unreadable(channel: &ChannelId, error: &RequestError) -> Failure {
+    sdk::refused("the channel cannot be read", channel.as_str(), error)
+}
+
+/// Makes the user a member of the group, and the channel if one is named.
+async fn make(client: &Client, group: &GroupId, named: Option<ChannelId>) -> Result<ChannelId, Failure> {
+    sdk::found(client, group).await.map_err(|failure| {
+        if direct_users(group).is_none() {
+            return failure;
+        }
+        let what = match named.as_ref().is_some_and(|named| *named != direct_channel()) {
+            true => format!("the only channel of a direct chat is `{}`", direct_channel()),
+            false => "this user has no such direct chat".to_owned(),
+        };
+        Failure::new(
+            what,
+            group.as_str(),
+            "use --with USER instead of --group and --channel",
+        )
+    })?;
+    let Some(channel) = named else {
+        let channels = as_member(client, group, || client.channels(group, None)).await?;
+        let channels =
+            channels.map_err(|error| sdk::refused("the channels cannot be read", group.as_str(), &error))?;
+        return default_of(group, channels);
+    };
+    let made = as_member(client, group, || client.create_channel(group, &channel)).await?;
+    made.map_err(|error| sdk::refused("the channel cannot be created", channel.as_str(), &error))?;
+    Ok(channel)
+}
+
+/// Makes a request, and joins the group if that is missing. A repeated creation of a group succeeds, but does not bring back a creator
+/// who left or was kicked.
+async fn as_member<T, F: Future<Output = Result<T, RequestError>>>(
+    client: &Client,
+    group: &GroupId,
+    request: impl Fn() -> F,
+) -> Result<Result<T, RequestError>, Failure> {
+    match request().await {
+        Err(error) if error.code == Some(Code::NotMember) => {}
+        answer => return Ok(answer),
+    }
+    sdk::join(client, group).await?;
+    Ok(request().await)
+}
+
+/// The channel that the group names for who has named none.
+fn default_of(group: &GroupId, channels: Channels) -> Result<ChannelId, Failure> {
+    channels.default_channel.ok_or_else(|| {
+        let names: Vec<&str> = channels
+            .channels
+            .iter()
+            .map(|listed| listed.channel.as_str())
+            .collect();
+        let next = match names.is_empty() {
+            true => "it has no channel that this user can access: create one with --channel NAME".to_owned(),
+            false => format!("choose one with --channel: {}", names.join(", ")),
+        };
+        Failure::new("the group has no default channel", group.as_str(), next)
+    })
+}
+
+/// Subscribes to a channel, and reads its end and what the user has hidden of it meanwhile.
+async fn look(
+    client: &Client,
+    group: &GroupId,
+    channel: &ChannelId,
+    allow_skip: bool,
+) -> Result<Entered, RequestError> {
+    let options = SubscribeOptions::default()
+        .allow_skip(allow_skip)
+        .audience(is_interactive());
+    let live = client.subscribe_with(group, channel, From::Head, options);
+    let newest = client.history(group, channel, Seq(0), Direction::Before, PAGE);
+    let hidden = pin!(client.hidden(group, channel, Seq(0)));
+    // Only from when the channel could be shown without it there is a limit to the wait: the session may open late.
+    let ((live, newest), hidden) = match select(pin!(join(live, newest)), hidden).await {
+        Either::Left((shown, hidden)) => (shown, timeout(PATIENCE, hidden).await),
+        Either::Right((hidden, shown)) => (shown.await, Ok(hidden)),
+    };
+    let hidden = match hidden {
+        Ok(hidden) => hidden.map_err(|error| error.to_string()),
+        Err(_) => Err(late()),
+    };
+    let place = Room {
+        group: group.clone(),
+        channel: channel.clone(),
+    };
+    Ok(Entered {
+        place,
+        live: live?,
+        early: Early::new(newest.ok(), hidden),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_group_without_channels_gets_advice_to_create_one() {
+        let none = Channels {
+            channels: Vec::new(),
+            default_channel: None,
+            more: false,
+        };
+        let failure = default_of(&GroupId::new("town").expect("a name"), none).expect_err("no channel");
+        assert!(
+            failure.next.ends_with("create one with --channel NAME"),
+            "{failure}"
+        );
+    }
+}

@@ -1,0 +1,268 @@
+//! Loads history, at the start and for `/history`: the newest messages up to a position that are visible to the user.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
+
+use throng_client::{ChannelId, Client, Direction, Entry, Epoch, GroupId, Hidden, Page, Position, Seq};
+use throng_output::failure::Failure;
+
+use super::note;
+use super::shown::is_message;
+use crate::sdk;
+
+/// Messages shown at once: a terminal's worth.
+pub(super) const MESSAGES: usize = 20;
+
+/// Entries looked through for them: ten of the largest pages. Behind more reactions than that, or more messages that are
+/// not for the user, nobody waits for the rest.
+const ENTRIES_MAX: usize = 3_000;
+
+/// Entries asked for at once.
+pub(super) const PAGE: u32 = 100;
+
+/// How long the history waits for what is hidden in it: the rest is worth reading without.
+pub(super) const PATIENCE: Duration = Duration::from_secs(5);
+
+/// What was read of a channel before it was known where its deliveries begin. It may end before that place or after it, and be of
+/// a log that is gone.
+#[derive(Debug, Default)]
+pub(super) struct Early {
+    /// The end of the log.
+    newest: Option<Page>,
+    /// What the user has hidden, from the first entry on; or why that is not known.
+    hidden: Option<Result<Hidden, String>>,
+}
+
+impl Early {
+    pub(super) fn new(newest: Option<Page>, hidden: Result<Hidden, String>) -> Self {
+        Self {
+            newest,
+            hidden: Some(hidden),
+        }
+    }
+
+    /// The end of the log up to where deliveries begin; `None` if it has to be read. What came in between may have changed
+    /// messages before it, so a page from before that place is of no use.
+    fn take_up_to(&mut self, start: Position) -> Option<Page> {
+        let reaches = |page: &Page| {
+            let first = page.entries.first().map_or(Seq(0), |entry| entry.seq);
+            page.epoch == start.epoch && first <= start.seq && page.head >= start.seq
+        };
+        let mut page = self.newest.take().filter(reaches)?;
+        // The rest is delivered.
+        page.entries.retain(|entry| entry.seq <= start.seq);
+        Some(page)
+    }
+
+    /// What the user has hidden before an entry; `None` if it has to be asked for.
+    fn hidden_before(&self, epoch: Epoch, to: Seq) -> Option<Result<Vec<Seq>, String>> {
+        let known = match self.hidden.as_ref()? {
+            Ok(known) => known,
+            Err(why) => return Some(Err(why.clone())),
+        };
+        let is_whole = !known.more || known.seqs.last().is_some_and(|last| last.next() >= to);
+        (known.epoch == epoch && is_whole).then(|| Ok(known.seqs.clone()))
+    }
+}
+
+/// The end of a log.
+#[derive(Debug, Default)]
+pub(super) struct History {
+    /// The newest entries, ascending, without a gap: who reacted to the messages is among them.
+    pub(super) entries: VecDeque<Entry>,
+    /// What the user has hidden of them, and maybe of older ones.
+    pub(super) hidden: BTreeSet<Seq>,
+}
+
+impl History {
+    /// Reads back from `start` until there are enough messages to see.
+    pub(super) async fn read(
+        client: &Client,
+        group: &GroupId,
+        channel: &ChannelId,
+        start: Position,
+        mut early: Early,
+    ) -> Result<Self, Failure> {
+        let mut history = Self::default();
+        let mut before = Seq(start.seq.0.saturating_add(1));
+        let mut hides = true;
+        while history.messages().count() < MESSAGES {
+            if history.entries.len() >= ENTRIES_MAX {
+                note(format_args!("history before {before} was not searched"));
+                break;
+            }
+            let page = match early.take_up_to(start) {
+                Some(page) => page,
+                None => client
+                    .history(group, channel, before, Direction::Before, PAGE)
+                    .await
+                    .map_err(|error| sdk::refused("the channel cannot be read", channel.as_str(), &error))?,
+            };
+            let Some(first) = page.entries.first() else { break };
+            if hides {
+                let from = Position {
+                    epoch: page.epoch,
+                    seq: first.seq,
+                };
+                let found = match early.hidden_before(page.epoch, before) {
+                    Some(known) => known,
+                    None => hidden(client, group, channel, from, before).await,
+                };
+                match found {
+                    Ok(hidden) => history.hidden.extend(hidden),
+                    Err(why) => {
+                        hides = false;
+                        note(format_args!("hidden messages may be shown: {why}"));
+                    }
+                }
+            }
+            before = first.seq;
+            let is_whole = before <= page.oldest.max(Seq(1));
+            for entry in page.entries.into_iter().rev() {
+                history.entries.push_front(entry);
+            }
+            if is_whole {
+                break;
+            }
+        }
+        Ok(history)
+    }
+
+    /// The messages to see, the newest first.
+    fn messages(&self) -> impl Iterator<Item = &Entry> {
+        let newest = self.entries.iter().rev();
+        newest.filter(|entry| is_message(entry) && !self.hidden.contains(&entry.seq))
+    }
+
+    /// The messages that are shown, the newest last.
+    pub(super) fn shown(&self) -> Vec<&Entry> {
+        let mut shown: Vec<&Entry> = self.messages().take(MESSAGES).collect();
+        shown.reverse();
+        shown
+    }
+}
+
+/// What the user has hidden from one entry on, up to another.
+pub(super) async fn hidden(
+    client: &Client,
+    group: &GroupId,
+    channel: &ChannelId,
+    from: Position,
+    to: Seq,
+) -> Result<Vec<Seq>, String> {
+    let read = async {
+        let mut hidden = Vec::new();
+        let mut after = Seq(from.seq.0.saturating_sub(1));
+        loop {
+            let found = client.hidden(group, channel, after).await;
+            let found = found.map_err(|error| error.to_string())?;
+            // If the log was made anew meanwhile, nothing of it is hidden yet.
+            let last = found.seqs.last().copied().filter(|_| found.epoch == from.epoch);
+            hidden.extend(found.seqs.into_iter().filter(|seq| last.is_some() && *seq < to));
+            match last {
+                Some(last) if found.more && last < to => after = last,
+                _ => return Ok(hidden),
+            }
+        }
+    };
+    tokio::time::timeout(PATIENCE, read)
+        .await
+        .unwrap_or_else(|_| Err(late()))
+}
+
+/// Why it is not known what is hidden.
+pub(super) fn late() -> String {
+    format!("no response within {} s", PATIENCE.as_secs())
+}
+
+#[cfg(test)]
+mod tests {
+    use throng_client::{ChannelNumber, ClientMessageId, EntryKind, Ts, UserId, UserNumber};
+
+    use super::*;
+
+    const EPOCH: Epoch = Epoch(3);
+
+    fn entry(seq: u64) -> Entry {
+        Entry {
+            seq: Seq(seq),
+            ts: Ts(seq),
+            kind: EntryKind::Message.number(),
+            sender: UserId::new("ann").unwrap(),
+            sender_number: UserNumber(1),
+            client_message_id: ClientMessageId(seq),
+            body: bytes::Bytes::new(),
+            target: Seq(0),
+            version: Seq(0),
+            hole: 0,
+            expansion: Vec::new(),
+            removed: Vec::new(),
+            keys_elsewhere: false,
+            counted: 0,
+            qualities: None,
+        }
+    }
+
+    /// What is shown of a page with these entries, of a log that ended at `head`, when deliveries begin after `start`.
+    fn shown(entries: std::ops::Range<u64>, head: u64, start: (Epoch, u64)) -> Option<Vec<u64>> {
+        let page = Page {
+            channel: ChannelNumber(1),
+            epoch: EPOCH,
+            prev: Seq(entries.start - 1),
+            head: Seq(head),
+            entries: entries.map(entry).collect(),
+            oldest: Seq(1),
+        };
+        let mut early = Early {
+            newest: Some(page),
+            hidden: None,
+        };
+        let start = Position {
+            epoch: start.0,
+            seq: Seq(start.1),
+        };
+        let page = early.take_up_to(start);
+        assert!(early.take_up_to(start).is_none(), "it is used once");
+        page.map(|page| page.entries.iter().map(|entry| entry.seq.0).collect())
+    }
+
+    #[test]
+    fn history_ends_where_deliveries_begin_whatever_was_read_first() {
+        assert_eq!(shown(5..8, 7, (EPOCH, 7)), Some(vec![5, 6, 7]));
+        assert_eq!(
+            shown(5..8, 7, (EPOCH, 5)),
+            Some(vec![5]),
+            "the others are delivered"
+        );
+        assert_eq!(shown(5..8, 7, (EPOCH, 8)), None, "8 may have changed one of them");
+        assert_eq!(shown(5..8, 7, (EPOCH, 4)), None, "4 is not among them");
+        assert_eq!(shown(5..8, 7, (Epoch(4), 7)), None, "another log");
+        // Nothing was written yet, and of the second one nothing is kept.
+        assert_eq!(shown(1..1, 0, (EPOCH, 0)), Some(vec![]));
+        assert_eq!(shown(10..10, 9, (EPOCH, 9)), Some(vec![]));
+        assert_eq!(shown(1..1, 0, (EPOCH, 1)), None);
+    }
+
+    #[test]
+    fn what_is_hidden_is_asked_for_again_where_the_first_answer_ends_or_is_of_another_log() {
+        let hidden = |seqs: &[u64], more| {
+            let hidden = Hidden {
+                epoch: EPOCH,
+                seqs: seqs.iter().copied().map(Seq).collect(),
+                more,
+            };
+            Early::new(None, Ok(hidden))
+        };
+        let known = Some(Ok(vec![Seq(3), Seq(8)]));
+        assert_eq!(hidden(&[3, 8], false).hidden_before(EPOCH, Seq(100)), known);
+        assert_eq!(hidden(&[3, 8], true).hidden_before(EPOCH, Seq(9)), known);
+        assert_eq!(hidden(&[3, 8], true).hidden_before(EPOCH, Seq(10)), None);
+        assert_eq!(hidden(&[3, 8], false).hidden_before(Epoch(4), Seq(9)), None);
+        assert_eq!(Early::default().hidden_before(EPOCH, Seq(9)), None);
+        let refused = Early::new(None, Err("it is away".to_owned()));
+        assert_eq!(
+            refused.hidden_before(EPOCH, Seq(9)),
+            Some(Err("it is away".to_owned()))
+        );
+    }
+}

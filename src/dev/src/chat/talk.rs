@@ -1,0 +1,598 @@
+//! The chat event loop: prints deliveries and executes input lines in order.
+//!
+//! ```text
+//!  stdin ─► queue (at most LINES_MAX) ─► one at a time ─► the cluster
+//!              └─ reads run concurrently: /history, /mentions, /channels, /groups, /unread, quoted messages
+//! ```
+
+use std::collections::{BTreeSet, VecDeque};
+use std::io::IsTerminal;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use throng_client::{
+    Change, Client, CloseReason, Code, Draft, Entry, Epoch, Event, OutgoingMessage, Position, RequestError,
+    Seq, Signal, Skip, SkipReason, State, Subscription, Update, UserId, reactions,
+};
+use throng_output::failure::Failure;
+use throng_output::signals::Signals;
+use throng_output::tell;
+use tokio::io::{AsyncBufRead, BufReader};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until, timeout};
+
+use super::entering::Entered;
+use super::history::{Early, History, MESSAGES};
+use super::input::{Input, Typed};
+use super::lines::{Line, read};
+use super::names::piece;
+use super::presence::Printed;
+use super::shown::{Shown, plain};
+use super::skips::{self, Outdated};
+use super::waiting::{Waiting, ask_now_and_then};
+use super::work::{self, Asked, Done, NotDone, Read, carry_out};
+use super::{Room, TYPING, commands, is_interactive, note, say};
+use crate::sdk;
+
+/// Lines that wait for their turn. No more are read meanwhile: a file or a pipe is held back, and nothing is lost.
+const LINES_MAX: usize = 256;
+
+/// Reads under way beside the lines. Quotes above that are shown without what they quote.
+const READS_MAX: usize = 32;
+
+/// How long a line has waited when it is given up together with one that had no answer; a later one has a turn of its own.
+const GIVEN_UP_AFTER: Duration = Duration::from_secs(60);
+
+/// Lines that are named when they are given up; of more their number says enough.
+const GIVEN_UP_SHOWN: usize = 10;
+
+/// Messages that lines may name: more than any terminal scrolls back.
+const ON_SCREEN_MAX: usize = 50_000;
+
+/// How long chat stays after the last line for its own message to be delivered.
+const LAST_DELIVERY: Duration = Duration::from_secs(1);
+
+/// How long chat waits for the reason why its session has ended.
+const CLOSE_REASON_WAIT: Duration = Duration::from_secs(2);
+
+/// A line that waits for its turn.
+struct Waits {
+    line: String,
+    asked: Line,
+    since: Instant,
+}
+
+/// A conversation in a channel.
+pub(super) struct Talk {
+    client: Client,
+    place: Room,
+    user: UserId,
+    live: Subscription,
+    /// The incarnation of the log whose messages are on the screen.
+    epoch: Epoch,
+    /// The messages that lines may name by their numbers.
+    on_screen: BTreeSet<Seq>,
+    /// What the user has hidden; nothing more of it is shown.
+    hidden: BTreeSet<Seq>,
+    shown: Shown,
+    outdated: Outdated,
+    has_skipped: bool,
+    reads: JoinSet<Read>,
+    lines: VecDeque<Waits>,
+    /// The line that has its turn.
+    under_way: Option<(String, BoxFuture<'static, Done>)>,
+    not_done: usize,
+    /// The last own message that was stored, until it is delivered.
+    awaited: Option<(Seq, Instant)>,
+}
+
+impl Talk {
+    /// Shows what there is in a channel that was entered.
+    pub(super) async fn begin(client: &Client, entered: Entered) -> Result<Self, Failure> {
+        let Entered { place, live, early } = entered;
+        let (user, number) = client.user().expect("invariant: a subscription has a session");
+        let mut shown = Shown::default();
+        // Whoever looks like the user does is told from the user.
+        shown.known_as(&user, number);
+        let mut talk = Self {
+            client: client.clone(),
+            user,
+            epoch: live.start().epoch,
+            on_screen: BTreeSet::new(),
+            hidden: BTreeSet::new(),
+            shown,
+            outdated: Outdated::default(),
+            has_skipped: false,
+            reads: JoinSet::new(),
+            lines: VecDeque::new(),
+            under_way: None,
+            not_done: 0,
+            awaited: None,
+            place,
+            live,
+        };
+        talk.show_history(talk.live.start(), early).await?;
+        let Room { group, channel } = &talk.place;
+        let (group, channel) = (piece(group.as_str()), piece(channel.as_str()));
+        note(format_args!(
+            "{group}/{channel}: type a message and press Enter; /help lists the commands; Ctrl-D exits"
+        ));
+        Ok(talk)
+    }
+
+    /// Who speaks.
+    pub(super) fn user(&self) -> &UserId {
+        &self.user
+    }
+
+    /// Shows the newest messages up to where deliveries begin.
+    async fn show_history(&mut self, start: Position, early: Early) -> Result<(), Failure> {
+        let Room { group, channel } = &self.place;
+        let history = History::read(&self.client, group, channel, start, early).await?;
+        self.print_history(&history);
+        Ok(())
+    }
+
+    fn print_history(&mut self, history: &History) {
+        for entry in &history.entries {
+            self.shown.follow(entry);
+        }
+        self.hidden.extend(&history.hidden);
+        for entry in history.shown() {
+            self.show(entry);
+        }
+    }
+
+    /// Prints the response to `/history` between two notes, which set it apart from deliveries.
+    fn print_earlier(&mut self, before: Seq, history: &History) {
+        let messages = history.shown();
+        let Some(first) = messages.first() else {
+            note(format_args!("no messages found before {before}"));
+            return;
+        };
+        // Their changes may lie in a skipped range.
+        for entry in &messages {
+            self.shown.refetched(entry);
+        }
+        note(format_args!("history before {before}:"));
+        self.print_history(history);
+        match messages.len() < MESSAGES || first.seq == Seq(1) {
+            true => note("end of history"),
+            false => note(format_args!("for earlier messages: /history {}", first.seq)),
+        }
+    }
+
+    /// Shows an entry, and reads the message it speaks of if that is not on the screen.
+    fn show(&mut self, entry: &Entry) {
+        if self.awaited.is_some_and(|(seq, _)| seq <= entry.seq) {
+            self.awaited = None;
+        }
+        if self.hidden.contains(&entry.seq) || self.hidden.contains(&entry.target) {
+            return;
+        }
+        self.on_screen.insert(entry.seq);
+        if self.on_screen.len() > ON_SCREEN_MAX
+            && let Some(oldest) = self.on_screen.pop_first()
+        {
+            self.shown.forget_before(oldest.next());
+        }
+        say(entry.seq, self.shown.line_of(entry));
+        let quote = entry
+            .qualities
+            .as_deref()
+            .and_then(|qualities| qualities.quote.clone());
+        if let Some(quote) = quote {
+            let is_seen = quote.channel.is_none() && self.on_screen.contains(&quote.position.seq);
+            if !is_seen && self.reads.len() < READS_MAX {
+                self.reads
+                    .spawn(work::original(self.client.clone(), self.place.clone(), quote));
+            }
+        }
+    }
+
+    /// Talks until the input ends and everything is carried out, or until a signal comes.
+    pub(super) async fn go_on(mut self, waiting: &mut Waiting, signals: &mut Signals) -> Result<(), Failure> {
+        let stdin = std::io::stdin();
+        let is_terminal = stdin.is_terminal();
+        let input = Input::new(BufReader::new(tokio::io::stdin()), is_terminal);
+        let (client, place) = (self.client.clone(), self.place.clone());
+        let outcome = tokio::select! {
+            outcome = self.converse(input) => outcome,
+            never = waiting.tell() => match never {},
+            () = ask_now_and_then(&client, &place.group, &place.channel) => Ok(()),
+            () = signals.next() => {
+                self.give_up("chat was interrupted");
+                return Ok(());
+            }
+        };
+        self.give_up("chat has ended");
+        outcome?;
+        match self.not_done {
+            // Whoever types has read it.
+            0 => Ok(()),
+            _ if is_terminal => Ok(()),
+            lines => Err(Failure::new(
+                format!("{lines} of the input lines failed"),
+                format!(
+                    "{}/{}",
+                    piece(place.group.as_str()),
+                    piece(place.channel.as_str())
+                ),
+                "see the reasons above, and send those lines again",
+            )),
+        }
+    }
+
+    async fn converse(&mut self, mut input: Input<impl AsyncBufRead + Unpin>) -> Result<(), Failure> {
+        let mut heard = self.client.signals();
+        let (mut audience, mut printed) = (self.live.audience(), Printed::default());
+        let mut has_ended = false;
+        let mut hidden = self.poll_hidden();
+        loop {
+            self.take_turn();
+            self.reread();
+            // What was typed is carried out, also when nobody can see any more what would be shown.
+            has_ended |= tell::said().is_err();
+            let is_idle = self.under_way.is_none() && self.reads.is_empty();
+            let until = self.awaited.map(|(_, until)| until);
+            if has_ended && is_idle && until.is_none_or(|until| until <= Instant::now()) {
+                return Ok(());
+            }
+            let has_room = self.lines.len() < LINES_MAX && self.reads.len() < READS_MAX;
+            tokio::select! {
+                update = self.live.recv_update() => match update {
+                    Some(Update::Event(event)) => self.happen(event).await?,
+                    Some(Update::Skipped(skip)) => self.skip(&skip).await,
+                    Some(_) => {}
+                    None => {
+                        if self.live.ended().is_none() {
+                            until_closed(&self.client).await;
+                        }
+                        return Err(self.over());
+                    }
+                },
+                typed = input.next(), if !has_ended && has_room => match typed {
+                    Ok(Typed::Line(line)) => {
+                        // A script's input does not mean that the user is watching.
+                        self.client.set_active(input.is_terminal());
+                        self.take(line);
+                    }
+                    Ok(Typed::Spoilt(line, why)) => self.tell_not_done(&line, &why, "not sent"),
+                    // What was typed before the end is still carried out.
+                    Ok(Typed::End) => has_ended = true,
+                    Err(error) => {
+                        note(format_args!("cannot read input: {error}"));
+                        has_ended = true;
+                    }
+                },
+                done = async { self.under_way.as_mut().expect("invariant: guarded").1.as_mut().await },
+                    if self.under_way.is_some() => self.finish(done),
+                Some(read) = self.reads.join_next() => if let Ok(read) = read {
+                    self.show_read(read);
+                },
+                (epoch, seqs) = &mut hidden => {
+                    self.hide(epoch, &seqs);
+                    hidden = self.poll_hidden();
+                }
+                Some(signal) = heard.recv() => {
+                    let Room { group, channel } = &self.place;
+                    if signal.group == *group && signal.channel.as_ref().is_none_or(|of| of == channel) {
+                        note(self.shown.heard_as(&signal));
+                    }
+                }
+                Ok(()) = audience.changed() => printed.update(&audience.borrow()).into_iter().for_each(note),
+                () = sleep_until(until.unwrap_or_else(Instant::now)), if has_ended && is_idle && until.is_some() => {}
+            }
+        }
+    }
+
+    /// The next check for messages on the screen that another device has hidden.
+    fn poll_hidden(&self) -> BoxFuture<'static, (Epoch, Vec<Seq>)> {
+        let seq = self
+            .on_screen
+            .first()
+            .copied()
+            .unwrap_or(self.live.position().seq);
+        let from = Position {
+            epoch: self.epoch,
+            seq,
+        };
+        Box::pin(work::poll_hidden(self.client.clone(), self.place.clone(), from))
+    }
+
+    /// A terminal cannot take a line back, but edits of a hidden message and reactions to it are no longer printed.
+    fn hide(&mut self, epoch: Epoch, seqs: &[Seq]) {
+        for seq in seqs {
+            if epoch == self.epoch && self.hidden.insert(*seq) && self.on_screen.contains(seq) {
+                note(format_args!(
+                    "{seq} is hidden from you, and will not be shown again"
+                ));
+            }
+        }
+    }
+
+    async fn happen(&mut self, event: Event) -> Result<(), Failure> {
+        match event {
+            Event::Delivery(delivery) => {
+                let entry = delivery.entry();
+                self.shown.follow(&entry);
+                self.show(&entry);
+            }
+            Event::Reset { from, to } if from.epoch == to.epoch => note(format_args!(
+                "you were out of the channel: messages between {} and {} are not shown",
+                from.seq, to.seq
+            )),
+            Event::Reset { to, .. } => {
+                note("the channel was recreated; its log starts again here");
+                self.epoch = to.epoch;
+                self.on_screen.clear();
+                self.hidden.clear();
+                self.outdated.clear();
+                self.shown.forget_before(Seq(u64::MAX));
+                self.show_history(to, Early::default()).await?;
+            }
+            Event::Gone { from, to } => note(format_args!(
+                "messages between {} and {} are no longer retained",
+                from.seq, to.seq
+            )),
+        }
+        Ok(())
+    }
+
+    async fn skip(&mut self, skip: &Skip) {
+        if let Some(label) = skips::label(skip, !self.has_skipped) {
+            note(label);
+        }
+        self.has_skipped |= skip.messages > 0;
+        // Within the range, only the user's own acknowledged entries count as on the screen.
+        let own = self.on_screen.range(skip.from.seq.next()..=skip.to.seq);
+        let changed = skip.changed.iter().filter(|seq| self.on_screen.contains(seq));
+        for seq in changed.chain(own) {
+            self.outdated.add(*seq);
+        }
+        // Deliveries continue even if the history is unavailable.
+        if !matches!(skip.reason, SkipReason::Busy | SkipReason::Overload)
+            && let Err(failure) = self.show_history(skip.to, Early::default()).await
+        {
+            let why = failure.why.unwrap_or(failure.what);
+            note(format_args!("cannot load the newest messages: {why}"));
+        }
+    }
+
+    fn reread(&mut self) {
+        if let Some(seqs) = self.outdated.take() {
+            let read = skips::reread(self.client.clone(), self.place.clone(), self.epoch, seqs);
+            self.reads.spawn(read);
+        }
+    }
+
+    /// Takes a line: what only reads is done at once, everything else in its turn.
+    fn take(&mut self, line: String) {
+        let (client, place) = (self.client.clone(), self.place.clone());
+        match read(&line) {
+            _ if line.is_empty() => {}
+            Line::History(before) => {
+                // Later entries are still to be delivered.
+                let seq = Seq(before.0.saturating_sub(1)).min(self.live.position().seq);
+                let epoch = self.epoch;
+                self.reads
+                    .spawn(work::history_up_to(client, place, Position { epoch, seq }));
+            }
+            Line::Mentions => drop(self.reads.spawn(work::mentions(client, place))),
+            Line::Channels => drop(self.reads.spawn(work::channels(client, place))),
+            Line::Groups => drop(self.reads.spawn(work::groups(client, place))),
+            Line::Help(command) => match commands::help(command.as_deref()) {
+                Some(lines) => note(lines.join("\n")),
+                None => note(commands::unknown(command.as_deref().unwrap_or_default())),
+            },
+            asked => self.lines.push_back(Waits {
+                line,
+                asked,
+                since: Instant::now(),
+            }),
+        }
+    }
+
+    /// Begins with the next line when the one before it is done.
+    fn take_turn(&mut self) {
+        while self.under_way.is_none()
+            && let Some(Waits { line, asked, .. }) = self.lines.pop_front()
+        {
+            match self.resolve(asked) {
+                Ok(asked) => {
+                    let work = carry_out(self.client.clone(), self.place.clone(), asked);
+                    self.under_way = Some((line, Box::pin(work)));
+                }
+                Err(why) => self.tell_not_done(&line, &why, "not done"),
+            }
+        }
+    }
+
+    /// The line that had its turn is done.
+    fn finish(&mut self, done: Done) {
+        let Some((line, _)) = self.under_way.take() else {
+            return;
+        };
+        match done {
+            Done::Stored(seq) | Done::Changed(seq) => {
+                // The next line may name it before it is delivered.
+                let is_new = self.on_screen.insert(seq);
+                let is_shown = self.live.position().seq >= seq;
+                if is_new && is_shown && is_interactive() {
+                    // A skip has overtaken the ack.
+                    self.outdated.add(seq);
+                }
+                self.awaited = (!is_shown).then(|| (seq, Instant::now() + LAST_DELIVERY));
+            }
+            Done::Hidden(seq) => {
+                self.hidden.remove(&seq);
+                self.hide(self.epoch, &[seq]);
+            }
+            Done::Told(what) => note(what),
+            Done::Nothing => {}
+            Done::NotDone(NotDone {
+                why,
+                is_unsure,
+                is_outage,
+            }) => {
+                let what = if is_unsure { "perhaps not done" } else { "not done" };
+                self.tell_not_done(&line, &why, what);
+                if is_outage {
+                    let later = self
+                        .lines
+                        .partition_point(|waits| waits.since.elapsed() >= GIVEN_UP_AFTER);
+                    let later = self.lines.split_off(later);
+                    self.give_up("the previous line got no response");
+                    self.lines = later;
+                }
+            }
+        }
+    }
+
+    fn tell_not_done(&mut self, line: &str, why: &str, what: &str) {
+        self.not_done += 1;
+        note(format_args!(
+            "{what}: {}\n     why: {why}",
+            plain(line.as_bytes())
+        ));
+    }
+
+    /// Tells which lines are not carried out any more.
+    fn give_up(&mut self, why: &str) {
+        if let Some((line, _)) = self.under_way.take() {
+            self.tell_not_done(&line, why, "perhaps not done");
+        }
+        let lines = std::mem::take(&mut self.lines);
+        for waits in lines.iter().take(GIVEN_UP_SHOWN) {
+            self.tell_not_done(&waits.line, why, "not done");
+        }
+        if let Some(more @ 1..) = lines.len().checked_sub(GIVEN_UP_SHOWN) {
+            self.not_done += more;
+            note(format_args!("not done: {more} more lines"));
+        }
+    }
+
+    /// What a line asks for, with the position of the message that it names.
+    fn resolve(&self, line: Line) -> Result<Asked, String> {
+        let place = |seq| match self.on_screen.contains(&seq) {
+            true => Ok(Position {
+                epoch: self.epoch,
+                seq,
+            }),
+            false => Err("no message with that number is shown here".to_owned()),
+        };
+        let send = |draft: Draft| Asked::Message(draft.into());
+        Ok(match line {
+            Line::Message(text) => send(text.into()),
+            Line::Mention(mentions, text) => send(Draft::from(text).mentioning(mentions)),
+            Line::Low(text) => send(Draft::from(text).of_low_priority()),
+            Line::Uncounted(text) => send(Draft::from(text).uncounted()),
+            Line::Silent(text) => Asked::Message(OutgoingMessage::new(text).silent()),
+            Line::Push { push_text, text } => Asked::Message(OutgoingMessage::new(text).push_text(push_text)),
+            Line::To(users, text) => send(Draft::from(text).only_for(users)),
+            Line::Quote(seq, text) => send(Draft::from(text).quoting(place(seq)?)),
+            Line::QuoteIn(channel, seq, text) => Asked::QuoteIn(channel, seq, text),
+            Line::Signal(users, of, text) => Asked::Signal(Signal {
+                users,
+                ..Signal::new(of).body(text)
+            }),
+            Line::Typing => Asked::Signal(Signal::new(TYPING)),
+            Line::React(seq, reaction) => {
+                let change = Change::Expand {
+                    set: vec![reactions::set(&reaction, self.user.as_str())],
+                    remove: Vec::new(),
+                };
+                Asked::Change(place(seq)?, change)
+            }
+            Line::Change(seq, change) => Asked::Change(place(seq)?, change),
+            Line::Hide(seq) => Asked::Hide(place(seq)?),
+            Line::Online(users) => Asked::Online(users),
+            Line::Block(user) => Asked::Block(user),
+            Line::Unblock(user) => Asked::Unblock(user),
+            Line::Kick(user) => Asked::Kick(user),
+            Line::Mute(user, span) => Asked::Mute(user, span),
+            // What is unread is asked for after what was read before.
+            Line::List => Asked::List,
+            Line::ReadAll => Asked::ReadAll,
+            Line::Unread => Asked::Unread,
+            Line::Read => Asked::Read,
+            Line::Notifications(command) => Asked::Notifications(command),
+            Line::Wrong(why) => return Err(why),
+            Line::History(_) | Line::Mentions | Line::Channels | Line::Groups | Line::Help(_) => {
+                return Err("this command is not queued".to_owned());
+            }
+        })
+    }
+
+    fn show_read(&mut self, read: Read) {
+        match read {
+            Read::Told(lines) => note(lines.join("\n")),
+            Read::Original(place, entry) => note(format_args!(
+                "quoted message {place}: {}",
+                self.shown.line_of(&entry)
+            )),
+            Read::Current(epoch, entries) => {
+                self.outdated.is_reading = false;
+                if epoch == self.epoch {
+                    for entry in &entries {
+                        self.shown.refetched(entry);
+                        self.show(entry);
+                    }
+                }
+            }
+            Read::History(last, history) => {
+                if last.epoch == self.epoch {
+                    self.print_earlier(last.seq.next(), &history);
+                }
+            }
+            Read::Mentions(mentions) if mentions.is_empty() => note("no mentions"),
+            // The newest last, as everything on the screen.
+            Read::Mentions(mentions) => mentions.iter().rev().for_each(|mention| {
+                let sender = self.shown.known_as(&mention.sender, mention.sender_number);
+                let channel = piece(mention.channel.as_str());
+                note(format_args!(
+                    "{sender} mentioned you in {channel}: {}",
+                    mention.position.seq
+                ));
+            }),
+        }
+    }
+
+    /// Why nothing is delivered any more.
+    fn over(&self) -> Failure {
+        let Room { group, channel } = &self.place;
+        let because = |failure: Failure, error: &RequestError| failure.because(&error.text);
+        match self.live.ended() {
+            Some(error) if error.code == Some(Code::NotMember) => {
+                let what = "you are no longer a member of the group";
+                let next = "start chat again to join; if the app erased this user, that registers the name as a new user";
+                because(Failure::new(what, group.as_str(), next), error)
+            }
+            Some(error) if error.code == Some(Code::ChannelUnknown) => {
+                let what = "you lost access to the channel, or it was deleted";
+                because(
+                    Failure::new(what, channel.as_str(), "contact the app's administrator"),
+                    error,
+                )
+            }
+            Some(error) => sdk::refused("the subscription has ended", channel.as_str(), error),
+            None => {
+                let ended = |next| Failure::new("the session has ended", channel.as_str(), next);
+                match &*self.client.state().borrow() {
+                    State::Closed(CloseReason::Refused { text, .. }) => {
+                        ended("get a new token, or contact the app's administrator").because(text)
+                    }
+                    State::Closed(reason) => ended("start chat again").because(reason.to_string()),
+                    _ => ended("start chat again"),
+                }
+            }
+        }
+    }
+}
+
+/// Waits for the close reason, which the SDK publishes only after it has ended the subscriptions.
+async fn until_closed(client: &Client) {
+    let mut state = client.state();
+    let closed = state.wait_for(|state| matches!(state, State::Closed(_)));
+    let _ = timeout(CLOSE_REASON_WAIT, closed).await;
+}

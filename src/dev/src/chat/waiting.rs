@@ -1,0 +1,145 @@
+//! Reports connection problems that persist, their recovery, and waits for rate limits.
+
+use std::collections::BTreeSet;
+use std::future::Future;
+use std::pin::pin;
+use std::time::Duration;
+
+use throng_admin::when;
+use throng_client::{ChannelId, Client, ClientMessageId, GroupId, LimitKind, RateLimit, State, Trouble};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use super::note;
+
+/// How long a trouble lasts before it is told: most are over sooner, such as the move to another edge.
+const TOLD_AFTER: Duration = Duration::from_millis(1_500);
+
+/// Between two words on one trouble, when there is something new to say of it.
+const AGAIN_AFTER: Duration = Duration::from_secs(20);
+
+/// Between two questions of a chat in which nobody writes: without them nobody would learn that nothing can come.
+const ASKED_EVERY: Duration = Duration::from_secs(5);
+
+/// Tells what a client waits for.
+#[derive(Debug)]
+pub(super) struct Waiting {
+    trouble: watch::Receiver<Option<Trouble>>,
+    state: watch::Receiver<State>,
+    rate_limits: watch::Receiver<Vec<RateLimit>>,
+    /// Whether the current wait for a rate limit was reported.
+    is_limit_reported: bool,
+    edges: String,
+    /// When it was last told, and all that was said of this trouble.
+    told: Option<(Instant, BTreeSet<String>)>,
+}
+
+impl Waiting {
+    pub(super) fn new(client: &Client, edges: &[String]) -> Self {
+        Self {
+            trouble: client.trouble(),
+            state: client.state(),
+            rate_limits: client.rate_limits(),
+            is_limit_reported: false,
+            edges: edges.join(", "),
+            told: None,
+        }
+    }
+
+    /// Tells it for as long as it is polled.
+    pub(super) async fn tell(&mut self) -> std::convert::Infallible {
+        loop {
+            let now = self.trouble.borrow_and_update().clone();
+            self.tell_end();
+            self.report_limit();
+            let due = match (&now, &self.told) {
+                (None, _) => None,
+                (Some(trouble), None) => Some(Instant::from_std(trouble.since) + TOLD_AFTER),
+                (Some(trouble), Some((last, said))) => {
+                    (!said.contains(&*trouble.why)).then_some(*last + AGAIN_AFTER)
+                }
+            };
+            let due = async {
+                match due {
+                    Some(due) => sleep_until(due).await,
+                    None => std::future::pending().await,
+                }
+            };
+            tokio::select! {
+                changed = self.trouble.changed() => if changed.is_err() {
+                    // The client is closed, which others tell.
+                    std::future::pending::<()>().await;
+                },
+                Ok(()) = self.rate_limits.changed() => {}
+                () = due => self.say(now.as_ref().map_or("", |trouble| &*trouble.why)),
+            }
+        }
+    }
+
+    /// Reports a noticeable wait for a rate limit, once. The connection cap is reported as a trouble.
+    fn report_limit(&mut self) {
+        let limits = self.rate_limits.borrow_and_update();
+        self.is_limit_reported &= !limits.is_empty();
+        let is_noticeable =
+            |limit: &&RateLimit| limit.kind != LimitKind::Connection && limit.remaining() >= TOLD_AFTER;
+        if let Some(limit) = limits.iter().find(is_noticeable)
+            && !std::mem::replace(&mut self.is_limit_reported, true)
+        {
+            let span = when::span(limit.remaining());
+            match limit.kind {
+                LimitKind::SlowMode => note(format_args!("waiting {span}: the channel is in slow mode")),
+                kind => note(format_args!(
+                    "waiting {span} for the {}'s {kind} limit",
+                    limit.scope
+                )),
+            }
+        }
+    }
+
+    /// Tells that a trouble is over which was told.
+    fn tell_end(&mut self) {
+        if self.trouble.borrow().is_none() && self.told.take().is_some() {
+            note(format_args!("the cluster responds again"));
+        }
+    }
+
+    fn say(&mut self, why: &str) {
+        let readable = when::readable(why);
+        match *self.state.borrow() {
+            State::Open { .. } => note(format_args!("waiting: the cluster is unavailable ({readable})")),
+            _ => note(format_args!(
+                "waiting for an edge, one of {} ({readable})",
+                self.edges
+            )),
+        }
+        let (last, said) = self.told.get_or_insert_with(|| (Instant::now(), BTreeSet::new()));
+        *last = Instant::now();
+        said.insert(why.to_owned());
+    }
+
+    /// Waits for something, and tells meanwhile what keeps it.
+    pub(super) async fn during<T>(&mut self, wanted: impl Future<Output = T>) -> T {
+        let mut wanted = pin!(wanted);
+        let done = tokio::select! {
+            done = &mut wanted => done,
+            never = self.tell() => match never {},
+        };
+        // The answer may have come together with the end of the trouble, or a moment before the client knows of that.
+        if self.told.is_some() {
+            let _ = timeout(TOLD_AFTER, self.trouble.wait_for(Option::is_none)).await;
+        }
+        self.tell_end();
+        done
+    }
+}
+
+/// Asks the channel's shard now and then for nothing in particular: while it cannot answer, the client has a trouble.
+pub(super) async fn ask_now_and_then(client: &Client, group: &GroupId, channel: &ChannelId) {
+    loop {
+        sleep(ASKED_EVERY).await;
+        // Nothing is stored under an id that nobody has used.
+        let _ = client
+            .query_send(group, channel, ClientMessageId(rand::random()))
+            .await;
+    }
+}

@@ -1,0 +1,380 @@
+//! Executes chat commands through the SDK.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use throng_admin::when;
+use throng_client::{
+    Anchor, Change, ChannelId, ChannelList, Class, Client, Code, Direction, Draft, Epoch, Fenced, GroupId,
+    GroupTotal, Mention, OutgoingMessage, Position, Quote, ReadUpTo, RequestError, Seq, Signal,
+    UnreadChannel, UserId,
+};
+
+use super::history::{Early, History};
+use super::names::piece;
+use super::{Room, history, listed, notifications, presence};
+
+/// Mentions shown at once.
+const MENTIONS: u32 = 20;
+
+/// Pages of mentions that are searched for those in messages that are not hidden.
+const MENTION_PAGES_MAX: usize = 10;
+
+/// Time between two checks for messages that another device has hidden.
+const HIDDEN_POLL_INTERVAL: Duration = Duration::from_secs(5);
+
+/// What is to be carried out.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Asked {
+    Message(OutgoingMessage),
+    /// A message that quotes one of another channel.
+    QuoteIn(ChannelId, Seq, String),
+    Block(UserId),
+    Unblock(UserId),
+    Kick(UserId),
+    Mute(UserId, Duration),
+    Change(Position, Change),
+    Signal(Signal),
+    Hide(Position),
+    Online(Vec<UserId>),
+    /// All channels of the user.
+    List,
+    /// What the user has not read.
+    Unread,
+    /// The user has read the channel.
+    Read,
+    /// The user has read all channels.
+    ReadAll,
+    Notifications(notifications::Command),
+}
+
+/// What came of it.
+#[derive(Debug)]
+pub(super) enum Done {
+    /// A message, which is delivered as well.
+    Stored(Seq),
+    /// A change, which is delivered as well.
+    Changed(Seq),
+    Hidden(Seq),
+    /// Something that nothing else shows.
+    Told(String),
+    Nothing,
+    NotDone(NotDone),
+}
+
+/// Why a line was not carried out.
+#[derive(Debug)]
+pub(super) struct NotDone {
+    pub(super) why: String,
+    /// It may have been carried out all the same.
+    pub(super) is_unsure: bool,
+    /// The cluster gave no answer for as long as one is waited for: the next line would have none either.
+    pub(super) is_outage: bool,
+}
+
+impl From<RequestError> for NotDone {
+    fn from(error: RequestError) -> Self {
+        Self {
+            why: when::readable(&error.text),
+            is_unsure: error.outcome_unknown,
+            is_outage: error.class == Class::Retryable && error.code != Some(Code::RateLimited),
+        }
+    }
+}
+
+/// Carries out what a line asks for.
+pub(super) async fn carry_out(client: Client, place: Room, asked: Asked) -> Done {
+    let is_signal = matches!(asked, Asked::Signal(_));
+    try_to(&client, &place, asked).await.unwrap_or_else(|error| {
+        let mut not_done = NotDone::from(error);
+        // It is tried once, for a moment.
+        not_done.is_outage &= !is_signal;
+        Done::NotDone(not_done)
+    })
+}
+
+async fn try_to(client: &Client, place: &Room, asked: Asked) -> Result<Done, RequestError> {
+    let Room { group, channel } = place;
+    Ok(match asked {
+        Asked::Message(message) => Done::Stored(client.send_message(group, channel, message).await?.seq),
+        Asked::QuoteIn(of, seq, text) => {
+            // A place is of one incarnation of its log, which a page tells.
+            let page = client
+                .history(group, &of, Anchor::Seq(Seq(0)), Direction::After, 1)
+                .await?;
+            let draft = Draft::from(text).quoting_in(
+                of,
+                Position {
+                    epoch: page.epoch,
+                    seq,
+                },
+            );
+            Done::Stored(client.send(group, channel, draft).await?.seq)
+        }
+        Asked::Change(target, change) => {
+            Done::Changed(client.change(group, channel, target, change).await?.position.seq)
+        }
+        Asked::Signal(signal) => {
+            // To users wherever they are online; nobody needs to know that nobody heard it.
+            let channel = Some(channel).filter(|_| signal.users.is_empty());
+            client.signal(group, channel, signal).await?;
+            Done::Nothing
+        }
+        Asked::Hide(Position { epoch, seq }) => {
+            client.hide(group, channel, epoch, vec![seq]).await?;
+            Done::Hidden(seq)
+        }
+        Asked::Online(users) => Done::Told(presence::online(client, group, users).await?),
+        Asked::List => Done::Told(listed::list(client).await?),
+        Asked::ReadAll => Done::Told(listed::read_all(client).await?),
+        Asked::Notifications(command) => Done::Told(notifications::execute(client, place, command).await?),
+        Asked::Unread => Done::Told(unread(client, group).await?),
+        Asked::Read => {
+            read_all(client, group, channel).await?;
+            Done::Told(format!("{} marked as read", piece(channel.as_str())))
+        }
+        Asked::Block(user) => {
+            client.block(&user).await?;
+            Done::Told(format!("{} is blocked", piece(user.as_str())))
+        }
+        Asked::Unblock(user) => {
+            client.unblock(&user).await?;
+            Done::Told(format!("{} is unblocked", piece(user.as_str())))
+        }
+        Asked::Kick(user) => {
+            let what = format!("{} is kicked", piece(user.as_str()));
+            fenced(what, &client.kick(group, &user).await?)
+        }
+        Asked::Mute(user, Duration::ZERO) => {
+            let what = format!("{} may send again", piece(user.as_str()));
+            fenced(what, &client.mute_until(group, &user, 0).await?)
+        }
+        Asked::Mute(user, span) => {
+            let what = format!("{} is muted for {}", piece(user.as_str()), when::span(span));
+            fenced(what, &client.mute(group, &user, span).await?)
+        }
+    })
+}
+
+/// What holds, and the channels in which it does not yet.
+fn fenced(what: String, fenced: &Fenced) -> Done {
+    let names: Vec<String> = fenced
+        .pending
+        .iter()
+        .map(|channel| piece(channel.as_str()))
+        .collect();
+    Done::Told(match (fenced.is_done(), fenced.more) {
+        (true, _) => what,
+        (false, 0) => format!("{what}, but not yet in {}", names.join(", ")),
+        (false, more) => format!("{what}, but not yet in {} and {more} more", names.join(", ")),
+    })
+}
+
+/// The message that a quote is of, as it is now; or why there is none.
+pub(super) async fn original(client: Client, place: Room, quote: Quote) -> Read {
+    let Position { epoch, seq } = quote.position;
+    let channel = quote.channel.unwrap_or(place.channel);
+    let (read, hidden) = tokio::join!(
+        client.messages(&place.group, &channel, epoch, vec![seq]),
+        history::hidden(&client, &place.group, &channel, quote.position, seq.next()),
+    );
+    let place = format!("{seq} in {}", piece(channel.as_str()));
+    if hidden.is_ok_and(|hidden| hidden.contains(&seq)) {
+        return Read::Told(vec![format!("{place} is hidden from you")]);
+    }
+    match read {
+        Ok(mut page) => match page.entries.pop() {
+            Some(entry) => Read::Original(place, Box::new(entry)),
+            None => Read::Told(vec![format!("{place} is gone")]),
+        },
+        Err(error) => Read::Told(vec![format!("{place} cannot be read: {}", error.text)]),
+    }
+}
+
+/// The messages from a position on that the user has hidden, on any device, after a pause. Empty if the cluster does not answer.
+pub(super) async fn poll_hidden(client: Client, place: Room, from: Position) -> (Epoch, Vec<Seq>) {
+    tokio::time::sleep(HIDDEN_POLL_INTERVAL).await;
+    let hidden = history::hidden(&client, &place.group, &place.channel, from, Seq(u64::MAX)).await;
+    (from.epoch, hidden.unwrap_or_default())
+}
+
+/// What was only read.
+#[derive(Debug)]
+pub(super) enum Read {
+    Told(Vec<String>),
+    Original(String, Box<throng_client::Entry>),
+    Mentions(Vec<Mention>),
+    /// Messages that are printed again, or late, because of a skip.
+    Current(Epoch, Vec<throng_client::Entry>),
+    /// The response to `/history`: the messages up to a position.
+    History(Position, History),
+}
+
+/// Reads the messages up to a position, for `/history`.
+pub(super) async fn history_up_to(client: Client, place: Room, last: Position) -> Read {
+    match History::read(&client, &place.group, &place.channel, last, Early::default()).await {
+        Ok(history) => Read::History(last, history),
+        Err(failure) => {
+            let why = failure.why.unwrap_or(failure.what);
+            Read::Told(vec![format!("not done: /history\n     why: {why}")])
+        }
+    }
+}
+
+/// What the user has not read of all channels of the group.
+async fn all_unread(client: &Client, group: &GroupId) -> Result<Vec<UnreadChannel>, RequestError> {
+    let (mut after, mut channels) = (None, Vec::new());
+    loop {
+        let found = client.unread(group, after.as_ref()).await?;
+        channels.extend(found.channels);
+        after = channels.last().map(|last: &UnreadChannel| last.channel.clone());
+        if !found.more {
+            return Ok(channels);
+        }
+    }
+}
+
+/// What the user has not read in other groups.
+async fn unread_elsewhere(client: &Client, group: &GroupId) -> Result<Vec<GroupTotal>, RequestError> {
+    let (mut after, mut groups) = (None, Vec::new());
+    loop {
+        let found = client.unread_groups(after.as_ref()).await?;
+        after = found.groups.last().map(|last| last.group.clone());
+        groups.extend(
+            found
+                .groups
+                .into_iter()
+                .filter(|total| total.unread > 0 && total.group != *group),
+        );
+        if !found.more {
+            return Ok(groups);
+        }
+    }
+}
+
+/// How many messages the user has not read: by channel and in all, and in other groups. Hidden channels are omitted.
+async fn unread(client: &Client, group: &GroupId) -> Result<String, RequestError> {
+    let mut channels = all_unread(client, group).await?;
+    let mut list = ChannelList::default();
+    client.refresh_list(&mut list).await?;
+    channels.retain(|unread| !list.get(group, &unread.channel).is_some_and(|row| row.hidden));
+    let groups = unread_elsewhere(client, group).await?;
+    let total: u64 = channels.iter().map(|channel| channel.unread).sum();
+    let unread = channels.iter().filter(|channel| channel.unread > 0);
+    let line = |channel: &UnreadChannel| format!("{:>7} {}", channel.unread, piece(channel.channel.as_str()));
+    let others = groups
+        .iter()
+        .map(|other| format!("{:>7} in {}", other.unread, piece(other.group.as_str())));
+    let lines = unread.map(line).chain([format!("{total:>7} unread")]);
+    Ok(lines.chain(others).collect::<Vec<_>>().join("\n"))
+}
+
+/// Marks the channel as read up to its end.
+async fn read_all(client: &Client, group: &GroupId, channel: &ChannelId) -> Result<(), RequestError> {
+    let channels = all_unread(client, group).await?;
+    if let Some(here) = channels.into_iter().find(|here| here.channel == *channel) {
+        let position = Position {
+            epoch: here.epoch,
+            seq: here.head,
+        };
+        let generation = here.read.generation;
+        let read = ReadUpTo { position, generation };
+        client.mark_read(group, channel, read).await?;
+    }
+    Ok(())
+}
+
+/// The groups that the user is in.
+pub(super) async fn groups(client: Client, place: Room) -> Read {
+    let (mut after, mut lines) = (None, Vec::new());
+    loop {
+        let found = match client.groups(after.as_ref()).await {
+            Ok(found) => found,
+            Err(error) => {
+                lines.push(format!("not done: /groups\n     why: {}", error.text));
+                return Read::Told(lines);
+            }
+        };
+        for group in &found.groups {
+            let mark = if *group == place.group { " (this one)" } else { "" };
+            lines.push(format!("{}{mark}", piece(group.as_str())));
+        }
+        after = found.groups.last().cloned();
+        if !found.more {
+            return Read::Told(lines);
+        }
+    }
+}
+
+/// The channels of the group that the user is in.
+pub(super) async fn channels(client: Client, place: Room) -> Read {
+    let (mut after, mut lines) = (None, Vec::new());
+    loop {
+        let found = match client.channels(&place.group, after.as_ref()).await {
+            Ok(found) => found,
+            Err(error) => {
+                lines.push(format!("not done: /channels\n     why: {}", error.text));
+                return Read::Told(lines);
+            }
+        };
+        for listed in &found.channels {
+            let is_default = found.default_channel.as_ref() == Some(&listed.channel);
+            let marks = [
+                (is_default, " (default)"),
+                (listed.private, " (private)"),
+                (listed.archived, " (archived)"),
+            ];
+            let marks = marks.iter().filter(|(is_so, _)| *is_so).map(|(_, mark)| *mark);
+            lines.push(format!(
+                "{}{}",
+                piece(listed.channel.as_str()),
+                marks.collect::<String>()
+            ));
+        }
+        after = found.channels.last().map(|listed| listed.channel.clone());
+        if !found.more {
+            return Read::Told(lines);
+        }
+    }
+}
+
+/// Where the user was mentioned in the group, except in hidden messages.
+pub(super) async fn mentions(client: Client, place: Room) -> Read {
+    let (mut since, mut shown) = (String::new(), Vec::new());
+    for _ in 0..MENTION_PAGES_MAX {
+        let found = match client.mentions(&place.group, &since, MENTIONS).await {
+            Ok(found) => found,
+            Err(error) => return Read::Told(vec![format!("not done: /mentions\n     why: {}", error.text)]),
+        };
+        shown.extend(without_hidden(&client, &place.group, found.mentions).await);
+        if !found.more || found.missing > 0 || shown.len() >= MENTIONS as usize {
+            break;
+        }
+        since = found.next;
+    }
+    shown.truncate(MENTIONS as usize);
+    Read::Mentions(shown)
+}
+
+/// Drops the mentions in hidden messages. Those of a channel that cannot be checked stay: a mention has no text.
+async fn without_hidden(client: &Client, group: &GroupId, mut mentions: Vec<Mention>) -> Vec<Mention> {
+    let mut ranges = BTreeMap::new();
+    for mention in &mentions {
+        let Position { epoch, seq } = mention.position;
+        let range = ranges
+            .entry((mention.channel.clone(), epoch))
+            .or_insert((seq, seq));
+        *range = (seq.min(range.0), seq.max(range.1));
+    }
+    let reads = ranges
+        .into_iter()
+        .map(|((channel, epoch), (seq, last))| async move {
+            let hidden = history::hidden(client, group, &channel, Position { epoch, seq }, last.next()).await;
+            let seqs = hidden.unwrap_or_default().into_iter();
+            seqs.map(move |seq| (channel.clone(), Position { epoch, seq }))
+        });
+    let hidden: BTreeSet<_> = join_all(reads).await.into_iter().flatten().collect();
+    mentions.retain(|mention| !hidden.contains(&(mention.channel.clone(), mention.position)));
+    mentions
+}

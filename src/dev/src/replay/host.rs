@@ -1,0 +1,457 @@
+//! Implements [`Host`] for a cluster that `cluster.json` describes, and converts between the errors of both sides.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use hyper::{Method, StatusCode};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::{Value, json};
+use throng_admin::api_client::Connection;
+use throng_admin::cluster_file::{ClusterFile, NodeRecord};
+use throng_admin::{Admin, ChannelOf, Fencing, api_client, token};
+use throng_client::{ChannelId, Client, GroupId, NotifyLevel};
+use throng_output::failure::Failure;
+use throng_output::tell;
+use throng_protocol::cluster::events::{EVENTS_PAGE_MAX, webhook_shard};
+use throng_protocol::cluster::push::WorkerStatus;
+use throng_protocol::cluster::{
+    AppChange, AppOutcome, AppSettingsUpdate, Entry, FenceAt, Hindrance, NodeStatus, Permissions, Retention,
+    ShardsChange, ShardsReport,
+};
+use throng_protocol::ids::{AppId, NodeId, ShardId};
+use throng_protocol::model::Level;
+use throng_protocol::push::PushPolicy;
+use throng_replay::{Error, Fenced, Host, Login, Node};
+use tokio::sync::Mutex;
+
+use crate::sdk::{self, Sdk};
+
+/// Client and operator access to one cluster.
+#[derive(Debug)]
+pub struct ClusterHost {
+    dir: PathBuf,
+    app: String,
+    sdk: Sdk,
+    admin: Admin,
+    /// An embedded cluster is new, so it runs at the newest cluster version.
+    is_embedded: bool,
+    stream: Mutex<StreamConnection>,
+}
+
+/// The kept-alive connection that reads the event stream.
+#[derive(Debug, Default)]
+struct StreamConnection {
+    open: Option<Connection>,
+    /// The number of connects so far; each begins with another core node.
+    connects: usize,
+}
+
+impl ClusterHost {
+    /// Loads the credentials that `file` names. Clients retry their requests for `patience`.
+    pub async fn new(
+        dir: &Path,
+        file: &ClusterFile,
+        patience: Duration,
+        is_embedded: bool,
+    ) -> Result<Self, Failure> {
+        Ok(Self {
+            dir: dir.to_owned(),
+            app: file.app_id.clone(),
+            sdk: Sdk::new(dir, file, patience)?,
+            admin: Admin::connect(file).await?,
+            is_embedded,
+            stream: Mutex::default(),
+        })
+    }
+
+    /// Changes the app's token keys. A retried request finds its own change.
+    async fn change_keys(&self, change: AppChange) -> Result<(), Failure> {
+        match self.admin.change_app(&self.app, change).await? {
+            AppOutcome::Changed | AppOutcome::Unchanged => Ok(()),
+            other => Err(Failure::new(
+                format!("the token key cannot be rotated: {other:?}"),
+                "--chaos key-rotation",
+                "check `throng ctl app key list`, and that `throng ctl upgrade` shows cluster version 3",
+            )),
+        }
+    }
+
+    /// Makes a Server API call that needs cluster version 3.
+    async fn call(&self, method: Method, path: &str, body: Value) -> Result<(), Failure> {
+        let file = ClusterFile::read(&self.dir)?;
+        let (status, body) = api_client::ask(&file, method, path, body.to_string()).await?;
+        if status.is_success() {
+            return Ok(());
+        }
+        let what = format!(
+            "the Server API refused a request ({status}): {}",
+            String::from_utf8_lossy(&body)
+        );
+        Err(Failure::new(
+            what,
+            path,
+            "check that `throng ctl upgrade` shows cluster version 3",
+        ))
+    }
+
+    fn channel<'a>(&'a self, group: &'a GroupId, channel: &'a ChannelId) -> ChannelOf<'a> {
+        ChannelOf {
+            app: &self.app,
+            group,
+            channel,
+        }
+    }
+}
+
+#[async_trait]
+impl Host for ClusterHost {
+    fn note(&self, line: &str) {
+        tell::note(line);
+    }
+
+    fn log_dir(&self) -> PathBuf {
+        self.dir.join("logs")
+    }
+
+    fn nodes(&self) -> Result<Vec<Node>, Error> {
+        let node = |record: NodeRecord| Node {
+            core: record.core_id().map(NodeId),
+            id: record.id,
+            pid: record.pid,
+            observe: record.observe.map(|addr| addr.as_str().to_owned()),
+        };
+        Ok(ClusterFile::read(&self.dir)
+            .map_err(hosted)?
+            .nodes
+            .into_iter()
+            .map(node)
+            .collect())
+    }
+
+    fn login(&self, user: &str) -> Result<Login, Error> {
+        let file = ClusterFile::read(&self.dir).map_err(hosted)?;
+        Ok(Login {
+            token: token::sign(&file, user, token::LIFETIME).map_err(hosted)?,
+            edges: file.edges,
+            ca_cert: file.ca_cert,
+            page: file.page,
+        })
+    }
+
+    fn edges(&self) -> usize {
+        self.sdk.edges()
+    }
+
+    async fn connect(&self, user: &str, device: &str) -> Result<Client, Error> {
+        self.sdk.connect(user, device).await.map_err(hosted)
+    }
+
+    async fn connect_at(&self, edge: usize, user: &str, device: &str) -> Result<Client, Error> {
+        self.sdk.connect_at(edge, user, device).await.map_err(hosted)
+    }
+
+    async fn connect_with(&self, edge: usize, token: &str) -> Result<Option<Client>, Error> {
+        self.sdk.connect_with(edge, token).await.map_err(hosted)
+    }
+
+    async fn rotate_key(&self) -> Result<(), Error> {
+        let remove = AppChange::RemoveKey {
+            kid: ClusterFile::read(&self.dir).map_err(hosted)?.app_key_id,
+            even_last: false,
+        };
+        let new = token::key(&token::new_key_id(), &token::new_secret());
+        self.change_keys(AppChange::AddKey(new.clone()))
+            .await
+            .map_err(hosted)?;
+        ClusterFile::update(&self.dir, |file| file.follow_keys(&[new])).map_err(hosted)?;
+        self.change_keys(remove).await.map_err(hosted)
+    }
+
+    async fn create_or_join(&self, client: &Client, group: &GroupId) -> Result<(), Error> {
+        sdk::found(client, group).await.map_err(hosted)
+    }
+
+    async fn has_group(&self, group: &GroupId) -> Result<bool, Error> {
+        let file = ClusterFile::read(&self.dir).map_err(hosted)?;
+        let (status, _) = api_client::ask(&file, Method::GET, &group_path(group), String::new())
+            .await
+            .map_err(hosted)?;
+        Ok(status.is_success())
+    }
+
+    async fn create_capped(
+        &self,
+        group: &GroupId,
+        members_max: usize,
+        owner: &str,
+        members: BTreeSet<String>,
+    ) -> Result<(), Error> {
+        let path = group_path(group);
+        let settings = json!({ "creator": owner, "members_max": members_max });
+        self.call(Method::PUT, &path, settings).await.map_err(hosted)?;
+        let members = json!({ "users": members });
+        self.call(Method::POST, &format!("{path}/members"), members)
+            .await
+            .map_err(hosted)
+    }
+
+    async fn status(&self, node: NodeId) -> Option<NodeStatus> {
+        self.admin.status(node).await.ok()
+    }
+
+    async fn counts_unread(&self) -> bool {
+        if self.is_embedded {
+            return true;
+        }
+        let versions = self.admin.versions().await;
+        versions.is_ok_and(|versions| Level::new(versions.level).is_none_or(Level::counts_unread))
+    }
+
+    fn is_embedded(&self) -> bool {
+        self.is_embedded
+    }
+
+    async fn set_app_default(&self, level: Option<NotifyLevel>) -> Result<(), Error> {
+        let update = AppSettingsUpdate {
+            notification_level: Some(level),
+            ..AppSettingsUpdate::default()
+        };
+        self.admin
+            .update_settings(&self.app, update)
+            .await
+            .map_err(hosted)
+    }
+
+    async fn badge(&self, user: &str) -> Result<u64, Error> {
+        let file = ClusterFile::read(&self.dir).map_err(hosted)?;
+        let path = format!("/v1/users/{}/unread", utf8_percent_encode(user, NON_ALPHANUMERIC));
+        let (status, body) = api_client::ask(&file, Method::GET, &path, String::new())
+            .await
+            .map_err(hosted)?;
+        let json: Value = serde_json::from_slice(&body).unwrap_or_default();
+        match json["badge"].as_u64() {
+            Some(badge) if status == StatusCode::OK => Ok(badge),
+            _ => {
+                let what = format!("the Server API returned no badge count ({status}): {json}");
+                Err(hosted(Failure::new(what, path, "check the core nodes' logs")))
+            }
+        }
+    }
+
+    async fn management_shard(&self, group: &GroupId) -> Result<ShardId, Error> {
+        self.admin
+            .management_shard(&self.app, group)
+            .await
+            .map_err(hosted)
+    }
+
+    async fn message_shard(&self, group: &GroupId, channel: &ChannelId) -> Result<ShardId, Error> {
+        let info = self.admin.channel(&self.app, group.as_str(), channel.as_str());
+        Ok(info.await.map_err(hosted)?.shard)
+    }
+
+    async fn shards(&self) -> Result<ShardsReport, Error> {
+        self.admin.shards().await.map_err(hosted)
+    }
+
+    async fn change_shards(&self, change: ShardsChange) -> Result<Result<(), Hindrance>, Error> {
+        Ok(self
+            .admin
+            .change_shards(&change, false)
+            .await
+            .map_err(hosted)?
+            .map(drop))
+    }
+
+    async fn set_push_policy(&self, group: &GroupId, policy: PushPolicy) -> Result<(), Error> {
+        self.admin
+            .set_push_policy(&self.app, group, policy)
+            .await
+            .map_err(hosted)
+    }
+
+    async fn push_status(&self) -> Result<Vec<WorkerStatus>, Error> {
+        self.admin.push_status(None).await.map_err(hosted)
+    }
+
+    async fn enable_events(&self, url: &str, secret: &str) -> Result<(), Error> {
+        self.call(Method::PATCH, "/v1/settings", json!({ "events": true }))
+            .await
+            .map_err(hosted)?;
+        let webhook = json!({ "url": url, "secret": secret });
+        self.call(Method::PUT, "/v1/webhooks/replay", webhook)
+            .await
+            .map_err(hosted)
+    }
+
+    async fn read_events(&self, since: &str) -> Result<(u16, Bytes), Error> {
+        let mut stream = self.stream.lock().await;
+        let mut connection = match stream.open.take() {
+            Some(connection) => connection,
+            None => {
+                stream.connects += 1;
+                Connection::open(&ClusterFile::read(&self.dir).map_err(hosted)?, stream.connects)
+                    .await
+                    .map_err(hosted)?
+            }
+        };
+        let since = utf8_percent_encode(since, NON_ALPHANUMERIC);
+        let path = format!("/v1/events?since={since}&limit={EVENTS_PAGE_MAX}&wait=1");
+        let (status, body) = connection
+            .send(Method::GET, &path, Bytes::new(), None)
+            .await
+            .map_err(hosted)?;
+        stream.open = Some(connection).filter(|_| status.is_success());
+        Ok((status.as_u16(), body))
+    }
+
+    async fn webhook_shard(&self) -> Result<ShardId, Error> {
+        let map = self.admin.shards().await.map_err(hosted)?.map;
+        let shard = AppId::new(&self.app)
+            .ok()
+            .and_then(|app| webhook_shard(&map, &app));
+        let what = "no management shard holds the app's webhooks";
+        shard
+            .ok_or_else(|| Failure::new(what, "--events", "report this as a bug"))
+            .map_err(hosted)
+    }
+
+    async fn kick(&self, group: &GroupId, user: &str) -> Result<Fenced, Error> {
+        Ok(fenced(
+            &self
+                .admin
+                .kick(&self.app, group.as_str(), user)
+                .await
+                .map_err(hosted)?,
+        ))
+    }
+
+    async fn fences(&self, group: &GroupId, channel: &ChannelId) -> Result<Vec<FenceAt>, Error> {
+        self.admin
+            .fences(&self.app, group.as_str(), channel.as_str())
+            .await
+            .map_err(hosted)
+    }
+
+    async fn export(&self, group: &GroupId, channel: &ChannelId) -> Result<Vec<Entry>, Error> {
+        let info = self.admin.channel(&self.app, group.as_str(), channel.as_str());
+        let mut log = Vec::new();
+        self.admin
+            .read_log(&info.await.map_err(hosted)?, |page| {
+                log.extend_from_slice(&page.entries);
+                Ok(())
+            })
+            .await
+            .map_err(hosted)?;
+        Ok(log)
+    }
+
+    async fn set_max_rate(&self, group: &GroupId, max_rate: u32) -> Result<(), Error> {
+        let path = format!("{}/delivery", group_path(group));
+        self.call(Method::PUT, &path, json!({ "max_rate": max_rate }))
+            .await
+            .map_err(hosted)
+    }
+
+    async fn put_role(&self, group: &GroupId, role: &str, permissions: Permissions) -> Result<(), Error> {
+        self.admin
+            .put_role(&self.app, group.as_str(), role, permissions)
+            .await
+            .map_err(hosted)?;
+        Ok(())
+    }
+
+    async fn assign_role(&self, group: &GroupId, user: &str, role: &str) -> Result<(), Error> {
+        self.admin
+            .assign_role(&self.app, group.as_str(), user, role)
+            .await
+            .map_err(hosted)?;
+        Ok(())
+    }
+
+    async fn make_private(&self, group: &GroupId, channel: &ChannelId) -> Result<(), Error> {
+        self.admin
+            .make_private(self.channel(group, channel))
+            .await
+            .map_err(hosted)?;
+        Ok(())
+    }
+
+    async fn grant_access(&self, group: &GroupId, channel: &ChannelId, user: &str) -> Result<(), Error> {
+        self.admin
+            .let_in(self.channel(group, channel), user)
+            .await
+            .map_err(hosted)?;
+        Ok(())
+    }
+
+    async fn revoke_access(&self, group: &GroupId, channel: &ChannelId, user: &str) -> Result<Fenced, Error> {
+        Ok(fenced(
+            &self
+                .admin
+                .put_out(self.channel(group, channel), user)
+                .await
+                .map_err(hosted)?,
+        ))
+    }
+
+    async fn set_retention(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        retention: Retention,
+    ) -> Result<(), Error> {
+        self.admin
+            .keep(self.channel(group, channel), retention)
+            .await
+            .map_err(hosted)?;
+        Ok(())
+    }
+}
+
+fn group_path(group: &GroupId) -> String {
+    format!(
+        "/v1/groups/{}",
+        utf8_percent_encode(group.as_str(), NON_ALPHANUMERIC)
+    )
+}
+
+fn fenced(fencing: &Fencing) -> Fenced {
+    Fenced {
+        version: fencing.version,
+        is_complete: fencing.pending.is_empty() && fencing.more == 0,
+    }
+}
+
+/// Wraps a failure, so that it passes through the replay unchanged.
+fn hosted(failure: Failure) -> Error {
+    Error::Host(Box::new(failure))
+}
+
+/// The error of a replay as the failure of the command.
+pub fn to_failure(error: Error) -> Failure {
+    match error {
+        Error::Usage { what, place, next } => Failure::usage(what, place, next),
+        Error::Failed { what, place, next } => Failure::new(what, place, next),
+        Error::Refused { what, place, source } => sdk::refused(&what, &place, &source),
+        Error::Io { doing, path, source } => Failure::io(doing, &path, &source),
+        Error::Host(error) => match error.downcast::<Failure>() {
+            Ok(failure) => *failure,
+            Err(other) => Failure::new(other.to_string(), "replay", "report this as a bug"),
+        },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failure_passes_through_a_replay_with_its_reason_and_exit_code() {
+        let failure = Failure::usage("invalid value", "cluster.json", "correct it").because("it is empty");
+        assert_eq!(to_failure(hosted(failure.clone())), failure);
+    }
+}

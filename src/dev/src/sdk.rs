@@ -1,0 +1,230 @@
+//! Creates SDK clients for the tools, with development tokens, the cluster's CA and a shared pool of sockets.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use throng_admin::cluster_file::{CA_CERT_SOURCE, ClusterFile};
+use throng_admin::{ids, token, when};
+use throng_client::{
+    Client, ClientConfig, ClientEndpoint, CloseReason, Code, ConnectError, GroupId, StaticToken, TokenError,
+    TokenSource, Trust, token_fn,
+};
+use throng_output::failure::Failure;
+
+/// Sockets that the clients of one tool share: one would be a single receive buffer for a thousand
+/// clients, one each would be a thousand descriptors.
+const SOCKETS: usize = 16;
+
+/// How long a link may be silent before it is probed: these clients have no battery, and one that only
+/// listens should learn soon that its edge is gone.
+const KEEP_ALIVE: Duration = Duration::from_secs(2);
+
+/// How long a client tries to connect at first; the patience of its requests if that is longer.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Makes clients.
+#[derive(Debug)]
+pub struct Sdk {
+    file: ClusterFile,
+    /// The directory of the file, which is read for each token because the key may be rotated.
+    dir: PathBuf,
+    trust: Trust,
+    endpoints: Vec<Arc<ClientEndpoint>>,
+    turn: AtomicUsize,
+    patience: Duration,
+}
+
+impl Sdk {
+    /// For the cluster of a file; requests are retried for `patience`.
+    pub fn new(dir: &Path, file: &ClusterFile, patience: Duration) -> Result<Self, Failure> {
+        let trust = Trust::ca_file(&file.ca_cert)
+            .map_err(|error| throng_admin::tls::failure(&error).because(CA_CERT_SOURCE))?;
+        let endpoint = || {
+            let made = ClientEndpoint::with_keep_alive(&trust, KEEP_ALIVE);
+            made.map(Arc::new).map_err(|error| {
+                Failure::new(error.to_string(), "this machine", "free a UDP port and try again")
+            })
+        };
+        let endpoints = (0..SOCKETS).map(|_| endpoint()).collect::<Result<_, _>>()?;
+        Ok(Self {
+            file: file.clone(),
+            dir: dir.to_owned(),
+            trust,
+            endpoints,
+            turn: AtomicUsize::new(0),
+            patience,
+        })
+    }
+
+    /// Connects a user with tokens signed here.
+    pub async fn connect(&self, user: &str, device: &str) -> Result<Client, Failure> {
+        self.connect_to(self.file.edges.clone(), user, device).await
+    }
+
+    /// How many edges there are.
+    pub fn edges(&self) -> usize {
+        self.file.edges.len().max(1)
+    }
+
+    /// Connects a user to one edge alone, chosen by its place among the edges, and to no other later.
+    pub async fn connect_at(&self, edge: usize, user: &str, device: &str) -> Result<Client, Failure> {
+        let edge = self.file.edges.get(edge % self.edges());
+        self.connect_to(edge.into_iter().cloned().collect(), user, device)
+            .await
+    }
+
+    async fn connect_to(&self, edges: Vec<String>, user: &str, device: &str) -> Result<Client, Failure> {
+        let key = || self.file.with_keys_of(&self.dir).token_key();
+        loop {
+            let before = key();
+            let config = self.config(edges.clone(), self.tokens(user)?, device)?;
+            match Client::connect(config).await {
+                // The key was rotated between the signing and the edge's check.
+                Err(error) if is_invalid_token(&error) && key() != before => {}
+                connected => return connected.map_err(|error| self.refused(&error)),
+            }
+        }
+    }
+
+    /// Connects to one edge with a fixed token; `None` if the edge refuses it as invalid.
+    pub async fn connect_with(&self, edge: usize, token: &str) -> Result<Option<Client>, Failure> {
+        let edges = self.file.edges.get(edge).into_iter().cloned().collect();
+        let config = self.config(edges, Arc::new(StaticToken(token.to_owned())), "probe")?;
+        match Client::connect(config).await {
+            Ok(client) => Ok(Some(client)),
+            Err(error) if is_invalid_token(&error) => Ok(None),
+            Err(error) => Err(self.refused(&error)),
+        }
+    }
+
+    /// Tokens signed with the cluster's secret, a new one for each connection.
+    fn tokens(&self, user: &str) -> Result<Arc<dyn TokenSource>, Failure> {
+        token::sign(&self.file, user, token::LIFETIME)?;
+        let (file, dir, name) = (self.file.clone(), self.dir.clone(), user.to_owned());
+        Ok(token_fn(move || {
+            let token = token::sign(&file.with_keys_of(&dir), &name, token::LIFETIME);
+            let token = token.map_err(|failure| TokenError(failure.what));
+            std::future::ready(token)
+        }))
+    }
+
+    fn config(
+        &self,
+        edges: Vec<String>,
+        tokens: Arc<dyn TokenSource>,
+        device: &str,
+    ) -> Result<ClientConfig, Failure> {
+        let device = ids::device(device)?;
+        let turn = self.turn.fetch_add(1, Ordering::Relaxed);
+        let defaults = ClientConfig::new(edges, self.trust.clone(), tokens, device);
+        Ok(ClientConfig {
+            server_name: self.file.server_name.clone().unwrap_or(defaults.server_name),
+            endpoint: self.endpoints.get(turn % SOCKETS).cloned(),
+            request_deadline: self.patience,
+            connect_timeout: self.patience.max(CONNECT_TIMEOUT),
+            ..defaults
+        })
+    }
+
+    /// Begins a user's session with the token given, or with tokens signed here, and does not wait for it: for tools that
+    /// show how it goes.
+    pub fn start(&self, user: &str, token: Option<&str>, device: &str) -> Result<Client, Failure> {
+        let tokens = match token {
+            Some(token) => Arc::new(StaticToken(token.to_owned())),
+            None => self.tokens(user)?,
+        };
+        let config = self.config(self.file.edges.clone(), tokens, device)?;
+        Client::start(config).map_err(|error| self.refused(&error))
+    }
+
+    /// Why there is no session, for people: in the words of the edge where it gave any.
+    pub fn refused(&self, error: &ConnectError) -> Failure {
+        let edges = self.file.edges.join(", ");
+        match error {
+            ConnectError::Closed(CloseReason::Refused { code, text, .. }) => match code {
+                Some(Code::TokenExpired) => Failure::token(true, text, &edges),
+                Some(Code::TokenInvalid) => Failure::token(false, text, &edges),
+                Some(Code::AppUnknown) => Failure {
+                    next: "check the token's app, and list only edges that serve it in `edges` of cluster.json".to_owned(),
+                    ..Failure::token(false, text, &edges)
+                },
+                Some(Code::InvalidField) => {
+                    Failure::new("the edge rejected the client", edges, "correct the user name or the token").because(text)
+                }
+                _ => Failure::new("the edge rejected the client", edges, "check the edge's log").because(text),
+            },
+            ConnectError::Closed(CloseReason::Untrusted(why)) => Failure::new(
+                "no edge has a trusted certificate",
+                edges,
+                "check that `ca_cert` in cluster.json is the CA that signed the edges' certificates; if their name differs from the hosts \
+                 in `edges`, set `server_name`",
+            )
+            .because(why),
+            ConnectError::Closed(CloseReason::Token(error)) => {
+                Failure::new(error.to_string(), "throng token", "correct the user name")
+            }
+            ConnectError::Unreachable { seconds: 0, last, .. } => Failure::usage(
+                last,
+                "`edges` in cluster.json",
+                "correct it; `throng up` regenerates the file when it starts",
+            ),
+            ConnectError::Unreachable { last, .. } if last.contains(Code::RateLimited.name()) => Failure::new(
+                "the user has too many connections",
+                edges,
+                "close one of them, or raise the cap (`throng ctl limits show`)",
+            )
+            .because(last),
+            _ => Failure::new(
+                format!("cannot connect to any edge: {error}"),
+                edges,
+                "check that the edge runs (`throng ctl status --cluster DIR`), and read its log",
+            ),
+        }
+    }
+}
+
+fn is_invalid_token(error: &ConnectError) -> bool {
+    matches!(
+        error,
+        ConnectError::Closed(CloseReason::Refused {
+            code: Some(Code::TokenInvalid),
+            ..
+        })
+    )
+}
+
+/// Makes a group if it is not there, and the client a member.
+pub async fn found(client: &Client, group: &GroupId) -> Result<(), Failure> {
+    match client.create_group(group).await {
+        Ok(()) => return Ok(()),
+        // Where back ends alone create groups, it may be there all the same.
+        Err(error) if matches!(error.code, Some(Code::AlreadyExists | Code::Forbidden)) => {}
+        Err(error) => return Err(refused("the group cannot be created", group.as_str(), &error)),
+    }
+    join(client, group).await
+}
+
+/// Makes the client a member of a group.
+pub async fn join(client: &Client, group: &GroupId) -> Result<(), Failure> {
+    client
+        .join(group)
+        .await
+        .map_err(|error| refused("the group cannot be joined", group.as_str(), &error))
+}
+
+/// A request the cluster refused, for people.
+pub fn refused(what: &str, place: &str, error: &throng_client::RequestError) -> Failure {
+    // A log says nothing of what somebody has decided.
+    let next = match error.code {
+        Some(Code::Forbidden | Code::NotMember | Code::GroupLimit) => "contact the app's administrator",
+        Some(Code::RateLimited) => "try again later, or raise the limit (`throng ctl limits show`)",
+        _ => "check the edge's log",
+    };
+    Failure::new(
+        format!("{what}: {}", when::readable(&error.text)),
+        place.to_owned(),
+        next,
+    )
+}

@@ -1,0 +1,615 @@
+//! `throng up`: a local cluster in which every node is a supervised child process with its own data directory and ports.
+
+mod api;
+mod app;
+mod balance;
+mod demo;
+mod layout;
+mod page;
+mod ports;
+pub(crate) mod push;
+mod supervisor;
+mod topology;
+mod web;
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::ffi::OsString;
+use std::fs;
+use std::io::Write;
+use std::net::SocketAddr;
+use std::num::NonZero;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use futures_util::future::LocalBoxFuture;
+use throng_admin::cluster_file::{self, ClusterFile, NodeRecord};
+use throng_admin::host_port::HostPort;
+use throng_admin::{Admin, waiting};
+use throng_output::failure::{Exit, Failure};
+use throng_output::signals::{Hangups, Signals};
+use throng_output::tell;
+use throng_protocol::ids::PoolId;
+use throng_server::config::{CoreFile, EdgeEntry, GatewayFile, NodeEntry, TlsFiles};
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
+use tokio::time::MissedTickBehavior;
+use url::Url;
+
+use self::api::Api;
+use self::demo::Demo;
+use self::layout::{LockedFolder, Process, Size};
+use self::push::Push;
+use self::supervisor::{Event, Plan, READY_TIMEOUT, Stop};
+use self::topology::{Planes, Topology};
+use crate::called;
+
+/// How often the system is started: again only if another program took a port between the look at it and its use.
+const STARTS_MAX: usize = 3;
+
+/// The arguments of `throng up`.
+#[derive(Debug, Clone, clap::Args)]
+pub struct UpArgs {
+    /// Directory for all data, logs and certificates; created if missing
+    #[arg(long, default_value = "throng-data")]
+    pub dir: PathBuf,
+    /// Number of core nodes, not counting those of --pool; by default 3, or 9 with --planes apart
+    #[arg(long, value_parser = clap::value_parser!(u8).range(1..=9))]
+    pub core_nodes: Option<u8>,
+    /// With `apart`, nodes 1-3 hold the management plane, 4-6 the message plane and 7-9 the session plane
+    #[arg(long, value_enum, default_value_t)]
+    pub planes: Planes,
+    /// Add a pool of three more core nodes with one message shard, for `throng ctl pools assign`
+    #[arg(long, value_name = "NAME", value_parser = PoolId::new)]
+    pub pool: Option<PoolId>,
+    /// Place each shard on this many core nodes; a new cluster otherwise has every shard on every node
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(3..=9))]
+    pub replicas: Option<u8>,
+    /// Number of session shards of a new cluster (for tests, which start faster with few)
+    #[arg(long, hide = true, default_value_t = 8, value_parser = clap::value_parser!(u8).range(1..=100))]
+    pub session_shards: u8,
+    /// Number of edges
+    #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=100))]
+    pub edges: u8,
+    /// Number of relays (edges fed by other edges); not supported, must be 0
+    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u8).range(0..=0))]
+    pub relays: u8,
+    /// Also admit web pages from this origin, such as that of a dev server; repeatable
+    #[arg(long = "web-origin", value_name = "URL", value_parser = web::parse_origin)]
+    pub web_origins: Vec<String>,
+    /// Post offline pushes to this relay, signed with the secret in DIR/push-relay.secret
+    #[arg(long, value_name = "URL", value_parser = throng_server::push::parse_url)]
+    pub push_relay: Option<Url>,
+    /// Send offline pushes through the push.providers entries of this TOML file (see docs/push-providers.md)
+    #[arg(long, value_name = "FILE")]
+    pub push_providers: Option<PathBuf>,
+    /// Send Web Push notifications to the web page, signed with the key in DIR/web-push.pem; created if missing
+    #[arg(long)]
+    pub web_push: bool,
+    /// Add a group with 100,000 generated members, and bots that chat in it
+    #[arg(long)]
+    pub demo: bool,
+    /// Delete the data of earlier runs first
+    #[arg(long)]
+    pub fresh: bool,
+    /// Exit when stdin closes (for tools that start this process)
+    #[arg(long, hide = true)]
+    pub supervised: bool,
+}
+
+/// Runs until it is told to stop.
+pub fn run(args: UpArgs) -> LocalBoxFuture<'static, Result<Exit, Failure>> {
+    Box::pin(run_up(args))
+}
+
+async fn run_up(args: UpArgs) -> Result<Exit, Failure> {
+    let (topology, cores) = Topology::of(&args)?;
+    let (mut signals, mut hangups) = (Signals::listen(args.supervised)?, Hangups::listen()?);
+    let unused = throng_server::config::for_nodes(std::env::vars_os().map(|(name, _)| name));
+    if !unused.is_empty() {
+        tell::note(format_args!(
+            "ignoring {}: `up` generates its nodes' configurations",
+            unused.join(", ")
+        ));
+    }
+    let size = Size {
+        cores,
+        topology,
+        edges: args.edges.into(),
+        session_shards: args.session_shards.into(),
+    };
+    let mut held = layout::hold(&args.dir, size, args.fresh)?;
+    let tls = held.dir.join("tls");
+    throng_server::tls::development_ca(
+        &tls,
+        &held.layout.cluster,
+        held.layout.cores.len(),
+        held.layout.edges.len(),
+    )?;
+    let push = Push::prepare(&held, &args)?;
+    let mut failed = None;
+    for _ in 0..STARTS_MAX {
+        let moved = tokio::select! {
+            moved = ports::settle(&mut held) => moved?,
+            () = signals.next() => return Ok(Exit::Holds),
+        };
+        moved.iter().for_each(tell::note);
+        if !moved.is_empty() && held.dir.join(cluster_file::NAME).exists() {
+            // Whoever looks for the cluster meanwhile must not ask that other program.
+            file(&held, &tls).write(&held.dir)?;
+        }
+        match failed.take() {
+            // It was not for want of a port.
+            Some(failure) if moved.is_empty() => return Err(failure),
+            _ => {}
+        }
+        let _kept = ports::keep(&held.layout);
+        match run_system(&held, &tls, &args, &push, &mut signals, &mut hangups).await {
+            Ok(exit) => return Ok(exit),
+            Err(failure) => failed = Some(failure),
+        }
+    }
+    failed.map_or(Ok(Exit::Holds), Err)
+}
+
+/// Starts all processes, and stops them when that is asked for or one does not come up.
+async fn run_system(
+    held: &LockedFolder,
+    tls: &Path,
+    args: &UpArgs,
+    push: &Push,
+    signals: &mut Signals,
+    hangups: &mut Hangups,
+) -> Result<Exit, Failure> {
+    let to_nodes = watch::Sender::new(());
+    let mut system = System::start(held, tls, args, push, &to_nodes)?;
+    let outcome = tokio::select! {
+        ready = system.serve(held, args, push) => ready.map(|()| Exit::Holds),
+        () = signals.next() => Ok(Exit::Holds),
+        never = pass_on(hangups, &to_nodes, held) => match never {},
+    };
+    if outcome.is_ok() {
+        tell::note("draining; a second signal stops at once");
+    }
+    system.stop(signals).await;
+    outcome
+}
+
+/// Has all nodes read their files anew at each SIGHUP.
+async fn pass_on(hangups: &mut Hangups, to_nodes: &watch::Sender<()>, held: &LockedFolder) -> Infallible {
+    loop {
+        hangups.next().await;
+        to_nodes.send_replace(());
+        tell::note(format_args!(
+            "SIGHUP: the nodes reload their configurations and certificates; see their logs in {}",
+            held.dir.join("logs").display()
+        ));
+    }
+}
+
+/// Finishes the upgrade of a directory that an older release created; a new cluster needs none. The next start retries a failure.
+async fn raise_level(admin: &Admin, app_id: &str) {
+    let was_older = matches!(admin.has_client_features().await, Ok(false));
+    let why = match admin.finish_upgrade(Vec::new(), Vec::new()).await {
+        Ok(versions) if versions.level >= versions.newest => {
+            if was_older {
+                app::upgrade(admin, app_id).await;
+            }
+            return;
+        }
+        Ok(versions) => {
+            let away: Vec<String> = versions
+                .holding_back()
+                .map(|(peer, _)| peer.to_string())
+                .collect();
+            format!("{} did not take part", away.join(" and "))
+        }
+        Err(failure) => failure.what,
+    };
+    tell::note(format_args!(
+        "the cluster version was not raised: {why}. The next start retries, as does `throng ctl upgrade finish`"
+    ));
+}
+
+/// The running children.
+struct System {
+    file: ClusterFile,
+    cores: watch::Sender<Stop>,
+    edges: watch::Sender<Stop>,
+    core_tasks: JoinSet<Result<(), Failure>>,
+    edge_tasks: JoinSet<Result<(), Failure>>,
+    events: mpsc::Receiver<Event>,
+    /// Children that serve.
+    ready: BTreeMap<String, bool>,
+}
+
+impl System {
+    fn start(
+        held: &LockedFolder,
+        tls: &Path,
+        args: &UpArgs,
+        push: &Push,
+        hangups: &watch::Sender<()>,
+    ) -> Result<Self, Failure> {
+        let plans = plans(held, tls, args, push)?;
+        // A handful of children with a few events each in their whole life.
+        let (sender, events) = mpsc::channel(64);
+        let (cores, edges) = (watch::Sender::new(Stop::No), watch::Sender::new(Stop::No));
+        let (mut core_tasks, mut edge_tasks) = (JoinSet::new(), JoinSet::new());
+        let mut ready = BTreeMap::new();
+        for plan in plans {
+            ready.insert(plan.name.clone(), false);
+            let (tasks, stop) = match plan.name.starts_with("core-") {
+                true => (&mut core_tasks, cores.subscribe()),
+                false => (&mut edge_tasks, edges.subscribe()),
+            };
+            tasks.spawn(supervisor::supervise(
+                plan,
+                stop,
+                hangups.subscribe(),
+                sender.clone(),
+            ));
+        }
+        Ok(Self {
+            file: file(held, tls),
+            cores,
+            edges,
+            core_tasks,
+            edge_tasks,
+            events,
+            ready,
+        })
+    }
+
+    /// Brings the system up, says so, and keeps `cluster.json` true; ends only with a failure.
+    async fn serve(&mut self, held: &LockedFolder, args: &UpArgs, push: &Push) -> Result<(), Failure> {
+        let file = self.file.clone();
+        let ready = waiting::or_say_why(&file, self.until_ready(held));
+        let announced = tokio::time::timeout(READY_TIMEOUT, ready).await;
+        announced.map_err(|_| {
+            let waiting: Vec<&str> = self
+                .ready
+                .iter()
+                .filter(|(_, ready)| !**ready)
+                .map(|(name, _)| &**name)
+                .collect();
+            Failure::new(
+                format!(
+                    "not ready within {} s: {}",
+                    READY_TIMEOUT.as_secs(),
+                    waiting.join(", ")
+                ),
+                held.dir.join("logs").display().to_string(),
+                "check the logs in that directory",
+            )
+        })??;
+        let admin = Admin::connect(&self.file).await?;
+        let topology = &held.layout.topology;
+        if let Some(replicas) = args.replicas.or(topology.replicas()) {
+            balance::run(&admin, replicas.into(), topology.pool.as_ref(), held).await?;
+        }
+        app::register(&admin, held, &mut self.file).await?;
+        let api = Arc::new(Api::new(&self.file, &held.dir)?);
+        let demo = args.demo.then(|| Demo::start(Arc::clone(&api), &held.dir));
+        let _page = page::serve(
+            held,
+            api,
+            demo.as_ref().map(Demo::entrance),
+            push.web_push_key_file.clone(),
+        )
+        .await?;
+        self.announce(&held.dir, push);
+        let raising = raise_level(&admin, &held.layout.app_id);
+        tokio::pin!(raising);
+        let mut is_raised = false;
+        let mut polls = tokio::time::interval(web::CERTIFICATE_POLL);
+        polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            let name = tokio::select! {
+                () = &mut raising, if !is_raised => {
+                    is_raised = true;
+                    continue;
+                }
+                _ = polls.tick() => {
+                    if !web::refresh_hashes(&mut self.file.certificate_hashes, &self.file.tls) {
+                        continue;
+                    }
+                    Some("the edges' certificate was renewed; cluster.json has its hash".to_owned())
+                }
+                name = self.step(held) => name?,
+            };
+            if let Some(name) = name {
+                tell::note(name);
+            }
+            self.file.write(&held.dir)?;
+        }
+    }
+
+    async fn until_ready(&mut self, held: &LockedFolder) -> Result<(), Failure> {
+        while self.ready.values().any(|ready| !ready) {
+            self.step(held).await?;
+        }
+        Ok(())
+    }
+
+    /// Takes one event in; gives a line for people if it is worth one.
+    async fn step(&mut self, held: &LockedFolder) -> Result<Option<String>, Failure> {
+        tokio::select! {
+            // A supervisor only ends by itself when its child never came up.
+            Some(ended) = self.core_tasks.join_next() => ended.unwrap_or(Ok(())).map(|()| None),
+            Some(ended) = self.edge_tasks.join_next() => ended.unwrap_or(Ok(())).map(|()| None),
+            Some(event) = self.events.recv() => Ok(self.take(event, held)),
+        }
+    }
+
+    fn take(&mut self, event: Event, held: &LockedFolder) -> Option<String> {
+        match event {
+            Event::Started { name, pid } => {
+                let record = self.file.nodes.iter_mut().find(|node| node.id == name)?;
+                record.pid = Some(pid);
+                None
+            }
+            Event::Ready { name } => {
+                let again = self.ready.insert(name.clone(), true) == Some(false)
+                    && held.dir.join("cluster.json").exists();
+                let pid = self.file.nodes.iter().find(|node| node.id == name)?.pid?;
+                again.then(|| format!("{name} serves, with pid {pid}"))
+            }
+            Event::Ended { name, how } => {
+                self.ready.insert(name.clone(), false);
+                Some(format!(
+                    "{name} ended ({how}); starting it again in {} s",
+                    supervisor::RESTART_DELAY.as_secs()
+                ))
+            }
+        }
+    }
+
+    fn announce(&self, dir: &Path, push: &Push) {
+        let mut out = std::io::stdout().lock();
+        let _ = writeln!(out, "{:<8} {:<22} {:<8} state", "node", "address", "pid");
+        for node in &self.file.nodes {
+            let pid = node.pid.map_or_else(String::new, |pid| pid.to_string());
+            let state = if self.ready.get(&node.id) == Some(&true) {
+                "serves"
+            } else {
+                "starting"
+            };
+            let _ = writeln!(out, "{:<8} {:<22} {pid:<8} {state}", node.id, node.addr);
+        }
+        let dir = dir.display().to_string();
+        let chat = [
+            "chat",
+            "--cluster",
+            &dir,
+            "--user",
+            "ann",
+            "--group",
+            "lobby",
+            "--channel",
+            "general",
+        ];
+        if let Some(page) = &self.file.page {
+            let _ = writeln!(
+                out,
+                "\nOpen this link and chat; a second window is a second person:"
+            );
+            let _ = writeln!(out, "  {page}");
+        }
+        let _ = writeln!(out, "\nTalk to it from another terminal, in this folder:");
+        let _ = writeln!(out, "  {}", called::command(chat));
+        if let Some(api) = &self.file.server_api {
+            let _ = writeln!(
+                out,
+                "Back ends find the Server API at {api}, its OpenAPI description at {api}/openapi.json, and a key in {dir}/cluster.json."
+            );
+        }
+        let _ = writeln!(
+            out,
+            "Your own web pages need --web-origin URL, and `edges`, `web_sockets` and `certificate_hashes` from {dir}/cluster.json."
+        );
+        for line in push.announcements() {
+            let _ = writeln!(out, "{line}");
+        }
+        let _ = writeln!(
+            out,
+            "Ctrl-C drains and stops it; starting again on {dir} finds everything as it was."
+        );
+        let _ = out.flush();
+    }
+
+    /// Edges first, so that no client is cut off from a core that still serves; then core nodes.
+    async fn stop(&mut self, signals: &mut Signals) {
+        let drained = async {
+            self.edges.send_replace(Stop::Drain);
+            wait(&mut self.edge_tasks, &mut self.events, &self.edges).await;
+            self.cores.send_replace(Stop::Drain);
+            wait(&mut self.core_tasks, &mut self.events, &self.cores).await;
+        };
+        tokio::select! {
+            () = drained => return,
+            () = signals.next() => {}
+        }
+        self.edges.send_replace(Stop::Now);
+        self.cores.send_replace(Stop::Now);
+        wait(&mut self.edge_tasks, &mut self.events, &self.edges).await;
+        wait(&mut self.core_tasks, &mut self.events, &self.cores).await;
+    }
+}
+
+/// Waits until all tasks have ended, killing what does not drain within half of the ten seconds a
+/// whole stop may take.
+async fn wait(
+    tasks: &mut JoinSet<Result<(), Failure>>,
+    events: &mut mpsc::Receiver<Event>,
+    stop: &watch::Sender<Stop>,
+) {
+    let deadline = tokio::time::sleep(supervisor::DRAIN_TIMEOUT / 2);
+    tokio::pin!(deadline);
+    loop {
+        tokio::select! {
+            ended = tasks.join_next() => if ended.is_none() { return },
+            Some(_) = events.recv() => {}
+            () = &mut deadline, if *stop.borrow() != Stop::Now => drop(stop.send_replace(Stop::Now)),
+        }
+    }
+}
+
+/// Where back ends find the Server API at an address.
+fn url(addr: SocketAddr) -> String {
+    format!("https://{addr}")
+}
+
+fn file(held: &LockedFolder, tls: &Path) -> ClusterFile {
+    let layout = &held.layout;
+    let record = |prefix: &str, place: usize, process: &Process, roles: &[&str]| NodeRecord {
+        id: format!("{prefix}-{}", place + 1),
+        roles: roles.iter().map(|role| (*role).to_owned()).collect(),
+        pid: None,
+        addr: process.addr.into(),
+        observe: Some(process.observe.into()),
+        server_api: process.server_api.map(url),
+        dir: Some(held.dir.join(format!("{prefix}-{}", place + 1))),
+    };
+    let cores = layout.cores.iter().enumerate().map(|(n, process)| {
+        let roles = match layout.topology.role(n, layout.cores.len()).0 {
+            Some(planes) => planes.iter().map(|plane| plane.as_str()).collect(),
+            None => vec!["management", "message"],
+        };
+        record("core", n, process, &roles)
+    });
+    let edges = layout
+        .edges
+        .iter()
+        .enumerate()
+        .map(|(n, process)| record("edge", n, process, &["edge"]));
+    let web_sockets = layout.edges.iter().filter_map(|edge| edge.web_socket);
+    ClusterFile {
+        edges: layout.edges.iter().map(|edge| edge.addr.to_string()).collect(),
+        web_sockets: web_sockets.map(|addr| format!("ws://{addr}/")).collect(),
+        // An edge that cannot read its certificate fails to start, and reports why.
+        certificate_hashes: web::certificate_hash(tls).into_iter().collect(),
+        server_name: None,
+        page: layout.page.as_ref().map(layout::Page::link),
+        server_api: layout.cores.first().and_then(|core| core.server_api).map(url),
+        ca_cert: tls.join("ca.pem"),
+        app_id: layout.app_id.clone(),
+        app_secret: layout.app_secret.clone(),
+        app_key_id: throng_admin::token::KEY_ID.to_owned(),
+        api_key: layout.api_key.clone(),
+        cluster: layout.cluster.clone(),
+        cluster_id: None,
+        tls: tls.to_owned(),
+        nodes: cores.chain(edges).collect(),
+    }
+}
+
+/// Writes the configuration of every child and says how to start it.
+fn plans(held: &LockedFolder, tls: &Path, args: &UpArgs, push: &Push) -> Result<Vec<Plan>, Failure> {
+    let layout = &held.layout;
+    let logs = held.dir.join("logs");
+    fs::create_dir_all(&logs).map_err(|error| Failure::io("creating the directory", &logs, &error))?;
+    let tls = TlsFiles {
+        development_ca: Some(tls.to_owned()),
+        ..TlsFiles::default()
+    };
+    let entry = |(n, process): (usize, &Process)| NodeEntry {
+        id: n as u64 + 1,
+        addr: process.addr.into(),
+        advertise: None,
+        region: None,
+        observe: Some(process.observe.into()),
+        server_api: process.server_api.map(HostPort::from),
+    };
+    let nodes: Vec<NodeEntry> = layout.cores.iter().enumerate().map(entry).collect();
+    let edge = |(n, process): (usize, &Process)| EdgeEntry {
+        region: None,
+        id: n as u64 + 1,
+        listen: process.addr.into(),
+        advertise: None,
+        observe: Some(process.observe.into()),
+        web_socket: process.web_socket.map(HostPort::from),
+    };
+    let edges: Vec<EdgeEntry> = layout.edges.iter().enumerate().map(edge).collect();
+    let mut plans = Vec::new();
+    for (index, node) in nodes.iter().enumerate() {
+        let name = format!("core-{}", node.id);
+        let mut file = CoreFile {
+            id: node.id,
+            cluster: layout.cluster.clone(),
+            data: throng_protocol::settings::escape_id(&held.dir.join(&name)),
+            tls: tls.clone(),
+            settings: Default::default(),
+            nodes: nodes.clone(),
+            push: push.section.clone(),
+            webhooks: Default::default(),
+        };
+        file.webhooks.allow_loopback = true;
+        (file.settings.planes, file.settings.pool) = layout.topology.role(index, nodes.len());
+        // A cluster starts with every shard on every node.
+        file.settings.shards.replicas = nodes.len();
+        file.settings.shards.message = layout.message_shards;
+        file.settings.shards.session = layout.session_shards;
+        plans.push(plan(held, &logs, "core", &name, &toml::to_string(&file))?);
+    }
+    for edge in &edges {
+        let name = format!("edge-{}", edge.id);
+        let mut file = GatewayFile {
+            id: edge.id,
+            cluster: layout.cluster.clone(),
+            tls: tls.clone(),
+            settings: Default::default(),
+            edges: edges.clone(),
+            nodes: nodes.clone(),
+        };
+        file.settings.web_origins = layout.page.as_ref().map(page::origins).unwrap_or_default();
+        file.settings.web_origins.extend_from_slice(&args.web_origins);
+        plans.push(plan(held, &logs, "gateway", &name, &toml::to_string(&file))?);
+    }
+    Ok(plans)
+}
+
+fn plan(
+    held: &LockedFolder,
+    logs: &Path,
+    command: &str,
+    name: &str,
+    text: &Result<String, toml::ser::Error>,
+) -> Result<Plan, Failure> {
+    let dir = held.dir.join(name);
+    fs::create_dir_all(&dir).map_err(|error| Failure::io("creating the directory", &dir, &error))?;
+    let path = dir.join("config.toml");
+    let text = text.as_ref().map_err(|error| {
+        Failure::new(
+            format!("the configuration cannot be written: {error}"),
+            path.display().to_string(),
+            "report this as a bug",
+        )
+    })?;
+    // The URL of a proxy or a relay may hold credentials.
+    let written = cluster_file::write_private(&path, text.as_bytes());
+    written.map_err(|error| Failure::io("writing", &path, &error))?;
+    let args = [
+        command.into(),
+        "--config".into(),
+        path.into_os_string(),
+        "--supervised".into(),
+    ];
+    Ok(Plan {
+        name: name.to_owned(),
+        args: args.into_iter().collect::<Vec<OsString>>(),
+        log: logs.join(format!("{name}.log")),
+        threads: threads(held),
+    })
+}
+
+/// Threads for each node, unless a number is set: twice its share of the processors, as not all are busy at once. With as many as there are
+/// processors each, most of what wakes a thread would only take time from the others.
+fn threads(held: &LockedFolder) -> usize {
+    if let Ok(Some(set)) = throng_output::threads::configured() {
+        return set;
+    }
+    let processes = held.layout.cores.len() + held.layout.edges.len();
+    let processors = std::thread::available_parallelism().map_or(1, NonZero::get);
+    (2 * processors / processes.max(1)).max(1)
+}

@@ -1,0 +1,51 @@
+//! Registers the app of `up` once. After that the cluster decides which keys it has, and whether it exists.
+
+use throng_admin::cluster_file::ClusterFile;
+use throng_admin::{Admin, token};
+use throng_output::failure::Failure;
+use throng_output::tell;
+use throng_server_api::Key;
+
+use super::layout::{self, LockedFolder};
+
+/// Gives the app of an upgraded directory the settings of a new one, which the web app needs.
+pub async fn upgrade(admin: &Admin, app: &str) {
+    if let Err(failure) = admin.enable_client_features(app).await {
+        tell::note(format_args!(
+            "clients cannot set profiles or open direct chats until the app's settings allow it: {}",
+            failure.what
+        ));
+    }
+}
+
+/// Registers the app if the cluster has never had it, and writes `cluster.json` with a current token key.
+pub async fn register(admin: &Admin, held: &LockedFolder, file: &mut ClusterFile) -> Result<(), Failure> {
+    let is_first = !held.layout.api_key_given;
+    if !is_first {
+        *file = file.with_keys_of(&held.dir);
+    }
+    let first = match file.app_secret.is_empty() {
+        true => token::key(token::KEY_ID, &token::new_secret()),
+        false => file.token_key(),
+    };
+    let keys = admin.register_app(&file.app_id, first).await?;
+    file.follow_keys(keys.as_deref().unwrap_or_default());
+    let api_key = file.api_key.as_deref().and_then(Key::parse);
+    if let Some(key) = api_key.filter(|_| is_first && keys.is_some()) {
+        admin.enable_client_features(&file.app_id).await?;
+        admin.add_api_key(&file.app_id, key.kept()).await?;
+        layout::key_is_given(held)?;
+    }
+    match keys {
+        None => tell::note(format_args!(
+            "the app {:?} was deleted, so nobody can chat; `throng ctl app create --restore-data` brings it back",
+            file.app_id
+        )),
+        Some(_) if file.app_secret.is_empty() => {
+            tell::note("the app has no token key, so nobody can chat; `throng ctl app key add` adds one");
+        }
+        Some(_) => {}
+    }
+    file.cluster_id = admin.identity().map(|identity| identity.id().to_string());
+    file.prepare(&held.dir)?.put()
+}

@@ -1,0 +1,69 @@
+//! `throng up --replicas`, `--planes` and `--pool`: places the shards before the cluster is announced.
+
+use std::path::Path;
+use std::time::Duration;
+
+use throng_admin::{Admin, shard_change};
+use throng_output::failure::Failure;
+use throng_output::tell;
+use throng_protocol::cluster::{ShardsChange, ShardsReport};
+use throng_protocol::ids::PoolId;
+use tokio::time::{sleep, timeout};
+
+use super::layout::LockedFolder;
+use super::raise_level;
+use super::supervisor::READY_TIMEOUT;
+
+/// Between two attempts while the cluster refuses the change, as it does during an election.
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
+
+/// Sets the replication factor and gives the pool a shard, unless that is done already: a restart keeps an operator's moves.
+pub async fn run(
+    admin: &Admin,
+    replicas: u32,
+    pool: Option<&PoolId>,
+    held: &LockedFolder,
+) -> Result<(), Failure> {
+    let dir = &held.dir;
+    let change = ShardsChange::Balance {
+        replicas: Some(replicas),
+    };
+    let mut report = admin.shards().await?;
+    if report.placement.replicas != Some(replicas) {
+        raise_level(admin, &held.layout.app_id).await;
+        tell::note(format_args!("placing each shard on {replicas} core nodes"));
+        report = commit(admin, &change, dir).await?;
+    }
+    let report = shard_change::await_shards(admin, &change, report).await?;
+    if let Some(pool) = pool.filter(|pool| report.placement.pools.values().all(|own| own != *pool)) {
+        tell::note(format_args!("adding a message shard to pool {pool}"));
+        let change = ShardsChange::Add {
+            total: shard_change::message_shards(&report) + 1,
+            pool: Some(pool.clone()),
+        };
+        let plan = commit(admin, &change, dir).await?;
+        shard_change::outcome(&change, &shard_change::await_shards(admin, &change, plan).await?)?;
+    }
+    Ok(())
+}
+
+/// Repeats a change until the cluster accepts it.
+async fn commit(admin: &Admin, change: &ShardsChange, dir: &Path) -> Result<ShardsReport, Failure> {
+    let logs = dir.join("logs").display().to_string();
+    let mut failure = Failure::new(
+        "the shards could not be placed",
+        logs,
+        "check the logs in that directory",
+    );
+    let committed = timeout(READY_TIMEOUT, async {
+        loop {
+            match admin.change_shards(change, false).await? {
+                Ok(report) => return Ok::<_, Failure>(report),
+                Err(hindrance) => (failure.why, failure.next) = (Some(hindrance.what), hindrance.next),
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+    })
+    .await;
+    committed.map_err(|_| failure)?
+}

@@ -1,0 +1,518 @@
+//! The persistent state of `up` in DIR: format version, lock, ports, and the app with its secret. A restart on the same DIR reuses
+//! it.
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+use throng_admin::api_key;
+use throng_admin::cluster_file::write_private;
+use throng_output::failure::Failure;
+use throng_output::{json, own_folder};
+
+use super::ports;
+use super::topology::Topology;
+
+/// The id of the API key that `up` creates.
+const KEY_OF_UP: &str = "up";
+
+/// The format of DIR this build writes.
+pub const FORMAT: u32 = 1;
+
+const LAYOUT: &str = "layout.json";
+
+/// A held DIR; the lock ends with it.
+#[derive(Debug)]
+pub struct LockedFolder {
+    /// The folder, absolute.
+    pub dir: PathBuf,
+    /// The plan.
+    pub layout: Layout,
+    _lock: File,
+}
+
+/// Which processes DIR runs, and where.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Layout {
+    format: u32,
+    /// The cluster's name.
+    pub cluster: String,
+    /// The app tools use.
+    pub app_id: String,
+    /// The secret of its first token key, hexadecimal. `cluster.json` has the current one.
+    pub app_secret: String,
+    /// Its key of the Server API; absent in a folder of an older build.
+    #[serde(default)]
+    pub api_key: Option<String>,
+    /// The cluster has been given that key: from then on who removes it is an operator.
+    #[serde(default)]
+    pub api_key_given: bool,
+    /// Core nodes, by number from 1.
+    pub cores: Vec<Process>,
+    /// Edges, by number from 1.
+    pub edges: Vec<Process>,
+    /// The web page; absent in a folder of an older build.
+    #[serde(default)]
+    pub page: Option<Page>,
+    /// The message shards that the cluster began with; absent in a folder of an older build.
+    #[serde(default = "message_shards_before")]
+    pub message_shards: u32,
+    /// Its session shards; absent in a folder of an older build.
+    #[serde(default = "session_shards_before")]
+    pub session_shards: u32,
+    /// The roles of the core nodes; absent in a directory of an older build.
+    #[serde(default)]
+    pub topology: Topology,
+}
+
+/// The requested size of a cluster.
+#[derive(Debug, Clone)]
+pub struct Size {
+    pub cores: usize,
+    pub topology: Topology,
+    pub edges: usize,
+    /// Applies only to a new cluster.
+    pub session_shards: u32,
+}
+
+#[cfg(test)]
+impl Size {
+    pub fn of(cores: usize, edges: usize) -> Self {
+        Self {
+            cores,
+            topology: Topology::default(),
+            edges,
+            session_shards: 8,
+        }
+    }
+}
+
+/// How many session shards each cluster had before the layout named them.
+fn session_shards_before() -> u32 {
+    2
+}
+
+/// How many message shards each cluster had before the layout named them.
+fn message_shards_before() -> u32 {
+    8
+}
+
+/// Where `up` serves the web page, and the key that its link has.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Page {
+    /// Loopback HTTP.
+    pub addr: SocketAddr,
+    /// Who has it gets tokens for any user.
+    pub key: String,
+}
+
+impl Page {
+    /// What a person opens. The key stands after the `#`, so that it is in no request.
+    pub fn link(&self) -> String {
+        format!("http://localhost:{}/#{}", self.addr.port(), self.key)
+    }
+}
+
+/// The addresses of one process.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Process {
+    /// UDP.
+    pub addr: SocketAddr,
+    /// Loopback HTTP.
+    pub observe: SocketAddr,
+    /// HTTPS of the Server API, of core nodes; absent in a folder of an older build.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub server_api: Option<SocketAddr>,
+    /// Loopback WebSocket, of edges; absent in a folder of an older build.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub web_socket: Option<SocketAddr>,
+}
+
+impl Layout {
+    /// All processes by their names, core nodes first.
+    pub fn processes(&self) -> impl Iterator<Item = (String, &Process)> {
+        let named =
+            |kind, processes: &'_ [Process]| (1..=processes.len()).map(move |n| format!("{kind}-{n}"));
+        let names = named("core", &self.cores).chain(named("edge", &self.edges));
+        names.zip(self.cores.iter().chain(&self.edges))
+    }
+
+    /// The same, to change them.
+    pub fn processes_mut(&mut self) -> impl Iterator<Item = (String, &mut Process)> {
+        let names: Vec<String> = self.processes().map(|(name, _)| name).collect();
+        names
+            .into_iter()
+            .zip(self.cores.iter_mut().chain(&mut self.edges))
+    }
+}
+
+impl Process {
+    /// Where it listens.
+    pub fn addresses(&self) -> impl Iterator<Item = SocketAddr> {
+        let known = [self.addr, self.observe].into_iter();
+        known.chain(self.server_api).chain(self.web_socket)
+    }
+}
+
+/// Opens DIR for one `up`: creates it, or finds what an earlier one left.
+pub fn hold(dir: &Path, size: Size, fresh: bool) -> Result<LockedFolder, Failure> {
+    fs::create_dir_all(dir).map_err(|error| Failure::io("creating the directory", dir, &error))?;
+    let dir = dir
+        .canonicalize()
+        .map_err(|error| Failure::io("resolving the directory", dir, &error))?;
+    if dir.to_str().is_none() {
+        // The configurations of the nodes name it, and are UTF-8.
+        let next = "pass --dir a path that is valid UTF-8";
+        return Err(Failure::usage(
+            "the directory path is not UTF-8",
+            dir.display().to_string(),
+            next,
+        ));
+    }
+    let lock = lock(&dir)?;
+    if fresh {
+        clear(&dir)?;
+    }
+    own_folder::ignore_itself(&dir, own_folder::OF_CLUSTER);
+    let layout = match read(&dir)? {
+        Some(layout) => grown(layout, &dir, &size)?,
+        None => created(&dir, size)?,
+    };
+    Ok(LockedFolder {
+        dir,
+        layout,
+        _lock: lock,
+    })
+}
+
+fn lock(dir: &Path) -> Result<File, Failure> {
+    let path = dir.join("lock");
+    let mut file = File::options()
+        .create(true)
+        .truncate(false)
+        .write(true)
+        .open(&path)
+        .map_err(|error| Failure::io("opening the lock", &path, &error))?;
+    match file.try_lock() {
+        Ok(()) => {
+            // The pid is a help for people; the lock itself is the file's.
+            let note = file
+                .set_len(0)
+                .and_then(|()| writeln!(file, "{}", std::process::id()));
+            note.map_err(|error| Failure::io("writing the lock", &path, &error))?;
+            Ok(file)
+        }
+        Err(fs::TryLockError::WouldBlock) => Err(Failure::locked(dir)),
+        Err(fs::TryLockError::Error(error)) => Err(Failure::io("locking", &path, &error)),
+    }
+}
+
+/// Removes what `up` made, and nothing else: DIR may be a folder given by mistake.
+fn clear(dir: &Path) -> Result<(), Failure> {
+    let entries = fs::read_dir(dir).map_err(|error| Failure::io("reading the directory", dir, &error))?;
+    let mut ours = Vec::new();
+    for entry in entries.flatten() {
+        let name = entry.file_name().to_string_lossy().into_owned();
+        match name.as_str() {
+            // What a user has written into it stays.
+            "lock" | own_folder::IGNORE_FILE => {}
+            _ if own_folder::is_among(own_folder::OF_CLUSTER, &name) => ours.push(entry.path()),
+            _ => {
+                return Err(Failure::usage(
+                    format!("--fresh empties the directory, and `{name}` in it is not throng's"),
+                    dir.display().to_string(),
+                    "use a dedicated directory, or remove that file yourself",
+                ));
+            }
+        }
+    }
+    for path in ours {
+        let removed = if path.is_dir() {
+            fs::remove_dir_all(&path)
+        } else {
+            fs::remove_file(&path)
+        };
+        removed.map_err(|error| Failure::io("removing", &path, &error))?;
+    }
+    Ok(())
+}
+
+fn read(dir: &Path) -> Result<Option<Layout>, Failure> {
+    let path = dir.join(LAYOUT);
+    let text = match fs::read_to_string(&path) {
+        Ok(text) => text,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        Err(error) => return Err(Failure::io("reading", &path, &error)),
+    };
+    #[derive(Deserialize)]
+    struct Format {
+        format: u32,
+    }
+    let broken = |error: String| {
+        let next = "restore the file from a backup, or start over with --fresh";
+        Failure::new(
+            format!("the layout cannot be read: {error}"),
+            path.display().to_string(),
+            next,
+        )
+    };
+    // The format first: a later one may have any other shape.
+    let found: Format = json::parse(text.as_bytes()).map_err(broken)?;
+    if found.format > FORMAT {
+        return Err(Failure::newer_format(dir, found.format, FORMAT));
+    }
+    json::parse(text.as_bytes()).map(Some).map_err(broken)
+}
+
+/// An existing DIR: core nodes stay as they are, edges may be added.
+fn grown(mut layout: Layout, dir: &Path, size: &Size) -> Result<Layout, Failure> {
+    let Size { cores, edges, .. } = *size;
+    let flags = layout.topology.flags(layout.cores.len());
+    if size.topology != layout.topology {
+        return Err(Failure::usage(
+            format!(
+                "this cluster was created with `{flags}`, not `{}`",
+                size.topology.flags(cores)
+            ),
+            dir.display().to_string(),
+            "pass the same flags, use another --dir, or start over with --fresh",
+        ));
+    }
+    if cores != layout.cores.len() {
+        return Err(Failure::usage(
+            format!("this cluster has {} core nodes, not {cores}", layout.cores.len()),
+            dir.display().to_string(),
+            format!("pass {flags}, or start over with --fresh"),
+        ));
+    }
+    layout.edges.truncate(edges);
+    while layout.edges.len() < edges {
+        layout.edges.push(process(&layout)?);
+    }
+    with_server_api(&mut layout)?;
+    with_page(&mut layout)?;
+    store(dir, &layout)?;
+    Ok(layout)
+}
+
+/// Gives the web page its port and key, and edges a port that it can always reach, where there are none yet.
+fn with_page(layout: &mut Layout) -> Result<(), Failure> {
+    for place in 0..layout.edges.len() {
+        if layout.edges[place].web_socket.is_none() {
+            layout.edges[place].web_socket = Some(process(layout)?.addr);
+        }
+    }
+    if layout.page.is_none() {
+        let key: [u8; 16] = rand::random();
+        layout.page = Some(Page {
+            addr: process(layout)?.addr,
+            key: key.iter().map(|byte| format!("{byte:02x}")).collect(),
+        });
+    }
+    Ok(())
+}
+
+/// Gives the app a key of the Server API, and core nodes the port of it, where there are none yet.
+fn with_server_api(layout: &mut Layout) -> Result<(), Failure> {
+    if layout.api_key.is_none() {
+        layout.api_key = Some(api_key::generate(&layout.app_id, KEY_OF_UP)?.reveal());
+    }
+    for place in 0..layout.cores.len() {
+        if layout.cores[place].server_api.is_none() {
+            layout.cores[place].server_api = Some(process(layout)?.addr);
+        }
+    }
+    Ok(())
+}
+
+fn created(dir: &Path, size: Size) -> Result<Layout, Failure> {
+    let Size {
+        cores,
+        edges,
+        session_shards,
+        topology,
+    } = size;
+    let mut layout = Layout {
+        format: FORMAT,
+        cluster: "throng".to_owned(),
+        app_id: "demo".to_owned(),
+        app_secret: throng_admin::token::new_secret(),
+        api_key: None,
+        api_key_given: false,
+        cores: Vec::new(),
+        edges: Vec::new(),
+        page: None,
+        message_shards: u32::try_from(topology.message_nodes(cores)).unwrap_or(u32::MAX),
+        session_shards,
+        topology,
+    };
+    for _ in 0..cores {
+        layout.cores.push(process(&layout)?);
+    }
+    for _ in 0..edges {
+        layout.edges.push(process(&layout)?);
+    }
+    with_server_api(&mut layout)?;
+    with_page(&mut layout)?;
+    store(dir, &layout)?;
+    Ok(layout)
+}
+
+/// Remembers that the cluster has the key of the Server API.
+pub fn key_is_given(held: &LockedFolder) -> Result<(), Failure> {
+    let layout = Layout {
+        api_key_given: true,
+        ..held.layout.clone()
+    };
+    store(&held.dir, &layout)
+}
+
+/// Replaces the plan in the folder.
+pub fn store(dir: &Path, layout: &Layout) -> Result<(), Failure> {
+    let path = dir.join(LAYOUT);
+    let text = serde_json::to_vec_pretty(layout).unwrap_or_default();
+    write_private(&path, &text).map_err(|error| Failure::io("writing", &path, &error))
+}
+
+/// A process with two ports that nothing uses and that the layout does not name yet.
+fn process(layout: &Layout) -> Result<Process, Failure> {
+    let mut taken: Vec<SocketAddr> = layout
+        .processes()
+        .flat_map(|(_, process)| process.addresses())
+        .chain(layout.page.as_ref().map(|page| page.addr))
+        .collect();
+    let addr = ports::free(&taken)?;
+    taken.push(addr);
+    Ok(Process {
+        addr,
+        observe: ports::free(&taken)?,
+        server_api: None,
+        web_socket: None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_second_start_finds_the_same_ports_and_secret() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let first = hold(dir.path(), Size::of(3, 1), false).expect("held").layout;
+        let second = hold(dir.path(), Size::of(3, 2), false)
+            .expect("held again")
+            .layout;
+        assert_eq!(
+            (&first.cores, &first.app_secret),
+            (&second.cores, &second.app_secret)
+        );
+        assert_eq!(first.edges[0], second.edges[0]);
+        assert_eq!(second.edges.len(), 2);
+        let mut all: Vec<_> = second
+            .cores
+            .iter()
+            .chain(&second.edges)
+            .flat_map(|process| process.addresses().collect::<Vec<_>>())
+            .collect();
+        all.sort();
+        all.dedup();
+        assert_eq!(all.len(), 15, "three for each process");
+        assert!(first.page.is_some() && first.page == second.page);
+        assert!(first.api_key.is_some() && first.api_key == second.api_key);
+    }
+
+    #[test]
+    fn a_folder_of_a_build_without_server_api_gets_one() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let mut old = hold(dir.path(), Size::of(1, 1), false).expect("held").layout;
+        (old.api_key, old.cores[0].server_api) = (None, None);
+        store(dir.path(), &old).expect("stored");
+        let new = hold(dir.path(), Size::of(1, 1), false).expect("held").layout;
+        assert_eq!(new.cores[0].addr, old.cores[0].addr);
+        assert!(new.api_key.is_some() && new.cores[0].server_api.is_some());
+    }
+
+    #[test]
+    fn a_cluster_keeps_the_shards_that_it_began_with() {
+        let dir = tempfile::tempdir().expect("a folder");
+        assert_eq!(
+            hold(dir.path(), Size::of(3, 1), false)
+                .expect("held")
+                .layout
+                .message_shards,
+            3
+        );
+        assert_eq!(
+            hold(dir.path(), Size::of(3, 1), false)
+                .expect("held")
+                .layout
+                .message_shards,
+            3
+        );
+        let path = dir.path().join(LAYOUT);
+        let mut older: serde_json::Value =
+            serde_json::from_slice(&fs::read(&path).expect("read")).expect("JSON");
+        assert_eq!(older["session_shards"], 8);
+        for key in ["message_shards", "session_shards", "topology"] {
+            older
+                .as_object_mut()
+                .expect("an object")
+                .remove(key)
+                .expect("it was there");
+        }
+        fs::write(&path, older.to_string()).expect("written");
+        let layout = hold(dir.path(), Size::of(3, 1), false).expect("held").layout;
+        assert_eq!((layout.message_shards, layout.session_shards), (8, 2));
+    }
+
+    #[test]
+    fn a_folder_in_use_of_a_newer_format_or_of_another_size_is_refused() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let held = hold(dir.path(), Size::of(3, 1), false).expect("held");
+        let again = hold(dir.path(), Size::of(3, 1), false).expect_err("locked");
+        assert_eq!(again, Failure::locked(&held.dir));
+        let path = held.dir.clone();
+        drop(held);
+        assert!(
+            hold(&path, Size::of(5, 1), false)
+                .expect_err("other size")
+                .what
+                .contains("3 core nodes")
+        );
+        fs::write(path.join(LAYOUT), r#"{"format": 2, "whatever": 1}"#).expect("written");
+        assert_eq!(
+            hold(&path, Size::of(3, 1), false).expect_err("newer"),
+            Failure::newer_format(&path, 2, FORMAT)
+        );
+    }
+
+    #[test]
+    fn a_restart_needs_the_same_roles() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let mut size = Size::of(6, 1);
+        size.topology.pool = "gold".try_into().ok();
+        let first = hold(dir.path(), size.clone(), false).expect("held").layout;
+        assert_eq!(first.message_shards, 3);
+        let refused = hold(dir.path(), Size::of(6, 1), false).expect_err("other roles");
+        assert!(refused.what.contains("`--core-nodes 3 --pool gold`"), "{refused}");
+        assert_eq!(hold(dir.path(), size, false).expect("held").layout, first);
+    }
+
+    #[test]
+    fn fresh_empties_only_what_is_ours() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let first = hold(dir.path(), Size::of(3, 1), false).expect("held").layout;
+        let second = hold(dir.path(), Size::of(3, 1), true).expect("held").layout;
+        assert_ne!(first.app_secret, second.app_secret);
+        fs::write(dir.path().join("thesis.txt"), "years of work").expect("written");
+        assert!(
+            hold(dir.path(), Size::of(3, 1), true)
+                .expect_err("refused")
+                .what
+                .contains("thesis.txt")
+        );
+        assert!(dir.path().join(LAYOUT).exists());
+    }
+}

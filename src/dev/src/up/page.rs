@@ -1,0 +1,246 @@
+//! The HTTP server for the chat page of `up`: static files, request guards and routing.
+//!
+//! The page fetches tokens here and connects to the edges directly. Any local process or open web page can reach the port, so API
+//! requests need the key from the link, and a foreign `Host` or `Origin` is rejected (DNS rebinding, CSRF).
+
+mod private;
+mod refusal;
+mod routes;
+
+use std::convert::Infallible;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::body::Incoming;
+use hyper::header::{self, HeaderMap, HeaderValue};
+use hyper::service::service_fn;
+use hyper::{Method, Request, Response, StatusCode};
+use hyper_util::rt::TokioIo;
+use serde::de::DeserializeOwned;
+use sha2::{Digest, Sha256};
+use throng_output::failure::Failure;
+use tokio::net::TcpListener;
+use tokio::task::AbortHandle;
+
+use self::refusal::Refusal;
+use self::routes::BackEnd;
+use super::api::Api;
+use super::demo::Entrance;
+use super::layout::{LockedFolder, Page};
+
+/// The size of a request body: two full lists of names fit.
+const BODY_BYTES_MAX: usize = 16 * 1024;
+
+const TEXT: &str = "text/plain; charset=utf-8";
+
+/// How long to wait after a connection that could not be taken.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// A path, its content type, and the embedded file of `clients/web/page/dist` that it serves.
+macro_rules! page_file {
+    ($path:literal, $kind:expr, $name:literal) => {
+        (
+            $path,
+            $kind,
+            include_bytes!(concat!("../../../../clients/web/page/dist/", $name)),
+        )
+    };
+}
+
+const FILES: &[(&str, &str, &[u8])] = &[
+    page_file!("/", "text/html; charset=utf-8", "index.html"),
+    page_file!("/app.js", "text/javascript; charset=utf-8", "app.js"),
+    page_file!("/worker.js", "text/javascript; charset=utf-8", "worker.js"),
+    // At the root, so that its scope covers the page.
+    page_file!(
+        "/service-worker.js",
+        "text/javascript; charset=utf-8",
+        "service-worker.js"
+    ),
+    page_file!("/app.css", "text/css; charset=utf-8", "app.css"),
+    page_file!("/icon.svg", "image/svg+xml", "icon.svg"),
+    page_file!("/emoji.json", "application/json", "emoji.json"),
+    page_file!("/licenses.txt", TEXT, "licenses.txt"),
+];
+
+/// Nothing but the page's own files, and no text of a user that becomes a script. The page talks to edges on this machine.
+const POLICY: &str = "default-src 'none'; script-src 'self'; worker-src 'self'; style-src 'self'; img-src 'self' blob:; \
+                      connect-src 'self' https://127.0.0.1:* ws://127.0.0.1:*; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+
+/// The page while it is served.
+#[derive(Debug)]
+pub struct Served(AbortHandle);
+
+impl Drop for Served {
+    fn drop(&mut self) {
+        let Self(serving) = self;
+        serving.abort();
+    }
+}
+
+#[derive(Debug)]
+struct Site {
+    page: Page,
+    back_end: BackEnd,
+}
+
+/// The origins that browsers name for the page.
+pub fn origins(page: &Page) -> Vec<String> {
+    let port = page.addr.port();
+    ["localhost", "127.0.0.1"]
+        .map(|host| format!("http://{host}:{port}"))
+        .to_vec()
+}
+
+/// Serves the page of a folder, if it has one.
+pub async fn serve(
+    held: &LockedFolder,
+    api: Arc<Api>,
+    demo: Option<Entrance>,
+    web_push_key_file: Option<PathBuf>,
+) -> Result<Option<Served>, Failure> {
+    let Some(page) = held.layout.page.clone() else {
+        return Ok(None);
+    };
+    let bound = TcpListener::bind(page.addr).await;
+    let listener = bound.map_err(|error| {
+        Failure::new(
+            format!("the web page cannot be served: {error}"),
+            page.addr.to_string(),
+            "stop the program that uses this port, and start again",
+        )
+    })?;
+    let back_end = BackEnd {
+        api,
+        demo,
+        web_push_key_file,
+        channel_creation: Default::default(),
+    };
+    let site = Arc::new(Site { page, back_end });
+    let serving = tokio::spawn(take(listener, site)).abort_handle();
+    Ok(Some(Served(serving)))
+}
+
+async fn take(listener: TcpListener, site: Arc<Site>) {
+    loop {
+        let Ok((stream, _)) = listener.accept().await else {
+            // As when the process has too many files open: others close theirs.
+            tokio::time::sleep(ACCEPT_PAUSE).await;
+            continue;
+        };
+        let site = Arc::clone(&site);
+        let answer = service_fn(move |request| {
+            let site = Arc::clone(&site);
+            async move { Ok::<_, Infallible>(site.answer(request).await) }
+        });
+        let serving =
+            hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), answer);
+        tokio::spawn(async move {
+            // A browser that has gone needs no answer.
+            let _ = serving.await;
+        });
+    }
+}
+
+type Answer = Response<Full<Bytes>>;
+
+fn response(status: StatusCode, kind: &'static str, body: impl Into<Bytes>) -> Answer {
+    let mut response = Response::new(Full::new(body.into()));
+    *response.status_mut() = status;
+    let headers = response.headers_mut();
+    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));
+    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-cache"));
+    headers.insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY));
+    headers.insert(
+        header::X_CONTENT_TYPE_OPTIONS,
+        HeaderValue::from_static("nosniff"),
+    );
+    headers.insert(header::REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
+    response
+}
+
+/// Reads the JSON body of a request.
+async fn body<T: DeserializeOwned>(request: Request<Incoming>) -> Result<T, Refusal> {
+    let body = Limited::new(request.into_body(), BODY_BYTES_MAX).collect().await;
+    body.map_err(|error| error.to_string())
+        .and_then(|body| throng_output::json::parse(&body.to_bytes()))
+        .map_err(|why| Refusal::invalid(format!("The request is malformed: {why}.")))
+}
+
+impl Site {
+    async fn answer(&self, request: Request<Incoming>) -> Answer {
+        let routed = self.route(request).await;
+        routed.unwrap_or_else(|refusal| response(refusal.status, TEXT, refusal.sentence))
+    }
+
+    async fn route(&self, request: Request<Incoming>) -> Result<Answer, Refusal> {
+        self.is_here(request.headers()).map_err(Refusal::forbidden)?;
+        let (method, uri) = (request.method().clone(), request.uri().clone());
+        if let Some((_, kind, body)) = FILES.iter().find(|(file, ..)| *file == uri.path()) {
+            return match method == Method::GET {
+                true => Ok(response(StatusCode::OK, kind, *body)),
+                false => Err(Refusal::new(
+                    StatusCode::METHOD_NOT_ALLOWED,
+                    "Only GET is allowed.",
+                )),
+            };
+        }
+        // Evaluated by each route, so that an unknown path is a 404 with or without the key.
+        let back_end = self.authorize(request.headers());
+        let json = match (method, uri.path()) {
+            (Method::GET, "/connect") => back_end?.connect()?,
+            (Method::GET, "/groups") => back_end?.groups().await?,
+            (Method::POST, "/token") => {
+                return Ok(response(
+                    StatusCode::OK,
+                    TEXT,
+                    back_end?.token(body(request).await?)?,
+                ));
+            }
+            (Method::POST, "/enter") => back_end?.enter(body(request).await?).await?,
+            (Method::POST, "/direct") => back_end?.direct(body(request).await?).await?,
+            (Method::POST, "/member-list") => back_end?.member_list(body(request).await?).await?,
+            (Method::POST, "/private-channel") => back_end?.private_channel(body(request).await?).await?,
+            (Method::POST, "/access") => back_end?.access(body(request).await?).await?,
+            _ => return Err(Refusal::new(StatusCode::NOT_FOUND, "There is no such page.")),
+        };
+        Ok(response(StatusCode::OK, "application/json", json.to_string()))
+    }
+
+    /// Refuses requests that were sent to another host, or by a page of one: a name of theirs may stand for this machine.
+    fn is_here(&self, headers: &HeaderMap) -> Result<(), String> {
+        let own = origins(&self.page);
+        let host = headers
+            .get(header::HOST)
+            .and_then(|host| host.to_str().ok())
+            .unwrap_or_default();
+        if !own
+            .iter()
+            .any(|origin| origin.strip_prefix("http://") == Some(host))
+        {
+            return Err(format!("This page is at {}.", own[0]));
+        }
+        match headers.get(header::ORIGIN) {
+            Some(origin) if !own.iter().any(|own| own.as_bytes() == origin.as_bytes()) => {
+                Err("Cross-origin requests are not allowed.".to_owned())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The back end, for a request with the page's key.
+    fn authorize(&self, headers: &HeaderMap) -> Result<&BackEnd, Refusal> {
+        let given = headers
+            .get(header::AUTHORIZATION)
+            .map_or(&b""[..], HeaderValue::as_bytes);
+        // The time to compare hashes reveals nothing about the key.
+        if Sha256::digest(given) != Sha256::digest(format!("Bearer {}", self.page.key)) {
+            let sentence = "This link has the wrong key: open the link that `throng up` printed.";
+            return Err(Refusal::new(StatusCode::UNAUTHORIZED, sentence));
+        }
+        Ok(&self.back_end)
+    }
+}

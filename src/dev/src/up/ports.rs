@@ -1,0 +1,269 @@
+//! Port allocation for `up`. Ports persist across restarts because clients know them; one taken by another program is replaced.
+
+use std::fs;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use rand::Rng;
+use rustix::process::{Pid, test_kill_process};
+use throng_admin::cluster_file::ClusterFile;
+use throng_output::failure::Failure;
+use tokio::net::TcpSocket;
+use tokio::time::{Instant, sleep};
+
+use super::layout::{self, Layout, LockedFolder, Process};
+
+/// Where ports are looked for: below those that systems hand out for connections, where any program may have them
+/// tomorrow, and above those of most services.
+const OURS: RangeInclusive<u16> = 20_000..=29_999;
+
+/// The ports that Linux hands out, which may have been set to others.
+const HANDED_OUT: &str = "/proc/sys/net/ipv4/ip_local_port_range";
+
+/// Ports looked at before there is none.
+const TRIES: usize = 1_000;
+
+/// How long the processes of an `up` that was killed may take to end by themselves.
+const PREDECESSOR: Duration = Duration::from_secs(5);
+
+/// Between two looks at them.
+const LOOK_AGAIN: Duration = Duration::from_millis(50);
+
+/// A port on loopback that nothing uses, for UDP and for TCP, and that is not among those `taken`.
+pub fn free(taken: &[SocketAddr]) -> Result<SocketAddr, Failure> {
+    let avoidable = fs::read_to_string(HANDED_OUT).map_or(true, |text| is_beside_ours(&text));
+    let mut last = None;
+    for _ in 0..TRIES {
+        let port = match avoidable {
+            true => rand::rng().random_range(OURS),
+            // The system chooses.
+            false => 0,
+        };
+        match free_at(port) {
+            Ok(addr) if !taken.contains(&addr) => return Ok(addr),
+            Ok(_) => {}
+            Err(error) => last = Some(error),
+        }
+    }
+    let why = last.map_or_else(String::new, |error| format!(": {error}"));
+    Err(Failure::new(
+        format!("no free port was found{why}"),
+        "127.0.0.1",
+        "close some programs and try again",
+    ))
+}
+
+/// Whether a range as Linux writes it, `32768 60999`, has none of our ports.
+fn is_beside_ours(text: &str) -> bool {
+    let mut bounds = text.split_whitespace().map(str::parse::<u16>);
+    match (bounds.next(), bounds.next()) {
+        (Some(Ok(first)), Some(Ok(last))) => last < *OURS.start() || first > *OURS.end(),
+        _ => true,
+    }
+}
+
+fn free_at(port: u16) -> io::Result<SocketAddr> {
+    let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, port))?;
+    let addr = socket.local_addr()?;
+    TcpListener::bind(addr).map(|_| addr)
+}
+
+/// The ports of a system, for as long as this exists: another `up` that looks for free ones finds them taken, also while
+/// the process that listens there is down and starts again.
+#[derive(Debug)]
+pub struct Kept {
+    _udp: Vec<UdpSocket>,
+    _tcp: Vec<TcpSocket>,
+}
+
+/// Holds each port for the protocol that its process does not use: [`free`] wants both. A port that somebody else has for
+/// that protocol cannot be given away either.
+pub fn keep(layout: &Layout) -> Kept {
+    let (mut udp, mut tcp) = (Vec::new(), Vec::new());
+    for (port, addr) in layout.processes().flat_map(|(_, process)| ports(process)) {
+        match port {
+            Port::Cluster => tcp.extend(hold_tcp(addr)),
+            Port::Observe | Port::ServerApi | Port::WebSocket => udp.extend(UdpSocket::bind(addr)),
+        }
+    }
+    Kept { _udp: udp, _tcp: tcp }
+}
+
+/// A socket that only has the port: whoever connects there is refused, as if there were none.
+fn hold_tcp(addr: SocketAddr) -> io::Result<TcpSocket> {
+    let socket = match addr {
+        SocketAddr::V4(_) => TcpSocket::new_v4(),
+        SocketAddr::V6(_) => TcpSocket::new_v6(),
+    }?;
+    socket.bind(addr)?;
+    Ok(socket)
+}
+
+/// Gives new ports to processes whose own another program has taken, and tells of each in a line.
+pub async fn settle(held: &mut LockedFolder) -> Result<Vec<String>, Failure> {
+    let until = Instant::now() + PREDECESSOR;
+    let is_taken = |held: &LockedFolder| {
+        held.layout
+            .processes()
+            .any(|(_, process)| !taken(process).is_empty())
+    };
+    while is_taken(held) && has_predecessor(held) && Instant::now() < until {
+        sleep(LOOK_AGAIN).await;
+    }
+    let mut known: Vec<SocketAddr> = held
+        .layout
+        .processes()
+        .flat_map(|(_, process)| process.addresses())
+        .collect();
+    let mut lines = Vec::new();
+    for (name, process) in held.layout.processes_mut() {
+        for (what, old) in taken(process) {
+            let new = free(&known)?;
+            known.push(new);
+            let place = match what {
+                Port::Cluster => &mut process.addr,
+                Port::Observe => &mut process.observe,
+                Port::ServerApi => process.server_api.get_or_insert(new),
+                Port::WebSocket => process.web_socket.get_or_insert(new),
+            };
+            *place = new;
+            lines.push(format!(
+                "{old} is in use by another program ({}): {name} uses {new} instead",
+                what.protocol()
+            ));
+        }
+    }
+    if let Some(page) = &mut held.layout.page
+        && Port::Observe.is_in_use(page.addr)
+    {
+        let new = free(&known)?;
+        let old = std::mem::replace(&mut page.addr, new);
+        lines.push(format!(
+            "{old} is in use by another program (TCP): the web page uses {new} instead"
+        ));
+    }
+    if !lines.is_empty() {
+        layout::store(&held.dir, &held.layout)?;
+    }
+    Ok(lines)
+}
+
+/// What a process listens on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Port {
+    Cluster,
+    Observe,
+    ServerApi,
+    WebSocket,
+}
+
+impl Port {
+    fn protocol(self) -> &'static str {
+        match self {
+            Self::Cluster => "UDP",
+            Self::Observe | Self::ServerApi | Self::WebSocket => "TCP",
+        }
+    }
+
+    fn is_in_use(self, addr: SocketAddr) -> bool {
+        let bound = match self {
+            Self::Cluster => UdpSocket::bind(addr).map(drop),
+            Self::Observe | Self::ServerApi | Self::WebSocket => TcpListener::bind(addr).map(drop),
+        };
+        // Whatever else may be wrong is told by the process that listens there.
+        bound.is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse)
+    }
+}
+
+/// The ports of a process.
+fn ports(process: &Process) -> impl Iterator<Item = (Port, SocketAddr)> + use<> {
+    let ports = [
+        (Port::Cluster, Some(process.addr)),
+        (Port::Observe, Some(process.observe)),
+        (Port::ServerApi, process.server_api),
+        (Port::WebSocket, process.web_socket),
+    ];
+    let ports = ports.into_iter();
+    ports.filter_map(|(port, addr)| addr.map(|addr| (port, addr)))
+}
+
+/// Those that somebody has.
+fn taken(process: &Process) -> Vec<(Port, SocketAddr)> {
+    let ports = ports(process);
+    ports.filter(|(port, addr)| port.is_in_use(*addr)).collect()
+}
+
+/// Whether a process of an earlier `up` on this folder runs still.
+fn has_predecessor(held: &LockedFolder) -> bool {
+    let pids = ClusterFile::read(&held.dir).map_or_else(|_| Vec::new(), |file| file.nodes);
+    let mut pids = pids
+        .iter()
+        .filter_map(|node| Pid::from_raw(i32::try_from(node.pid?).ok()?));
+    pids.any(|pid| test_kill_process(pid).is_ok())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ports_are_not_among_those_that_the_system_hands_out() {
+        assert!(is_beside_ours("32768\t60999\n"));
+        assert!(is_beside_ours("1024 19999"));
+        assert!(!is_beside_ours("1024\t65535\n"));
+        assert!(!is_beside_ours("29999 65535"));
+    }
+
+    #[test]
+    fn nobody_else_is_given_the_port_of_a_process_that_is_down() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let held = layout::hold(dir.path(), layout::Size::of(1, 1), false).expect("held");
+        let kept = keep(&held.layout);
+        let mut ports = 0;
+        for (name, process) in held.layout.processes() {
+            assert_eq!(taken(process), [], "{name} finds its own ports taken");
+            for addr in process.addresses() {
+                ports += 1;
+                assert!(free_at(addr.port()).is_err(), "{addr} of {name} is given away");
+            }
+        }
+        assert_eq!(ports, 6);
+        drop(kept);
+        let mut all = held
+            .layout
+            .processes()
+            .flat_map(|(_, process)| process.addresses());
+        assert!(all.all(|addr| free_at(addr.port()).is_ok()));
+    }
+
+    #[tokio::test]
+    async fn a_port_that_another_program_has_is_given_up_and_the_others_stay() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let mut held = layout::hold(dir.path(), layout::Size::of(1, 1), false).expect("held");
+        assert_eq!(settle(&mut held).await, Ok(Vec::new()));
+        let before = held.layout.clone();
+        let edge = UdpSocket::bind(before.edges[0].addr).expect("free");
+        let api = TcpListener::bind(before.cores[0].server_api.expect("one")).expect("free");
+        // Free for what it is used for.
+        let _udp = UdpSocket::bind(before.edges[0].observe).expect("free");
+        let lines = settle(&mut held).await.expect("settled");
+        assert_eq!(lines.len(), 2, "{lines:?}");
+        let moved = &held.layout.edges[0];
+        assert!(lines[1].starts_with(&edge.local_addr().expect("bound").to_string()));
+        assert!(lines[1].contains("UDP") && lines[1].contains(&moved.addr.to_string()));
+        assert_ne!(moved.addr, before.edges[0].addr);
+        assert_eq!(moved.observe, before.edges[0].observe);
+        assert_ne!(held.layout.cores[0].server_api, api.local_addr().ok());
+        assert_eq!(held.layout.cores[0].addr, before.cores[0].addr);
+        let after = held.layout.clone();
+        drop(held);
+        assert_eq!(
+            layout::hold(dir.path(), layout::Size::of(1, 1), false)
+                .expect("held")
+                .layout,
+            after
+        );
+    }
+}

@@ -1,0 +1,125 @@
+//! Logging to stderr as text or JSON, filtered by `RUST_LOG`.
+
+pub(crate) mod json;
+
+use std::ffi::OsStr;
+use std::io::IsTerminal;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use tracing_subscriber::EnvFilter;
+use tracing_subscriber::layer::SubscriberExt as _;
+use tracing_subscriber::util::SubscriberInitExt as _;
+
+use crate::tell;
+
+/// What is logged unless `RUST_LOG` says otherwise. The silenced modules of openraft only repeat, for every shard and message, a failure
+/// that the store or the replica has logged.
+const USUAL: &str = "warn,openraft=error,throng=info,throng_core=info,throng_gateway=info,openraft::core=off,openraft::storage::callback=off,\
+                     openraft::raft::raft_inner=off,openraft::raft::stream_append=off";
+
+/// What modules that log anything begin with; other words in `RUST_LOG` are meant for levels.
+const MODULES: [&str; 6] = ["throng", "openraft", "quinn", "rustls", "hyper", "tokio"];
+
+/// The variable that selects the format, by which `throng up` also passes it to its nodes.
+pub const FORMAT_VARIABLE: &str = "THRONG_LOG_FORMAT";
+
+/// Set at startup if stderr is to carry nothing but JSON.
+static IS_JSON: AtomicBool = AtomicBool::new(false);
+
+/// The format of log lines.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
+#[expect(missing_docs, reason = "clap would print them in the help")]
+pub enum Format {
+    #[default]
+    Text,
+    Json,
+}
+
+/// The logging arguments of the server commands.
+#[derive(Debug, Clone, Copy, clap::Args)]
+pub struct LogArgs {
+    /// Format of the log on stderr; json writes one object per line
+    #[arg(long, value_enum, value_name = "FORMAT", default_value_t, env = FORMAT_VARIABLE, ignore_case = true)]
+    pub log_format: Format,
+}
+
+/// Whether stderr carries JSON lines.
+pub fn is_json() -> bool {
+    IS_JSON.load(Ordering::Relaxed)
+}
+
+/// Begins to log.
+pub fn to_stderr(format: Format) {
+    IS_JSON.store(format == Format::Json, Ordering::Relaxed);
+    let chosen = std::env::var_os("RUST_LOG");
+    let filter = chosen.map_or_else(|| Ok(EnvFilter::new(USUAL)), |chosen| filter(&chosen));
+    let filter = filter.unwrap_or_else(|why| {
+        tell::note(format_args!("ignoring RUST_LOG: {why}"));
+        EnvFilter::new(USUAL)
+    });
+    if is_json() {
+        json::log_panics();
+        return tracing_subscriber::registry()
+            .with(filter)
+            .with(json::JsonLayer)
+            .init();
+    }
+    tracing_subscriber::fmt()
+        .with_env_filter(filter)
+        .with_writer(std::io::stderr)
+        // A line that cannot be written is dropped. The default is to panic over it: a full disk would
+        // end the threads that report it.
+        .log_internal_errors(false)
+        .with_ansi(std::io::stderr().is_terminal())
+        .init();
+}
+
+/// The filter that somebody has chosen, or why it is none.
+fn filter(chosen: &OsStr) -> Result<EnvFilter, String> {
+    let chosen = chosen.to_str().ok_or("it is not UTF-8")?;
+    // A word that is no level is taken for a module, of which there would be no line at all.
+    let unknown = chosen.split(',').map(str::trim).find(|word| {
+        let is_level = word.parse::<tracing::level_filters::LevelFilter>().is_ok();
+        let is_name = word.chars().all(|c| c.is_alphanumeric() || c == '_');
+        is_name && !word.is_empty() && !is_level && !MODULES.iter().any(|module| word.starts_with(module))
+    });
+    if let Some(word) = unknown {
+        return Err(format!(
+            "`{word}` is not one of off, error, warn, info, debug and trace"
+        ));
+    }
+    EnvFilter::builder()
+        .parse(chosen)
+        .map_err(|error| error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::ffi::OsStrExt as _;
+
+    use super::*;
+
+    #[test]
+    fn what_chooses_no_lines_is_told() {
+        for chosen in [
+            "",
+            "debug",
+            "INFO",
+            "throng=debug",
+            "warn,throng_core::cluster::heartbeats=trace",
+            "openraft",
+            "0",
+        ] {
+            assert!(filter(OsStr::new(chosen)).is_ok(), "{chosen}");
+        }
+        for (chosen, why) in [
+            ("verbose", "`verbose` is not one of"),
+            ("throng=loud", "expected one of"),
+            ("info,all", "`all` is not one of"),
+        ] {
+            let told = filter(OsStr::new(chosen)).expect_err("refused");
+            assert!(told.contains(why), "{told}");
+        }
+        assert!(filter(OsStr::from_bytes(b"inf\xf6")).is_err());
+    }
+}

@@ -1,0 +1,136 @@
+//! Writes a `.gitignore` into throng's directories, which contain keys and secrets.
+
+use std::fs::{self, File};
+use std::io::Write;
+use std::path::Path;
+
+use crate::tell;
+
+/// The file by which a folder says what git leaves alone.
+pub const IGNORE_FILE: &str = ".gitignore";
+
+/// Names in a folder of a cluster, as `up` and `ctl adopt` make it. A star stands for anything.
+pub const OF_CLUSTER: &[&str] = &[
+    "tls",
+    "logs",
+    "lock",
+    "layout.json",
+    "layout.tmp",
+    "cluster.json",
+    "cluster.tmp",
+    "core-*",
+    "edge-*",
+    "relay-*",
+    "push-relay.*",
+    "web-push.*",
+];
+
+/// Names in the folder of a development CA.
+pub const OF_CA: &[&str] = &["lock", "*.pem", "*.key"];
+
+/// Whether one of some names, which may have a star at an end, is meant.
+pub fn is_among(names: &[&str], name: &str) -> bool {
+    names
+        .iter()
+        .any(|known| match (known.strip_suffix('*'), known.strip_prefix('*')) {
+            (Some(start), _) => name.starts_with(start),
+            (_, Some(end)) => name.ends_with(end),
+            _ => *known == name,
+        })
+}
+
+/// Has git ignore a folder of ours with all that will be in it. Where other things lie in it as well, only what has one
+/// of our names; and a file that is there already stays as it is: a line on stderr says what it lacks. The folder works
+/// without it, so nothing fails here.
+pub fn ignore_itself(dir: &Path, ours: &[&str]) {
+    if let Some(lacks) = lacking(dir, ours) {
+        tell::note(format_args!(
+            "git could commit secrets from this directory: add to {} the lines {lacks}",
+            dir.join(IGNORE_FILE).display()
+        ));
+        return;
+    }
+    let Ok(entries) = fs::read_dir(dir) else { return };
+    let names = entries.flatten().map(|entry| entry.file_name());
+    let text = match names
+        .into_iter()
+        .all(|name| is_among(ours, &name.to_string_lossy()))
+    {
+        true => "*\n".to_owned(),
+        false => ours.iter().map(|name| format!("/{name}\n")).collect(),
+    };
+    let written =
+        File::create_new(dir.join(IGNORE_FILE)).and_then(|mut file| file.write_all(text.as_bytes()));
+    if let Err(error) = written {
+        tracing::debug!(%error, dir = %dir.display(), "cannot write .gitignore");
+    }
+}
+
+/// The lines that a user's own file lacks, if the folder is in a repository.
+fn lacking(dir: &Path, ours: &[&str]) -> Option<String> {
+    let text = fs::read_to_string(dir.join(IGNORE_FILE)).ok()?;
+    let dir = dir.canonicalize().ok()?;
+    if !dir.ancestors().any(|above| above.join(".git").exists()) {
+        return None;
+    }
+    let has = |name: &str| {
+        text.lines().any(|line| {
+            let line = line.trim_end().trim_end_matches('/');
+            line == "*" || line == "/*" || line.trim_start_matches('/') == name
+        })
+    };
+    let lacks: Vec<String> = ours
+        .iter()
+        .filter(|name| !has(name))
+        .map(|name| format!("/{name}"))
+        .collect();
+    (!lacks.is_empty()).then(|| lacks.join(" "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn said(dir: &Path) -> String {
+        fs::read_to_string(dir.join(IGNORE_FILE)).expect("written")
+    }
+
+    #[test]
+    fn a_folder_of_ours_ignores_itself_and_a_shared_one_only_what_is_ours() {
+        let ours = tempfile::tempdir().expect("a folder");
+        fs::create_dir(ours.path().join("core-1")).expect("made");
+        ignore_itself(ours.path(), OF_CLUSTER);
+        assert_eq!(said(ours.path()), "*\n");
+
+        let shared = tempfile::tempdir().expect("a folder");
+        fs::write(shared.path().join("main.py"), "").expect("written");
+        ignore_itself(shared.path(), OF_CA);
+        assert_eq!(said(shared.path()), "/lock\n/*.pem\n/*.key\n");
+    }
+
+    #[test]
+    fn what_the_user_has_written_stays() {
+        let dir = tempfile::tempdir().expect("a folder");
+        fs::write(dir.path().join(IGNORE_FILE), "logs\n").expect("written");
+        ignore_itself(dir.path(), OF_CLUSTER);
+        assert_eq!(said(dir.path()), "logs\n");
+    }
+
+    #[test]
+    fn what_the_file_of_a_user_lacks_is_told_in_a_repository() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let (top, below) = (dir.path(), dir.path().join("below"));
+        fs::create_dir(&below).expect("made");
+        let write = |text: &str| fs::write(below.join(IGNORE_FILE), text).expect("written");
+        write("target/\n/lock\n");
+        assert_eq!(lacking(&below, OF_CA), None, "no repository");
+        fs::create_dir(top.join(".git")).expect("made");
+        assert_eq!(lacking(&below, OF_CA).as_deref(), Some("/*.pem /*.key"));
+        for enough in ["*\n", "/lock\n*.pem\n*.key\n"] {
+            write(enough);
+            assert_eq!(lacking(&below, OF_CA), None, "{enough}");
+        }
+        fs::remove_file(below.join(IGNORE_FILE)).expect("removed");
+        assert_eq!(lacking(&below, OF_CA), None, "throng writes one of its own");
+    }
+}

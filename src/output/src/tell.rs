@@ -1,0 +1,122 @@
+//! Output to stdout and stderr.
+//!
+//! Stdout carries a command's result, so a failed write fails the command. The error is recorded here and checked once at exit
+//! ([`outcome`]), like C's `ferror(stdout)`, so no caller can forget it. Servers keep running when their output fails.
+
+use std::fmt;
+use std::fs::File;
+use std::io::{self, Write};
+use std::os::fd::{AsFd, BorrowedFd};
+use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
+use std::sync::OnceLock;
+
+use crate::failure::{Exit, Failure};
+use crate::log;
+
+/// Why stdout did not take what was said, the first time.
+static LOST: OnceLock<(io::ErrorKind, String)> = OnceLock::new();
+
+/// A line on stderr. One that cannot be written is dropped: a full disk must not end what reports it.
+pub fn note(line: impl fmt::Display) {
+    if log::is_json() {
+        return log::json::note(line);
+    }
+    let _ = writeln!(io::stderr().lock(), "{line}");
+}
+
+/// The error that ends the command, on stderr.
+pub fn failure(failure: &Failure) {
+    match log::is_json() {
+        true => log::json::failure(failure),
+        false => note(failure),
+    }
+}
+
+/// A line of a command's result, on stdout, at once. If it cannot be written, the command fails in the end.
+pub fn say(line: impl fmt::Display) {
+    if let Err(error) = write(line) {
+        // What `outcome` makes of it is not for whoever says a line.
+        let _ = unheard(&error);
+    }
+}
+
+/// A line on stdout of a process that serves: dropped when it cannot be written, since whoever listened is gone and clients
+/// are not. If stdout is redirected into a JSON log, the line becomes a log line.
+pub fn announce(line: impl fmt::Display) {
+    if log::is_json() && is_stdout_the_log() {
+        return note(line);
+    }
+    let _ = write(line);
+}
+
+fn is_stdout_the_log() -> bool {
+    let file = |fd: BorrowedFd<'_>| {
+        let metadata = File::from(fd.try_clone_to_owned().ok()?).metadata().ok()?;
+        Some((metadata.dev(), metadata.ino()))
+    };
+    file(io::stdout().as_fd()).is_some_and(|stdout| Some(stdout) == file(io::stderr().as_fd()))
+}
+
+fn write(line: impl fmt::Display) -> io::Result<()> {
+    let mut out = io::stdout().lock();
+    writeln!(out, "{line}")?;
+    out.flush()
+}
+
+/// Whether all that was said has been written; for commands that go on for long, or take something back.
+pub fn said() -> Result<(), Failure> {
+    LOST.get().map_or(Ok(()), |(_, why)| Err(lost(why)))
+}
+
+/// Whether what is said on stdout is thrown away. A stdout that was closed is such a one too: Rust opens `/dev/null` in its
+/// place before anything of ours runs. For what is said once and never again.
+pub fn is_thrown_away() -> bool {
+    is_null(io::stdout().as_fd())
+}
+
+fn is_null(out: BorrowedFd<'_>) -> bool {
+    let out = out
+        .try_clone_to_owned()
+        .and_then(|out| File::from(out).metadata());
+    let null = std::fs::metadata("/dev/null");
+    matches!((out, null), (Ok(out), Ok(null)) if out.file_type().is_char_device() && out.rdev() == null.rdev())
+}
+
+/// Takes note that stdout did not take a part of the result, and gives the failure to end with.
+pub fn unheard(error: &io::Error) -> Failure {
+    let (_, why) = LOST.get_or_init(|| (error.kind(), error.to_string()));
+    lost(why)
+}
+
+fn lost(why: &str) -> Failure {
+    Failure::new(
+        format!("the output could not be written: {why}"),
+        "stdout",
+        "redirect it to a writable destination; only the output was lost",
+    )
+}
+
+/// What a command comes to, once what it had to say is reckoned in. A reader that has closed its pipe, as `head` does, has
+/// what it wanted.
+pub fn outcome(ended: Result<Exit, Failure>) -> Result<Exit, Failure> {
+    match (ended, LOST.get()) {
+        (Err(failure), Some((io::ErrorKind::BrokenPipe, why))) if failure == lost(why) => Ok(Exit::Holds),
+        (Ok(_), Some((kind, why))) if *kind != io::ErrorKind::BrokenPipe => Err(lost(why)),
+        (ended, _) => ended,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_null_device_throws_away_what_is_said() {
+        let open = |path| File::options().write(true).open(path).expect("there");
+        assert!(is_null(open("/dev/null").as_fd()));
+        assert!(!is_null(open("/dev/full").as_fd()));
+        assert!(!is_null(tempfile::tempfile().expect("a file").as_fd()));
+        let (_reader, pipe) = io::pipe().expect("a pipe");
+        assert!(!is_null(pipe.as_fd()));
+    }
+}

@@ -1,0 +1,12 @@
+//! The commands that run or inspect one node: `throng core`, `throng gateway`, `throng config` and `throng ctl recover`.
+//!
+//! It reads the configuration, and assembles a node from the server packages.
+
+pub mod config;
+pub mod http_client;
+pub mod nodes;
+pub mod push;
+mod server_api;
+pub mod store_check;
+pub mod tls;
+mod webhooks;

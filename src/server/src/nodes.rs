@@ -1,0 +1,531 @@
+//! `throng core` and `throng gateway`: run one node from its configuration file until a signal stops it.
+
+mod check;
+mod data_folder;
+mod new_ca;
+mod others;
+mod ports;
+mod preflight;
+pub mod recover;
+mod reload;
+mod repair;
+mod validate;
+
+use std::convert::Infallible;
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use futures_util::future::LocalBoxFuture;
+use throng_core::{CoreConfig, CoreError, CoreNode, Leaders, PeerConfig};
+use throng_gateway::{ClientTlsFiles, ClusterTlsFiles, CoreAddress, Gateway, GatewayConfig, GatewayError};
+use throng_output::failure::{Exit, Failure};
+use throng_output::signals::{Hangups, Signals};
+use throng_output::tell;
+use throng_protocol::cluster::PeerId;
+use throng_protocol::ids::{EdgeId, NodeId};
+use throng_transport::WORKERS_MAX;
+use tokio::time::Instant;
+
+pub use self::check::CheckArgs;
+pub(crate) use self::check::check;
+use self::data_folder::Owner;
+use self::ports::Ports;
+pub(crate) use self::ports::{server_api_in_use, server_api_unusable};
+pub use self::recover::RecoverArgs;
+use self::reload::{RunningCore, RunningEdge};
+use crate::config::{
+    CoreFile, EdgeEntry, GatewayFile, NodeEntry, NodeFile, Overlay, Sources, Text, without_effect,
+};
+use crate::{push, server_api, tls};
+
+/// Timeout of a graceful shutdown. A second signal ends it at once.
+const DRAIN: Duration = Duration::from_secs(8);
+
+/// The same under `up`, which drains edges and core nodes one after the other.
+const DRAIN_SUPERVISED: Duration = Duration::from_secs(3);
+
+/// How long a supervised node waits for its predecessor to release the ports and the store: after a `kill -9` of `up`, the old
+/// processes exit by themselves a moment later.
+const PREDECESSOR: Duration = Duration::from_secs(5);
+
+/// Retry interval while waiting for the predecessor.
+const TAKE_OVER_PAUSE: Duration = Duration::from_millis(50);
+
+/// Stands in for an address that has not been resolved yet.
+const UNRESOLVED: SocketAddr = SocketAddr::V4(SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 0));
+
+/// The arguments of `throng core` and `throng gateway`.
+#[derive(Debug, Clone, clap::Args)]
+pub struct NodeArgs {
+    /// The configuration file; `throng config` prints an example
+    #[arg(long)]
+    config: PathBuf,
+    /// The id of this node, which selects its entry in the file
+    #[arg(long)]
+    id: Option<u64>,
+    /// Override a setting of the file and the environment; repeatable
+    #[arg(long = "set", value_name = "KEY=VALUE")]
+    settings: Vec<String>,
+    /// Exit when stdin closes (used by `throng up`)
+    #[arg(long, hide = true)]
+    supervised: bool,
+}
+
+impl NodeArgs {
+    /// Parses the file with the environment and the flags on top.
+    fn parse<T: NodeFile>(&self, text: &Text) -> Result<(T, Sources), Failure> {
+        let (schema, names) = (T::schema(), std::env::vars_os().map(|(name, _)| name));
+        for advice in without_effect(&schema, names) {
+            tracing::warn!("{advice}");
+        }
+        let mut overlay = Overlay::environment(&schema, std::env::vars_os())?;
+        overlay.flags(&self.settings)?;
+        if let Some(id) = self.id {
+            overlay.id(id);
+        }
+        text.parse(&overlay)
+    }
+
+    /// The validated file of a core node, without the checks of [`preflight`]: for a reload or a recovery.
+    fn core_file(&self) -> Result<CoreFile, Failure> {
+        let (file, sources) = self.parse(&Text::read(&self.config)?)?;
+        validate::core(&file, &sources)?;
+        Ok(file)
+    }
+
+    /// The validated file of an edge, without the checks of [`preflight`]: for a reload.
+    fn gateway_file(&self) -> Result<GatewayFile, Failure> {
+        let (file, sources) = self.parse(&Text::read(&self.config)?)?;
+        validate::gateway(&file, &sources)?;
+        Ok(file)
+    }
+
+    fn take_over(&self) -> Duration {
+        if self.supervised {
+            PREDECESSOR
+        } else {
+            Duration::ZERO
+        }
+    }
+
+    fn drain(&self) -> Duration {
+        if self.supervised { DRAIN_SUPERVISED } else { DRAIN }
+    }
+}
+
+/// Runs a core node.
+pub fn core(args: NodeArgs) -> LocalBoxFuture<'static, Result<Exit, Failure>> {
+    Box::pin(core_with_restarts(args))
+}
+
+async fn core_with_restarts(args: NodeArgs) -> Result<Exit, Failure> {
+    let (mut signals, mut hangups) = (Signals::listen(args.supervised)?, Hangups::listen()?);
+    let mut take_over = args.take_over();
+    while let Some(data) = run_core(&args, take_over, &mut signals, &mut hangups).await? {
+        repair::set_stale_aside(&data).await?;
+        // The stopped node may hold its ports a moment longer.
+        take_over = PREDECESSOR;
+    }
+    Ok(Exit::Holds)
+}
+
+/// Runs a core node until it stops. Returns its data directory if the store is stale and the node must restart without it.
+async fn run_core(
+    args: &NodeArgs,
+    take_over: Duration,
+    signals: &mut Signals,
+    hangups: &mut Hangups,
+) -> Result<Option<PathBuf>, Failure> {
+    let (file, sources, providers) = preflight::core(args, &Text::read(&args.config)?)?;
+    let (webhook_policy, webhook_transport) = file.webhooks.load(&sources)?;
+    let ports = Ports::of_core(own(&file)?).await?;
+    ports.check()?;
+    new_ca::check_core(&file).await?;
+    let naming_path = |failure| validate::naming_path(failure, &sources, &file.tls, Some(file.folder()));
+    let config = core_config(&file, &ports).map_err(naming_path)?;
+    let until = Instant::now() + take_over;
+    // Before its ports are open, as this may take long.
+    let known = tokio::select! {
+        known = repair::prepare(&file, &ports, until) => known.map_err(naming_path)?,
+        () = signals.next() => return Ok(None),
+    };
+    // Before the node: one that cannot have its port takes no part in the cluster.
+    let port = match ports.server_api {
+        Some(addr) => Some(
+            server_api::listen(&file, addr, take_over)
+                .await
+                .map_err(naming_path)?,
+        ),
+        None => None,
+    };
+    let node = start_core(take_over, &file, &config, &ports)
+        .await
+        .map_err(naming_path)?;
+    let push = push::Running::start(&node, providers).await?;
+    let webhooks = crate::webhooks::Worker::start(node.back_ends(), webhook_transport);
+    let me = own(&file)?;
+    let text =
+        |address: &Option<throng_admin::host_port::HostPort>| address.as_ref().map(ToString::to_string);
+    node.publish_addresses(text(&me.observe), text(&me.server_api));
+    claim(&file, &config.data).await?;
+    let running = RunningCore {
+        args,
+        node: &node,
+        began: &file,
+        now: file.clone(),
+        server_api: port.as_ref().map(|(port, _)| port.renewal()),
+    };
+    let back_ends = port.map(|(port, certificate)| {
+        node.certificates().begin(server_api::CERTIFICATE, certificate);
+        server_api::serve(port, node.back_ends(), webhook_policy)
+    });
+    let (mut damage, mut stale) = (None, None);
+    tokio::select! {
+        () = signals.next() => {}
+        () = node.wait() => {}
+        reason = repair::due(&file, &node, known) => damage = Some(reason),
+        () = repair::resync_due(&file, &node) => stale = Some(config.data.clone()),
+        never = repair::tidy(&config.data, &node) => match never {},
+        never = say_ready(args.supervised, node.serving()) => match never {},
+        never = reload::keep(hangups, running) => match never {},
+    }
+    tokio::select! {
+        () = drain_core(&node, push, webhooks, back_ends, args.drain()) => {}
+        () = signals.next() => stale = None,
+    }
+    match damage {
+        None => Ok(stale),
+        Some(reason) => Err(Failure::new(
+            format!("the store is damaged: {reason}"),
+            config.data.display().to_string(),
+            "restart the node: it then restores its data from the other nodes",
+        )),
+    }
+}
+
+/// Shuts a core node down gracefully.
+async fn drain_core(
+    node: &CoreNode,
+    push: Option<push::Running>,
+    webhooks: crate::webhooks::Worker,
+    back_ends: Option<server_api::Serving>,
+    timeout: Duration,
+) {
+    // First, while the node still leads the shards that store their progress.
+    let began = Instant::now();
+    let push = futures_util::future::OptionFuture::from(push.map(push::Running::stop));
+    tokio::join!(push, webhooks.stop());
+    let timeout = timeout.saturating_sub(began.elapsed());
+    // Concurrently: the node still answers the requests in flight, and a slow one delays nothing.
+    let served = async {
+        if let Some(serving) = back_ends {
+            serving.stop().await;
+        }
+    };
+    tokio::join!(served, node.drain(timeout));
+}
+
+/// Records the owner of the data directory. The node may already run on this thread, which must not block on the fsync.
+async fn claim(file: &CoreFile, data: &Path) -> Result<(), Failure> {
+    let (file, folder) = (file.clone(), data.to_owned());
+    let claimed = tokio::task::spawn_blocking(move || Owner::of(&file).claim(&folder)).await;
+    claimed.map_err(|error| Failure::io("claiming", data, &error.into()))?
+}
+
+/// Starts a core node, and retries while its predecessor still holds the store or a port.
+async fn start_core(
+    take_over: Duration,
+    file: &CoreFile,
+    config: &CoreConfig,
+    ports: &Ports,
+) -> Result<CoreNode, Failure> {
+    let until = Instant::now() + take_over;
+    loop {
+        match CoreNode::start_with_settings(config.clone(), file.settings.clone()).await {
+            Ok(node) => return Ok(node),
+            Err(CoreError::Locked { .. } | CoreError::AddressInUse { .. }) if Instant::now() < until => {
+                tokio::time::sleep(TAKE_OVER_PAUSE).await;
+            }
+            Err(error) => return Err(core_failure(&error, ports)),
+        }
+    }
+}
+
+/// Runs an edge.
+pub fn gateway(args: NodeArgs) -> LocalBoxFuture<'static, Result<Exit, Failure>> {
+    Box::pin(run_gateway(args))
+}
+
+async fn run_gateway(args: NodeArgs) -> Result<Exit, Failure> {
+    let (mut signals, mut hangups) = (Signals::listen(args.supervised)?, Hangups::listen()?);
+    let (file, sources) = preflight::gateway(&args, &Text::read(&args.config)?)?;
+    let ports = Ports::of_edge(own_edge(&file)?).await?;
+    ports.check()?;
+    new_ca::check_edge(&file).await?;
+    let naming_path = |failure| validate::naming_path(failure, &sources, &file.tls, None);
+    let config = gateway_config(&file, &ports).map_err(naming_path)?;
+    let mut settings = file.settings.clone();
+    if args.supervised && settings.workers.is_none() {
+        // It shares the machine with the other nodes of `up`, which has set its share of threads.
+        settings.workers = throng_output::threads::configured()?.map(|threads| threads.min(WORKERS_MAX));
+    }
+    let until = Instant::now() + args.take_over();
+    let gateway = loop {
+        match Gateway::start_with_settings(config.clone(), settings.clone()).await {
+            Ok(gateway) => break gateway,
+            Err(GatewayError::AddressInUse { .. }) if Instant::now() < until => {
+                tokio::time::sleep(TAKE_OVER_PAUSE).await;
+            }
+            Err(error) => return Err(naming_path(gateway_failure(&error, &ports))),
+        }
+    };
+    let running = RunningEdge {
+        args: &args,
+        edge: &gateway,
+        began: &file,
+        now: file.clone(),
+    };
+    tokio::select! {
+        () = signals.next() => {}
+        never = say_ready(args.supervised, gateway.ready()) => match never {},
+        never = reload::keep(&mut hangups, running) => match never {},
+    }
+    tokio::select! {
+        _ = gateway.drain(args.drain()) => {}
+        () = signals.next() => {}
+    }
+    Ok(Exit::Holds)
+}
+
+/// Prints `ready`: under `up` when the node serves requests, otherwise as soon as it listens. A script may wait for this line before
+/// it starts the next node, without which there is no quorum. `/readyz` and the log report full readiness.
+async fn say_ready(supervised: bool, serves: impl Future<Output = ()>) -> Infallible {
+    if supervised {
+        tell::announce("started");
+        serves.await;
+    }
+    tell::announce("ready");
+    std::future::pending().await
+}
+
+/// The entry of the node that a configuration is for.
+fn own(file: &CoreFile) -> Result<&NodeEntry, Failure> {
+    the_one("nodes", &file.nodes, |node| node.id, file.id)
+}
+
+/// The entry of the edge that a configuration is for.
+fn own_edge(file: &GatewayFile) -> Result<&EdgeEntry, Failure> {
+    the_one("edges", &file.edges, |edge| edge.id, file.id)
+}
+
+/// The entry of a list that has the id of this process.
+fn the_one<'a, T>(list: &str, entries: &'a [T], of: fn(&T) -> u64, id: u64) -> Result<&'a T, Failure> {
+    entries.iter().find(|entry| of(entry) == id).ok_or_else(|| {
+        let ids: Vec<String> = entries.iter().map(|entry| of(entry).to_string()).collect();
+        Failure::usage(
+            format!("`id` is {id}, but the ids in `{list}` are [{}]", ids.join(", ")),
+            "the configuration",
+            format!("add an entry to `{list}`, or pass another --id"),
+        )
+    })
+}
+
+/// The peer addresses of core nodes.
+fn nodes<'a>(entries: impl Iterator<Item = &'a NodeEntry>) -> Vec<PeerConfig> {
+    let entry = |node: &NodeEntry| PeerConfig {
+        id: NodeId(node.id),
+        address: node.address(),
+    };
+    entries.map(entry).collect()
+}
+
+fn core_config(file: &CoreFile, ports: &Ports) -> Result<CoreConfig, Failure> {
+    let me = own(file)?;
+    let files = tls::node(&file.tls, PeerId::Core(NodeId(file.id)), &file.cluster)?;
+    Ok(CoreConfig {
+        listen: ports.listen,
+        observe: ports.observe,
+        tls: throng_core::TlsFiles {
+            ca: files.ca,
+            cert: files.cert,
+            key: files.key,
+        },
+        ..core_config_without_io(file, me)
+    })
+}
+
+/// The library configuration, with placeholders for resolved addresses and certificate files.
+fn core_config_without_io(file: &CoreFile, me: &NodeEntry) -> CoreConfig {
+    CoreConfig {
+        id: NodeId(file.id),
+        cluster: file.cluster.clone(),
+        listen: UNRESOLVED,
+        advertise: me.advertised(),
+        data: file.folder(),
+        observe: None,
+        tls: throng_core::TlsFiles {
+            ca: PathBuf::new(),
+            cert: PathBuf::new(),
+            key: PathBuf::new(),
+        },
+        peers: nodes(file.nodes.iter().filter(|node| node.id != file.id)),
+        shards: Default::default(),
+        timings: Default::default(),
+        leaders: leaders(file),
+        storage: Default::default(),
+        group_limits: Default::default(),
+        clients_create_groups: Default::default(),
+    }
+    .with_settings(&file.settings)
+}
+
+/// A warning about edges that clients cannot be redirected to.
+fn unnamed(edges: &[EdgeEntry]) -> Option<String> {
+    let unnamed = edges.iter().filter(|edge| edge.address().is_none());
+    let unnamed: Vec<String> = unnamed.map(|edge| edge.id.to_string()).collect();
+    (!unnamed.is_empty()).then(|| {
+        format!(
+            "edge {} listens on a wildcard address and has no `advertise`, so a draining edge cannot redirect clients to it: add \
+             advertise = \"HOST:PORT\" to its entry in `edges`",
+            unnamed.join(", ")
+        )
+    })
+}
+
+/// The regions of the nodes, for leader placement.
+fn leaders(file: &CoreFile) -> Leaders {
+    let regions = file
+        .nodes
+        .iter()
+        .filter_map(|node| Some((NodeId(node.id), node.region.clone()?)));
+    Leaders {
+        regions: regions.collect(),
+        ..Leaders::default()
+    }
+}
+
+fn gateway_config(file: &GatewayFile, ports: &Ports) -> Result<GatewayConfig, Failure> {
+    let me = own_edge(file)?;
+    let files = tls::node(&file.tls, PeerId::Edge(EdgeId(file.id)), &file.cluster)?;
+    let (cert, key) = tls::public(&file.tls)?;
+    Ok(GatewayConfig {
+        listen: ports.listen,
+        observe: ports.observe,
+        web_socket: ports.web_socket,
+        tls: ClientTlsFiles { cert, key },
+        cluster_tls: ClusterTlsFiles {
+            ca: files.ca,
+            cert: files.cert,
+            key: files.key,
+        },
+        ..gateway_config_without_io(file, me)
+    })
+}
+
+/// The library configuration, with placeholders for resolved addresses and certificate files.
+fn gateway_config_without_io(file: &GatewayFile, me: &EdgeEntry) -> GatewayConfig {
+    GatewayConfig {
+        id: EdgeId(file.id),
+        name: None,
+        region: me.region.clone(),
+        cluster: file.cluster.clone(),
+        listen: UNRESOLVED,
+        advertise: me.address().map(ToString::to_string),
+        observe: None,
+        cores: cores(file),
+        tls: ClientTlsFiles {
+            cert: PathBuf::new(),
+            key: PathBuf::new(),
+        },
+        cluster_tls: ClusterTlsFiles {
+            ca: PathBuf::new(),
+            cert: PathBuf::new(),
+            key: PathBuf::new(),
+        },
+        edges: other_edges(file, file.id),
+        workers: None,
+        web_socket: None,
+        web_origins: Vec::new(),
+        pages: Default::default(),
+        limits: Default::default(),
+    }
+    .with_settings(&file.settings)
+}
+
+/// The seed nodes of an edge.
+fn cores(file: &GatewayFile) -> Vec<CoreAddress> {
+    let core = |node: &NodeEntry| CoreAddress {
+        id: NodeId(node.id),
+        address: node.address(),
+    };
+    file.nodes.iter().map(core).collect()
+}
+
+/// The addresses to which a draining edge redirects its clients.
+fn other_edges(file: &GatewayFile, own: u64) -> Vec<String> {
+    let others = file.edges.iter().filter(|edge| edge.id != own);
+    others
+        .filter_map(|edge| edge.address().map(ToString::to_string))
+        .collect()
+}
+
+fn core_failure(error: &CoreError, ports: &Ports) -> Failure {
+    match error {
+        CoreError::AddressInUse { address } => ports.in_use(*address),
+        CoreError::Listen { address, reason } => ports.unusable(*address, reason),
+        CoreError::Tls(error) => tls::failure(error),
+        // No advice to use another directory: the node would run twice, once without its votes and log.
+        CoreError::Locked { path } => Failure::new(
+            "another throng process is running on this data directory",
+            path.display().to_string(),
+            "stop it first (Ctrl-C or SIGTERM drains it)",
+        ),
+        CoreError::NewerFormat { path, found, known } => Failure::newer_format(path, *found, *known),
+        CoreError::DiskFull { path } => Failure::disk_full(path),
+        CoreError::OtherNodes { path, .. } => Failure::usage(
+            error.to_string(),
+            path.display().to_string(),
+            "correct `nodes`: a core node keeps its id and its data for the lifetime of its cluster; or correct `data`, if it \
+             is the data directory of another cluster; nothing was changed",
+        ),
+        other => Failure::new(other.to_string(), "throng core", "correct it and start again"),
+    }
+}
+
+fn gateway_failure(error: &GatewayError, ports: &Ports) -> Failure {
+    match error {
+        GatewayError::AddressInUse { address } => ports.in_use(*address),
+        GatewayError::Listen { address, reason } => ports.unusable(*address, reason),
+        GatewayError::Tls(error) => tls::failure(error),
+        other => Failure::new(other.to_string(), "throng gateway", "correct it and start again"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn clients_are_sent_to_edges_where_these_are_reached() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let mut file: GatewayFile = crate::config::parsed_example();
+        file.tls.development_ca = Some(dir.path().to_owned());
+        let told = async |listen: &str, advertise: Option<&str>| {
+            let mut file = file.clone();
+            file.edges[1].listen = listen.parse().expect("an address");
+            file.edges[1].advertise = advertise.map(|text| text.parse().expect("an address"));
+            let ports = Ports::of_edge(&file.edges[0]).await.expect("no name");
+            let config = gateway_config(&file, &ports).expect("valid");
+            (config.edges, unnamed(&file.edges).is_some())
+        };
+        let at = |address: &str| vec![address.to_owned()];
+        assert_eq!(told("10.0.0.5:7443", None).await, (at("10.0.0.5:7443"), false));
+        let public = Some("edge-2.example:443");
+        for listen in ["0.0.0.0:7443", "[::]:7443", "10.0.0.5:7443"] {
+            assert_eq!(told(listen, public).await, (at("edge-2.example:443"), false));
+        }
+        assert_eq!(told("0.0.0.0:7443", None).await, (vec![], true));
+        assert_eq!(told("[::]:7443", None).await, (vec![], true));
+    }
+}

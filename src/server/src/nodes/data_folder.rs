@@ -1,0 +1,259 @@
+//! The owner record of a data directory: cluster, node and CA.
+//!
+//! A node that started on the store of another cluster or node would replicate entries and votes that never existed in its own. So
+//! the directory records its owner, and a node refuses one that is not its own.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+use throng_admin::cluster_file::write_private;
+use throng_core::STORE_FOLDER;
+use throng_output::failure::Failure;
+use throng_output::own_folder;
+
+use super::repair::ASIDE;
+use crate::config::CoreFile;
+
+pub const NOTE: &str = "belongs-to.json";
+
+/// What `up` writes into the folder before it starts a node.
+const CONFIGURATION: &str = "config.toml";
+
+/// Names in the folder.
+const OURS: &[&str] = &[STORE_FOLDER, ASIDE, NOTE, "belongs-to.tmp", CONFIGURATION];
+
+/// The owner of a data directory.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Owner {
+    cluster: String,
+    node: u64,
+    /// The file of the cluster's CA, as the configuration names it: what a link leads to changes with each CA that is
+    /// mounted there.
+    ca: PathBuf,
+    /// SHA-256 of each certificate in it.
+    ca_certificates: BTreeSet<String>,
+}
+
+impl Owner {
+    /// The owner that a configuration describes.
+    pub fn of(file: &CoreFile) -> Self {
+        let development = || file.tls.development_ca.as_ref().map(|dir| dir.join("ca.pem"));
+        let ca = file.tls.ca.clone().or_else(development).unwrap_or_default();
+        Self::new(&file.cluster, file.id, &ca)
+    }
+
+    fn new(cluster: &str, node: u64, ca: &Path) -> Self {
+        Self {
+            cluster: cluster.to_owned(),
+            node,
+            // As it is named: a development CA may be made by the next step alone.
+            ca: std::path::absolute(ca).unwrap_or_else(|_| ca.to_owned()),
+            // One that cannot be read is reported by whoever needs it.
+            ca_certificates: fs::read_to_string(ca)
+                .map_or_else(|_| BTreeSet::new(), |pem| certificates(&pem)),
+        }
+    }
+
+    /// Refuses a directory with the data of another cluster or node. One without an owner record is accepted.
+    pub fn check(&self, data: &Path) -> Result<(), Failure> {
+        let Some(found) = read(data)? else { return Ok(()) };
+        let note = data.join(NOTE);
+        let refused = |what, next: String| {
+            Err(Failure::usage(
+                what,
+                data.display().to_string(),
+                next + "; nothing was changed",
+            ))
+        };
+        if found.cluster != self.cluster {
+            return refused(
+                format!(
+                    "this directory has the data of cluster `{}`, but this node belongs to cluster `{}`",
+                    found.cluster, self.cluster
+                ),
+                format!(
+                    "write cluster = \"{}\", or correct `data`, if it is the directory of another cluster; if the cluster \
+                     was renamed, remove {}",
+                    found.cluster,
+                    note.display()
+                ),
+            );
+        }
+        if found.node != self.node {
+            return refused(
+                format!(
+                    "this directory has the data of core node {}, but this is node {}",
+                    found.node, self.node
+                ),
+                format!(
+                    "start it with --id {0}; or write {{id}} into `data`, so that each node has its own directory, and move \
+                     this one to the new path of node {0} before that node starts",
+                    found.node
+                ),
+            );
+        }
+        // What has taken the place of the old CA under the same name is its successor.
+        let is_same = is_one_file(&found.ca, &self.ca)
+            || found.ca_certificates.is_empty()
+            || !found.ca_certificates.is_disjoint(&self.ca_certificates);
+        if !is_same {
+            return refused(
+                format!(
+                    "this directory has the data of a cluster with another CA: {}, not {}",
+                    found.ca.display(),
+                    self.ca.display()
+                ),
+                format!(
+                    "configure that CA, or correct `data`, if it is the directory of another cluster; if the cluster has a new CA, \
+                     remove {}",
+                    note.display()
+                ),
+            );
+        }
+        Ok(())
+    }
+
+    /// Writes the owner record and a `.gitignore`. The caller must hold the lock of the store.
+    pub fn claim(&self, data: &Path) -> Result<(), Failure> {
+        own_folder::ignore_itself(data, OURS);
+        if read_note(data)?.as_ref() == Some(self) {
+            return Ok(());
+        }
+        let (path, text) = (
+            data.join(NOTE),
+            serde_json::to_vec_pretty(self).unwrap_or_default(),
+        );
+        write_private(&path, &text).map_err(|error| Failure::io("writing", &path, &error))
+    }
+}
+
+/// Whether two names are of one file, or one and the same.
+fn is_one_file(one: &Path, other: &Path) -> bool {
+    let real = |path: &Path| path.canonicalize().ok();
+    one == other || real(one).is_some_and(|one| Some(one) == real(other))
+}
+
+/// Who a folder belongs to; `None` if nothing says so.
+fn read(data: &Path) -> Result<Option<Owner>, Failure> {
+    if let Some(owner) = read_note(data)? {
+        return Ok(Some(owner));
+    }
+    // A store from before there were notes, and `up` has started its node.
+    let text = fs::read_to_string(data.join(CONFIGURATION)).ok();
+    let file = text.filter(|_| data.join(STORE_FOLDER).exists());
+    let file: Option<CoreFile> = file.and_then(|text| toml::from_str(&text).ok());
+    Ok(file.as_ref().map(Owner::of))
+}
+
+fn read_note(data: &Path) -> Result<Option<Owner>, Failure> {
+    let path = data.join(NOTE);
+    match fs::read(&path) {
+        // A damaged note says nothing, and is written anew.
+        Ok(text) => Ok(serde_json::from_slice(&text).ok()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(Failure::io("reading", &path, &error)),
+    }
+}
+
+/// What tells the certificates of a PEM file from others: line breaks and texts between them do not.
+fn certificates(pem: &str) -> BTreeSet<String> {
+    let blocks = pem.split("-----BEGIN CERTIFICATE-----").skip(1);
+    let bodies = blocks.filter_map(|block| block.split("-----END").next());
+    let hash = |body: &str| {
+        let body: String = body.split_whitespace().collect();
+        let digest = Sha256::digest(body);
+        digest.iter().map(|byte| format!("{byte:02x}")).collect()
+    };
+    bodies.map(hash).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A CA's file, as far as it matters here.
+    fn ca(dir: &Path, name: &str, bodies: &[&str]) -> PathBuf {
+        let block = |body| format!("-----BEGIN CERTIFICATE-----\n{body}\n-----END CERTIFICATE-----\n");
+        let path = dir.join(name);
+        fs::write(&path, bodies.iter().map(block).collect::<String>()).expect("written");
+        path
+    }
+
+    #[test]
+    fn a_folder_of_another_cluster_node_or_ca_is_refused_with_what_to_do() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let (ours, others) = (ca(dir.path(), "a.pem", &["AA"]), ca(dir.path(), "b.pem", &["BB"]));
+        let owner = |cluster, node, ca: &Path| Owner::new(cluster, node, ca);
+        let data = dir.path().join("core-1");
+        fs::create_dir(&data).expect("made");
+        let me = owner("one", 1, &ours);
+        assert_eq!(me.check(&data), Ok(()), "nothing says whose it is");
+        me.claim(&data).expect("written");
+        assert_eq!(me.check(&data), Ok(()));
+        assert_eq!(fs::read_to_string(data.join(".gitignore")).expect("there"), "*\n");
+        for (other, what, next) in [
+            (owner("two", 1, &ours), "cluster `one`", "cluster = \"one\""),
+            (owner("one", 2, &ours), "core node 1", "--id 1"),
+            (owner("one", 1, &others), "another CA", "a.pem"),
+        ] {
+            let refused = other.check(&data).expect_err("refused");
+            assert!(refused.what.contains(what), "{refused}");
+            assert!(format!("{refused}").contains(next), "{refused}");
+            // A voter that came back with an empty one would have forgotten what it has acknowledged.
+            assert!(!format!("{refused}").contains("another directory"), "{refused}");
+        }
+    }
+
+    #[test]
+    fn a_ca_may_be_replaced_in_its_place_or_by_way_of_both() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let data = dir.path().join("core-1");
+        fs::create_dir(&data).expect("made");
+        let now = |name: &str, bodies: &[&str]| Owner::new("one", 1, &ca(dir.path(), name, bodies));
+        now("ca.pem", &["AA"]).claim(&data).expect("written");
+        for next in [
+            now("ca.pem", &["BB"]),
+            now("both.pem", &["B\nB", "CC"]),
+            now("new.pem", &["CC"]),
+        ] {
+            assert_eq!(next.check(&data), Ok(()));
+            next.claim(&data).expect("written");
+        }
+        assert!(now("old.pem", &["AA"]).check(&data).is_err());
+    }
+
+    /// As Kubernetes mounts secrets: each version is a folder, and a link leads to the latest.
+    #[test]
+    fn a_ca_may_be_replaced_behind_a_link() {
+        use std::os::unix::fs::symlink;
+        let dir = tempfile::tempdir().expect("a folder");
+        let (data, link) = (dir.path().join("core-1"), dir.path().join("ca.pem"));
+        fs::create_dir(&data).expect("made");
+        symlink(ca(dir.path(), "first", &["AA"]), &link).expect("linked");
+        Owner::new("one", 1, &link).claim(&data).expect("written");
+        let other_way = dir.path().join("core-1/../ca.pem");
+        fs::remove_file(&link).expect("removed");
+        symlink(ca(dir.path(), "second", &["BB"]), &link).expect("linked");
+        for name in [&link, &other_way] {
+            assert_eq!(Owner::new("one", 1, name).check(&data), Ok(()));
+        }
+        let elsewhere = ca(dir.path(), "third", &["CC"]);
+        assert!(Owner::new("one", 1, &elsewhere).check(&data).is_err());
+    }
+
+    #[test]
+    fn a_store_of_an_older_up_belongs_to_whom_its_configuration_says() {
+        let dir = tempfile::tempdir().expect("a folder");
+        fs::create_dir(dir.path().join("store")).expect("made");
+        let text = "id = 3\ncluster = \"throng\"\ndata = \"gone\"\nnodes = []\n[tls]\ndevelopment_ca = \"gone/tls\"\n";
+        fs::write(dir.path().join(CONFIGURATION), text).expect("written");
+        let ours = ca(dir.path(), "ca.pem", &["AA"]);
+        assert_eq!(Owner::new("throng", 3, &ours).check(dir.path()), Ok(()));
+        assert!(Owner::new("throng", 2, &ours).check(dir.path()).is_err());
+        assert!(Owner::new("other", 3, &ours).check(dir.path()).is_err());
+    }
+}

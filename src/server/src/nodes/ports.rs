@@ -1,0 +1,323 @@
+//! The listen addresses of one node, each with its protocol and its key, and the errors about them.
+
+use std::fmt;
+use std::net::{SocketAddr, UdpSocket};
+
+use throng_admin::host_port::HostPort;
+use throng_output::failure::Failure;
+
+use crate::config::{EdgeEntry, NodeEntry};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Protocol {
+    Udp,
+    Tcp,
+}
+
+impl fmt::Display for Protocol {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Udp => "UDP",
+            Self::Tcp => "TCP",
+        })
+    }
+}
+
+/// The resolved listen addresses of one node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Ports {
+    /// The QUIC endpoint.
+    pub listen: SocketAddr,
+    /// The health and metrics endpoint.
+    pub observe: Option<SocketAddr>,
+    /// The Server API of a core node.
+    pub server_api: Option<SocketAddr>,
+    /// The WebSocket port of an edge.
+    pub web_socket: Option<SocketAddr>,
+    /// The keys of the first two.
+    keys: [&'static str; 2],
+}
+
+impl Ports {
+    /// Those of a core node.
+    pub async fn of_core(node: &NodeEntry) -> Result<Self, Failure> {
+        let keys = OF_CORE;
+        Ok(Self {
+            listen: look_up(&node.addr, keys[0]).await?,
+            observe: look_up_any(node.observe.as_ref(), keys[1]).await?,
+            server_api: look_up_any(node.server_api.as_ref(), SERVER_API).await?,
+            web_socket: None,
+            keys,
+        })
+    }
+
+    /// Those of an edge.
+    pub async fn of_edge(edge: &EdgeEntry) -> Result<Self, Failure> {
+        let keys = OF_EDGE;
+        Ok(Self {
+            listen: look_up(&edge.listen, keys[0]).await?,
+            observe: look_up_any(edge.observe.as_ref(), keys[1]).await?,
+            server_api: None,
+            web_socket: look_up_any(edge.web_socket.as_ref(), WEB_SOCKET).await?,
+            keys,
+        })
+    }
+
+    fn all(&self) -> Vec<(Protocol, &'static str, SocketAddr)> {
+        let [listen, observe] = self.keys;
+        let tcp = [
+            (observe, self.observe),
+            (SERVER_API, self.server_api),
+            (WEB_SOCKET, self.web_socket),
+        ];
+        let tcp = tcp
+            .into_iter()
+            .filter_map(|(key, addr)| Some((Protocol::Tcp, key, addr?)));
+        [(Protocol::Udp, listen, self.listen)]
+            .into_iter()
+            .chain(tcp)
+            .collect()
+    }
+
+    /// Rejects two keys that resolve to the same address, which the node could not bind twice.
+    pub fn check(&self) -> Result<(), Failure> {
+        let all = self.all();
+        for (place, (protocol, key, addr)) in all.iter().enumerate() {
+            let meets =
+                |(other, _, at): &&(Protocol, &str, SocketAddr)| other == protocol && meet(*at, *addr);
+            if let Some((_, before, _)) = all[..place].iter().find(meets) {
+                return Err(Failure::usage(
+                    format!("`{before}` and `{key}` are the same address"),
+                    format!("{protocol} {addr}"),
+                    "give each its own port",
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// The failure of a node that found one of its addresses taken.
+    pub fn in_use(&self, taken: SocketAddr) -> Failure {
+        match self.refused(taken) {
+            Some((protocol, key, addr)) => Failure::port_in_use(format_args!("{protocol} {addr}"), key),
+            None => Failure::port_in_use(taken, "the configuration"),
+        }
+    }
+
+    /// The failure of a node that may not listen at one of its addresses.
+    pub fn unusable(&self, addr: SocketAddr, why: &str) -> Failure {
+        match self.refused(addr) {
+            Some((protocol, key, addr)) => unusable(protocol, addr, key, why),
+            None => Failure::new(
+                format!("cannot listen on the address: {why}"),
+                addr.to_string(),
+                NEXT,
+            ),
+        }
+    }
+
+    /// Which of the addresses the system has refused.
+    fn refused(&self, addr: SocketAddr) -> Option<(Protocol, &'static str, SocketAddr)> {
+        let all = self.all();
+        let of = |wanted| {
+            let mut all = all.iter();
+            all.find(|(protocol, _, at)| (*protocol, *at) == (wanted, addr))
+        };
+        let refused = match (of(Protocol::Udp), of(Protocol::Tcp)) {
+            // One number for both protocols is allowed; only asking again tells which of them is refused.
+            (Some(udp), Some(tcp)) => Some(if UdpSocket::bind(addr).is_err() { udp } else { tcp }),
+            (udp, tcp) => udp.or(tcp),
+        };
+        refused.copied()
+    }
+}
+
+/// The keys of a core node's QUIC and health endpoints.
+const OF_CORE: [&str; 2] = ["nodes.addr", "nodes.observe"];
+
+/// The same for an edge.
+const OF_EDGE: [&str; 2] = ["edges.listen", "edges.observe"];
+
+/// The key of the Server API's address.
+const SERVER_API: &str = "nodes.server_api";
+
+/// The key of where an edge takes WebSocket connections.
+const WEB_SOCKET: &str = "edges.web_socket";
+
+/// Resolves a listen address.
+async fn look_up(address: &HostPort, key: &str) -> Result<SocketAddr, Failure> {
+    let found = address.look_up().await.map_err(|error| {
+        let next = "correct the name, or write the IP address at which the node listens";
+        Failure::new(
+            format!("the host name cannot be resolved: {error}"),
+            format!("{address} ({key})"),
+            next,
+        )
+    })?;
+    if let Some(advice) = unreachable(address, found, key) {
+        tracing::warn!("{advice}");
+    }
+    Ok(found)
+}
+
+/// A warning about a host name that resolves to a loopback address, as a machine's own name does on many systems.
+fn unreachable(address: &HostPort, found: SocketAddr, key: &str) -> Option<String> {
+    let is_meant = address.ip().is_some() || address.as_str().starts_with("localhost:");
+    (found.ip().is_loopback() && !is_meant).then(|| {
+        format!(
+            "this machine resolves {address} ({key}) to {}, which no other machine can reach: correct the name in \
+             /etc/hosts, or write the IP address at which the node listens",
+            found.ip()
+        )
+    })
+}
+
+async fn look_up_any(address: Option<&HostPort>, key: &str) -> Result<Option<SocketAddr>, Failure> {
+    match address {
+        Some(address) => look_up(address, key).await.map(Some),
+        None => Ok(None),
+    }
+}
+
+/// The failure of a node that found the address of its Server API taken.
+pub fn server_api_in_use(addr: SocketAddr) -> Failure {
+    Failure::port_in_use(format_args!("{} {addr}", Protocol::Tcp), SERVER_API)
+}
+
+/// The failure of a node that may not listen at the address of its Server API.
+pub fn server_api_unusable(addr: SocketAddr, why: &str) -> Failure {
+    unusable(Protocol::Tcp, addr, SERVER_API, why)
+}
+
+/// The advice when a bind fails although the address is free.
+const NEXT: &str = "set that key to an address of this machine and a port that this user may bind";
+
+fn unusable(protocol: Protocol, addr: SocketAddr, key: &str, why: &str) -> Failure {
+    let what = format!("cannot listen on the address: {why}");
+    Failure::new(what, format!("{protocol} {addr} ({key})"), NEXT)
+}
+
+/// Whether two addresses of one protocol are known to conflict without resolving a host name.
+pub fn conflict(one: &HostPort, other: &HostPort) -> bool {
+    match (one.ip(), other.ip()) {
+        (Some(one), Some(other)) => meet(one, other),
+        _ => one == other && one.is_a_place(),
+    }
+}
+
+/// Whether two addresses cannot both be bound. Port 0 gets a new port each time.
+fn meet(one: SocketAddr, other: SocketAddr) -> bool {
+    let covers =
+        |all: SocketAddr, one: SocketAddr| all.ip().is_unspecified() && (all.is_ipv6() || one.is_ipv4());
+    one.port() == other.port()
+        && one.port() != 0
+        && (one.ip() == other.ip() || covers(one, other) || covers(other, one))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+
+    use super::*;
+
+    fn ports(listen: &str, observe: &str, server_api: &str) -> Ports {
+        let at = |text: &str| text.parse().expect("valid");
+        Ports {
+            listen: at(listen),
+            observe: Some(at(observe)),
+            server_api: Some(at(server_api)),
+            web_socket: None,
+            keys: OF_CORE,
+        }
+    }
+
+    #[test]
+    fn one_address_under_two_keys_is_refused_with_both() {
+        let check = |observe, api| ports("127.0.0.1:7101", observe, api).check();
+        let twice = |place: &str| {
+            Err(Failure::usage(
+                "`nodes.observe` and `nodes.server_api` are the same address",
+                place,
+                "give each its own port",
+            ))
+        };
+        assert_eq!(
+            check("127.0.0.1:7201", "127.0.0.1:7201"),
+            twice("TCP 127.0.0.1:7201")
+        );
+        assert_eq!(check("127.0.0.1:7201", "0.0.0.0:7201"), twice("TCP 0.0.0.0:7201"));
+        assert_eq!(check("127.0.0.1:7201", "[::]:7201"), twice("TCP [::]:7201"));
+        assert_eq!(check("127.0.0.1:0", "127.0.0.1:0"), Ok(()));
+        assert_eq!(check("127.0.0.2:7201", "127.0.0.1:7201"), Ok(()));
+        // UDP and TCP do not meet.
+        assert_eq!(check("127.0.0.1:7101", "127.0.0.1:7201"), Ok(()));
+    }
+
+    #[tokio::test]
+    async fn a_taken_address_is_told_with_its_own_protocol_and_key() {
+        let held = TcpListener::bind("127.0.0.1:0").expect("a port");
+        let addr = held.local_addr().expect("bound");
+        let observe = format!("TCP {addr} (nodes.observe)");
+        let mut node = ports("127.0.0.1:7101", &addr.to_string(), "127.0.0.1:7401");
+        assert_eq!(node.in_use(addr).place, observe);
+        assert_eq!(node.in_use(node.listen).place, "UDP 127.0.0.1:7101 (nodes.addr)");
+        // The same number for both: TCP is the one that is taken.
+        node.listen = addr;
+        assert_eq!(node.in_use(addr).place, observe);
+        let edge = EdgeEntry {
+            region: None,
+            id: 1,
+            listen: "127.0.0.1:7443".parse().expect("valid"),
+            advertise: None,
+            observe: Some(addr.into()),
+            web_socket: None,
+        };
+        let edge = Ports::of_edge(&edge).await.expect("no name");
+        assert_eq!(edge.in_use(addr).place, format!("TCP {addr} (edges.observe)"));
+    }
+
+    #[tokio::test]
+    async fn a_name_is_listened_at_where_this_machine_has_it() {
+        let entry = |addr: &str| NodeEntry {
+            id: 1,
+            addr: addr.parse().expect("an address"),
+            advertise: None,
+            region: None,
+            observe: None,
+            server_api: None,
+        };
+        let ports = Ports::of_core(&entry("localhost:7101")).await.expect("known");
+        assert!(ports.listen.ip().is_loopback() && ports.listen.port() == 7101);
+        // Longer than a part of a name can be, so that nobody is asked about it.
+        let unknown = format!("{}:7101", "a".repeat(64));
+        let failure = Ports::of_core(&entry(&unknown)).await.expect_err("unknown");
+        assert_eq!(failure.place, format!("{unknown} (nodes.addr)"));
+    }
+
+    #[test]
+    fn a_name_that_stands_for_a_loopback_address_is_told_of() {
+        let advice = |address: &str, found: &str| {
+            let (address, found) = (address.parse().expect("valid"), found.parse().expect("valid"));
+            unreachable(&address, found, OF_CORE[0])
+        };
+        let told = advice("core-1.example:7101", "127.0.1.1:7101").expect("told");
+        assert!(
+            told.contains("core-1.example:7101 (nodes.addr) to 127.0.1.1"),
+            "{told}"
+        );
+        assert_eq!(advice("core-1.example:7101", "10.0.0.1:7101"), None);
+        assert_eq!(advice("127.0.0.1:7101", "127.0.0.1:7101"), None);
+        assert_eq!(advice("localhost:7101", "[::1]:7101"), None);
+    }
+
+    #[test]
+    fn an_address_of_another_machine_is_told_with_its_protocol_and_key() {
+        let ports = ports("192.0.2.1:7101", "192.0.2.1:7201", "192.0.2.1:7401");
+        let place = |addr: &str| ports.unusable(addr.parse().expect("valid"), "why").place;
+        assert_eq!(place("192.0.2.1:7201"), "TCP 192.0.2.1:7201 (nodes.observe)");
+        assert_eq!(place("192.0.2.1:7101"), "UDP 192.0.2.1:7101 (nodes.addr)");
+        let api = server_api_unusable(ports.listen, "why");
+        assert_eq!(api.place, "TCP 192.0.2.1:7101 (nodes.server_api)");
+        assert_eq!(api.what, "cannot listen on the address: why");
+    }
+}

@@ -1,0 +1,535 @@
+//! `throng ctl recover`: disaster recovery. After the loss of a quorum, it makes a single-node cluster from a surviving store or from
+//! a backup.
+
+use std::collections::BTreeMap;
+use std::fs::{self, DirBuilder, File};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+
+use futures_util::future::{LocalBoxFuture, join_all};
+use tempfile::TempDir;
+use throng_admin::when;
+use throng_core::{
+    BackupFolder, ClockError, LeftOver, Merge, PeerReport, RecoverOptions, STORE_FOLDER, ShardGaps,
+    missing_wal, preview_recovery, recover_with,
+};
+use throng_output::failure::{Exit, Failure};
+use throng_output::tell;
+use throng_protocol::ids::NodeId;
+use throng_protocol::placement::NodeInfo;
+
+use super::data_folder::{self, Owner};
+use super::others::Others;
+use super::{NodeArgs, Ports, core_failure, own};
+use crate::config::CoreFile;
+use crate::store_check::{Counts, shard_list, warn_without_quorum, whole_store};
+
+/// The name of the store during a recovery, so that a node does not start from an incomplete one.
+const HALF: &str = "store.recovering";
+
+/// The name of a backup while it is copied into the data directory.
+const COPYING: &str = "store.copying";
+
+/// Marks an unfinished store that came from a backup, so that it may be replaced by a new copy.
+const RESTORED: &str = "RESTORED";
+
+/// Lock files and temporary files of a store, which are not copied.
+const TRANSIENT: [&str; 3] = ["LOCK", "lock.mdb", "spool"];
+
+/// The arguments of `throng ctl recover`.
+#[derive(Debug, Clone, clap::Args)]
+pub struct RecoverArgs {
+    #[command(flatten)]
+    node: NodeArgs,
+    /// Restore this backup, made by `throng ctl backup`; the node must have no store
+    #[arg(long, value_name = "DIR")]
+    copy: Option<PathBuf>,
+    /// Take the shards that --copy lacks, or has an older state of, from this backup or store; may be repeated; staged in TMPDIR
+    #[arg(long, value_name = "DIR", requires = "copy")]
+    fill_from: Vec<PathBuf>,
+    /// Start the shards of which no data is left as empty ones; their contents are lost
+    #[arg(long)]
+    allow_empty_shards: bool,
+    /// Only report the data that exists and what may be missing
+    #[arg(long)]
+    dry_run: bool,
+    /// Confirm that the other core nodes will never start again with their old data
+    #[arg(long)]
+    others_are_lost: bool,
+    /// Give the result a new cluster id, to clone a backup into another environment such as staging
+    #[arg(long)]
+    new_cluster: bool,
+    /// Accept this machine's clock although it is behind the data, or more than 5 years ahead of it
+    #[arg(long)]
+    trust_clock: bool,
+}
+
+impl RecoverArgs {
+    fn options(&self) -> RecoverOptions {
+        let mut options = RecoverOptions::default();
+        (options.new_cluster, options.trust_clock) = (self.new_cluster, self.trust_clock);
+        options.allow_empty_shards = self.allow_empty_shards;
+        options
+    }
+}
+
+/// Refuses to start a node on a data directory in which a recovery was interrupted.
+pub(crate) fn refuse_half(data: &Path) -> Result<(), Failure> {
+    let (half, copying) = (data.join(HALF), data.join(COPYING));
+    let (place, next) = match (
+        half.exists(),
+        copying.exists() && !data.join(STORE_FOLDER).exists(),
+    ) {
+        (true, _) => (half, "run `throng ctl recover` again to resume it"),
+        (false, true) => (
+            copying,
+            "run `throng ctl recover --copy` again, or remove that directory to start without data",
+        ),
+        (false, false) => return Ok(()),
+    };
+    Err(Failure::usage(
+        "a recovery of this core node was interrupted",
+        place.display().to_string(),
+        next,
+    ))
+}
+
+/// Makes a cluster of one node.
+pub fn run(args: RecoverArgs) -> LocalBoxFuture<'static, Result<Exit, Failure>> {
+    Box::pin(run_recovery(args))
+}
+
+async fn run_recovery(args: RecoverArgs) -> Result<Exit, Failure> {
+    let file = args.node.core_file()?;
+    let me = own(&file)?.clone();
+    let ports = Ports::of_core(&me).await?;
+    let data = file.folder();
+    if !args.dry_run {
+        refuse_foreign(&data)?;
+    }
+    Owner::of(&file).check(&data)?;
+    let found = source(&args, &data)?;
+    // Until the recovery is confirmed nothing is written, not even a certificate.
+    let client = match args.others_are_lost && !args.dry_run {
+        true => {
+            super::new_ca::check_recovery(&file).await?;
+            Some(Others::of(&file)?)
+        }
+        false => Others::read_only(&file)?,
+    };
+    // If others go on, nothing is to be recovered, whatever is here.
+    let others: BTreeMap<u64, String> = file.nodes.iter().map(|node| (node.id, node.address())).collect();
+    let mut silent = silent_ones(&file, client.as_ref(), &others).await?;
+    let merged = fill(&found, &args.fill_from)?;
+    let sources = std::iter::once(&found).chain(&args.fill_from);
+    let names: Vec<String> = sources.map(|dir| dir.display().to_string()).collect();
+    let found = merged.as_ref().map_or(&*found, TempDir::path);
+    let (left, gaps) = tell_what_is_left(found, &names.join(" merged with "), args.options(), &ports)?;
+    check_shards(&args, NodeId(file.id), &gaps)?;
+    // A clone has another cluster id, so the original may keep running.
+    if !args.new_cluster {
+        refuse_running_original(client.as_ref(), &left.nodes, &others).await?;
+        let known = left.nodes.iter().map(|node| (node.id.0, node.address.clone()));
+        let unnamed = known.filter(|(id, _)| !others.contains_key(id));
+        silent.extend(silent_ones(&file, client.as_ref(), &unnamed.collect()).await?);
+    }
+    if client.is_none() && !silent.is_empty() {
+        tell::note("the other core nodes were not queried, because this node has no valid certificate yet");
+    }
+    if args.dry_run {
+        tell::say("nothing was changed");
+        return Ok(Exit::Holds);
+    }
+    if !silent.is_empty() && !args.others_are_lost {
+        return Err(Failure::usage(
+            format!(
+                "no answer from {}: if they are running elsewhere, or start with their data later, there will be two clusters (split brain)",
+                silent.join(", ")
+            ),
+            "the command line",
+            "make sure that this cannot happen, and pass --others-are-lost",
+        ));
+    }
+    let (store, half) = (data.join(STORE_FOLDER), data.join(HALF));
+    let failed = |error: io::Error| Failure::io("preparing the recovery", &data, &error);
+    match &args.copy {
+        Some(_) => take(found, &data).map_err(failed)?,
+        None if half.exists() => {}
+        None => rename(&store, &half, &data).map_err(failed)?,
+    }
+    let node = NodeInfo {
+        id: NodeId(file.id),
+        address: me.address(),
+    };
+    let map = recover_with(&half, node, args.options()).await;
+    map.map_err(|error| core_failure(&error, &ports))?;
+    Owner::of(&file).claim(&data)?;
+    finish(&data).map_err(failed)?;
+    tell::say(next_steps(file.id));
+    Ok(Exit::Holds)
+}
+
+fn next_steps(id: u64) -> String {
+    format!(
+        "core-{id} is now a single-node cluster. Next:\n  1. start it; if cluster.json does not list it at this address, run `throng ctl \
+         adopt` again\n  2. start the others on empty data directories, never on their old ones, and \
+         add each with `throng ctl node add`\n  3. if the cluster had a replication factor, run `throng ctl shards balance --replicas N`: \
+         until then every node holds every shard, whatever its `planes`, and the nodes of pools cannot be added"
+    )
+}
+
+/// Merges a backup with the stores of `--fill-from`, if there are any, into a temporary directory.
+fn fill(copy: &Path, others: &[PathBuf]) -> Result<Option<TempDir>, Failure> {
+    if others.is_empty() {
+        return Ok(None);
+    }
+    if let Some(other) = others.iter().find(|other| !throng_core::is_store(other)) {
+        let next = "correct --fill-from: it takes a backup, or the `store` directory of a stopped node";
+        return Err(Failure::usage(
+            "the directory contains no store",
+            other.display().to_string(),
+            next,
+        ));
+    }
+    let mut merge = Merge::default();
+    let mut add = |dir: &Path| {
+        whole_store(dir)?;
+        if let Some(missing) = missing_wal(dir) {
+            tell::say(format!(
+                "{} has lost the writes of its last second, because {missing}",
+                dir.display()
+            ));
+        }
+        merge.add(dir).map_err(|error| {
+            let next = "pass backups or stores of one cluster";
+            Failure::usage("the store cannot be merged", dir.display().to_string(), next)
+                .because(error.to_string())
+        })
+    };
+    add(copy)?;
+    for other in others {
+        let (taken, other) = (add(other)?, other.display());
+        tell::note(match taken.is_empty() {
+            true => format!("no shard is taken from {other}"),
+            false => format!(
+                "warning: taking {} from {other}. Later writes there are lost, and later kicks, erasures and deletions of messages may \
+                 be undone",
+                shard_list(&taken)
+            ),
+        });
+    }
+    let write = || {
+        let dir = tempfile::Builder::new().prefix("throng-copy-").tempdir()?;
+        merge.write(BackupFolder::create(dir.path()).map_err(io::Error::other)?)?;
+        Ok(Some(dir))
+    };
+    write().map_err(|error: io::Error| Failure::io("merging the backups", &std::env::temp_dir(), &error))
+}
+
+/// Refuses a source that lacks a shard, and warns of replicas that were being moved.
+fn check_shards(args: &RecoverArgs, node: NodeId, gaps: &ShardGaps) -> Result<(), Failure> {
+    if let Some(shards) = gaps
+        .in_transit
+        .get(&node)
+        .filter(|shards| args.copy.is_none() && !shards.is_empty())
+    {
+        tell::note(format_args!(
+            "warning: this node had no vote in {}, so that data may be far behind: prefer a backup by `throng ctl backup`",
+            shard_list(shards)
+        ));
+    }
+    if gaps.missing.is_empty() {
+        return Ok(());
+    }
+    let missing = shard_list(&gaps.missing);
+    if args.allow_empty_shards {
+        tell::note(format_args!("warning: {missing} will start empty"));
+        return Ok(());
+    }
+    Err(Failure::usage(
+        format!("the source has no data of {missing}; nothing was changed"),
+        "the command line",
+        "gather a backup from the surviving nodes with `throng ctl backup`, and pass it with --copy; add --fill-from with an older \
+         backup for shards without a replica, or --allow-empty-shards to give up their data",
+    ))
+}
+
+/// The store to recover from: the backup, an unfinished recovery, or the node's own.
+fn source(args: &RecoverArgs, data: &Path) -> Result<PathBuf, Failure> {
+    let (store, half) = (data.join(STORE_FOLDER), data.join(HALF));
+    let has_data = store.exists() || half.exists() && !half.join(RESTORED).exists();
+    match &args.copy {
+        Some(_) if has_data => Err(Failure::usage(
+            "this core node has data, which the backup would replace",
+            data.display().to_string(),
+            "first move away the directories whose names begin with `store`, or omit --copy to recover from the existing data",
+        )),
+        Some(copy) if is_unfinished(copy, data) => Err(Failure::usage(
+            "this directory is an unfinished recovery, not a backup",
+            copy.display().to_string(),
+            "pass the backup, or omit --copy to resume the recovery",
+        )),
+        Some(copy) => Ok(copy.clone()),
+        None if half.exists() => Ok(half),
+        None => refuse_half(data).map(|()| store),
+    }
+}
+
+/// Whether `copy` is one of the directories that [`take`] replaces.
+fn is_unfinished(copy: &Path, data: &Path) -> bool {
+    let real = |path: &Path| path.canonicalize().ok();
+    real(copy).is_some_and(|copy| {
+        [HALF, COPYING]
+            .iter()
+            .any(|name| real(&data.join(name)).as_ref() == Some(&copy))
+    })
+}
+
+/// Refuses to write into another user's data directory: the node could not read the files.
+fn refuse_foreign(data: &Path) -> Result<(), Failure> {
+    // What the node itself has written last says who it runs as.
+    let places = [data.join(STORE_FOLDER), data.join(data_folder::NOTE)];
+    let places = places.iter().map(PathBuf::as_path).chain(data.ancestors());
+    let owner = places.into_iter().find_map(|place| fs::metadata(place).ok());
+    let owner = owner.map_or(0, |folder| folder.uid());
+    if owner == 0 || owner == rustix::process::geteuid().as_raw() {
+        return Ok(());
+    }
+    let users = fs::read_to_string("/etc/passwd").unwrap_or_default();
+    let mut users = users.lines().map(|line| line.split(':').collect::<Vec<_>>());
+    let name = users.find(|user| user.get(2) == Some(&owner.to_string().as_str()));
+    let name = name.and_then(|user| user.first().map(ToString::to_string));
+    Err(Failure::usage(
+        "the data directory belongs to another user, so the node could not read the files that this command writes",
+        data.display().to_string(),
+        format!(
+            "run this as that user, who must be able to read the backup: {} throng ctl recover ...",
+            name.map_or_else(
+                || format!("setpriv --reuid {owner} --clear-groups"),
+                |name| format!("runuser -u {name} --")
+            )
+        ),
+    ))
+}
+
+/// Prints the contents of a store, and which data may be missing. Refuses a clock that contradicts the store.
+fn tell_what_is_left(
+    found: &Path,
+    name: &str,
+    options: RecoverOptions,
+    ports: &Ports,
+) -> Result<(LeftOver, ShardGaps), Failure> {
+    let holds = whole_store(found)?;
+    warn_without_quorum(&holds);
+    let (left, gaps, clock) =
+        preview_recovery(found, options).map_err(|error| core_failure(&error, ports))?;
+    let nodes: Vec<String> = left
+        .nodes
+        .iter()
+        .map(|node| format!("core-{}", node.id))
+        .collect();
+    tell::say(format!(
+        "{name} has data of a cluster with the nodes {}: {}",
+        nodes.join(", "),
+        Counts(&holds)
+    ));
+    if left.newest_ms > 0 {
+        tell::say(format!(
+            "the newest message is from {}; data that only other nodes had is lost, even if it is older",
+            when::moment(left.newest_ms)
+        ));
+    }
+    if left.untold > 0 {
+        tell::say(format!(
+            "updates between shards are missing ({}): access lists and deletions are reapplied, but mentions and quotes may be outdated",
+            left.untold
+        ));
+    }
+    if let Some(missing) = missing_wal(found) {
+        tell::say(format!(
+            "the writes of the last second are lost, because {missing}"
+        ));
+    }
+    clock.map_or(Ok((left, gaps)), |error| Err(clock_failure(error)))
+}
+
+fn clock_failure(error: ClockError) -> Failure {
+    let now = |ms| format!("the clock of this machine, {},", when::moment(ms));
+    let (what, next) = match error {
+        ClockError::Behind { now_ms, data_ms } => (
+            format!("{} is behind the data, {}", now(now_ms), when::moment(data_ms)),
+            "correct the clock; if it is right and the data was written with a wrong one, pass --trust-clock",
+        ),
+        ClockError::Ahead { now_ms, data_ms } => (
+            format!(
+                "{} is more than 5 years ahead of the data, {}",
+                now(now_ms),
+                when::moment(data_ms)
+            ),
+            "correct the clock; if it is right and the data is that old, pass --trust-clock",
+        ),
+        ClockError::OutOfRange { at_ms } => (
+            format!(
+                "the clock of this machine or the data is at {}, and epochs end in 2084",
+                when::moment(at_ms)
+            ),
+            "correct the clock, or use another backup",
+        ),
+        other => (other.to_string(), "correct the clock"),
+    };
+    let why =
+        "a recovery derives epochs, user numbers and channel numbers from the clock; nothing was changed";
+    Failure::new(what, "this machine", next).because(why)
+}
+
+/// Fails if a node of the data's map serves at an address that is not `configured`, as when a backup of production is restored
+/// with the configuration of staging. The recovered node would dial that address and halt the whole original cluster.
+async fn refuse_running_original(
+    client: Option<&Others>,
+    nodes: &[NodeInfo],
+    configured: &BTreeMap<u64, String>,
+) -> Result<(), Failure> {
+    let Some(client) = client else { return Ok(()) };
+    let elsewhere = nodes
+        .iter()
+        .filter(|node| configured.get(&node.id.0) != Some(&node.address));
+    let probes =
+        elsewhere.map(|node| async move { client.serves(node.id, &node.address).await.then_some(node) });
+    let Some(node) = join_all(probes).await.into_iter().flatten().next() else {
+        return Ok(());
+    };
+    Err(Failure::usage(
+        format!(
+            "core-{} is running and has data, in the cluster that this store is from: the recovered node would stop that cluster",
+            node.id
+        ),
+        node.address.clone(),
+        "to restore beside a running cluster, pass --new-cluster; to replace it, first stop all its core nodes permanently",
+    ))
+}
+
+/// The unreachable ones among the other `nodes`. Fails if one is running and has data.
+async fn silent_ones(
+    file: &CoreFile,
+    client: Option<&Others>,
+    nodes: &BTreeMap<u64, String>,
+) -> Result<Vec<String>, Failure> {
+    let others = nodes.iter().filter(|(id, _)| **id != file.id);
+    let probes = others.map(|(&id, address)| async move {
+        let report = match client {
+            Some(client) => client.look(NodeId(id), address).await,
+            None => PeerReport::Unreachable,
+        };
+        (id, address, report)
+    });
+    let mut silent = Vec::new();
+    for (id, address, report) in join_all(probes).await {
+        match report {
+            PeerReport::Groups(groups) if !groups.holds => {}
+            PeerReport::Unreachable => silent.push(format!("core-{id}")),
+            // One that answers has data most likely.
+            _ => {
+                return Err(Failure::usage(
+                    format!(
+                        "core-{id} is running and has data: a recovery would create a second cluster (split brain)"
+                    ),
+                    address.clone(),
+                    "if a majority has current data, start this node normally: it needs no recovery; otherwise first stop that node, even if it \
+                     has halted, and never start it on that data again",
+                ));
+            }
+        }
+    }
+    Ok(silent)
+}
+
+/// Copies a backup into the data directory, in place of an earlier attempt.
+fn take(copy: &Path, data: &Path) -> io::Result<()> {
+    let (copying, half) = (data.join(COPYING), data.join(HALF));
+    fs::create_dir_all(data)?;
+    if copying.exists() {
+        fs::remove_dir_all(&copying)?;
+    }
+    if half.exists() {
+        // Renamed first, so that a partly removed store is never resumed.
+        rename(&half, &copying, data)?;
+        fs::remove_dir_all(&copying)?;
+    }
+    copy_folder(copy, &copying)?;
+    File::create(copying.join(RESTORED))?;
+    sync(&copying)?;
+    rename(&copying, &half, data)
+}
+
+/// Gives the recovered store its final name.
+fn finish(data: &Path) -> io::Result<()> {
+    let half = data.join(HALF);
+    match fs::remove_file(half.join(RESTORED)) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+        _ => sync(&half)?,
+    }
+    rename(&half, &data.join(STORE_FOLDER), data)
+}
+
+/// Copies durably. The copies are private and writable, whatever the modes of the backup are.
+fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
+    DirBuilder::new().mode(0o700).create(to)?;
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let (name, from) = (entry.file_name(), entry.path());
+        if TRANSIENT.iter().any(|transient| name == *transient) {
+            continue;
+        }
+        if from.is_dir() {
+            copy_folder(&from, &to.join(name))?;
+            continue;
+        }
+        let mut file = File::options()
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(to.join(name))?;
+        io::copy(&mut File::open(from)?, &mut file)?;
+        file.sync_all()?;
+    }
+    sync(to)
+}
+
+/// Renames durably within the data directory.
+fn rename(from: &Path, to: &Path, data: &Path) -> io::Result<()> {
+    fs::rename(from, to)?;
+    sync(data)
+}
+
+fn sync(dir: &Path) -> io::Result<()> {
+    File::open(dir)?.sync_all()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    use super::*;
+
+    #[test]
+    fn no_node_starts_on_an_unfinished_restore_and_a_repeat_replaces_it() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let (backup, data) = (dir.path().join("backup"), dir.path().join("data"));
+        fs::create_dir(&backup).expect("created");
+        fs::write(backup.join("FORMAT"), "of the backup").expect("written");
+        fs::set_permissions(backup.join("FORMAT"), fs::Permissions::from_mode(0o444)).expect("set");
+        fs::create_dir_all(data.join(COPYING)).expect("created");
+        for _ in 0..2 {
+            assert!(refuse_half(&data).is_err());
+            take(&backup, &data).expect("copied");
+            let copied = data.join(HALF).join("FORMAT");
+            assert_eq!(fs::read_to_string(&copied).expect("read"), "of the backup");
+            assert_eq!(fs::metadata(&copied).expect("exists").mode() & 0o777, 0o600);
+            fs::write(&copied, "half recovered").expect("written");
+        }
+        finish(&data).expect("renamed");
+        refuse_half(&data).expect("finished");
+        assert!(!data.join(STORE_FOLDER).join(RESTORED).exists());
+    }
+}

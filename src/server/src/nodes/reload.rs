@@ -1,0 +1,267 @@
+//! Hot reload: on SIGHUP a node reads its configuration and its certificates again. It also renews development certificates on a
+//! timer, before they expire.
+//!
+//! The settings and each certificate are reloaded independently. A part that is invalid keeps its old value, and the log gives the
+//! reason and the fix.
+
+mod endings;
+mod of_core;
+mod of_edge;
+
+use std::convert::Infallible;
+use std::time::{Duration, UNIX_EPOCH};
+
+use throng_admin::when;
+use throng_output::failure::Failure;
+use throng_output::signals::Hangups;
+use throng_protocol::settings::Reload;
+use throng_transport::CertificatesInUse;
+use tokio::time::{Instant, interval_at};
+
+use self::endings::Endings;
+pub use self::of_core::RunningCore;
+pub use self::of_edge::RunningEdge;
+use crate::config::{Difference, NodeFile, TlsFiles, differences};
+
+/// Interval of the check for development certificates that expire within two days.
+const LOOK: Duration = Duration::from_secs(3_600);
+
+/// Which certificates are reloaded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Which {
+    /// Those in named files, and those of a development CA.
+    All,
+    /// Those of a development CA, which only nodes renew.
+    Development,
+}
+
+/// A running node.
+pub trait Running {
+    /// Reads the configuration again, and applies the settings that can be reloaded.
+    async fn reconfigure(&mut self);
+
+    /// The certificates in use, and the files they are from.
+    fn certificates(&self) -> (&CertificatesInUse, &TlsFiles);
+
+    /// Reloads certificates, for new connections.
+    async fn renew(&self, which: Which);
+}
+
+/// Reloads on every SIGHUP while the node runs.
+pub async fn keep(hangups: &mut Hangups, mut node: impl Running) -> Infallible {
+    let mut looks = interval_at(Instant::now() + LOOK, LOOK);
+    let (mut endings, mut anew) = (Endings::default(), true);
+    loop {
+        let (in_use, tls) = node.certificates();
+        endings.look(in_use, tls, std::mem::take(&mut anew));
+        tokio::select! {
+            () = hangups.next() => {
+                tracing::info!("SIGHUP: reloading the configuration and the certificates");
+                node.reconfigure().await;
+                node.renew(Which::All).await;
+                anew = true;
+            }
+            _ = looks.tick() => node.renew(Which::Development).await,
+        }
+    }
+}
+
+/// Logs which changes of `new` are in effect, which need a restart and which are ignored. `started` is the file at the start of the
+/// node `own`, and `now` the one of the last reload.
+fn report_settings<T: NodeFile>(own: u64, started: &T, now: &T, new: &T) {
+    let [applied, pending, ignored] = changes(own, started, now, new);
+    match applied.is_empty() {
+        true => tracing::info!("no setting has changed that can be reloaded"),
+        false => tracing::info!("reloaded settings: {applied}"),
+    }
+    if !ignored.is_empty() {
+        tracing::warn!(
+            "changed settings that are ignored, because they apply only to a new cluster: {ignored}"
+        );
+    }
+    if !pending.is_empty() {
+        tracing::warn!("changed settings that need a restart of this node: {pending}");
+    }
+}
+
+/// The lists of applied, pending and ignored changes. Certificates are reported separately.
+fn changes<T: NodeFile>(own: u64, started: &T, now: &T, new: &T) -> [String; 3] {
+    let effect = |change: &Difference| match change.reload {
+        Reload::OtherNodes if change.id == Some(own) => Reload::Restart,
+        Reload::OtherNodes => Reload::Live,
+        declared => declared,
+    };
+    [
+        (now, Reload::Live),
+        (started, Reload::Restart),
+        (started, Reload::NewCluster),
+    ]
+    .map(|(old, wanted)| {
+        let changes = differences(old, new)
+            .into_iter()
+            .filter(|change| effect(change) == wanted);
+        changes
+            .map(|change| change.to_string())
+            .collect::<Vec<_>>()
+            .join(", ")
+    })
+}
+
+fn report_rejected(why: &str) {
+    tracing::warn!(
+        "the configuration is rejected, and the settings are unchanged: {}",
+        with_retry(why)
+    );
+}
+
+/// Appends the last step to a fix, which may end in a question.
+fn with_retry(fix: &str) -> String {
+    let then = if fix.ends_with('?') { " Then" } else { "; then" };
+    format!("{fix}{then} send SIGHUP again")
+}
+
+/// Logs the result of reloading the certificates that are recorded under `names`.
+fn report_renewed(
+    what: &str,
+    names: &[&str],
+    in_use: &CertificatesInUse,
+    which: Which,
+    renewed: Result<bool, String>,
+) {
+    let ends = in_use.ends();
+    let first = names.iter().filter_map(|name| ends.get(name)).min();
+    let first = first.and_then(|ends| ends.duration_since(UNIX_EPOCH).ok());
+    let until = first.map_or(0, |ends| u64::try_from(ends.as_millis()).unwrap_or(u64::MAX));
+    let until = when::moment(until);
+    match renewed {
+        Ok(true) => tracing::info!("{what}: replaced, valid until {until}"),
+        Ok(false) if which == Which::Development => {}
+        Ok(false) => tracing::info!("{what}: unchanged, valid until {until}"),
+        Err(why) => {
+            tracing::warn!(
+                "{what}: the old one stays in use, valid until {until}: {why}; then send SIGHUP again"
+            );
+        }
+    }
+}
+
+/// Formats a failure as one log line.
+pub(super) fn line(failure: &Failure) -> String {
+    let Failure {
+        what,
+        place,
+        why,
+        next,
+        ..
+    } = failure;
+    let why = why.as_ref().map_or_else(String::new, |why| format!(", {why}"));
+    format!("{what}{why} ({place}); {next}")
+}
+
+/// Runs work that may block on a disk or a file lock.
+async fn aside<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, Failure> + Send + 'static,
+) -> Result<T, String> {
+    match tokio::task::spawn_blocking(work).await {
+        Ok(done) => done.map_err(|failure| line(&failure)),
+        Err(error) => Err(error.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{SocketAddr, UdpSocket};
+    use std::path::Path;
+
+    use throng_gateway::Gateway;
+    use throng_transport::{ClientEndpoint, Trust};
+
+    use super::*;
+    use crate::config::{CoreFile, GatewayFile, parsed_example};
+    use crate::nodes::ports::Ports;
+    use crate::nodes::{NodeArgs, gateway_config, own_edge};
+
+    /// Whether somebody connects who believes the development CA of a folder as it is now.
+    async fn is_believed(addr: SocketAddr, folder: &Path) -> bool {
+        let trust = Trust::ca_file(&folder.join("ca.pem")).expect("a CA");
+        let client = ClientEndpoint::new(&trust).expect("a port");
+        client.connect(addr, "localhost").await.is_ok()
+    }
+
+    #[test]
+    fn changes_are_reported_as_they_are_declared() {
+        let started: CoreFile = parsed_example();
+        let mut new = started.clone();
+        new.settings.group_limits.targets = Some(1);
+        new.settings.storage.log_keep += 1;
+        new.settings.shards.message += 1;
+        new.tls.development_ca = None;
+        new.nodes.pop();
+        new.nodes.iter_mut().for_each(|node| node.observe = None);
+        let (pending, ignored) = (
+            "nodes of 3, nodes.observe of 1, storage.log_keep",
+            "shards.message",
+        );
+        let applied = "group_limits.targets, nodes.observe of 2";
+        assert_eq!(changes(1, &started, &started, &new), [applied, pending, ignored]);
+        // A second reload applies nothing new, and still reports the rest.
+        assert_eq!(changes(1, &started, &new, &new), ["", pending, ignored]);
+    }
+
+    #[tokio::test]
+    async fn development_certificates_are_renewed_without_a_signal_and_files_that_are_named_are_not() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let ca = folder.path().join("ca.pem");
+        // A core node that never answers.
+        let core = UdpSocket::bind("127.0.0.1:0").expect("a port");
+        let mut file: GatewayFile = parsed_example();
+        file.tls.development_ca = Some(folder.path().to_owned());
+        file.nodes.truncate(1);
+        file.nodes[0].addr = core.local_addr().expect("bound").into();
+        file.edges[0].listen = "127.0.0.1:0".parse().expect("an address");
+        file.edges[0].observe = None;
+        let ports = Ports::of_edge(own_edge(&file).expect("there")).await;
+        let config = gateway_config(&file, &ports.expect("no name")).expect("valid");
+        let edge = Gateway::start(config).await.expect("it starts");
+        let args = NodeArgs {
+            config: "gateway.toml".into(),
+            id: None,
+            settings: Vec::new(),
+            supervised: false,
+        };
+        let mut running = RunningEdge {
+            args: &args,
+            edge: &edge,
+            began: &file,
+            now: file.clone(),
+        };
+        let addr = edge.listen_addr();
+        assert!(is_believed(addr, folder.path()).await);
+
+        // A running node generates no CA, but follows one that was put in its place.
+        std::fs::remove_file(&ca).expect("there");
+        running.renew(Which::All).await;
+        assert!(!ca.exists());
+        let new_ca = || throng_transport::dev_ca::DevCa::open(folder.path()).expect("a CA");
+        new_ca();
+        running.renew(Which::Development).await;
+        assert!(is_believed(addr, folder.path()).await);
+
+        let named = |name: &str| Some(folder.path().join(name));
+        (running.now.tls.client_cert, running.now.tls.client_key) =
+            (named("public.pem"), named("public.key"));
+        std::fs::remove_file(&ca).expect("there");
+        new_ca();
+        running.renew(Which::Development).await;
+        assert!(!is_believed(addr, folder.path()).await);
+    }
+
+    #[test]
+    fn the_last_step_follows_a_question_as_a_new_sentence() {
+        assert_eq!(with_retry("correct it"), "correct it; then send SIGHUP again");
+        assert_eq!(
+            with_retry("did you mean `id`?"),
+            "did you mean `id`? Then send SIGHUP again"
+        );
+    }
+}

@@ -1,0 +1,80 @@
+//! Certificate expiry warnings: one log line a day during the last two weeks of a certificate that is not renewed automatically.
+
+use std::time::Duration;
+
+use throng_admin::about::{self, Certificate};
+use throng_transport::CertificatesInUse;
+use tokio::time::Instant;
+
+use crate::config::TlsFiles;
+
+/// Interval between repeated warnings.
+const AGAIN: Duration = Duration::from_secs(24 * 3_600);
+
+/// The time of the last warning.
+#[derive(Debug, Default)]
+pub struct Endings(Option<Instant>);
+
+impl Endings {
+    /// Warns of the certificates that the operator must renew, at most once a day unless `anew` is set.
+    pub fn look(&mut self, in_use: &CertificatesInUse, tls: &TlsFiles, anew: bool) {
+        in_use.renews_itself(|purpose| renews_itself(purpose, tls));
+        if !anew && self.0.is_some_and(|told| told.elapsed() < AGAIN) {
+            return;
+        }
+        let problems = problems(in_use, about::now_s());
+        self.0 = (!problems.is_empty()).then(Instant::now);
+        for problem in problems {
+            tracing::warn!("this node: {problem}");
+        }
+    }
+}
+
+/// Whether a process renews a certificate by itself: those of a development CA, which no files are named for.
+fn renews_itself(purpose: &str, tls: &TlsFiles) -> bool {
+    match purpose {
+        "clients" | "server_api" => tls.client_cert.is_none(),
+        _ => tls.cert.is_none(),
+    }
+}
+
+fn problems(in_use: &CertificatesInUse, now_s: u64) -> Vec<String> {
+    let lifetimes = in_use.lifetimes();
+    let problem = |lifetime| Certificate::from(lifetime).problem(now_s);
+    lifetimes.iter().filter_map(problem).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use throng_transport::ServerTls;
+    use throng_transport::dev_ca::DevCa;
+
+    use super::*;
+
+    #[test]
+    fn certificates_of_named_files_are_told_of_and_those_of_a_development_ca_are_not() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let ca = DevCa::open(folder.path()).expect("made");
+        // It ends a few minutes before two weeks are over.
+        let files = ca.server("public", &[]).expect("issued");
+        let tls = ServerTls::load(&files.cert, &files.key).expect("valid");
+        let in_use = CertificatesInUse::default();
+        in_use.begin("clients", tls.certificate());
+        let told = |tls: &TlsFiles, days: u64| {
+            Endings::default().look(&in_use, tls, true);
+            problems(&in_use, about::now_s() + days * 24 * 3_600)
+        };
+        let mut tls = TlsFiles {
+            development_ca: Some(folder.path().to_owned()),
+            ..TlsFiles::default()
+        };
+        assert_eq!(told(&tls, 5), Vec::<String>::new());
+        tls.client_cert = Some(files.cert);
+        let named = told(&tls, 5);
+        assert_eq!(named.len(), 1, "{named:?}");
+        assert!(
+            named[0].contains("`clients` expires in 8 days 23 hours"),
+            "{named:?}"
+        );
+    }
+}

@@ -1,0 +1,106 @@
+//! Reads the key and secret files of providers, and reloads them when they change.
+//!
+//! Files are polled by content, which also notices a replaced symbolic link, as in a Kubernetes secret.
+
+use std::fmt;
+use std::fs::File;
+use std::io::{self, Cursor, Read as _};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use throng_output::text;
+
+const POLL: Duration = Duration::from_secs(1);
+
+/// Several times a service account's file in UTF-16.
+const FILE_BYTES_MAX: u64 = 64 * 1_024;
+
+/// Makes a provider use the text of a key file, or returns the reason why it is unusable.
+pub(super) type Replace = Box<dyn Fn(&str) -> Result<(), String> + Send>;
+
+/// The key file of a running provider.
+pub(super) struct KeyFile {
+    /// The provider, for the log.
+    owner: String,
+    path: PathBuf,
+    replace: Replace,
+    in_use: String,
+    /// The result of the last read.
+    seen: Result<String, String>,
+}
+
+impl fmt::Debug for KeyFile {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("KeyFile").field(&self.path).finish()
+    }
+}
+
+/// The text of a file. Bytes that are not text are replaced, so that the parser of the key refuses them.
+pub(super) fn read(path: &Path) -> io::Result<String> {
+    let (mut saved, mut bytes) = (Vec::new(), Vec::new());
+    if File::open(path)?
+        .take(FILE_BYTES_MAX + 1)
+        .read_to_end(&mut saved)? as u64
+        > FILE_BYTES_MAX
+    {
+        return Err(io::Error::other(format!(
+            "it is larger than {FILE_BYTES_MAX} bytes"
+        )));
+    }
+    text::utf8(Cursor::new(saved))?.read_to_end(&mut bytes)?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// Reloads the files until it is dropped.
+pub(super) async fn watch(mut files: Vec<KeyFile>) {
+    loop {
+        tokio::time::sleep(POLL).await;
+        let polled = tokio::task::spawn_blocking(move || {
+            files.iter_mut().for_each(KeyFile::poll);
+            files
+        });
+        match polled.await {
+            Ok(same) => files = same,
+            Err(error) => return tracing::error!("push keys are no longer reloaded: {error}"),
+        }
+    }
+}
+
+impl KeyFile {
+    /// The file from which `in_use` was read; `None` for a pipe, which can be read only once.
+    pub fn new(owner: String, path: &Path, in_use: String, replace: Replace) -> Option<Self> {
+        path.is_file().then(|| Self {
+            owner,
+            path: path.to_owned(),
+            replace,
+            seen: Ok(in_use.clone()),
+            in_use,
+        })
+    }
+
+    fn poll(&mut self) {
+        let Some(reloaded) = self.reload() else { return };
+        let (owner, path) = (&self.owner, self.path.display());
+        match reloaded {
+            Ok(()) => tracing::info!("{owner} uses the key that is now in {path}"),
+            Err(why) => tracing::warn!("{owner} keeps its old key, because {path} is unusable: {why}"),
+        }
+    }
+
+    /// The result of a change; `None` if the file is as at the last call.
+    pub fn reload(&mut self) -> Option<Result<(), String>> {
+        let now = read(&self.path).map_err(|error| error.to_string());
+        if now == self.seen {
+            return None;
+        }
+        self.seen = now.clone();
+        Some(now.and_then(|text| {
+            // A new key costs a login and new connections.
+            if text != self.in_use {
+                (self.replace)(&text)?;
+                self.in_use = text;
+            }
+            Ok(())
+        }))
+    }
+}

@@ -1,0 +1,105 @@
+//! Serves the Server API on a core node.
+
+mod hosts;
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use throng_core::BackEnds;
+use throng_output::failure::Failure;
+use throng_protocol::cluster::{Answer, Refusal, Request};
+use throng_protocol::ids::{AppId, GroupId, ShardId};
+use throng_server_api::Cluster;
+use throng_server_api::webhooks::UrlPolicy;
+use throng_transport::tcp::{TcpPort, TcpTls};
+use throng_transport::{BindError, Certificate};
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+use crate::config::{CoreFile, NodeEntry, TlsFiles};
+use crate::nodes::{server_api_in_use, server_api_unusable};
+use crate::tls;
+
+/// What the port's certificate is called among those in use.
+pub const CERTIFICATE: &str = "server_api";
+
+/// Between two attempts to take a port over.
+const TAKE_OVER_PAUSE: Duration = Duration::from_millis(50);
+
+/// What answers requests of back ends.
+#[derive(Debug)]
+struct OfNode(BackEnds, UrlPolicy);
+
+impl Cluster for OfNode {
+    fn ask(&self, request: Request) -> BoxFuture<'_, Answer> {
+        async move { self.0.ask(&request).await }.boxed()
+    }
+
+    fn is_down(&self, shard: ShardId) -> bool {
+        self.0.is_down(shard)
+    }
+
+    fn admit_call(&self, app: &AppId, group: Option<&GroupId>) -> Result<(), Refusal> {
+        self.0.admit_call(app, group)
+    }
+
+    fn webhook_policy(&self) -> UrlPolicy {
+        self.1.clone()
+    }
+}
+
+/// A Server API that is served.
+#[derive(Debug)]
+pub struct Serving {
+    stop: CancellationToken,
+    task: JoinHandle<()>,
+}
+
+impl Serving {
+    /// Takes no more requests and waits for those under way, a moment.
+    pub async fn stop(self) {
+        self.stop.cancel();
+        // It fails only where it panicked, which the panic has told.
+        let _ = self.task.await;
+    }
+}
+
+/// The certificate and key of node `id`. A generated one is valid for the addresses of its entries in `nodes`.
+pub fn certificate(files: &TlsFiles, id: u64, nodes: &[NodeEntry]) -> Result<(PathBuf, PathBuf), Failure> {
+    let own = nodes.iter().filter(|node| node.id == id);
+    tls::server(files, &format!("api-{id}"), &hosts::of(own))
+}
+
+/// Listens at an address, which a predecessor may hold for a moment still.
+pub async fn listen(
+    file: &CoreFile,
+    addr: SocketAddr,
+    take_over: Duration,
+) -> Result<(TcpPort, Certificate), Failure> {
+    let (cert, key) = certificate(&file.tls, file.id, &file.nodes)?;
+    let tls = TcpTls::load(&cert, &key).map_err(|error| tls::failure(&error))?;
+    let until = Instant::now() + take_over;
+    loop {
+        match TcpPort::bind(addr, tls.clone()).await {
+            Ok(port) => return Ok((port, tls.certificate())),
+            Err(_) if Instant::now() < until => sleep(TAKE_OVER_PAUSE).await,
+            Err(BindError::InUse { addr }) => return Err(server_api_in_use(addr)),
+            Err(BindError::Io { addr, source }) => {
+                return Err(server_api_unusable(addr, &source.to_string()));
+            }
+        }
+    }
+}
+
+/// Serves back ends at a port.
+pub fn serve(port: TcpPort, back_ends: BackEnds, webhook_policy: UrlPolicy) -> Serving {
+    let stop = CancellationToken::new();
+    let cluster = Arc::new(OfNode(back_ends, webhook_policy));
+    let task = tokio::spawn(throng_server_api::serve(port, cluster, stop.clone()));
+    Serving { stop, task }
+}

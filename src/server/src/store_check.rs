@@ -1,0 +1,164 @@
+//! Verifies a store in a child process, for `throng ctl verify`, backups and recovery, and describes its contents.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde::{Deserialize, Serialize};
+use throng_core::{Contents, Holding, is_store, missing_wal};
+use throng_output::failure::Failure;
+use throng_output::tell;
+use throng_protocol::ids::ShardId;
+
+/// What was found in a store.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Found {
+    /// The folder.
+    pub store: PathBuf,
+    /// What is wrong, if it is not whole.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub damage: Option<String>,
+    /// What it holds, if it is whole.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[serde(deserialize_with = "contents")]
+    pub holds: Option<Contents>,
+}
+
+/// Serde cannot read the integer keys of a flattened struct from JSON.
+fn contents<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<Contents>, D::Error> {
+    let parse = |value: serde_json::Value| -> serde_json::Result<Contents> {
+        let mut contents = Contents::default();
+        contents.holding = Holding::deserialize(&value)?;
+        contents.missing = Option::deserialize(&value["missing"])?.unwrap_or_default();
+        contents.gathered = value["gathered"] == true;
+        contents.without_quorum = Option::deserialize(&value["without_quorum"])?.unwrap_or_default();
+        Ok(contents)
+    };
+    Option::deserialize(from)?
+        .map(parse)
+        .transpose()
+        .map_err(serde::de::Error::custom)
+}
+
+/// Displays the counts of a store's contents.
+#[derive(Debug)]
+pub struct Counts<'a>(pub &'a Contents);
+
+impl fmt::Display for Counts<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Holding {
+            users,
+            groups,
+            channels,
+            entries,
+            ..
+        } = &self.0.holding;
+        let missing = &self.0.missing;
+        write!(
+            f,
+            "users {users}, groups {groups}, channels {channels}, messages and changes {entries}"
+        )?;
+        if !missing.is_empty() {
+            write!(
+                f,
+                "; it lacks {}, so it is not a complete backup",
+                shard_list(missing)
+            )?;
+        }
+        Ok(())
+    }
+}
+
+/// Warns on stderr of the shards that were gathered without a quorum.
+pub fn warn_without_quorum(holds: &Contents) {
+    if !holds.without_quorum.is_empty() {
+        tell::note(format_args!(
+            "warning: no quorum of {} was available: writes that only the other replicas had are not in the backup",
+            shard_list(&holds.without_quorum)
+        ));
+    }
+}
+
+/// Names shards in a sentence: `shard 101`, or `shards 101, 102`.
+pub fn shard_list(shards: &[ShardId]) -> String {
+    let ids: Vec<String> = shards.iter().map(ToString::to_string).collect();
+    let noun = if ids.len() == 1 { "shard" } else { "shards" };
+    format!("{noun} {}", ids.join(", "))
+}
+
+impl fmt::Display for Found {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let store = self.store.display();
+        match (&self.damage, &self.holds) {
+            (None, Some(holds)) => write!(f, "{store} is intact: {}", Counts(holds)),
+            (Some(damage), _) if missing_wal(&self.store).is_some() => write!(
+                f,
+                "{store} is corrupt: {damage}\n  Put the files `journal-*` back. If they are lost, a node with healthy peers rebuilds \
+                 itself at its start; without peers, `throng ctl recover` continues without the last writes."
+            ),
+            (damage, _) => write!(
+                f,
+                "{store} is corrupt: {}\n  Do not start a node on it. Rebuild the node by starting it on an empty data directory, or take \
+                 a new backup.",
+                damage.as_deref().unwrap_or("it cannot be read")
+            ),
+        }
+    }
+}
+
+/// The contents of a store that is to be recovered. It must be intact, except that it may have lost its WAL files.
+pub(crate) fn whole_store(store: &Path) -> Result<Contents, Failure> {
+    let place = store.display().to_string();
+    if !is_store(store) {
+        return Err(Failure::usage(
+            "the directory contains no store",
+            place,
+            "pass a backup with --copy, or correct `data` and --id",
+        ));
+    }
+    let Found { damage, holds, .. } = in_child(store, missing_wal(store).is_some())?;
+    holds.ok_or_else(|| {
+        let why = damage.unwrap_or_default();
+        let next = "use another node's data, or pass a backup with --copy";
+        Failure::new("the store is corrupt", place, next).because(why)
+    })
+}
+
+/// Verifies a store in a child process, because a corrupt file can crash its reader.
+pub fn apart(store: &Path) -> Result<Found, Failure> {
+    in_child(store, false)
+}
+
+fn in_child(store: &Path, without_wal: bool) -> Result<Found, Failure> {
+    let failed = |error: std::io::Error| Failure::io("verifying the store", store, &error);
+    let program = std::env::current_exe().map_err(failed)?;
+    let mut command = Command::new(program);
+    let output = command
+        .args(["ctl", "verify", "--here"])
+        .args(without_wal.then_some("--without-wal"))
+        .arg(store)
+        .output()
+        .map_err(failed)?;
+    if let Ok(found) = serde_json::from_slice(&output.stdout) {
+        return Ok(found);
+    }
+    if let Some(code) = output.status.code() {
+        let said = String::from_utf8_lossy(&output.stderr);
+        let first = said.trim().lines().next();
+        let why = match first.and_then(|line| line.strip_prefix("error: ")) {
+            Some(why) => why.to_owned(),
+            None => format!("{} (exit code {code})", said.trim()),
+        };
+        let next = match why.contains("in use by another process") {
+            true => "stop the node first, or verify a backup: `throng ctl backup` works while the node runs",
+            false => "fix the reported error and retry",
+        };
+        let failure = Failure::new("the store cannot be verified", store.display().to_string(), next);
+        return Err(failure.because(why));
+    }
+    Ok(Found {
+        store: store.to_owned(),
+        damage: Some(format!("the process that read it crashed ({})", output.status)),
+        holds: None,
+    })
+}

@@ -1,0 +1,753 @@
+//! The engine of `throng replay`: replays a trace of real chat through a running cluster, and audits every delivery.
+//!
+//! The trace is played into one group. Each of its users is a separate SDK session over QUIC. Observers subscribe to all channels, and
+//! the audit compares their deliveries with the acks: none may be lost, duplicated or reordered.
+//!
+//! The crate depends on the client SDK and the protocol only, never on gateway or core, so the audit shares no logic with the servers
+//! that it checks. The `throng` binary reads the [`Trace`], implements [`Host`] and prints the [`Report`].
+//!
+//! # A run
+//!
+//! 1. [`Replay::new`] validates the [`Options`] and schedules the faults from the seed.
+//! 2. [`Replay::run`] connects the users, creates the group and its channels, and starts the observers and readers.
+//! 3. The senders play the trace while faults and kicks are injected.
+//! 4. Once every send is acked or abandoned, the observers catch up and the checkers run.
+//!
+//! # Modules
+//!
+//! | subject | workload | pure checker |
+//! |---|---|---|
+//! | delivery | `senders`, `observers`, `external` | `audit` |
+//! | faults (`--chaos`) | `chaos`, `gate` | `audit` |
+//! | key rotation (`--chaos key-rotation`) | `rotation` | `audit` |
+//! | placement (`--replicas`, `--chaos shard-move`, `shard-add`) | `shards` | `shards::verdict` |
+//! | kicks (`--kicks`) | `kicks`, `members` | `fences` |
+//! | edits, recalls, deletions and quotes (`--changes`) | `changes` | `changes::model` |
+//! | capped groups (`--group-kind capped`) | `topics` | `audit`, `fences`, `readers::recount` |
+//! | skipping (`--skipping`) | `screens` | `screens::verdict`, `fences` |
+//! | unread counts (`--unread-cases` adds edge cases) | `readers` | `readers::recount` |
+//! | notification levels and badges (`--notify-cases`) | `readers::notify` | `readers::notify::{model, verdict}` |
+//! | offline push (`--push`, `--offline`) | `push`, `offline`, [`relay`] | `push::audit` |
+//! | the event stream and webhooks (`--events`) | `events` | `events::audit` |
+//!
+//! `context` is the state that these tasks share, and `record` writes the history for an independent checker. `docs/develop/replay.md`
+//! describes the command and the trace format.
+
+mod audit;
+mod changes;
+mod chaos;
+mod context;
+mod error;
+mod events;
+mod external;
+mod fences;
+mod gate;
+mod host;
+mod kicks;
+mod loopback;
+mod members;
+mod observers;
+mod offline;
+mod push;
+mod readers;
+mod record;
+pub mod relay;
+mod report;
+mod rotation;
+mod screens;
+mod senders;
+mod shards;
+mod topics;
+mod trace;
+
+use std::collections::BTreeMap;
+use std::io::IsTerminal;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::{LocalBoxFuture, OptionFuture};
+use futures_util::{StreamExt, TryStreamExt, stream};
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use throng_client::{Client, GroupId, State};
+use tokio::task::JoinSet;
+
+use self::audit::{ChannelHistory, DeliveryLog, Verdict};
+use self::context::{Context, Setup};
+pub use self::error::Error;
+use self::events::Consumers;
+use self::external::{ExternalObserver, ExternalSpec};
+pub use self::host::{Fenced, Host, Login, Node};
+use self::members::{Member, Received};
+use self::observers::Observed;
+use self::offline::OfflineUsers;
+use self::readers::scenario::Scenario;
+use self::record::Record;
+pub use self::record::{as_text, hash};
+use self::relay::Relay;
+pub use self::report::Report;
+use self::report::{KickReport, Percentiles};
+use self::screens::Screens;
+use self::topics::inboxes::Inboxes;
+use self::topics::lists::Lists;
+use self::topics::{GroupKind, TopicReport, Topics};
+pub use self::trace::{Line, Trace};
+
+/// The number of concurrent connects or requests during setup.
+const SETUP_CONCURRENCY: usize = 64;
+
+/// The device name of a sender that is not kicked.
+const SENDER_DEVICE: &str = "replay";
+
+/// The workload and the faults of a replay, as flags of `throng replay`.
+#[derive(Debug, Clone, clap::Args)]
+pub struct Options {
+    /// Number of core nodes of the embedded cluster
+    #[arg(long, value_name = "COUNT", default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=9))]
+    pub core_nodes: u8,
+    /// Keep each shard of the embedded cluster on this many nodes, and check the placement [default: on all nodes]
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(3..=9))]
+    pub replicas: Option<u8>,
+    /// Kind of the groups to replay into
+    #[arg(long, value_name = "KIND", value_enum, default_value_t = GroupKind::Super)]
+    group_kind: GroupKind,
+    /// Send rate in messages per second, or max
+    #[arg(long, default_value = "max", value_parser = rate)]
+    rate: Rate,
+    /// Number of in-process observers, each of which receives all channels
+    #[arg(long, default_value_t = 10)]
+    observers: usize,
+    /// External programs, in any language, that also observe all channels
+    #[arg(long = "observer", value_name = "COMMAND=COUNT", value_parser = external::parse)]
+    programs: Vec<ExternalSpec>,
+    /// Seed for the behavior of observers and the schedule of faults
+    #[arg(long, default_value_t = 1)]
+    seed: u64,
+    /// Write joins, acks, deliveries and kicks as JSON lines into this directory
+    #[arg(long)]
+    record: Option<PathBuf>,
+    /// Timeout for one send, and for the last deliveries: 120s, 2m, 1500ms
+    #[arg(long, default_value = "120s", value_parser = duration)]
+    pub patience: Duration,
+    /// Inject faults: leader-kill, edge-kill, core-restart, client-drop, client-rebind, client-freeze, observer-freeze, observer-kill,
+    /// key-rotation, shard-move, shard-add
+    #[arg(long, value_name = "KIND=COUNT")]
+    chaos: Vec<chaos::FaultSpec>,
+    /// Kick members while they send, and let them rejoin
+    #[arg(long, value_name = "COUNT", default_value_t = 0)]
+    kicks: usize,
+    /// After each message, change or quote an earlier one with this probability
+    #[arg(long, value_name = "PROBABILITY", default_value_t = 0.0, value_parser = probability, conflicts_with = "record")]
+    changes: f64,
+    /// The share of the users who follow all channels with the SDK's screen loop, which allows skipping: from 0 to 1
+    #[arg(long, value_name = "SHARE", default_value_t = 0.0, value_parser = probability, conflicts_with = "push")]
+    skipping: f64,
+    /// Also check unread counts with private, targeted, uncounted and hidden messages, retention, leaving and rejoining
+    #[arg(long)]
+    unread_cases: bool,
+    /// Also check notification levels and badge counts while settings, defaults and mentions change
+    #[arg(long)]
+    notify_cases: bool,
+    /// With --push: the share of the users who are connected only while they send, from 0 to 1
+    #[arg(long, value_name = "SHARE", value_parser = probability, requires = "push")]
+    offline: Option<f64>,
+    /// Register devices for the offline users, and audit their pushes at a relay on loopback; needs --embedded and --offline
+    #[arg(long, requires = "offline", conflicts_with_all = ["changes", "unread_cases", "notify_cases"])]
+    push: bool,
+    /// Audit the event stream, and a webhook whose receiver on loopback refuses during the middle third; needs --embedded
+    #[arg(long, conflicts_with_all = ["unread_cases", "notify_cases"])]
+    events: bool,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Rate(Option<u32>);
+
+fn rate(text: &str) -> Result<Rate, String> {
+    match text {
+        "max" => Ok(Rate(None)),
+        other => match other.parse::<u32>() {
+            Ok(rate) if rate > 0 => Ok(Rate(Some(rate))),
+            _ => Err("expected messages per second, or max".to_owned()),
+        },
+    }
+}
+
+fn probability(text: &str) -> Result<f64, String> {
+    match text.parse() {
+        Ok(chance) if (0.0..=1.0).contains(&chance) => Ok(chance),
+        _ => Err("expected a number from 0 to 1".to_owned()),
+    }
+}
+
+fn duration(text: &str) -> Result<Duration, String> {
+    let split = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
+    let number: u64 = text[..split]
+        .parse()
+        .map_err(|_| "expected a number followed by ms, s or m".to_owned())?;
+    match &text[split..] {
+        "ms" => Ok(Duration::from_millis(number)),
+        "" | "s" => Ok(Duration::from_secs(number)),
+        "m" => Ok(Duration::from_secs(number * 60)),
+        _ => Err("expected a number followed by ms, s or m".to_owned()),
+    }
+}
+
+/// A replay whose options fit its trace, ready to run.
+#[derive(Debug)]
+pub struct Replay {
+    options: Options,
+    trace: Trace,
+    plan: chaos::Plan,
+    scenario: Scenario,
+    relay: Option<Relay>,
+}
+
+impl Replay {
+    /// Checks the options against the trace and schedules the faults. Needs no cluster, so a usage error is reported before one starts.
+    pub fn new(options: Options, trace: Trace) -> Result<Self, Error> {
+        let trace = match options.group_kind {
+            GroupKind::Super => trace,
+            GroupKind::Capped => topics::prepare(&options, trace)?,
+        };
+        let plan = chaos::Plan::new(&options.chaos, trace.lines.len(), options.seed)?;
+        if plan.targets_external() && options.programs.is_empty() {
+            let what = "observer faults need an external observer";
+            return Err(Error::usage(what, "--chaos", "add one with --observer"));
+        }
+        if plan.rotates_keys() && !options.programs.is_empty() {
+            let what = "an external observer has one fixed token, which a key rotation revokes";
+            return Err(Error::usage(what, "--chaos", "omit --observer or key-rotation"));
+        }
+        shards::check_options(&options)?;
+        if options.kicks > 0 && trace.users().len() < 2 {
+            let what = "no member can be kicked: the group's owner is the only user";
+            return Err(Error::usage(what, "--kicks", "use a trace with more users"));
+        }
+        let scenario = Scenario::new(options.unread_cases.then_some(options.seed), &trace.channels())?;
+        let relay = options.push.then(Relay::start).transpose().map_err(|error| {
+            let what = format!("the push relay cannot listen on loopback: {error}");
+            Error::new(what, "--push", "free a TCP port and try again")
+        })?;
+        Ok(Self {
+            options,
+            trace,
+            plan,
+            scenario,
+            relay,
+        })
+    }
+
+    /// The relay of `--push`, to which the cluster must send as the provider `relay`.
+    pub fn relay(&self) -> Option<&Relay> {
+        self.relay.as_ref()
+    }
+
+    /// Replays the trace into `group` and audits the result. The caller fills in [`Report::wall_s`].
+    pub fn run(self, host: Arc<dyn Host>, group: GroupId) -> LocalBoxFuture<'static, Result<Report, Error>> {
+        // Boxed, so that the body is compiled here and not in the caller's crate.
+        Box::pin(self.run_unboxed(host, group))
+    }
+
+    async fn run_unboxed(self, host: Arc<dyn Host>, group: GroupId) -> Result<Report, Error> {
+        let Self {
+            options,
+            trace,
+            plan,
+            scenario,
+            relay,
+        } = self;
+        let record = options.record.as_deref().map(Record::create).transpose()?;
+        let record = record.map(Arc::new);
+        let mut watchers = observer_names(&options);
+        watchers.extend(external::all(&options.programs).into_iter().map(|one| one.name));
+        let is_capped = options.group_kind == GroupKind::Capped;
+        let topics = is_capped.then(|| Topics::new(&group, &trace)).transpose()?;
+        let consumers = OptionFuture::from(options.events.then(|| Consumers::start(&host)));
+        let consumers = consumers.await.transpose()?;
+        let mut participants = connect(&*host, &trace, &options).await?;
+        match &topics {
+            Some(topics) => {
+                topics
+                    .create(&*host, &trace, &participants, &watchers, &options)
+                    .await?
+            }
+            None => enroll(&*host, &trace, &group, &participants, &watchers, &options).await?,
+        }
+        let (push, offline) = match relay {
+            Some(relay) => {
+                let preparing =
+                    push::Workload::prepare(relay, &*host, &options, &trace, &group, &mut participants);
+                preparing.await.map(|(push, offline)| (Some(push), offline))?
+            }
+            None => (None, OfflineUsers::default()),
+        };
+        let kick_indices = kicks::indices(options.kicks, trace.lines.len(), options.seed);
+        let gate = gate::Gate::new(plan.indices().first().copied(), trace.lines.len());
+        let kick_gate = gate::Gate::new(kick_indices.first().copied(), trace.lines.len());
+        let setup = Setup {
+            host,
+            trace,
+            group,
+            topics,
+            patience: options.patience,
+            senders: participants.senders,
+            members: participants.members,
+            offline,
+            owner: participants.owner,
+            changes: changes::Changes::new(options.changes, options.seed),
+            scenario,
+            notify_cases: options.notify_cases,
+            push,
+            has_webhook: options.events,
+        };
+        let context = Arc::new(Context::new(setup, gate, kick_gate));
+        if context.changes.any() || options.push {
+            changes::allow_mentions(&context).await?;
+        }
+        if let Some(consumers) = &consumers {
+            consumers.schedule_outage(&context);
+        }
+        let mut report = match options.group_kind {
+            GroupKind::Super => play(&options, context.clone(), plan, kick_indices, record).await?,
+            GroupKind::Capped => play_topics(&options, &context, plan, kick_indices).await?,
+        };
+        if let Some(consumers) = consumers {
+            report.events = Some(consumers.judge(&context, &watchers).await?);
+        }
+        report.placement = shards::judge(&*context.host, &options).await?;
+        report.resumes += close(&context).await;
+        Ok(report)
+    }
+}
+
+fn observer_names(args: &Options) -> Vec<String> {
+    (1..=args.observers).map(|n| format!("observer-{n:03}")).collect()
+}
+
+async fn play(
+    args: &Options,
+    context: Arc<Context>,
+    plan: chaos::Plan,
+    kick_indices: Vec<usize>,
+    record: Option<Arc<Record>>,
+) -> Result<Report, Error> {
+    let behaviors = observers::behaviors(args.observers, context.trace.lines.len(), args.seed);
+    let (names, programs) = (observer_names(args), external::all(&args.programs));
+    let mut watching = watch(&context, &names, &behaviors, record.as_ref(), programs).await?;
+    let members = watch_members(&context, record.as_ref()).await?;
+    let screens = match args.skipping > 0.0 {
+        true => Some(Screens::start(&context, args.skipping, args.rate.0, args.seed).await?),
+        false => None,
+    };
+    let readers = readers::start(&context, args.seed).await?;
+    let Played {
+        ack_times,
+        chaos,
+        kicked,
+    } = drive(args, &context, plan, kick_indices, record.clone()).await?;
+
+    let mut observed = Vec::new();
+    while let Some(one) = watching.join_next().await {
+        observed.push(one.map_err(|error| task_failed(&error))??);
+    }
+    let received = members.finish().await?;
+    if let Some(record) = &record {
+        record.finish()?;
+    }
+    let mut report = summary(&context, &observed, &received, &ack_times);
+    if let Some(readers) = readers {
+        report.unread = Some(readers.judged(&context).await?);
+    }
+    if let Some(push) = &context.push {
+        report.push = Some(
+            push.judge(&context, &kicked, chaos::push_failovers(&chaos))
+                .await?,
+        );
+    }
+    let mut screen_stays = BTreeMap::new();
+    if let Some(screens) = screens {
+        let (skipping, stays) = screens.judge(&context).await?;
+        (report.skipping, screen_stays) = (Some(skipping), stays);
+    }
+    report.chaos = chaos;
+    if args.kicks > 0 {
+        report.kicks = Some(judge_kicks(args, &context, &kicked, &received, &screen_stays).await?);
+    }
+    Ok(report)
+}
+
+/// Like [`play`], for capped groups.
+async fn play_topics(
+    args: &Options,
+    context: &Arc<Context>,
+    plan: chaos::Plan,
+    kick_indices: Vec<usize>,
+) -> Result<Report, Error> {
+    let behaviors = observers::behaviors(args.observers, context.trace.lines.len(), args.seed);
+    let names = observer_names(args);
+    let inboxes = Inboxes::start(context, &names, &behaviors).await?;
+    let lists = Lists::start(context, &names).await?;
+    let played = drive(args, context, plan, kick_indices, None).await?;
+    let mut all = inboxes.finish().await?;
+    let violations = topics::kicks::judge(context, &played.kicked, &mut all.received).await?;
+    let topics = TopicReport {
+        capped_groups: context.trace.channels().len(),
+        inbox_wrong: all.unexpected,
+        lists: lists.judge(context).await?,
+    };
+    Ok(Report {
+        chaos: played.chaos,
+        kicks: (args.kicks > 0).then(|| played.kicked.report(args.kicks, violations)),
+        topics: Some(topics),
+        ..summary(context, &all.observed, &all.received, &played.ack_times)
+    })
+}
+
+/// The results of the senders, the faults and the kicks.
+struct Played {
+    ack_times: hdrhistogram::Histogram<u64>,
+    chaos: BTreeMap<String, report::Chaos>,
+    kicked: kicks::Outcome,
+}
+
+/// Sends the trace under faults and kicks, and publishes the final heads.
+async fn drive(
+    args: &Options,
+    context: &Arc<Context>,
+    plan: chaos::Plan,
+    kick_indices: Vec<usize>,
+    record: Option<Arc<Record>>,
+) -> Result<Played, Error> {
+    let faults = tokio::spawn(chaos::run(context.clone(), plan, args.seed));
+    let kicking = tokio::spawn(kicks::run(
+        context.clone(),
+        context.owner.clone(),
+        kick_indices,
+        args.seed,
+        record.clone(),
+    ));
+    let bar = bar(context.trace.lines.len() as u64);
+    // Senders wait for faults and kicks, so a failure of those must end the replay.
+    let all = tokio::try_join!(
+        senders::run(context.clone(), record, args.rate.0, bar.clone()),
+        async { faults.await.map_err(|error| task_failed(&error))? },
+        async { kicking.await.map_err(|error| task_failed(&error))? },
+    );
+    bar.finish_and_clear();
+    let (ack_times, chaos, kicked) = all?;
+    context.finish(context.heads());
+    Ok(Played {
+        ack_times,
+        chaos,
+        kicked,
+    })
+}
+
+/// Closes the senders' clients, and returns their number of session resumes.
+async fn close(context: &Context) -> u64 {
+    let resumes = context.clients().map(resumes).sum();
+    stream::iter(context.clients())
+        .for_each_concurrent(SETUP_CONCURRENCY, Client::close)
+        .await;
+    resumes
+}
+
+/// The number of times a client has resumed its session.
+fn resumes(client: &Client) -> u64 {
+    match &*client.state().borrow() {
+        State::Open { connection, .. } => u64::from(connection.saturating_sub(1)),
+        State::Connecting { .. } | State::Closed(_) => 0,
+    }
+}
+
+/// The clients that send.
+struct Participants {
+    owner_name: String,
+    owner: Client,
+    senders: BTreeMap<String, Client>,
+    members: BTreeMap<String, Arc<Member>>,
+}
+
+/// Connects all users.
+async fn connect(host: &dyn Host, trace: &Trace, args: &Options) -> Result<Participants, Error> {
+    let mut users = trace.users();
+    // A trace has a message at least.
+    let owner = users.keys().next().cloned().unwrap_or_default();
+    let chosen = kicks::members(&users, &owner, args.kicks, args.seed);
+    users.retain(|user, _| !chosen.contains(user));
+    let connect = |user: String| async move { Ok((user.clone(), host.connect(&user, SENDER_DEVICE).await?)) };
+    let clients: BTreeMap<String, Client> = stream::iter(users.into_keys())
+        .map(connect)
+        .buffer_unordered(SETUP_CONCURRENCY)
+        .try_collect()
+        .await?;
+    let member = |user: String| async move {
+        let devices = [
+            host.connect_at(0, &user, &members::device_name(0)).await?,
+            host.connect_at(1, &user, &members::device_name(1)).await?,
+        ];
+        Ok::<_, Error>((user.clone(), Arc::new(Member::new(user, devices))))
+    };
+    let members = stream::iter(chosen)
+        .map(member)
+        .buffer_unordered(SETUP_CONCURRENCY)
+        .try_collect()
+        .await?;
+    Ok(Participants {
+        owner: clients[&owner].clone(),
+        owner_name: owner,
+        senders: clients,
+        members,
+    })
+}
+
+/// Creates the group and its channels, and joins the users and observers to it.
+async fn enroll(
+    host: &dyn Host,
+    trace: &Trace,
+    group: &GroupId,
+    participants: &Participants,
+    observers: &[String],
+    args: &Options,
+) -> Result<(), Error> {
+    let owner = &participants.owner;
+    let refused =
+        |what: &str, error: &throng_client::RequestError| Error::refused(what, group.as_str(), error);
+    host.create_or_join(owner, group).await?;
+    if chaos::asked(&args.chaos, chaos::Kind::ShardAdd) > 0 {
+        shards::create_on_added_shard(host, owner, group, trace, args.patience).await?;
+    }
+    for channel in trace.channels() {
+        owner
+            .create_channel(group, &channel)
+            .await
+            .map_err(|error| refused("cannot create a channel", &error))?;
+    }
+    let members = participants.members.values().map(|member| &member.devices[0]);
+    stream::iter(participants.senders.values().chain(members))
+        .map(|client| async move { client.join(group).await })
+        .buffer_unordered(SETUP_CONCURRENCY)
+        .try_collect::<Vec<()>>()
+        .await
+        .map_err(|error| refused("a user cannot join", &error))?;
+    let enrol = |user: &String| {
+        let user = user.clone();
+        async move {
+            let client = host.connect(&user, "enrolment").await?;
+            let joined = client.join(group).await;
+            client.close().await;
+            joined.map_err(|error| refused("an observer cannot join", &error))
+        }
+    };
+    stream::iter(observers)
+        .map(enrol)
+        .buffer_unordered(SETUP_CONCURRENCY)
+        .try_collect::<Vec<()>>()
+        .await?;
+    Ok(())
+}
+
+/// Starts the observers and waits until those that are there from the start have subscribed.
+async fn watch(
+    context: &Arc<Context>,
+
+    names: &[String],
+    behaviors: &[observers::Behavior],
+    record: Option<&Arc<Record>>,
+    programs: Vec<ExternalObserver>,
+) -> Result<JoinSet<Result<Observed, Error>>, Error> {
+    let index_of = context.trace.index_of();
+    let mut watching = JoinSet::new();
+    let mut joins = Vec::new();
+    for (name, behavior) in names.iter().zip(behaviors) {
+        let (joined, has_joined) = tokio::sync::oneshot::channel();
+        joins.push(has_joined);
+        let (context, index_of) = (context.clone(), index_of.clone());
+        let (name, behavior, record) = (name.clone(), *behavior, record.cloned());
+        watching.spawn(observers::watch(
+            context, name, behavior, record, index_of, joined,
+        ));
+    }
+    for program in programs {
+        let (joined, has_joined) = tokio::sync::oneshot::channel();
+        joins.push(has_joined);
+        let index_of = index_of.clone();
+        watching.spawn(external::watch(context.clone(), program, index_of, joined));
+    }
+    for join in joins {
+        if join.await.is_err() {
+            // The observer failed before it stood; its own failure says why.
+            if let Some(ended) = watching.join_next().await {
+                ended.map_err(|error| task_failed(&error))??;
+            }
+        }
+    }
+    Ok(watching)
+}
+
+/// The members' devices at work.
+struct Watchers(Vec<(String, tokio::task::JoinHandle<Result<Received, Error>>)>);
+
+/// Starts the members' devices and waits until all have subscribed.
+async fn watch_members(context: &Arc<Context>, record: Option<&Arc<Record>>) -> Result<Watchers, Error> {
+    let index_of = context.trace.index_of();
+    let mut tasks = Vec::new();
+    for member in context.members.values() {
+        for device in 0..members::DEVICES {
+            let (context, record) = (context.clone(), record.cloned());
+            let watching = members::watch(context, member.clone(), device, record, index_of.clone());
+            tasks.push((member.user.clone(), tokio::spawn(watching)));
+        }
+    }
+    let standing = futures_util::future::join_all(context.members.values().map(|member| member.standing()));
+    if tokio::time::timeout(context.patience, standing).await.is_err() {
+        // A device that failed says why.
+        for (_, task) in tasks.into_iter().filter(|(_, task)| task.is_finished()) {
+            task.await.map_err(|error| task_failed(&error))??;
+        }
+        let what = "the members' devices timed out while subscribing";
+        return Err(Error::new(what, "replay", "check the edges' logs"));
+    }
+    Ok(Watchers(tasks))
+}
+
+impl Watchers {
+    /// The deliveries to each member's devices.
+    async fn finish(self) -> Result<BTreeMap<String, Vec<Received>>, Error> {
+        let mut received: BTreeMap<String, Vec<Received>> = BTreeMap::new();
+        for (user, task) in self.0 {
+            let one = task.await.map_err(|error| task_failed(&error))??;
+            received.entry(user).or_default().push(one);
+        }
+        Ok(received)
+    }
+}
+
+/// The verdict over all kicks, against the fences that the committed logs have.
+async fn judge_kicks(
+    args: &Options,
+    context: &Context,
+    kicked: &kicks::Outcome,
+    received: &BTreeMap<String, Vec<Received>>,
+    screen_stays: &BTreeMap<String, Vec<fences::Stay>>,
+) -> Result<KickReport, Error> {
+    let positions = kicks::exported(context, context.trace.channels()).await?;
+    let mut violations = 0;
+    for (user, kicks) in &kicked.kicks {
+        let stored = kicks::stored(context, user);
+        let devices = received.get(user).map(Vec::as_slice).unwrap_or_default();
+        let stays = devices
+            .iter()
+            .map(|device| &device.stays)
+            .chain(screen_stays.get(user));
+        let stays: Vec<&[fences::Stay]> = stays.map(Vec::as_slice).collect();
+        violations += fences::violations(kicks, &positions, &stored, &stays);
+    }
+    Ok(kicked.report(args.kicks, violations))
+}
+
+fn summary(
+    context: &Context,
+    observed: &[Observed],
+    received: &BTreeMap<String, Vec<Received>>,
+    ack_times: &hdrhistogram::Histogram<u64>,
+) -> Report {
+    let mut times = senders::histogram();
+    let mut verdict = Verdict::default();
+    for observed in observed {
+        // Both histograms have the same bounds.
+        let _ = times.add(&observed.times);
+    }
+    for channel in context.trace.channels() {
+        let mut history = ChannelHistory::default();
+        for (index, line) in context.trace.in_channel(&channel) {
+            history.messages.push((line.n, &line.u, context.ack(index)));
+        }
+        history.changes = context.changes.in_channel(&channel);
+        history.changes.extend(context.topic_kicks.probes(&channel));
+        let stays = received.values().flatten().flat_map(|device| &device.stays);
+        let watched: Vec<&DeliveryLog> = observed
+            .iter()
+            .map(|observed| &observed.channels)
+            .chain(stays)
+            .filter_map(|channels| channels.get(&channel))
+            .collect();
+        verdict += audit::judge(&history, &watched);
+    }
+    let acked = (0..context.trace.lines.len())
+        .filter(|index| context.ack(*index).is_some())
+        .count() as u64;
+    let mut report = Report {
+        group: context.group.to_string(),
+        sent: context.trace.lines.len() as u64,
+        acked,
+        ack_ms: Percentiles::of(ack_times),
+        observers: observed.len(),
+        expected: 0,
+        delivered: 0,
+        lost: 0,
+        duplicated: 0,
+        reordered: 0,
+        delivery_ms: Percentiles::of(&times),
+        holes: observed.iter().map(|observed| observed.behind).sum::<u64>()
+            + received
+                .values()
+                .flatten()
+                .map(|device| device.behind)
+                .sum::<u64>(),
+        resumes: observed.iter().map(|observed| observed.resumes).sum(),
+        chaos: BTreeMap::new(),
+        kicks: None,
+        rotations: *context.rotations.lock(),
+        changes: context
+            .changes
+            .any()
+            .then(|| context.changes.judge(context, observed)),
+        unread: None,
+        push: None,
+        events: None,
+        skipping: None,
+        topics: None,
+        placement: None,
+        wall_s: 0.0,
+    };
+    report.judge(verdict);
+    report
+}
+
+fn task_failed(error: &tokio::task::JoinError) -> Error {
+    Error::new(
+        format!("a replay task failed: {error}"),
+        "replay",
+        "report this as a bug, with the log above",
+    )
+}
+
+/// A progress bar on stderr, if that is a terminal.
+fn bar(length: u64) -> ProgressBar {
+    if !std::io::stderr().is_terminal() {
+        return ProgressBar::hidden();
+    }
+    let bar = ProgressBar::with_draw_target(Some(length), ProgressDrawTarget::stderr());
+    let style = ProgressStyle::with_template("{wide_bar} {pos}/{len} acked, {per_sec}, {eta} left");
+    bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
+    bar
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rates_and_durations_are_read_as_people_write_them() {
+        assert_eq!(rate("max").map(|rate| rate.0), Ok(None));
+        assert_eq!(rate("50").map(|rate| rate.0), Ok(Some(50)));
+        assert_eq!(probability("0.2"), Ok(0.2));
+        assert!(probability("1.1").is_err() && probability("often").is_err());
+        assert!(rate("0").is_err() && rate("fast").is_err());
+        assert_eq!(duration("120s"), Ok(Duration::from_secs(120)));
+        assert_eq!(duration("2m"), Ok(Duration::from_secs(120)));
+        assert_eq!(duration("1500ms"), Ok(Duration::from_millis(1_500)));
+        assert!(duration("soon").is_err() && duration("3 h").is_err());
+    }
+}
