@@ -7,37 +7,40 @@ use throng_protocol::cluster::{
     AccessAnswer, AccessChange, AccessList, AccessQuestion, BADGES_MAX, MEMBERS_PAGE_MAX,
 };
 use throng_protocol::ids::{ChannelId, GroupId, RoleId, UserGroupId, UserId, UserNumber};
-use utoipa::ToSchema;
 
 use crate::Api;
 use crate::answers::Fenced;
 use crate::caller::Caller;
 use crate::deciding::{Deciding, ask, change_by, numbered, page, unlike};
-use crate::error::{ApiError, ErrorBody};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use crate::fields;
 use crate::input::{Input, Names, Parameters, limit};
 use crate::members::{Members, MembersAfter, NewMembers};
 use crate::people::known_number;
 
 /// A channel's access list, excluding individually listed members.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct NewAccess {
     /// Whether the channel is restricted to its access list.
     private: bool,
     /// The complete set of roles with access; default empty. `everyone` is not allowed: use a public channel.
     #[serde(default)]
-    #[schema(value_type = Vec<String>, example = json!(["moderator"]))]
+    #[cfg_attr(test, schema(value_type = Vec<String>, example = json!(["moderator"])))]
     roles: Vec<RoleId>,
     /// The complete set of user groups with access; default empty. At most 100 roles and user groups in
     /// total.
     #[serde(default)]
-    #[schema(value_type = Vec<String>, example = json!(["staff"]))]
+    #[cfg_attr(test, schema(value_type = Vec<String>, example = json!(["staff"])))]
     user_groups: Vec<UserGroupId>,
 }
 
 /// A channel's access list, excluding individually listed members.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Access {
     /// Whether the channel is restricted to its access list.
     private: bool,
@@ -58,7 +61,7 @@ impl From<AccessList> for Access {
 }
 
 /// Get a channel's access list
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/channels/{channel}/access",
     tag = "access",
@@ -70,7 +73,7 @@ impl From<AccessList> for Access {
         (status = OK, description = "The access list, excluding individual members", body = Access),
         (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
     ),
-)]
+))]
 pub async fn get_access(
     State(api): State<Api>,
     caller: Caller,
@@ -86,7 +89,7 @@ pub async fn get_access(
 ///
 /// Individually listed members are unchanged. A private channel is invisible to members without access. New
 /// access takes effect at once; a member who loses access cannot read messages sent after `done`.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/channels/{channel}/access",
     tag = "access",
@@ -100,7 +103,7 @@ pub async fn get_access(
         (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
         (status = NOT_FOUND, description = "No such group, channel, role or user group", body = ErrorBody),
     ),
-)]
+))]
 pub async fn put_access(
     State(api): State<Api>,
     caller: Caller,
@@ -123,7 +126,7 @@ pub async fn put_access(
 /// List the members on a channel's access list
 ///
 /// Returns individually listed members only, not those with access through a role or a user group.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/channels/{channel}/access/members",
     tag = "access",
@@ -136,7 +139,7 @@ pub async fn put_access(
         (status = OK, description = "A page of members, possibly short", body = Members),
         (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
     ),
-)]
+))]
 pub async fn list_listed(
     State(api): State<Api>,
     caller: Caller,
@@ -154,7 +157,7 @@ pub async fn list_listed(
 /// Add members to a channel's access list
 ///
 /// Existing entries are kept. An entry ends with the group membership and is not restored on rejoining.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/groups/{group}/channels/{channel}/access/members",
     tag = "access",
@@ -168,7 +171,7 @@ pub async fn list_listed(
         (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
         (status = NOT_FOUND, description = "No such group or channel, or a user is not a member", body = ErrorBody),
     ),
-)]
+))]
 pub async fn let_in(
     State(api): State<Api>,
     caller: Caller,
@@ -190,7 +193,7 @@ pub async fn let_in(
 /// Remove a user from a channel's access list
 ///
 /// Access through a role or a user group is unaffected.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/groups/{group}/channels/{channel}/access/members/{user}",
     tag = "access",
@@ -204,7 +207,7 @@ pub async fn let_in(
         (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
         (status = NOT_FOUND, description = "No such group, channel or user", body = ErrorBody),
     ),
-)]
+))]
 pub async fn put_out(
     State(api): State<Api>,
     caller: Caller,

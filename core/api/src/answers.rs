@@ -3,13 +3,13 @@
 use serde::Serialize;
 use throng_protocol::cluster::{GroupRequest, Reply, Request};
 use throng_protocol::ids::{AppId, ChannelId, GroupId, ShardId, UserId};
-use utoipa::ToSchema;
 
 use crate::error::ApiError;
 use crate::{Api, unexpected};
 
 /// The result of a change that may revoke rights, with its propagation status.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Fenced {
     /// The group version that the change produced.
     pub version: u64,

@@ -10,10 +10,11 @@ use throng_protocol::cluster::{Membership, Reply, UnreadTally};
 use throng_protocol::ids::{AppId, GroupId, UserId, UserNumber};
 use throng_protocol::limits::GROUPS_LISTED_MAX;
 use throng_protocol::listing::{ListRow, RowLevel};
-use utoipa::{IntoParams, ToSchema};
 
 use crate::caller::Caller;
-use crate::error::{ApiError, ErrorBody};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use crate::input::{Names, Parameters};
 use crate::limits::UNREAD_LISTED_MAX;
 use crate::memberships::memberships;
@@ -22,15 +23,17 @@ use crate::people::number_or_nobody;
 use crate::{Api, now_ms, unexpected};
 
 /// The options of a count.
-#[derive(Debug, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
+#[cfg_attr(test, into_params(parameter_in = Query))]
 pub struct UnreadOptions {
     /// `true` also lists the channels with unread messages, with their notification levels.
     channels: Option<bool>,
 }
 
 /// A user's unread counts.
-#[derive(Debug, Default, Serialize, ToSchema)]
+#[derive(Debug, Default, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Badge {
     /// Unread messages in all groups.
     unread: u64,
@@ -49,7 +52,8 @@ pub struct Badge {
 }
 
 /// A channel with unread messages.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct UnreadChannel {
     /// The group.
     group: String,
@@ -64,7 +68,7 @@ pub struct UnreadChannel {
     /// Its effective level, without quiet hours.
     level: NotificationLevel,
     /// The rule that determined the level, as in `EffectiveLevel`.
-    #[schema(value_type = String, example = "small_group")]
+    #[cfg_attr(test, schema(value_type = String, example = "small_group"))]
     rule: &'static str,
 }
 
@@ -96,7 +100,7 @@ impl Badge {
 /// Get a user's unread counts
 ///
 /// The counts are exact and match those on the user's devices. Channels that the user has hidden add nothing and are not listed.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/users/{user}/unread",
     tag = "users",
@@ -105,7 +109,7 @@ impl Badge {
         (status = OK, description = "The counts", body = Badge),
         (status = SERVICE_UNAVAILABLE, description = "The cluster is being upgraded; retry", body = ErrorBody),
     ),
-)]
+))]
 pub async fn count_unread(
     State(api): State<Api>,
     Caller { app }: Caller,

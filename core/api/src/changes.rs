@@ -10,11 +10,12 @@ use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::{AppendChange, Change, ChannelRequest, Reply, ShardRequest};
 use throng_protocol::ids::{ChannelId, Epoch, GroupId, Position, Seq, UserId};
 use throng_protocol::model::KeptChange;
-use utoipa::{IntoParams, ToSchema};
 
 use crate::caller::Caller;
 use crate::content::{body, client_message_id};
-use crate::error::{ApiError, ErrorBody};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use crate::fields;
 use crate::found::{self, found, written};
 use crate::input::{Input, Names, Parameters, Spoken, named, pairs};
@@ -23,15 +24,16 @@ use crate::qualities::Mentioned;
 use crate::{Api, now_ms, unexpected};
 
 /// An edit of a message.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct NewBody {
     /// The acting member; defaults to the app.
-    #[schema(value_type = String, required = false, example = "ann")]
+    #[cfg_attr(test, schema(value_type = String, required = false, example = "ann"))]
     #[serde(default, deserialize_with = "named")]
     by: Option<UserId>,
     /// The new body as text.
-    #[schema(example = "better")]
+    #[cfg_attr(test, schema(example = "better"))]
     text: Option<String>,
     /// The new body in base64, instead of `text`; at most 128 KiB.
     body: Option<String>,
@@ -40,31 +42,34 @@ pub struct NewBody {
 }
 
 /// A recall of a message.
-#[derive(Debug, Default, Deserialize, ToSchema)]
+#[derive(Debug, Default, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Recalling {
     /// The acting member; defaults to the app.
-    #[schema(value_type = String, required = false, example = "ann")]
+    #[cfg_attr(test, schema(value_type = String, required = false, example = "ann"))]
     #[serde(default, deserialize_with = "named")]
     by: Option<UserId>,
 }
 
 /// Query parameters for deleting a message.
-#[derive(Debug, Deserialize, IntoParams)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, into_params(parameter_in = Query))]
 pub struct Deleting {
     /// The acting member; defaults to the app.
-    #[param(value_type = Option<String>)]
+    #[cfg_attr(test, param(value_type = Option<String>))]
     by: Option<UserId>,
 }
 
 /// Extension keys to set and remove: 1 to 20 distinct keys in total.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct NewKeys {
     /// The acting member; defaults to the app.
-    #[schema(value_type = String, required = false, example = "ann")]
+    #[cfg_attr(test, schema(value_type = String, required = false, example = "ann"))]
     #[serde(default, deserialize_with = "named")]
     by: Option<UserId>,
     /// Keys to set (1 to 32 bytes) and their values (at most 4,096 bytes).
@@ -76,10 +81,11 @@ pub struct NewKeys {
 }
 
 /// The ack of a change.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Changed {
     /// The id of the change: its epoch and seq.
-    #[schema(example = "1-43")]
+    #[cfg_attr(test, schema(example = "1-43"))]
     place: String,
     /// The epoch of the channel's log.
     epoch: u32,
@@ -94,16 +100,18 @@ pub struct Changed {
 }
 
 /// Pagination of extension keys.
-#[derive(Debug, Deserialize, IntoParams)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, into_params(parameter_in = Query))]
 pub struct Behind {
     /// The `next` of the previous page, which is its last key.
     after: Option<String>,
 }
 
 /// The key-value extensions of a message.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Expansion {
     /// The seq of the last change to the message; 0 if none.
     version: u64,
@@ -121,7 +129,7 @@ type Target = (GroupId, ChannelId, String);
 ///
 /// Members may edit their own messages, and those of others with the permission `modify_others`. The app may
 /// edit any message.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/channels/{channel}/messages/{message}",
     tag = "messages",
@@ -140,7 +148,7 @@ type Target = (GroupId, ChannelId, String);
         (status = GONE, description = "The message was recalled or deleted", body = ErrorBody),
         (status = PAYLOAD_TOO_LARGE, description = "The body exceeds 128 KiB", body = ErrorBody),
     ),
-)]
+))]
 pub async fn modify_message(
     State(api): State<Api>,
     caller: Caller,
@@ -169,7 +177,7 @@ pub async fn modify_message(
 /// Recall a message
 ///
 /// Leaves a placeholder (`hole`). The body and the extensions are no longer returned.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/groups/{group}/channels/{channel}/messages/{message}/recall",
     tag = "messages",
@@ -187,7 +195,7 @@ pub async fn modify_message(
         (status = CONFLICT, description = "The idempotency key was used for a different request, or the channel is archived", body = ErrorBody),
         (status = GONE, description = "The message was recalled or deleted", body = ErrorBody),
     ),
-)]
+))]
 pub async fn recall_message(
     State(api): State<Api>,
     caller: Caller,
@@ -199,7 +207,7 @@ pub async fn recall_message(
 }
 
 /// Delete a message for everyone
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/groups/{group}/channels/{channel}/messages/{message}",
     tag = "messages",
@@ -217,7 +225,7 @@ pub async fn recall_message(
         (status = CONFLICT, description = "The idempotency key was used for a different request, or the channel is archived", body = ErrorBody),
         (status = GONE, description = "The message is already deleted", body = ErrorBody),
     ),
-)]
+))]
 pub async fn delete_message(
     State(api): State<Api>,
     caller: Caller,
@@ -231,7 +239,7 @@ pub async fn delete_message(
 /// Set and remove key-value extensions of a message
 ///
 /// Concurrent writes to one key are resolved in log order: the last write wins.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/groups/{group}/channels/{channel}/messages/{message}/expansion",
     tag = "messages",
@@ -249,7 +257,7 @@ pub async fn delete_message(
         (status = CONFLICT, description = "The message would exceed 300 keys, the idempotency key was used for a different request, or the channel is archived", body = ErrorBody),
         (status = GONE, description = "The message was recalled or deleted", body = ErrorBody),
     ),
-)]
+))]
 pub async fn expand_message(
     State(api): State<Api>,
     caller: Caller,
@@ -267,7 +275,7 @@ pub async fn expand_message(
 }
 
 /// Get the key-value extensions of a message
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/channels/{channel}/messages/{message}/expansion",
     tag = "messages",
@@ -281,7 +289,7 @@ pub async fn expand_message(
         (status = OK, description = "Keys and values, sorted bytewise by key", body = Expansion),
         (status = NOT_FOUND, description = "No such message, group or channel", body = ErrorBody),
     ),
-)]
+))]
 pub async fn read_expansion(
     State(api): State<Api>,
     caller: Caller,

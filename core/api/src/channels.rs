@@ -10,12 +10,13 @@ use throng_protocol::cluster::{
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, ChannelNumber, GroupId};
 use throng_protocol::rate_limit::Target;
-use utoipa::{IntoParams, ToSchema};
 
 use crate::answers::{Fenced, fenced};
 use crate::caller::Caller;
 use crate::deciding::{Deciding, ask, change_by, unlike};
-use crate::error::{ApiError, ErrorBody};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use crate::found::found;
 use crate::input::{Input, Names, Parameters, limit};
 use crate::rate_limits::remove_deleted;
@@ -23,7 +24,8 @@ use crate::retention::Kept;
 use crate::{Api, unexpected};
 
 /// A channel.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Channel {
     /// The channel name.
     channel: String,
@@ -32,7 +34,8 @@ pub struct Channel {
 }
 
 /// A channel and its settings.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Listed {
     /// The channel name.
     channel: String,
@@ -68,7 +71,8 @@ impl From<ChannelInfo> for Channel {
 }
 
 /// A page of channels.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Channels {
     /// Channels, sorted by name.
     channels: Vec<Listed>,
@@ -77,22 +81,24 @@ pub struct Channels {
 }
 
 /// Pagination of channels.
-#[derive(Debug, Deserialize, IntoParams)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, into_params(parameter_in = Query))]
 pub struct ChannelsAfter {
     /// The `next` of the previous page.
-    #[param(value_type = Option<String>)]
+    #[cfg_attr(test, param(value_type = Option<String>))]
     after: Option<ChannelId>,
     /// Page size; default 500.
-    #[param(minimum = 1, maximum = 500)]
+    #[cfg_attr(test, param(minimum = 1, maximum = 500))]
     limit: Option<u32>,
 }
 
 /// Query parameters for creating a channel.
-#[derive(Debug, Deserialize, IntoParams)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, into_params(parameter_in = Query))]
 pub struct NewChannel {
     /// Whether to create the channel as private, with an empty access list; default false.
     private: Option<bool>,
@@ -102,7 +108,7 @@ pub struct NewChannel {
 ///
 /// A public channel is open to all members of the group, a private one to those on its access list.
 /// Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/channels/{channel}",
     tag = "channels",
@@ -117,7 +123,7 @@ pub struct NewChannel {
         (status = FORBIDDEN, description = "The group has reached its channel limit", body = ErrorBody),
         (status = CONFLICT, description = "A private channel was requested, but a public one exists", body = ErrorBody),
     ),
-)]
+))]
 pub async fn put_channel(
     State(api): State<Api>,
     caller: Caller,
@@ -137,7 +143,7 @@ pub async fn put_channel(
 }
 
 /// List the channels of a group
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/channels",
     tag = "channels",
@@ -146,7 +152,7 @@ pub async fn put_channel(
         (status = OK, description = "A page of channels", body = Channels),
         (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
-)]
+))]
 pub async fn list_channels(
     State(api): State<Api>,
     caller: Caller,
@@ -171,7 +177,7 @@ pub async fn list_channels(
 }
 
 /// Get a channel
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/channels/{channel}",
     tag = "channels",
@@ -183,7 +189,7 @@ pub async fn list_channels(
         (status = OK, description = "The channel", body = Listed),
         (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
     ),
-)]
+))]
 pub async fn get_channel(
     State(api): State<Api>,
     caller: Caller,
@@ -199,7 +205,7 @@ pub async fn get_channel(
 ///
 /// Permanently deletes the channel and its contents. After `done`, members no longer see it and the name can
 /// be reused. Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/groups/{group}/channels/{channel}",
     tag = "channels",
@@ -212,7 +218,7 @@ pub async fn get_channel(
         (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
         (status = NOT_FOUND, description = "No such group, or no such channel for the acting member", body = ErrorBody),
     ),
-)]
+))]
 pub async fn delete_channel(
     State(api): State<Api>,
     caller: Caller,
@@ -244,11 +250,12 @@ pub async fn delete_channel(
 }
 
 /// The default channel of a group.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct DefaultChannel {
     /// The channel name; null for no default channel.
-    #[schema(value_type = Option<String>, example = "general")]
+    #[cfg_attr(test, schema(value_type = Option<String>, example = "general"))]
     channel: Option<ChannelId>,
 }
 
@@ -256,7 +263,7 @@ pub struct DefaultChannel {
 ///
 /// Clients should open this channel first. It is returned with the group and in a client's channel list.
 /// Deleting the channel clears the setting.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/default-channel",
     tag = "channels",
@@ -266,7 +273,7 @@ pub struct DefaultChannel {
         (status = OK, description = "Committed", body = Fenced),
         (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
     ),
-)]
+))]
 pub async fn set_default_channel(
     State(api): State<Api>,
     caller: Caller,
@@ -287,7 +294,7 @@ pub async fn set_default_channel(
 /// Archive a channel
 ///
 /// The channel becomes read-only for members (`channel_archived`). The app can still write.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/channels/{channel}/archive",
     tag = "channels",
@@ -300,7 +307,7 @@ pub async fn set_default_channel(
         (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
         (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
     ),
-)]
+))]
 pub async fn archive_channel(
     State(api): State<Api>,
     caller: Caller,
@@ -311,7 +318,7 @@ pub async fn archive_channel(
 }
 
 /// Unarchive a channel
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/groups/{group}/channels/{channel}/archive",
     tag = "channels",
@@ -324,7 +331,7 @@ pub async fn archive_channel(
         (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
         (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
     ),
-)]
+))]
 pub async fn reopen_channel(
     State(api): State<Api>,
     caller: Caller,

@@ -7,7 +7,6 @@ use throng_protocol::cluster::{
     AccessAnswer, AccessChange, AccessQuestion, FenceRequest, GroupRequest, MEMBERS_PAGE_MAX, Reply,
 };
 use throng_protocol::ids::{AppId, GroupId, UserId, UserNumber};
-use utoipa::IntoParams;
 
 use crate::answers::{Fenced, fenced};
 use crate::caller::Caller;
@@ -17,12 +16,13 @@ use crate::members::{Member, Members};
 use crate::people::known_number;
 use crate::{Api, now_ms, unexpected};
 /// The actor of a channel management request.
-#[derive(Debug, Deserialize, IntoParams)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, into_params(parameter_in = Query))]
 pub struct Deciding {
     /// The acting member, who needs the permission `manage` and access to the channel; defaults to the app.
-    #[param(value_type = Option<String>)]
+    #[cfg_attr(test, param(value_type = Option<String>))]
     pub(crate) by: Option<UserId>,
 }
 

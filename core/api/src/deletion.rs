@@ -7,7 +7,6 @@ use serde::Serialize;
 use throng_protocol::cluster::{MetaRequest, Reply, Request, ShardRequest};
 use throng_protocol::ids::{AppId, GroupId, ShardId};
 use throng_protocol::placement::{PlacementKey, Plane};
-use utoipa::ToSchema;
 
 use crate::caller::Caller;
 use crate::error::ApiError;
@@ -15,7 +14,8 @@ use crate::input::Names;
 use crate::{Api, unexpected};
 
 /// The status of a group's deletions.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Deletion {
     /// Whether all data of earlier deletions has been removed. A backup that starts after that contains none of it.
     done: bool,
@@ -25,13 +25,13 @@ pub struct Deletion {
 ///
 /// The messages and drafts of a deleted channel or group are removed in the background. `done` covers the group
 /// itself and all its channels that were deleted before this request. It is also true if nothing was deleted.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/deletion",
     tag = "groups",
     params(("group" = String, Path, description = "The group, which may be deleted")),
     responses((status = OK, description = "The status", body = Deletion)),
-)]
+))]
 pub async fn get_deletion(
     State(api): State<Api>,
     caller: Caller,

@@ -6,33 +6,29 @@ use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::{DeliverySettings, GroupRequest, Reply, Request};
 use throng_protocol::ids::{ChannelId, GroupId};
 use throng_protocol::model::{DeliveryMode, DeliveryPolicy};
-use utoipa::ToSchema;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::caller::Caller;
-use crate::error::{ApiError, ErrorBody};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use crate::input::{Input, Names};
+use crate::routes::{Routes, routes};
 use crate::{Api, unexpected};
 
 /// The endpoints.
-pub fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::default()
-        .routes(routes!(
-            get_group_delivery,
-            set_group_delivery,
-            reset_group_delivery
-        ))
-        .routes(routes!(
-            get_channel_delivery,
-            set_channel_delivery,
-            reset_channel_delivery
-        ))
-}
+pub const ROUTES: Routes = routes![
+    get_group_delivery,
+    set_group_delivery,
+    reset_group_delivery,
+    get_channel_delivery,
+    set_channel_delivery,
+    reset_channel_delivery,
+];
 
 /// The allowed delivery modes. `auto`: edges coalesce a hot channel, and skip entries for subscribers that allow it. `complete`: they
 /// coalesce, but never skip. `direct`: they send every entry at once.
-#[derive(Debug, Clone, Copy, Deserialize, Serialize, ToSchema)]
+#[derive(Debug, Clone, Copy, Deserialize, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum AllowedDelivery {
     /// Coalescing and skipping.
@@ -64,14 +60,15 @@ impl From<AllowedDelivery> for DeliveryMode {
 }
 
 /// New delivery settings. A field that is omitted or `null` is inherited: by a channel from its group, by a group from the default.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct NewDelivery {
     /// The allowed modes; by default `auto`.
-    #[schema(value_type = Option<AllowedDelivery>)]
+    #[cfg_attr(test, schema(value_type = Option<AllowedDelivery>))]
     mode: Option<serde_json::Value>,
     /// The most entries per second for a subscriber that allows skipping; by default 50.
-    #[schema(value_type = Option<u32>, minimum = 2, maximum = 10_000, example = 20)]
+    #[cfg_attr(test, schema(value_type = Option<u32>, minimum = 2, maximum = 10_000, example = 20))]
     max_rate: Option<serde_json::Number>,
 }
 
@@ -101,7 +98,8 @@ impl NewDelivery {
 }
 
 /// The delivery policy of a group or channel.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Delivery {
     /// Its own setting of the allowed modes; `null` if inherited.
     mode: Option<AllowedDelivery>,
@@ -112,7 +110,8 @@ pub struct Delivery {
 }
 
 /// A delivery policy with inherited fields filled in.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct EffectiveDelivery {
     /// The allowed modes.
     mode: AllowedDelivery,
@@ -121,7 +120,7 @@ pub struct EffectiveDelivery {
 }
 
 /// Get the delivery policy of a group
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/delivery",
     tag = "delivery",
@@ -133,7 +132,7 @@ pub struct EffectiveDelivery {
         (status = FORBIDDEN, description = "A core node runs an older release", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
-)]
+))]
 pub async fn get_group_delivery(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -146,7 +145,7 @@ pub async fn get_group_delivery(
 /// Set the delivery policy of a group
 ///
 /// Replaces the group's settings: an omitted field is inherited. Edges apply the change within about 5 s. Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/delivery",
     tag = "delivery",
@@ -159,7 +158,7 @@ pub async fn get_group_delivery(
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
-)]
+))]
 pub async fn set_group_delivery(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -176,7 +175,7 @@ pub async fn set_group_delivery(
 /// Reset the delivery policy of a group
 ///
 /// All fields are inherited again. Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/groups/{group}/delivery",
     tag = "delivery",
@@ -188,7 +187,7 @@ pub async fn set_group_delivery(
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
-)]
+))]
 pub async fn reset_group_delivery(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -202,7 +201,7 @@ pub async fn reset_group_delivery(
 }
 
 /// Get the delivery policy of a channel
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/channels/{channel}/delivery",
     tag = "delivery",
@@ -215,7 +214,7 @@ pub async fn reset_group_delivery(
         (status = FORBIDDEN, description = "A core node runs an older release", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
     ),
-)]
+))]
 pub async fn get_channel_delivery(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -230,7 +229,7 @@ pub async fn get_channel_delivery(
 /// Set the delivery policy of a channel
 ///
 /// Replaces the channel's settings: an omitted field is inherited. Edges apply the change within about 5 s. Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/channels/{channel}/delivery",
     tag = "delivery",
@@ -244,7 +243,7 @@ pub async fn get_channel_delivery(
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
     ),
-)]
+))]
 pub async fn set_channel_delivery(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -261,7 +260,7 @@ pub async fn set_channel_delivery(
 /// Reset the delivery policy of a channel
 ///
 /// All fields are inherited again. Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/groups/{group}/channels/{channel}/delivery",
     tag = "delivery",
@@ -274,7 +273,7 @@ pub async fn set_channel_delivery(
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
     ),
-)]
+))]
 pub async fn reset_channel_delivery(
     State(api): State<Api>,
     Caller { app }: Caller,

@@ -11,17 +11,19 @@ use throng_protocol::cluster::{DeviceOperation, DeviceReply, DeviceRequest, Repl
 use throng_protocol::device::{self, ListedDevice, PushKeys};
 use throng_protocol::ids::{DeviceId, UserId};
 use tokio::time::sleep;
-use utoipa::ToSchema;
 
 use crate::caller::Caller;
-use crate::error::{ApiError, ErrorBody};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use crate::input::{Names, SecretInput};
 use crate::limits::SIGN_OUT_WAIT_MAX;
 use crate::people::{existing_number, number};
 use crate::{Api, now_ms, unexpected};
 
 /// A registered device.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Device {
     /// The name, unique among the user's devices.
     name: String,
@@ -51,7 +53,8 @@ impl From<ListedDevice> for Device {
 }
 
 /// A user's devices.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Devices {
     /// At most 20, sorted by name.
     devices: Vec<Device>,
@@ -60,25 +63,27 @@ pub struct Devices {
 }
 
 /// A device's registration.
-#[derive(Deserialize, ToSchema)]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct NewDevice {
     /// The push provider, such as `apns`, `fcm` or `webpush`. Omit it for a device that receives no pushes.
-    #[schema(example = "fcm")]
+    #[cfg_attr(test, schema(example = "fcm"))]
     provider: Option<String>,
     /// With `provider`: the push token, at most 2,048 printable ASCII characters. For `webpush`, the subscription's endpoint.
     token: Option<String>,
     /// The keys that encrypt pushes (RFC 8291); required for `webpush`.
     keys: Option<NewPushKeys>,
     /// A BCP 47 language tag.
-    #[schema(example = "en-US")]
+    #[cfg_attr(test, schema(example = "en-US"))]
     language: Option<String>,
     /// Whether notifications omit the message text; default `false`.
     hide_previews: Option<bool>,
 }
 
 /// The `keys` of a browser's `PushSubscription.toJSON()`: base64url or base64, with or without padding.
-#[derive(Deserialize, ToSchema)]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 struct NewPushKeys {
     /// An uncompressed P-256 public key, 65 bytes.
@@ -115,14 +120,15 @@ impl NewDevice {
 }
 
 /// A completed sign-out.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct SignOut {
     /// Tokens issued up to this time are revoked, in Unix milliseconds.
     at_ms: u64,
 }
 
 /// List the devices of a user
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/users/{user}/devices",
     tag = "devices",
@@ -132,7 +138,7 @@ pub struct SignOut {
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "The user never existed, or was erased", body = ErrorBody),
     ),
-)]
+))]
 pub async fn list_devices(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -151,7 +157,7 @@ pub async fn list_devices(
 ///
 /// Replaces the device of this name, and registers the user if the name is new. Any other device with the same push token is removed
 /// before the response. A 21st device evicts the least recently seen. Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/users/{user}/devices/{device}",
     tag = "devices",
@@ -164,7 +170,7 @@ pub async fn list_devices(
         (status = OK, description = "The user's devices after the change", body = Devices),
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
     ),
-)]
+))]
 pub async fn register_device(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -189,7 +195,7 @@ pub async fn register_device(
 /// Remove a device of a user
 ///
 /// Ends no session. Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/users/{user}/devices/{device}",
     tag = "devices",
@@ -202,7 +208,7 @@ pub async fn register_device(
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "The user never existed, or was erased", body = ErrorBody),
     ),
-)]
+))]
 pub async fn remove_device(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -221,7 +227,7 @@ pub async fn remove_device(
 ///
 /// Removes all devices, ends all sessions and revokes the tokens issued so far. The response takes up to a second; tokens issued after it
 /// are valid. Registers the user if the name is new, so that tokens are revoked before their first use too.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/users/{user}/sign-out",
     tag = "devices",
@@ -230,7 +236,7 @@ pub async fn remove_device(
         (status = OK, description = "The time of the sign-out", body = SignOut),
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
     ),
-)]
+))]
 pub async fn sign_out(
     State(api): State<Api>,
     Caller { app }: Caller,

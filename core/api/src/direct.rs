@@ -7,16 +7,18 @@ use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::{BlocksQuery, MEMBERS_PAGE_MAX, MetaRequest, Reply, ShardRequest, UserPair};
 use throng_protocol::ids::{AppId, UserId, UserNumber};
 use throng_protocol::placement::Plane;
-use utoipa::{IntoParams, ToSchema};
 
 use crate::caller::Caller;
-use crate::error::{ApiError, ErrorBody};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use crate::input::{Names, Parameters, limit};
 use crate::people::{number, number_or_nobody};
 use crate::{Api, unexpected};
 
 /// A direct chat.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct DirectChat {
     /// Its group.
     group: String,
@@ -27,27 +29,30 @@ pub struct DirectChat {
 }
 
 /// The state of a block.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct BlockState {
     /// Whether the block exists.
     blocked: bool,
 }
 
 /// Pagination of blocks.
-#[derive(Debug, Deserialize, IntoParams)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, into_params(parameter_in = Query))]
 pub struct BlocksPaging {
     /// The `next` of the previous page.
-    #[param(value_type = Option<String>)]
+    #[cfg_attr(test, param(value_type = Option<String>))]
     after: Option<u64>,
     /// Page size; default 500.
-    #[param(minimum = 1, maximum = 500)]
+    #[cfg_attr(test, param(minimum = 1, maximum = 500))]
     limit: Option<u32>,
 }
 
 /// A page of blocked users.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct BlockedUsers {
     /// Their names.
     users: Vec<String>,
@@ -58,7 +63,7 @@ pub struct BlockedUsers {
 /// Create or find a direct chat
 ///
 /// The order of the users does not matter, and they need not exist yet. A block does not prevent it. Idempotent. Needs cluster version 3.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/direct/{user}/{other}",
     tag = "direct chats",
@@ -70,7 +75,7 @@ pub struct BlockedUsers {
         (status = OK, description = "The chat, ready for messages", body = DirectChat),
         (status = CONFLICT, description = "A group from before cluster version 3 has the chat's name", body = ErrorBody),
     ),
-)]
+))]
 pub async fn put_direct_chat(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -91,7 +96,7 @@ pub async fn put_direct_chat(
 ///
 /// The blocked user can neither open the direct chat of the two nor write in it. Neither the users nor the chat need exist yet. Idempotent.
 /// Needs cluster version 3.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/users/{user}/blocks/{other}",
     tag = "direct chats",
@@ -103,7 +108,7 @@ pub async fn put_direct_chat(
         (status = OK, description = "The block is in effect", body = BlockState),
         (status = FORBIDDEN, description = "The user has too many blocks", body = ErrorBody),
     ),
-)]
+))]
 pub async fn block_user(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -117,7 +122,7 @@ pub async fn block_user(
 /// Unblock a user
 ///
 /// Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/users/{user}/blocks/{other}",
     tag = "direct chats",
@@ -126,7 +131,7 @@ pub async fn block_user(
         ("other" = String, Path, description = "The blocked user"),
     ),
     responses((status = OK, description = "There is no such block any more", body = BlockState)),
-)]
+))]
 pub async fn unblock_user(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -142,13 +147,13 @@ pub async fn unblock_user(
 /// List the users that a user has blocked
 ///
 /// In a stable order. An unknown user has no blocks.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/users/{user}/blocks",
     tag = "direct chats",
     params(("user" = String, Path, description = "The blocking user"), BlocksPaging),
     responses((status = OK, description = "A page of users", body = BlockedUsers)),
-)]
+))]
 pub async fn list_blocks(
     State(api): State<Api>,
     Caller { app }: Caller,

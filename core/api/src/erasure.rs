@@ -6,25 +6,28 @@ use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::{ErasurePhase, ErasureReply, ErasureRequest, ErasureStatus, Reply, Request};
 use throng_protocol::ids::{UserId, UserNumber};
 use tokio::time::{sleep, timeout};
-use utoipa::{IntoParams, ToSchema};
 
 use crate::caller::Caller;
-use crate::error::{ApiError, ErrorBody};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use crate::input::{Names, Parameters};
 use crate::limits::{ERASURE_POLL, ERASURE_WAIT};
 use crate::people::number_or_nobody;
 use crate::{Api, unexpected};
 
 /// The options of an erasure.
-#[derive(Debug, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
+#[cfg_attr(test, into_params(parameter_in = Query))]
 pub struct ErasureOptions {
     /// `true` deletes the user's messages too. By default they stay, with the sender `(erased user)`.
     messages: Option<bool>,
 }
 
 /// The phase of an erasure.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ErasureState {
     /// Sessions, memberships and per-user state are being removed.
@@ -36,7 +39,8 @@ pub enum ErasureState {
 }
 
 /// The status of an erasure.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Erasure {
     /// `revoking`, then `scrubbing`, then `done`.
     state: ErasureState,
@@ -73,7 +77,7 @@ impl From<ErasureStatus> for Erasure {
 /// Starts a job that disconnects the user and removes the name, memberships and state. The response waits up to five seconds for the
 /// end of `revoking`; poll `GET /v1/users/{user}/erasure` until `done`. A repeated request returns the status of the same job, unless a
 /// new user has taken the name.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/users/{user}",
     tag = "users",
@@ -83,7 +87,7 @@ impl From<ErasureStatus> for Erasure {
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "The user never existed", body = ErrorBody),
     ),
-)]
+))]
 pub async fn erase_user(
     State(api): State<Api>,
     caller: Caller,
@@ -116,7 +120,7 @@ pub async fn erase_user(
 /// Get the status of a user's erasure
 ///
 /// Reports the last erasure under the name, also after a new user has taken it.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/users/{user}/erasure",
     tag = "users",
@@ -126,7 +130,7 @@ pub async fn erase_user(
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "No user of this name was erased", body = ErrorBody),
     ),
-)]
+))]
 pub async fn get_erasure(
     State(api): State<Api>,
     caller: Caller,

@@ -7,25 +7,26 @@ use serde::Serialize;
 use throng_protocol::cluster::Refusal;
 use throng_protocol::code::{Class, Code};
 use throng_protocol::rate_limit::Exceeded;
-use utoipa::ToSchema;
 
 use crate::limits::RETRY_AFTER_S;
 
 /// The body of an error response.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct ErrorBody {
     /// The error.
     pub error: ErrorDetail,
 }
 
 /// An error with a code from section 8 of the protocol specification.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct ErrorDetail {
     /// The number of the code.
-    #[schema(example = 302)]
+    #[cfg_attr(test, schema(example = 302))]
     pub code: u16,
     /// The name of the code.
-    #[schema(example = "not_member")]
+    #[cfg_attr(test, schema(example = "not_member"))]
     pub name: String,
     /// A human-readable description.
     pub text: String,
@@ -33,15 +34,15 @@ pub struct ErrorDetail {
     pub retryable: bool,
     /// With `rate_limited`: the scope of the limit, one of `app`, `group`, `channel` and `user`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = String, required = false, example = "channel")]
+    #[cfg_attr(test, schema(value_type = String, required = false, example = "channel"))]
     pub scope: Option<&'static str>,
     /// With `rate_limited`: the kind of the limit, such as `message`, `slow_mode` or `api_call`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = String, required = false, example = "message")]
+    #[cfg_attr(test, schema(value_type = String, required = false, example = "message"))]
     pub kind: Option<&'static str>,
     /// With `rate_limited`: the milliseconds to wait before a retry, including jitter.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = u32, required = false, example = 250)]
+    #[cfg_attr(test, schema(value_type = u32, required = false, example = 250))]
     pub retry_after_ms: Option<u32>,
 }
 

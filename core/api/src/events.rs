@@ -16,9 +16,6 @@ use throng_protocol::cluster::events::EVENTS_PAGE_MAX;
 use throng_protocol::cluster::{ProfileReply, ProfileRequest};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, GroupId};
-use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 pub(crate) use cursor::short_hash;
 pub use cursor::{Cursor, Gap, GapReason};
@@ -28,37 +25,40 @@ pub(crate) use json::parse_id;
 pub use reader::{Batch, ReadError, Reader};
 
 use crate::caller::Caller;
-use crate::error::{ApiError, ErrorBody, ErrorDetail};
+#[cfg(test)]
+use crate::error::ErrorBody;
+use crate::error::{ApiError, ErrorDetail};
 use crate::input::{Parameters, limit};
 use crate::limits::{EVENTS_BATCH_MAX, EVENTS_WAIT_MAX};
+use crate::routes::{Routes, routes};
 use crate::{Api, profiles};
 
-pub(crate) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::default().routes(routes!(list_events))
-}
+pub(crate) const ROUTES: Routes = routes![list_events];
 
 /// Query parameters for reading events.
-#[derive(Debug, Deserialize, IntoParams)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, into_params(parameter_in = Query))]
 struct EventsQuery {
     /// The `next` of an earlier response; or `oldest` (the default), `now`, or a time in Unix milliseconds or RFC 3339.
     since: Option<String>,
     /// Types, separated by commas, such as `message.*,member.joined`; default: all.
     types: Option<String>,
     /// Only the events of this group, and `user.erased`.
-    #[param(value_type = Option<String>)]
+    #[cfg_attr(test, param(value_type = Option<String>))]
     group: Option<GroupId>,
     /// Page size; default 100. A page of large messages is shorter.
-    #[param(minimum = 1, maximum = 500)]
+    #[cfg_attr(test, param(minimum = 1, maximum = 500))]
     limit: Option<u32>,
     /// Seconds to wait for an event if there is none; default 0.
-    #[param(minimum = 0, maximum = 30)]
+    #[cfg_attr(test, param(minimum = 0, maximum = 30))]
     wait: Option<u64>,
 }
 
 /// A page of events.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Events {
     /// The events. Those of one channel's messages are in order, and so are those of one group's management.
     events: Vec<Event>,
@@ -71,7 +71,8 @@ struct Events {
 }
 
 /// The error for a cursor after which events may be lost.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct EventGap {
     /// The error.
     error: ErrorDetail,
@@ -84,7 +85,7 @@ struct EventGap {
 /// Read the app's events
 ///
 /// Events are recorded while the setting `events` is on, and kept for 72 hours by default. An event shows its message as it is now.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/events",
     tag = "events",
@@ -95,7 +96,7 @@ struct EventGap {
         (status = FORBIDDEN, description = "Events are off and none follows the cursor, or the cluster version is below 3", body = ErrorBody),
         (status = GONE, description = "Events after the cursor have expired, or the cluster was recovered", body = EventGap),
     ),
-)]
+))]
 async fn list_events(
     State(api): State<Api>,
     Caller { app }: Caller,

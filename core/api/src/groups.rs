@@ -11,11 +11,12 @@ use throng_protocol::cluster::{
 use throng_protocol::code::Code;
 use throng_protocol::ids::{GroupId, UserId};
 use throng_protocol::placement::{Plane, ShardInfo};
-use utoipa::{IntoParams, ToSchema};
 
 use crate::answers::{Fenced, fenced};
 use crate::caller::Caller;
-use crate::error::{ApiError, ErrorBody};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use crate::input::{self, Input, Names, Parameters, clearable};
 use crate::list_updates::ListUpdates;
 use crate::people::number;
@@ -24,31 +25,34 @@ use crate::rate_limits::remove_deleted;
 use crate::{Api, unexpected};
 
 /// A group to create.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct NewGroup {
     /// The creator and first member, who has all permissions.
-    #[schema(value_type = String, min_length = 1, max_length = 64, example = "ann")]
+    #[cfg_attr(test, schema(value_type = String, min_length = 1, max_length = 64, example = "ann"))]
     creator: UserId,
     /// Makes it a capped group of at most this many members; by default it is a super group. Needs cluster version 3.
-    #[schema(minimum = 1, maximum = 500)]
+    #[cfg_attr(test, schema(minimum = 1, maximum = 500))]
     members_max: Option<u32>,
 }
 
 /// An update of a group. An omitted field is kept.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct GroupPatch {
     /// The cap; `null` makes the group a super group.
     #[serde(default, deserialize_with = "clearable")]
-    #[schema(value_type = Option<u32>, minimum = 1, maximum = 500)]
+    #[cfg_attr(test, schema(value_type = Option<u32>, minimum = 1, maximum = 500))]
     members_max: Option<Option<u32>>,
 }
 
 /// The kind of a group.
-#[derive(Debug, Clone, Copy, Serialize, ToSchema)]
+#[derive(Debug, Clone, Copy, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
-#[schema(as = GroupKind)]
+#[cfg_attr(test, schema(as = GroupKind))]
 pub enum Kind {
     /// Any number of members, who subscribe to its channels.
     Super,
@@ -59,7 +63,8 @@ pub enum Kind {
 }
 
 /// A group.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Group {
     /// The group name.
     group: String,
@@ -88,20 +93,22 @@ pub struct Group {
 }
 
 /// Pagination of groups.
-#[derive(Debug, Deserialize, IntoParams)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, into_params(parameter_in = Query))]
 pub struct Paging {
     /// The `next` of the previous page.
-    #[param(value_type = Option<String>)]
+    #[cfg_attr(test, param(value_type = Option<String>))]
     pub after: Option<GroupId>,
     /// Page size; default 500.
-    #[param(minimum = 1, maximum = 500)]
+    #[cfg_attr(test, param(minimum = 1, maximum = 500))]
     pub limit: Option<u32>,
 }
 
 /// A page of groups.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Groups {
     /// The group names.
     pub groups: Vec<String>,
@@ -110,7 +117,8 @@ pub struct Groups {
 }
 
 /// The join policy of a group.
-#[derive(Debug, Clone, Copy, Deserialize, Serialize, ToSchema)]
+#[derive(Debug, Clone, Copy, Deserialize, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Policy {
     /// How users become members.
@@ -118,7 +126,8 @@ pub struct Policy {
 }
 
 /// How users become members.
-#[derive(Debug, Clone, Copy, Deserialize, Serialize, ToSchema)]
+#[derive(Debug, Clone, Copy, Deserialize, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Join {
     /// The app adds members, and any user of the app may join from a client.
@@ -128,26 +137,27 @@ pub enum Join {
 }
 
 /// Per-group limits. An omitted limit takes the cluster's configured default.
-#[derive(Debug, Deserialize, Serialize, ToSchema)]
+#[derive(Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Limits {
     /// Maximum size of a message body, in bytes.
-    #[schema(maximum = 131_072, example = 4096)]
+    #[cfg_attr(test, schema(maximum = 131_072, example = 4096))]
     body_bytes: Option<u32>,
     /// Maximum number of extension keys per message.
-    #[schema(maximum = 300)]
+    #[cfg_attr(test, schema(maximum = 300))]
     expansion_keys: Option<u32>,
     /// Maximum size of an extension value, in bytes.
-    #[schema(maximum = 4096)]
+    #[cfg_attr(test, schema(maximum = 4096))]
     expansion_value_bytes: Option<u32>,
     /// Maximum number of recipients of a targeted message.
-    #[schema(maximum = 300)]
+    #[cfg_attr(test, schema(maximum = 300))]
     targets: Option<u32>,
     /// Maximum total of roles, user groups and users mentioned in a message.
-    #[schema(maximum = 100)]
+    #[cfg_attr(test, schema(maximum = 100))]
     mentions: Option<u32>,
     /// Maximum number of channels in the group.
-    #[schema(maximum = 10_000)]
+    #[cfg_attr(test, schema(maximum = 10_000))]
     channels: Option<u32>,
 }
 
@@ -211,7 +221,7 @@ impl From<Limits> for GroupLimits {
 /// Create a group
 ///
 /// Idempotent for the same creator. An existing group keeps its kind and cap.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}",
     tag = "groups",
@@ -221,7 +231,7 @@ impl From<Limits> for GroupLimits {
         (status = OK, description = "The group", body = Group),
         (status = CONFLICT, description = "The group exists with a different creator", body = ErrorBody),
     ),
-)]
+))]
 pub async fn put_group(
     State(api): State<Api>,
     caller: Caller,
@@ -248,7 +258,7 @@ pub async fn put_group(
 /// Change the kind or cap of a group
 ///
 /// The change holds for every message that is sent after the response. Idempotent. Needs cluster version 3.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     patch,
     path = "/v1/groups/{group}",
     tag = "groups",
@@ -259,7 +269,7 @@ pub async fn put_group(
         (status = FORBIDDEN, description = "The group is a direct chat, or has too many members or channels", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
-)]
+))]
 pub async fn update_group(
     State(api): State<Api>,
     caller: Caller,
@@ -274,7 +284,7 @@ pub async fn update_group(
 }
 
 /// Get a group
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}",
     tag = "groups",
@@ -283,7 +293,7 @@ pub async fn update_group(
         (status = OK, description = "The group", body = Group),
         (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
-)]
+))]
 pub async fn get_group(
     State(api): State<Api>,
     caller: Caller,
@@ -297,7 +307,7 @@ pub async fn get_group(
 /// Permanently deletes the group with its channels and members. Connected clients are notified that the group
 /// no longer exists. The name can be reused at once, or shortly afterwards if the group had thousands of
 /// members; no rights or rate limits carry over to the new group. Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/groups/{group}",
     tag = "groups",
@@ -306,7 +316,7 @@ pub async fn get_group(
         (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
         (status = NOT_FOUND, description = "The group never existed", body = ErrorBody),
     ),
-)]
+))]
 pub async fn delete_group(
     State(api): State<Api>,
     caller: Caller,
@@ -347,13 +357,13 @@ impl Groups {
 /// List the groups of the app
 ///
 /// Sorted bytewise by name.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups",
     tag = "groups",
     params(Paging),
     responses((status = OK, description = "A page of groups", body = Groups)),
-)]
+))]
 pub async fn list_groups(
     State(api): State<Api>,
     caller: Caller,
@@ -390,7 +400,7 @@ pub async fn list_groups(
 /// Replaces all limits: an omitted one takes the cluster's configured default. None may exceed the protocol's
 /// limit. A member's request that exceeds a limit fails with `group_limit`; existing data is unaffected. The
 /// app's messages are exempt, but its channels count.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/limits",
     tag = "groups",
@@ -400,7 +410,7 @@ pub async fn list_groups(
         (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
         (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
-)]
+))]
 pub async fn set_limits(
     State(api): State<Api>,
     caller: Caller,
@@ -418,7 +428,7 @@ pub async fn set_limits(
 ///
 /// A new group is `open`. In a `closed` group, a client's join request fails with `forbidden`; existing
 /// members stay.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/policy",
     tag = "groups",
@@ -428,7 +438,7 @@ pub async fn set_limits(
         (status = OK, description = "Committed", body = Fenced),
         (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
-)]
+))]
 pub async fn set_policy(
     State(api): State<Api>,
     caller: Caller,

@@ -6,16 +6,18 @@ use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::{self, HeadingUpdate, ProfileReply, ProfileRequest, Reply};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, GroupId};
-use utoipa::ToSchema;
 
 use crate::caller::Caller;
-use crate::error::{ApiError, ErrorBody};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use crate::input::{Input, Names, clearable};
 use crate::profiles::execute;
 use crate::{Api, unexpected};
 
 /// The profile of a group or a channel. A field that is not set is empty.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Heading {
     /// The name to show in place of the id.
     title: String,
@@ -30,12 +32,13 @@ impl From<cluster::Heading> for Heading {
 }
 
 /// An update of a title and a topic. An omitted field is kept; `null` or an empty string clears it.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct HeadingPatch {
     /// At most 256 bytes, without control characters.
     #[serde(default, deserialize_with = "clearable")]
-    #[schema(example = "Town hall")]
+    #[cfg_attr(test, schema(example = "Town hall"))]
     title: Option<String>,
     /// At most 1,024 bytes, without control characters other than newline and tab.
     #[serde(default, deserialize_with = "clearable")]
@@ -43,7 +46,7 @@ pub struct HeadingPatch {
 }
 
 /// Get the title and topic of a group
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/profile",
     tag = "profiles",
@@ -53,7 +56,7 @@ pub struct HeadingPatch {
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
-)]
+))]
 pub async fn get_group_profile(
     State(api): State<Api>,
     caller: Caller,
@@ -65,7 +68,7 @@ pub async fn get_group_profile(
 /// Update the title and topic of a group
 ///
 /// Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     patch,
     path = "/v1/groups/{group}/profile",
     tag = "profiles",
@@ -76,7 +79,7 @@ pub async fn get_group_profile(
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
-)]
+))]
 pub async fn update_group_profile(
     State(api): State<Api>,
     caller: Caller,
@@ -87,7 +90,7 @@ pub async fn update_group_profile(
 }
 
 /// Get the title and topic of a channel
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/channels/{channel}/profile",
     tag = "profiles",
@@ -100,7 +103,7 @@ pub async fn update_group_profile(
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
     ),
-)]
+))]
 pub async fn get_channel_profile(
     State(api): State<Api>,
     caller: Caller,
@@ -112,7 +115,7 @@ pub async fn get_channel_profile(
 /// Update the title and topic of a channel
 ///
 /// Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     patch,
     path = "/v1/groups/{group}/channels/{channel}/profile",
     tag = "profiles",
@@ -126,7 +129,7 @@ pub async fn get_channel_profile(
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
     ),
-)]
+))]
 pub async fn update_channel_profile(
     State(api): State<Api>,
     caller: Caller,

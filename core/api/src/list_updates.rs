@@ -6,20 +6,22 @@ use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::FenceRequest;
 use throng_protocol::ids::GroupId;
 use throng_protocol::limits::LIST_INTERVALS_S;
-use utoipa::ToSchema;
 
 use crate::Api;
 use crate::answers::{Fenced, fenced};
 use crate::caller::Caller;
-use crate::error::{ApiError, ErrorBody};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use crate::input::{Input, Names};
 
 /// How a group updates the live channel lists of its members.
-#[derive(Debug, Deserialize, Serialize, ToSchema)]
+#[derive(Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ListUpdates {
     /// The interval between updates, in seconds; 1 in a new group.
-    #[schema(minimum = 1, maximum = 60, example = 10)]
+    #[cfg_attr(test, schema(minimum = 1, maximum = 60, example = 10))]
     interval_s: u32,
 }
 
@@ -35,7 +37,7 @@ impl ListUpdates {
 ///
 /// A longer interval saves bandwidth in a large, busy group: unread counts and previews in live channel lists
 /// lag by up to that long. Mentions by name and open channels are not delayed. Needs cluster version 3.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/list-updates",
     tag = "groups",
@@ -45,7 +47,7 @@ impl ListUpdates {
         (status = OK, description = "Committed", body = Fenced),
         (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
-)]
+))]
 pub async fn set_list_updates(
     State(api): State<Api>,
     caller: Caller,

@@ -6,34 +6,38 @@ use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::{FenceRequest, GroupRequest, MEMBERS_PAGE_MAX, MemberInfo, Reply};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{GroupId, RoleId, UserId, UserNumber};
-use utoipa::{IntoParams, ToSchema};
 
 use crate::answers::{Fenced, fenced};
 use crate::caller::Caller;
-use crate::error::{ApiError, ErrorBody};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use crate::input::{Input, Names, Parameters, limit};
 use crate::limits::MUTE_SECONDS_MAX;
 use crate::people::{known_number, numbers};
 use crate::{Api, now_ms, unexpected};
 
 /// Users to add.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct NewMembers {
     /// User names, at most 500.
-    #[schema(value_type = Vec<String>, max_items = 500, example = json!(["bob", "eve"]))]
+    #[cfg_attr(test, schema(value_type = Vec<String>, max_items = 500, example = json!(["bob", "eve"])))]
     pub users: Vec<UserId>,
 }
 
 /// The result of adding members.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Joined {
     /// The number of users who were not members before.
     joined: u32,
 }
 
 /// A member.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Member {
     /// The user.
     user: String,
@@ -60,7 +64,8 @@ impl Member {
 }
 
 /// A page of members.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Members {
     /// Members, in the order in which their users were first seen.
     pub members: Vec<Member>,
@@ -69,33 +74,36 @@ pub struct Members {
 }
 
 /// Pagination of members.
-#[derive(Debug, Deserialize, IntoParams)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, into_params(parameter_in = Query))]
 pub struct MembersAfter {
     /// The `next` of the previous page.
-    #[param(value_type = Option<String>)]
+    #[cfg_attr(test, param(value_type = Option<String>))]
     pub after: Option<u64>,
     /// Page size; default 500.
-    #[param(minimum = 1, maximum = 500)]
+    #[cfg_attr(test, param(minimum = 1, maximum = 500))]
     pub limit: Option<u32>,
 }
 
 /// Selects one membership of a user.
-#[derive(Debug, Deserialize, IntoParams)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, into_params(parameter_in = Query))]
 pub struct Meant {
     /// The membership's `since` from the member list. A later membership of the same user is not removed.
     since: Option<u64>,
 }
 
 /// The duration of a mute.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Mute {
     /// Seconds from now, 1 to 315,360,000 (ten years).
-    #[schema(minimum = 1, maximum = 315_360_000, example = 3600)]
+    #[cfg_attr(test, schema(minimum = 1, maximum = 315_360_000, example = 3600))]
     seconds: u64,
 }
 
@@ -112,7 +120,7 @@ pub fn check_user_count(users: &[UserId]) -> Result<(), ApiError> {
 /// Add members to a group
 ///
 /// Atomic: either all users are added or none. Existing members are unchanged.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/groups/{group}/members",
     tag = "members",
@@ -122,7 +130,7 @@ pub fn check_user_count(users: &[UserId]) -> Result<(), ApiError> {
         (status = OK, description = "All users are members", body = Joined),
         (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
-)]
+))]
 pub async fn add_members(
     State(api): State<Api>,
     caller: Caller,
@@ -147,7 +155,7 @@ pub async fn add_members(
 }
 
 /// List the members of a group
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/members",
     tag = "members",
@@ -156,7 +164,7 @@ pub async fn add_members(
         (status = OK, description = "A page of members", body = Members),
         (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
-)]
+))]
 pub async fn list_members(
     State(api): State<Api>,
     caller: Caller,
@@ -182,7 +190,7 @@ pub async fn list_members(
 }
 
 /// Get a member of a group
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/members/{user}",
     tag = "members",
@@ -194,7 +202,7 @@ pub async fn list_members(
         (status = OK, description = "The member", body = Member),
         (status = NOT_FOUND, description = "No such group or member", body = ErrorBody),
     ),
-)]
+))]
 pub async fn get_member(
     State(api): State<Api>,
     caller: Caller,
@@ -222,7 +230,7 @@ pub async fn get_member(
 ///
 /// After `done`, the user can neither send nor receive in the group. A retry returns the result of the
 /// original removal if the user has not rejoined; with `since`, it does so even if the user has.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/groups/{group}/members/{user}",
     tag = "members",
@@ -235,7 +243,7 @@ pub async fn get_member(
         (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
         (status = NOT_FOUND, description = "No such group or member", body = ErrorBody),
     ),
-)]
+))]
 pub async fn remove_member(
     State(api): State<Api>,
     caller: Caller,
@@ -254,7 +262,7 @@ pub async fn remove_member(
 }
 
 /// Mute a member
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/members/{user}/mute",
     tag = "members",
@@ -267,7 +275,7 @@ pub async fn remove_member(
         (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
         (status = NOT_FOUND, description = "No such group or member", body = ErrorBody),
     ),
-)]
+))]
 pub async fn mute_member(
     State(api): State<Api>,
     caller: Caller,
@@ -283,7 +291,7 @@ pub async fn mute_member(
 }
 
 /// Unmute a member
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/groups/{group}/members/{user}/mute",
     tag = "members",
@@ -295,7 +303,7 @@ pub async fn mute_member(
         (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
         (status = NOT_FOUND, description = "No such group or member", body = ErrorBody),
     ),
-)]
+))]
 pub async fn unmute_member(
     State(api): State<Api>,
     caller: Caller,

@@ -8,7 +8,9 @@ use throng_protocol::ids::{AppId, GroupId, UserId, UserNumber};
 use throng_protocol::placement::{Plane, ShardInfo};
 
 use crate::caller::Caller;
-use crate::error::{ApiError, ErrorBody};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use crate::groups::{Groups, Paging};
 use crate::input::{Names, Parameters, limit};
 use crate::people::number_or_nobody;
@@ -17,7 +19,7 @@ use crate::{Api, unexpected};
 /// List the groups of a user
 ///
 /// Sorted bytewise by name. An unknown user has no groups.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/users/{user}/groups",
     tag = "users",
@@ -26,7 +28,7 @@ use crate::{Api, unexpected};
         (status = OK, description = "A page of groups", body = Groups),
         (status = SERVICE_UNAVAILABLE, description = "The cluster is being upgraded; retry", body = ErrorBody),
     ),
-)]
+))]
 pub async fn list_memberships(
     State(api): State<Api>,
     caller: Caller,

@@ -11,23 +11,25 @@ use throng_protocol::code::Class;
 use throng_protocol::ids::{AppId, GroupId, ShardId, UserId, UserNumber};
 use throng_protocol::limits::MENTIONS_PAGE_MAX;
 use throng_protocol::mentions::{Ask, Cursor};
-use utoipa::{IntoParams, ToSchema};
 
 use crate::answers::extent;
 use crate::caller::Caller;
-use crate::error::{ApiError, ErrorBody};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use crate::input::{Names, Parameters, limit};
 use crate::limits::LOOKUPS_AT_ONCE;
 use crate::people::{grant, number_or_nobody};
 use crate::{Api, changes, unexpected};
 
 /// A message that mentions the member.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Mention {
     /// The channel.
     channel: String,
     /// The message id within the channel: its epoch and seq.
-    #[schema(example = "1-42")]
+    #[cfg_attr(test, schema(example = "1-42"))]
     place: String,
     /// The timestamp of the message, or of the edit that added the mention.
     ts: String,
@@ -69,7 +71,8 @@ impl From<cluster::Mention> for Mention {
 }
 
 /// A page of mentions.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Mentions {
     /// The mentions, newest first.
     mentions: Vec<Mention>,
@@ -82,9 +85,10 @@ pub struct Mentions {
 }
 
 /// Query parameters for listing mentions.
-#[derive(Debug, Deserialize, IntoParams)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, into_params(parameter_in = Query))]
 pub struct Wanted {
     /// The `next` of an earlier response. Returns older mentions while `more` is true, then new ones. If
     /// omitted, returns the newest.
@@ -92,12 +96,12 @@ pub struct Wanted {
     /// Return only mentions newer than the first response that `since` derives from.
     newer: Option<bool>,
     /// Page size; default 50.
-    #[param(minimum = 1, maximum = 50)]
+    #[cfg_attr(test, param(minimum = 1, maximum = 50))]
     limit: Option<u32>,
 }
 
 /// List the mentions of a member in a group
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/members/{user}/mentions",
     tag = "members",
@@ -110,7 +114,7 @@ pub struct Wanted {
         (status = OK, description = "A page of mentions", body = Mentions),
         (status = NOT_FOUND, description = "No such group or member", body = ErrorBody),
     ),
-)]
+))]
 pub async fn list_mentions(
     State(api): State<Api>,
     caller: Caller,

@@ -16,12 +16,13 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelId, ChannelNumber, Epoch, GroupId, Seq, UserId, UserNumber};
 use throng_protocol::limits::{PAGE_ENTRIES_DEFAULT, PAGE_ENTRIES_MAX};
 use throng_protocol::push::PUSH_TEXT_BYTES_MAX;
-use utoipa::{IntoParams, ToSchema};
 
 use crate::caller::Caller;
 use crate::changes;
 use crate::content::{body, client_message_id};
-use crate::error::{ApiError, ErrorBody};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use crate::fields;
 use crate::found::{self, found, written};
 use crate::input::{Input, Names, Parameters, limit, named, pairs};
@@ -30,15 +31,16 @@ use crate::qualities::{MessageQualities, expansion};
 use crate::{Api, now_ms, unexpected};
 
 /// A message to send.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct NewMessage {
     /// The sending member. If omitted, the app sends a system message.
-    #[schema(value_type = String, required = false, example = "ann")]
+    #[cfg_attr(test, schema(value_type = String, required = false, example = "ann"))]
     #[serde(default, deserialize_with = "named")]
     sender: Option<UserId>,
     /// The body as text.
-    #[schema(example = "hello")]
+    #[cfg_attr(test, schema(example = "hello"))]
     text: Option<String>,
     /// The body in base64, instead of `text`; at most 128 KiB.
     body: Option<String>,
@@ -57,10 +59,11 @@ pub struct NewMessage {
 }
 
 /// The ack of a message.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Sent {
     /// The message id: its epoch and seq.
-    #[schema(example = "1-42")]
+    #[cfg_attr(test, schema(example = "1-42"))]
     place: String,
     /// The epoch of the channel's log.
     epoch: u32,
@@ -73,10 +76,11 @@ pub struct Sent {
 }
 
 /// An entry of a channel's log: a message, or a change to one.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Message {
     /// The entry id: its epoch and seq.
-    #[schema(example = "1-42")]
+    #[cfg_attr(test, schema(example = "1-42"))]
     place: String,
     /// The sequence number in the channel's log: 1, 2, 3, …
     seq: u64,
@@ -146,7 +150,8 @@ impl Message {
 }
 
 /// A page of messages.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Messages {
     /// The epoch of the channel's log. A new epoch invalidates saved positions and cached pages.
     epoch: u32,
@@ -176,9 +181,10 @@ fn next(page: &Page, direction: Direction) -> Option<String> {
 }
 
 /// Query parameters for reading history.
-#[derive(Debug, Deserialize, IntoParams)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, into_params(parameter_in = Query))]
 pub struct Wanted {
     /// Return entries after this seq: 0 for the oldest, or the `next` of a page requested with `after`.
     after: Option<u64>,
@@ -186,7 +192,7 @@ pub struct Wanted {
     /// parameter, the newest entries are returned.
     before: Option<u64>,
     /// Page size; default 100. A page of large messages is shorter.
-    #[param(minimum = 1, maximum = 300)]
+    #[cfg_attr(test, param(minimum = 1, maximum = 300))]
     limit: Option<u32>,
 }
 
@@ -195,7 +201,7 @@ pub struct Wanted {
 /// System messages carry the app's name. The app needs no membership and is never muted. With an idempotency
 /// key, a request can be retried for 48 hours: the message is stored once, and every retry returns the
 /// original ack as long as the sender is a member.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/groups/{group}/channels/{channel}/messages",
     tag = "messages",
@@ -212,7 +218,7 @@ pub struct Wanted {
         (status = CONFLICT, description = "The idempotency key was used for a different message, or the channel is archived", body = ErrorBody),
         (status = PAYLOAD_TOO_LARGE, description = "The body exceeds 128 KiB", body = ErrorBody),
     ),
-)]
+))]
 pub async fn send_message(
     State(api): State<Api>,
     caller: Caller,
@@ -290,7 +296,7 @@ fn check_push_text(push_text: &str) -> Result<(), ApiError> {
 }
 
 /// List the message history of a channel
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/channels/{channel}/messages",
     tag = "messages",
@@ -303,7 +309,7 @@ fn check_push_text(push_text: &str) -> Result<(), ApiError> {
         (status = OK, description = "A page of messages", body = Messages),
         (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
     ),
-)]
+))]
 pub async fn list_messages(
     State(api): State<Api>,
     caller: Caller,
@@ -342,7 +348,7 @@ pub async fn list_messages(
 /// Get a message
 ///
 /// Returns its current state, regardless of its `targets`.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/channels/{channel}/messages/{message}",
     tag = "messages",
@@ -355,7 +361,7 @@ pub async fn list_messages(
         (status = OK, description = "The message", body = Message),
         (status = NOT_FOUND, description = "No such message, group or channel", body = ErrorBody),
     ),
-)]
+))]
 pub async fn get_message(
     State(api): State<Api>,
     caller: Caller,

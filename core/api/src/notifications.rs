@@ -11,42 +11,30 @@ use throng_protocol::cluster::{
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelId, ChannelNumber, GroupId, UserId, UserNumber};
 use throng_protocol::notify::{GroupDefaults, LocalTime, NotifyLevel, UserSettings};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 pub use json::{EffectiveLevel, NotificationLevel};
 
 use crate::error::ApiError;
+use crate::routes::{Routes, routes};
 use crate::{Api, profiles, unexpected};
 
 /// The endpoints.
-pub fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::default()
-        .routes(routes!(
-            global::get_user_notifications,
-            global::update_user_notifications
-        ))
-        .routes(routes!(
-            member::get_group_notifications,
-            member::set_group_notifications,
-            member::remove_group_notifications
-        ))
-        .routes(routes!(
-            member::get_channel_notifications,
-            member::set_channel_notifications,
-            member::remove_channel_notifications
-        ))
-        .routes(routes!(
-            defaults::get_group_notification_default,
-            defaults::set_group_notification_default,
-            defaults::remove_group_notification_default
-        ))
-        .routes(routes!(
-            defaults::get_channel_notification_default,
-            defaults::set_channel_notification_default,
-            defaults::remove_channel_notification_default
-        ))
-}
+pub const ROUTES: Routes = routes![
+    global::get_user_notifications,
+    global::update_user_notifications,
+    member::get_group_notifications,
+    member::set_group_notifications,
+    member::remove_group_notifications,
+    member::get_channel_notifications,
+    member::set_channel_notifications,
+    member::remove_channel_notifications,
+    defaults::get_group_notification_default,
+    defaults::set_group_notification_default,
+    defaults::remove_group_notification_default,
+    defaults::get_channel_notification_default,
+    defaults::set_channel_notification_default,
+    defaults::remove_channel_notification_default,
+];
 
 /// The app's default level; there is none below cluster version 3. Unlike `AppDefaults`, the read is linearizable.
 pub async fn app_default(api: &Api, app: &AppId) -> Result<Option<NotifyLevel>, ApiError> {

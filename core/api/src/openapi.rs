@@ -1,151 +1,87 @@
-//! The shared parts of the OpenAPI document: metadata, the security scheme and common error responses.
+//! The committed OpenAPI document, `openapi.json`, which is served as it is and lists the operations for the router.
+//!
+//! A test generates it from the handlers, so that utoipa and the code that it derives stay out of the production build.
 
-use axum::extract::State;
+#[cfg(test)]
+mod generate;
+
+use std::collections::HashMap;
+
 use axum::http::{Method, header};
 use axum::response::IntoResponse;
-use bytes::Bytes;
-use utoipa::openapi::path::Operation;
-use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
-use utoipa::openapi::{ContentBuilder, OpenApi as Document, PathItem, Ref, ResponseBuilder};
-use utoipa::{Modify, OpenApi, PartialSchema as _, ToSchema as _};
+use serde::Deserialize;
+use serde::de::IgnoredAny;
 
-use crate::error::{ErrorBody, ErrorDetail};
-use crate::{Api, call_limit, parameters, webhooks};
+/// The message for a document that does not match the handlers.
+pub const STALE: &str = "core/api/openapi.json is stale; run `THRONG_WRITE_OPENAPI=1 cargo test-package throng-server-api --lib openapi`";
 
-#[derive(OpenApi)]
-#[openapi(
-    info(
-        title = "throng Server API",
-        description = "The HTTP API for app back ends. Authenticate with `Authorization: Bearer KEY`; create keys with `throng ctl api-key`. Errors carry the codes of the protocol specification. Names of users, groups and channels have 1 to 64 bytes and no control characters.",
-    ),
-    security(("key" = [])),
-    modifiers(&WithKey),
-    tags(
-        (name = "users", description = "Users: tokens, groups, unread counts, erasure"),
-        (name = "groups", description = "Groups"),
-        (name = "direct chats", description = "Direct chats and blocks"),
-        (name = "channels", description = "Channels of groups"),
-        (name = "members", description = "Membership: add, kick, mute"),
-        (name = "roles", description = "Roles and permissions"),
-        (name = "access", description = "Access lists of private channels, and user groups"),
-        (name = "messages", description = "Messages of channels"),
-        (name = "profiles", description = "Profiles of users; titles and topics of groups and channels"),
-        (name = "notifications", description = "Notification levels of users, groups and channels; quiet hours"),
-        (name = "devices", description = "Devices of users and their push tokens; sign-out"),
-        (name = "push", description = "Offline push: policy, status, pauses, tests and explanations"),
-        (name = "rate limits", description = "Rate limits of groups, channels and users; slow mode"),
-        (name = "delivery", description = "Delivery policies of groups and channels"),
-        (name = "presence", description = "Online status of users, and its visibility in groups"),
-        (name = "events", description = "The stream of an app's events"),
-        (name = "webhooks", description = "Endpoints that receive the stream of events"),
-        (name = "settings", description = "Settings of the app"),
-        (name = "api", description = "This document"),
-    ),
-)]
-struct Base;
+const DOCUMENT: &str = include_str!("../openapi.json");
 
-struct WithKey;
-
-impl Modify for WithKey {
-    fn modify(&self, document: &mut Document) {
-        let components = document.components.get_or_insert_default();
-        components.add_security_scheme("key", SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer)));
-        let mut add = |name: &str, schema| components.schemas.insert(name.to_owned(), schema);
-        add(&ErrorBody::name(), ErrorBody::schema());
-        add(&ErrorDetail::name(), ErrorDetail::schema());
-    }
+/// An operation of the document.
+#[derive(Debug)]
+pub struct Operation {
+    /// The name of its handler.
+    pub id: &'static str,
+    pub method: Method,
+    /// The path pattern, such as `/v1/groups/{group}`.
+    pub path: &'static str,
+    /// The names of its query parameters.
+    pub parameters: Vec<&'static str>,
+    pub takes_body: bool,
 }
 
-/// Error responses common to all operations.
-const ANY: [(&str, &str); 4] = [
-    ("400", "Invalid request; `text` names the problem"),
-    ("401", "Missing or invalid API key"),
-    ("500", "Internal error; retry"),
-    (
-        "503",
-        "No leader could be reached in time, or the node is draining; retry",
-    ),
-];
-
-/// The error response of operations that take `by`.
-const BY_MEMBER: (&str, &str) = ("403", "The member named in `by` lacks permission");
-
-/// The error response of operations that rate limits apply to.
-const RATE_LIMITED: (&str, &str) = (
-    "429",
-    "A rate limit is exceeded; retry after `Retry-After` seconds",
-);
-
-/// The document without paths.
-pub fn base() -> Document {
-    Base::openapi()
-}
-
-/// Adds the common error responses and serializes the document.
-pub fn rendered(mut document: Document) -> Bytes {
-    for (route, item) in &mut document.paths.paths {
-        // An operation that needs no key has only its own responses.
-        for (method, operation) in operations(item).filter(|(_, operation)| operation.security.is_none()) {
-            with_any(operation, !call_limit::is_exempt(&method, route));
+/// All operations of the document, in no particular order.
+pub fn operations() -> Vec<Operation> {
+    let document: DocumentJson<'static> = serde_json::from_str(DOCUMENT).expect(STALE);
+    let mut operations = Vec::new();
+    for (path, item) in document.paths {
+        for (method, operation) in item {
+            let in_query = operation.parameters.iter().filter(|one| one.location == "query");
+            operations.push(Operation {
+                id: operation.operation_id,
+                method: method.to_ascii_uppercase().parse().expect(STALE),
+                path,
+                parameters: in_query.map(|parameter| parameter.name).collect(),
+                takes_body: operation.request_body.is_some(),
+            });
         }
     }
-    let schemas = &mut document.components.get_or_insert_default().schemas;
-    schemas.insert(
-        webhooks::Payload::name().into_owned(),
-        webhooks::Payload::schema(),
-    );
-    let webhooks = webhooks::documented_request();
-    serde_json::to_vec_pretty(&WithWebhooks { document, webhooks })
-        .unwrap_or_default()
-        .into()
-}
-
-/// utoipa lacks the `webhooks` section of OpenAPI 3.1.
-#[derive(serde::Serialize)]
-struct WithWebhooks {
-    #[serde(flatten)]
-    document: Document,
-    webhooks: serde_json::Value,
+    operations
 }
 
 /// Get the OpenAPI document
 ///
 /// Requires no API key.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/openapi.json",
     tag = "api",
     security(()),
     responses((status = OK, description = "This document", body = Object)),
-)]
-pub async fn read_document(State(api): State<Api>) -> impl IntoResponse {
-    ([(header::CONTENT_TYPE, "application/json")], api.document)
+))]
+pub async fn read_document() -> impl IntoResponse {
+    ([(header::CONTENT_TYPE, "application/json")], DOCUMENT)
 }
 
-fn operations(item: &mut PathItem) -> impl Iterator<Item = (Method, &mut Operation)> {
-    [
-        (Method::GET, &mut item.get),
-        (Method::PUT, &mut item.put),
-        (Method::POST, &mut item.post),
-        (Method::PATCH, &mut item.patch),
-        (Method::DELETE, &mut item.delete),
-    ]
-    .into_iter()
-    .filter_map(|(method, operation)| Some((method, operation.as_mut()?)))
+#[derive(Deserialize)]
+struct DocumentJson<'a> {
+    /// The operations by path and method.
+    #[serde(borrow)]
+    paths: HashMap<&'a str, HashMap<&'a str, OperationJson<'a>>>,
 }
 
-fn with_any(operation: &mut Operation, is_limited: bool) {
-    let by = parameters::names(operation).any(|name| name == "by");
-    let optional = [by.then_some(BY_MEMBER), is_limited.then_some(RATE_LIMITED)];
-    for (status, description) in ANY.into_iter().chain(optional.into_iter().flatten()) {
-        let content = ContentBuilder::new()
-            .schema(Some(Ref::from_schema_name(ErrorBody::name())))
-            .build();
-        let response = ResponseBuilder::new()
-            .description(description)
-            .content("application/json", content)
-            .build();
-        let responses = &mut operation.responses.responses;
-        responses.entry(status.to_owned()).or_insert(response.into());
-    }
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct OperationJson<'a> {
+    operation_id: &'a str,
+    #[serde(default)]
+    parameters: Vec<ParameterJson<'a>>,
+    request_body: Option<IgnoredAny>,
+}
+
+#[derive(Deserialize)]
+struct ParameterJson<'a> {
+    name: &'a str,
+    #[serde(rename = "in")]
+    location: &'a str,
 }

@@ -1,7 +1,6 @@
 //! Pagination by name for lists short enough to be read whole, so that all lists of the API paginate alike.
 
 use serde::Deserialize;
-use utoipa::IntoParams;
 
 use crate::error::ApiError;
 use crate::input::limit;
@@ -10,14 +9,15 @@ use crate::input::limit;
 const NAMES_PAGE_MAX: u32 = 500;
 
 /// Pagination by name.
-#[derive(Debug, Deserialize, IntoParams)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
+#[cfg_attr(test, into_params(parameter_in = Query))]
 pub struct NamesAfter {
     /// The `next` of the previous page.
     after: Option<String>,
     /// Page size; default 500.
-    #[param(minimum = 1, maximum = 500)]
+    #[cfg_attr(test, param(minimum = 1, maximum = 500))]
     limit: Option<u32>,
 }
 

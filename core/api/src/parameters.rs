@@ -13,52 +13,26 @@ use axum::middleware::Next;
 use axum::response::Response;
 use bytes::Bytes;
 use http_body_util::BodyExt as _;
-use utoipa::openapi::path::{Operation, ParameterIn};
-use utoipa::openapi::{OpenApi as Document, PathItem, RefOr};
 
 use crate::error::ApiError;
+use crate::openapi::Operation;
 
 /// Length of the shortest JSON object with a field: `{"":0}`.
 const OBJECT_BYTES_MIN: usize = 6;
 
 /// The accepted inputs of each operation, by method and path pattern.
 #[derive(Debug, Default)]
-pub struct KnownParameters(HashMap<(Method, String), Takes>);
-
-#[derive(Debug)]
-struct Takes {
-    parameters: Vec<String>,
-    body: bool,
-}
+pub struct KnownParameters(HashMap<(Method, String), Operation>);
 
 impl KnownParameters {
-    /// Collects them from an OpenAPI document.
-    pub fn of(document: &Document) -> Self {
-        let operations = |(path, item): (&String, &PathItem)| {
-            let of = |(method, operation): (Method, &Option<Operation>)| {
-                let operation = operation.as_ref()?;
-                let takes = Takes {
-                    parameters: names(operation).map(str::to_owned).collect(),
-                    body: operation.request_body.is_some(),
-                };
-                Some(((method, path.clone()), takes))
-            };
-            [
-                (Method::GET, &item.get),
-                (Method::PUT, &item.put),
-                (Method::POST, &item.post),
-                (Method::PATCH, &item.patch),
-                (Method::DELETE, &item.delete),
-            ]
-            .into_iter()
-            .filter_map(of)
-            .collect::<Vec<_>>()
-        };
-        Self(document.paths.paths.iter().flat_map(operations).collect())
+    /// Indexes the operations of the OpenAPI document.
+    pub fn new(operations: Vec<Operation>) -> Self {
+        let entry = |operation: Operation| ((operation.method.clone(), operation.path.to_owned()), operation);
+        Self(operations.into_iter().map(entry).collect())
     }
 
     /// The accepted inputs of an operation; `None` if it does not exist.
-    fn takes(&self, path: Option<&MatchedPath>, method: &Method) -> Option<&Takes> {
+    fn takes(&self, path: Option<&MatchedPath>, method: &Method) -> Option<&Operation> {
         let method = match method {
             &Method::HEAD => Method::GET,
             method => method.clone(),
@@ -69,14 +43,14 @@ impl KnownParameters {
     /// Rejects a request with an unknown parameter or an unexpected body.
     pub fn check(&self, parts: &Parts) -> Result<(), ApiError> {
         let known = self.takes(parts.extensions.get(), &parts.method);
-        if has_body(&parts.headers) && known.is_some_and(|known| !known.body) {
+        if has_body(&parts.headers) && known.is_some_and(|known| !known.takes_body) {
             let text = "this request takes no body; pass its arguments as query parameters";
             return Err(ApiError::invalid(text));
         }
         let known = known.map_or(&[][..], |known| &known.parameters);
         let given = given(&parts.uri)?;
         for (place, name) in given.iter().enumerate() {
-            if !known.contains(name) {
+            if !known.contains(&name.as_str()) {
                 let text = format!("this request has no parameter `{name}`");
                 return Err(ApiError::invalid(text));
             }
@@ -104,7 +78,9 @@ pub async fn measured(
     next: Next,
 ) -> Response {
     let takes = known.takes(request.extensions().get(), request.method());
-    if takes.is_none_or(|takes| takes.body) || !request.headers().contains_key(header::TRANSFER_ENCODING) {
+    if takes.is_none_or(|known| known.takes_body)
+        || !request.headers().contains_key(header::TRANSFER_ENCODING)
+    {
         return next.run(request).await;
     }
     let mut bytes = 0;
@@ -129,13 +105,4 @@ fn has_body(headers: &HeaderMap) -> bool {
     let says_nothing = |length: &str| length.parse().is_ok_and(|bytes: usize| bytes < OBJECT_BYTES_MIN);
     headers.contains_key(header::TRANSFER_ENCODING)
         || length.is_some_and(|length| !length.is_ok_and(says_nothing))
-}
-
-/// The names of an operation's query parameters.
-pub fn names(operation: &Operation) -> impl Iterator<Item = &str> {
-    let parameters = operation.parameters.iter().flatten();
-    parameters.filter_map(|parameter| match parameter {
-        RefOr::T(parameter) if parameter.parameter_in == ParameterIn::Query => Some(parameter.name.as_str()),
-        _ => None,
-    })
 }

@@ -11,26 +11,23 @@ use throng_protocol::cluster::{GroupRequest, MetaRequest, Reply, Request, ShardR
 use throng_protocol::ids::{GroupId, ShardId, UserId, UserNumber};
 use throng_protocol::limits::ONLINE_USERS_MAX;
 use tokio::time::timeout;
-use utoipa::ToSchema;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::caller::Caller;
-use crate::error::{ApiError, ErrorBody};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use crate::input::{Input, Names};
 use crate::limits::{LOOKUPS_AT_ONCE, PRESENCE_TIMEOUT};
 use crate::people::number_or_nobody;
+use crate::routes::{Routes, routes};
 use crate::{Api, unexpected};
 
 /// The endpoints.
-pub fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::default()
-        .routes(routes!(set_presence_visibility))
-        .routes(routes!(query_presence))
-}
+pub const ROUTES: Routes = routes![set_presence_visibility, query_presence];
 
 /// The visibility of presence in a group.
-#[derive(Debug, Deserialize, Serialize, ToSchema)]
+#[derive(Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PresenceVisibility {
     /// Whether members may query which other members are online; `false` in a new group.
@@ -38,17 +35,19 @@ pub struct PresenceVisibility {
 }
 
 /// A batch of users to look up.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PresenceQuery {
     /// 1 to 100 users.
-    #[schema(value_type = Vec<String>, min_items = 1, max_items = 100)]
+    #[cfg_attr(test, schema(value_type = Vec<String>, min_items = 1, max_items = 100))]
     users: Vec<UserId>,
 }
 
 /// `online`: the user has a session. `offline`: the user has none, or does not exist. `unknown`: the user's session shard is
 /// unavailable, or has changed its leader in the last seconds.
-#[derive(Debug, Clone, Copy, Serialize, ToSchema)]
+#[derive(Debug, Clone, Copy, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum PresenceState {
     /// The user has a session.
@@ -60,7 +59,8 @@ pub enum PresenceState {
 }
 
 /// One user's presence.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct UserPresence {
     /// The user.
     user: String,
@@ -69,7 +69,8 @@ pub struct UserPresence {
 }
 
 /// The presence of a batch of users.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Presence {
     /// One for each user, in the order of the request.
     users: Vec<UserPresence>,
@@ -78,7 +79,7 @@ pub struct Presence {
 /// Set the visibility of presence in a group
 ///
 /// Applies to clients from their next query on. Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/presence",
     tag = "presence",
@@ -89,7 +90,7 @@ pub struct Presence {
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
-)]
+))]
 pub async fn set_presence_visibility(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -108,13 +109,13 @@ pub async fn set_presence_visibility(
 /// Query whether up to 100 users are online
 ///
 /// Independent of the groups' visibility settings. Registers no user.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/presence",
     tag = "presence",
     request_body = PresenceQuery,
     responses((status = OK, description = "The state of each user", body = Presence)),
-)]
+))]
 pub async fn query_presence(
     State(api): State<Api>,
     Caller { app }: Caller,

@@ -12,16 +12,18 @@ use throng_protocol::cluster::{
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, UserId};
-use utoipa::ToSchema;
 
 use crate::caller::Caller;
-use crate::error::{ApiError, ErrorBody};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use crate::input::{Input, Names, clearable};
 use crate::limits::{LOOKUPS_AT_ONCE, PROFILE_BATCH_MAX};
 use crate::{Api, unexpected};
 
 /// A user's profile. A field that is not set is empty.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Profile {
     /// The user.
     user: String,
@@ -45,12 +47,13 @@ impl Profile {
 }
 
 /// An update of a profile. An omitted field is kept; `null` or an empty string clears it.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ProfilePatch {
     /// At most 256 bytes, without control characters.
     #[serde(default, deserialize_with = "clearable")]
-    #[schema(example = "Ann Smith")]
+    #[cfg_attr(test, schema(example = "Ann Smith"))]
     display_name: Option<String>,
     /// An `http://` or `https://` URL of at most 1,024 bytes. throng never fetches it.
     #[serde(default, deserialize_with = "clearable")]
@@ -61,11 +64,12 @@ pub struct ProfilePatch {
 }
 
 /// An update of one user's profile within a batch; the fields are those of `ProfilePatch`.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct UserProfilePatch {
     /// The user, who need not exist yet.
-    #[schema(value_type = String)]
+    #[cfg_attr(test, schema(value_type = String))]
     user: UserId,
     /// The display name.
     #[serde(default, deserialize_with = "clearable")]
@@ -79,7 +83,8 @@ pub struct UserProfilePatch {
 }
 
 /// A batch of updates.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ProfilePatches {
     /// At most 100 updates, each of a different user.
@@ -87,23 +92,25 @@ pub struct ProfilePatches {
 }
 
 /// A batch of users to look up.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ProfileQuery {
     /// At most 100 users.
-    #[schema(value_type = Vec<String>)]
+    #[cfg_attr(test, schema(value_type = Vec<String>))]
     users: Vec<UserId>,
 }
 
 /// A batch of profiles.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Profiles {
     /// The profiles, in the order of the request.
     profiles: Vec<Profile>,
 }
 
 /// Get the profile of a user
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/users/{user}/profile",
     tag = "profiles",
@@ -113,7 +120,7 @@ pub struct Profiles {
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "The user never existed, or was erased", body = ErrorBody),
     ),
-)]
+))]
 pub async fn get_profile(
     State(api): State<Api>,
     caller: Caller,
@@ -127,7 +134,7 @@ pub async fn get_profile(
 /// Update the profile of a user
 ///
 /// Registers the user if the name is new. Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     patch,
     path = "/v1/users/{user}/profile",
     tag = "profiles",
@@ -137,7 +144,7 @@ pub async fn get_profile(
         (status = OK, description = "The profile after the update", body = Profile),
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
     ),
-)]
+))]
 pub async fn update_profile(
     State(api): State<Api>,
     caller: Caller,
@@ -158,7 +165,7 @@ pub async fn update_profile(
 /// Get the profiles of up to 100 users
 ///
 /// Unknown and erased users are omitted.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/profiles/query",
     tag = "profiles",
@@ -167,7 +174,7 @@ pub async fn update_profile(
         (status = OK, description = "The profiles", body = Profiles),
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
     ),
-)]
+))]
 pub async fn query_profiles(
     State(api): State<Api>,
     caller: Caller,
@@ -181,7 +188,7 @@ pub async fn query_profiles(
 /// Update the profiles of up to 100 users
 ///
 /// An invalid update rejects the whole batch. The batch is not atomic: after any other error, repeat it.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     patch,
     path = "/v1/profiles",
     tag = "profiles",
@@ -190,7 +197,7 @@ pub async fn query_profiles(
         (status = OK, description = "The profiles after the updates", body = Profiles),
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
     ),
-)]
+))]
 pub async fn update_profiles(
     State(api): State<Api>,
     caller: Caller,

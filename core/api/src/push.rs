@@ -8,8 +8,6 @@ mod status;
 
 use throng_protocol::cluster::Reply;
 use throng_protocol::cluster::push::{PushReply, PushRequest};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 pub use control::{PushPause, PushTest};
 pub use explain::PushExplanation;
@@ -17,26 +15,22 @@ pub use status::{PushFailure, PushProvider, PushQuotaState, PushStatus, PushWork
 
 use crate::Api;
 use crate::error::ApiError;
+use crate::routes::{Routes, routes};
 
 /// The endpoints.
-pub(crate) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::default()
-        .routes(routes!(
-            policy::get_push_policy,
-            policy::set_push_policy,
-            policy::remove_push_policy
-        ))
-        .routes(routes!(
-            policy::get_group_push_policy,
-            policy::set_group_push_policy,
-            policy::remove_group_push_policy
-        ))
-        .routes(routes!(control::get_push_status))
-        .routes(routes!(control::pause_push))
-        .routes(routes!(control::resume_push))
-        .routes(routes!(control::test_push))
-        .routes(routes!(explain::explain_push))
-}
+pub(crate) const ROUTES: Routes = routes![
+    policy::get_push_policy,
+    policy::set_push_policy,
+    policy::remove_push_policy,
+    policy::get_group_push_policy,
+    policy::set_group_push_policy,
+    policy::remove_group_push_policy,
+    control::get_push_status,
+    control::pause_push,
+    control::resume_push,
+    control::test_push,
+    explain::explain_push,
+];
 
 async fn execute(api: &Api, request: PushRequest) -> Result<PushReply, ApiError> {
     match api.ask(request.into()).await? {

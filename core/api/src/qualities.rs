@@ -7,7 +7,6 @@ use throng_protocol::cluster::{ChannelInfo, GroupRequest, Mentions, Qualities, Q
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelId, ChannelNumber, GroupId, RoleId, ShardId, UserGroupId, UserId};
 use throng_protocol::model::{Found, KeptMentions, KeptQualities};
-use utoipa::ToSchema;
 
 use crate::answers::extent;
 use crate::changes;
@@ -18,43 +17,46 @@ use crate::people::number_or_nobody;
 use crate::{Api, unexpected};
 
 /// A reference to a quoted message.
-#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Quoted {
     /// The channel of the quoted message; defaults to the channel of the quoting one.
-    #[schema(value_type = Option<String>, example = "announcements")]
+    #[cfg_attr(test, schema(value_type = Option<String>, example = "announcements"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     channel: Option<ChannelId>,
     /// The message id within that channel: its epoch and seq.
-    #[schema(example = "1-42")]
+    #[cfg_attr(test, schema(example = "1-42"))]
     place: String,
 }
 
 /// The mentions of a message; at most 100 names in total.
-#[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Mentioned {
     /// Whether all members are mentioned.
     all: bool,
     /// Mentioned roles.
-    #[schema(value_type = Vec<String>)]
+    #[cfg_attr(test, schema(value_type = Vec<String>))]
     roles: Vec<RoleId>,
     /// Mentioned user groups.
-    #[schema(value_type = Vec<String>)]
+    #[cfg_attr(test, schema(value_type = Vec<String>))]
     user_groups: Vec<UserGroupId>,
     /// Mentioned users.
-    #[schema(value_type = Vec<String>)]
+    #[cfg_attr(test, schema(value_type = Vec<String>))]
     users: Vec<UserId>,
 }
 
 /// Message options: quote, mentions, targets and flags.
-#[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 // The name that generated clients know.
-#[schema(as = Said)]
+#[cfg_attr(test, schema(as = Said))]
 pub struct MessageQualities {
     /// An application-defined type of the body; at most 64 bytes.
-    #[schema(example = "text/markdown")]
+    #[cfg_attr(test, schema(example = "text/markdown"))]
     content_type: String,
     /// The quoted message.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -65,7 +67,7 @@ pub struct MessageQualities {
     uncounted: bool,
     /// The only members who may read the message besides its sender; at most 300. An empty or omitted list
     /// means everyone who may read the channel.
-    #[schema(value_type = Vec<String>)]
+    #[cfg_attr(test, schema(value_type = Vec<String>))]
     targets: Vec<UserId>,
     /// Whether the message is shed first when its channel is overloaded.
     low_priority: bool,

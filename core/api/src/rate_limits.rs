@@ -13,7 +13,9 @@ use throng_protocol::rate_limit::{Rule, Scope, Target};
 
 use self::json::{AppRateLimits, RateLimits, RateLimitsPatch};
 use crate::caller::Caller;
-use crate::error::{ApiError, ErrorBody};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use crate::found::found;
 use crate::input::{Input, Names};
 use crate::{Api, people, unexpected};
@@ -21,7 +23,7 @@ use crate::{Api, people, unexpected};
 /// Get the rate limits of the app
 ///
 /// The app-wide limits, which only the cluster's operator sets, and the defaults for each group, channel and user.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/rate-limits",
     tag = "rate limits",
@@ -29,7 +31,7 @@ use crate::{Api, people, unexpected};
         (status = OK, description = "The limits of each scope", body = AppRateLimits),
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
     ),
-)]
+))]
 pub async fn get_app_rate_limits(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -39,7 +41,7 @@ pub async fn get_app_rate_limits(
 }
 
 /// Get the default rate limits of groups, channels or users
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/rate-limits/defaults/{scope}",
     tag = "rate limits",
@@ -48,7 +50,7 @@ pub async fn get_app_rate_limits(
         (status = OK, description = "The defaults in effect", body = RateLimits),
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
     ),
-)]
+))]
 pub async fn get_default_rate_limits(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -60,7 +62,7 @@ pub async fn get_default_rate_limits(
 /// Update the default rate limits of groups, channels or users
 ///
 /// A default applies to each of them that has no limit of its own, in place of the operator's default. Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     patch,
     path = "/v1/rate-limits/defaults/{scope}",
     tag = "rate limits",
@@ -70,7 +72,7 @@ pub async fn get_default_rate_limits(
         (status = OK, description = "The defaults in effect after the update", body = RateLimits),
         (status = FORBIDDEN, description = "The cluster version is below 3, or the app has too many limits", body = ErrorBody),
     ),
-)]
+))]
 pub async fn update_default_rate_limits(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -83,7 +85,7 @@ pub async fn update_default_rate_limits(
 }
 
 /// Get the rate limits of a group
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/rate-limits",
     tag = "rate limits",
@@ -93,7 +95,7 @@ pub async fn update_default_rate_limits(
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
-)]
+))]
 pub async fn get_group_rate_limits(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -106,7 +108,7 @@ pub async fn get_group_rate_limits(
 /// Update the rate limits of a group
 ///
 /// They count the requests of all its members in all its channels together. Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     patch,
     path = "/v1/groups/{group}/rate-limits",
     tag = "rate limits",
@@ -117,7 +119,7 @@ pub async fn get_group_rate_limits(
         (status = FORBIDDEN, description = "The cluster version is below 3, or the app has too many limits", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
-)]
+))]
 pub async fn update_group_rate_limits(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -139,7 +141,7 @@ pub async fn update_group_rate_limits(
 }
 
 /// Get the rate limits of a channel
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/channels/{channel}/rate-limits",
     tag = "rate limits",
@@ -152,7 +154,7 @@ pub async fn update_group_rate_limits(
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
     ),
-)]
+))]
 pub async fn get_channel_rate_limits(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -165,7 +167,7 @@ pub async fn get_channel_rate_limits(
 /// Update the rate limits of a channel
 ///
 /// They count the requests of all members together, except `slow_mode`, which applies to each. Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     patch,
     path = "/v1/groups/{group}/channels/{channel}/rate-limits",
     tag = "rate limits",
@@ -179,7 +181,7 @@ pub async fn get_channel_rate_limits(
         (status = FORBIDDEN, description = "The cluster version is below 3, or the app has too many limits", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
     ),
-)]
+))]
 pub async fn update_channel_rate_limits(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -196,7 +198,7 @@ pub async fn update_channel_rate_limits(
 /// Get the rate limits of a user
 ///
 /// A user who does not exist yet has the defaults.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/users/{user}/rate-limits",
     tag = "rate limits",
@@ -205,7 +207,7 @@ pub async fn update_channel_rate_limits(
         (status = OK, description = "The limits in effect", body = RateLimits),
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
     ),
-)]
+))]
 pub async fn get_user_rate_limits(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -219,7 +221,7 @@ pub async fn get_user_rate_limits(
 ///
 /// They count the user's requests on all devices and in all groups together. Setting a limit registers a user who does not
 /// exist yet. Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     patch,
     path = "/v1/users/{user}/rate-limits",
     tag = "rate limits",
@@ -229,7 +231,7 @@ pub async fn get_user_rate_limits(
         (status = OK, description = "The limits in effect after the update", body = RateLimits),
         (status = FORBIDDEN, description = "The cluster version is below 3, or the app has too many limits", body = ErrorBody),
     ),
-)]
+))]
 pub async fn update_user_rate_limits(
     State(api): State<Api>,
     Caller { app }: Caller,

@@ -6,10 +6,11 @@ use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::{FenceRequest, Reply};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, GroupId, UserId};
-use utoipa::ToSchema;
 
 use crate::caller::Caller;
-use crate::error::{ApiError, ErrorBody};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use crate::input::{Input, Names};
 use crate::limits::UNIX_MS_MIN;
 use crate::members::check_user_count;
@@ -17,11 +18,12 @@ use crate::people::existing_users;
 use crate::{Api, unexpected};
 
 /// Users to remove.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Removal {
     /// User names, at most 500.
-    #[schema(value_type = Vec<String>, max_items = 500, example = json!(["bob", "eve"]))]
+    #[cfg_attr(test, schema(value_type = Vec<String>, max_items = 500, example = json!(["bob", "eve"])))]
     users: Vec<UserId>,
     /// Removes only members whose `joined_at_ms` is greater than this, in Unix milliseconds. A value of fewer than 13 digits
     /// is refused, since it is probably in seconds.
@@ -29,7 +31,8 @@ pub struct Removal {
 }
 
 /// The result of a bulk removal, with its propagation status.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct RemovalResult {
     /// The number of members that this call removed.
     removed: u32,
@@ -47,7 +50,7 @@ pub struct RemovalResult {
 /// Remove (kick) many members from a group
 ///
 /// Atomic and idempotent. Users who are not members are ignored. Needs cluster version 3.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/groups/{group}/removals",
     tag = "members",
@@ -57,7 +60,7 @@ pub struct RemovalResult {
         (status = OK, description = "Committed; see `done` and `pending`", body = RemovalResult),
         (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
-)]
+))]
 pub async fn remove_members(
     State(api): State<Api>,
     caller: Caller,

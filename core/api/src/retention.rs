@@ -5,30 +5,32 @@ use axum::extract::State;
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::{FenceRequest, Retention};
 use throng_protocol::ids::{ChannelId, GroupId};
-use utoipa::ToSchema;
 
 use crate::Api;
 use crate::answers::{Fenced, fenced};
 use crate::caller::Caller;
 use crate::deciding::Deciding;
-use crate::error::{ApiError, ErrorBody};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use crate::fields;
 use crate::input::{Input, Names, Parameters};
 
 /// A channel's retention policy for entries (messages and changes). All bounds apply together.
-#[derive(Debug, Clone, Copy, Deserialize, Serialize, ToSchema)]
+#[derive(Debug, Clone, Copy, Deserialize, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Kept {
     /// Maximum age of an entry, in milliseconds; unlimited if omitted.
-    #[schema(minimum = 60_000, example = 2_592_000_000_u64)]
+    #[cfg_attr(test, schema(minimum = 60_000, example = 2_592_000_000_u64))]
     max_age_ms: Option<u64>,
     /// Maximum number of entries; unlimited if omitted. The oldest are removed first. `quoted` entries, which
     /// report changes to quoted messages in other channels, do not count.
-    #[schema(minimum = 1_000)]
+    #[cfg_attr(test, schema(minimum = 1_000))]
     max_entries: Option<u64>,
     /// Maximum total size of message bodies, in bytes; unlimited if omitted. The oldest entries are removed
     /// first.
-    #[schema(minimum = 1_048_576)]
+    #[cfg_attr(test, schema(minimum = 1_048_576))]
     max_bytes: Option<u64>,
 }
 
@@ -56,7 +58,7 @@ impl From<Kept> for Retention {
 ///
 /// Expired entries are removed permanently and for everyone within about 30 seconds. An empty object disables
 /// retention from then on. Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/channels/{channel}/retention",
     tag = "channels",
@@ -70,7 +72,7 @@ impl From<Kept> for Retention {
         (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
         (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
     ),
-)]
+))]
 pub async fn set_retention(
     State(api): State<Api>,
     caller: Caller,

@@ -7,11 +7,12 @@ use throng_protocol::cluster::{
     EVERYONE, FenceRequest, GroupRequest, MEMBER_ROLES_MAX, Permissions, Reply, RoleInfo,
 };
 use throng_protocol::ids::{GroupId, RoleId, UserId};
-use utoipa::ToSchema;
 
 use crate::answers::{Fenced, fenced};
 use crate::caller::Caller;
-use crate::error::{ApiError, ErrorBody};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use crate::fields;
 use crate::input::{Input, Names, Parameters};
 use crate::paging::NamesAfter;
@@ -19,17 +20,19 @@ use crate::people::known_number;
 use crate::{Api, unexpected};
 
 /// The permissions of a role.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct NewRole {
     /// `send`, `expand`, `modify_others`, `recall_others`, `delete_messages`, `create_channels`, `kick`, `mute`, `mention_all`, `manage`,
     /// `list_members`.
-    #[schema(example = json!(["recall_others", "mute"]))]
+    #[cfg_attr(test, schema(example = json!(["recall_others", "mute"])))]
     permissions: Vec<String>,
 }
 
 /// A role.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Role {
     /// The role name.
     role: String,
@@ -38,7 +41,8 @@ pub struct Role {
 }
 
 /// The roles of a group.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Roles {
     /// Roles, sorted by name; the list always includes `everyone`.
     roles: Vec<Role>,
@@ -47,11 +51,12 @@ pub struct Roles {
 }
 
 /// The roles of a member.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct MemberRoles {
     /// The complete set of roles, at most 32. Replaces the member's current roles.
-    #[schema(value_type = Vec<String>, max_items = 32, example = json!(["moderator"]))]
+    #[cfg_attr(test, schema(value_type = Vec<String>, max_items = 32, example = json!(["moderator"])))]
     roles: Vec<RoleId>,
 }
 
@@ -87,7 +92,7 @@ fn permissions(names: &[String]) -> Result<Permissions, ApiError> {
 ///
 /// The role `everyone` applies to all members and defaults to `send`, `expand` and `create_channels`. Added
 /// permissions take effect at once, removed ones after `done`.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/roles/{role}",
     tag = "roles",
@@ -101,7 +106,7 @@ fn permissions(names: &[String]) -> Result<Permissions, ApiError> {
         (status = FORBIDDEN, description = "The group has reached the limit of 250 roles", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
-)]
+))]
 pub async fn put_role(
     State(api): State<Api>,
     caller: Caller,
@@ -117,7 +122,7 @@ pub async fn put_role(
 ///
 /// Also removes the role from all members. Deleting `everyone` restores its defaults. A new role with the
 /// same name starts without members.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/groups/{group}/roles/{role}",
     tag = "roles",
@@ -129,7 +134,7 @@ pub async fn put_role(
         (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
         (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
-)]
+))]
 pub async fn remove_role(
     State(api): State<Api>,
     caller: Caller,
@@ -140,7 +145,7 @@ pub async fn remove_role(
 }
 
 /// List the roles of a group
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/roles",
     tag = "roles",
@@ -149,7 +154,7 @@ pub async fn remove_role(
         (status = OK, description = "A page of roles", body = Roles),
         (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
-)]
+))]
 pub async fn list_roles(
     State(api): State<Api>,
     caller: Caller,
@@ -174,7 +179,7 @@ pub async fn list_roles(
 }
 
 /// Set the roles of a member
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/members/{user}/roles",
     tag = "roles",
@@ -187,7 +192,7 @@ pub async fn list_roles(
         (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
         (status = NOT_FOUND, description = "No such group, member or role", body = ErrorBody),
     ),
-)]
+))]
 pub async fn assign_roles(
     State(api): State<Api>,
     caller: Caller,

@@ -8,6 +8,7 @@ use axum::Router;
 use axum::extract::Request;
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
+use futures_util::future::BoxFuture;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::{Service as _, service_fn};
@@ -29,7 +30,13 @@ use crate::unread::Unread;
 use crate::{Cluster, plain, router};
 
 /// Serves a port until `stop`, then gives in-flight requests a short grace period.
-pub async fn serve(port: TcpPort, cluster: Arc<dyn Cluster>, stop: CancellationToken) {
+///
+/// The future is boxed so that its body is compiled here, not in each crate that polls it.
+pub fn serve(port: TcpPort, cluster: Arc<dyn Cluster>, stop: CancellationToken) -> BoxFuture<'static, ()> {
+    Box::pin(run(port, cluster, stop))
+}
+
+async fn run(port: TcpPort, cluster: Arc<dyn Cluster>, stop: CancellationToken) {
     let router = router(cluster).layer(middleware::from_fn(in_time));
     let (room, connections) = (Arc::new(Semaphore::new(CONNECTIONS_MAX)), TaskTracker::new());
     while let Some((handshake, place)) = next(&port, &room, &stop).await {

@@ -4,10 +4,11 @@ use axum::Json;
 use axum::extract::State;
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::{AppSettingsUpdate, ProfileReply, ProfileRequest, Reply};
-use utoipa::ToSchema;
 
 use crate::caller::Caller;
-use crate::error::{ApiError, ErrorBody};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use crate::events::Reader;
 use crate::input::{Input, clearable};
 use crate::notifications::NotificationLevel;
@@ -15,7 +16,8 @@ use crate::profiles::execute;
 use crate::{Api, unexpected};
 
 /// The settings of an app.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Settings {
     /// Whether users may set their own profiles.
     clients_set_profiles: bool,
@@ -30,7 +32,8 @@ pub struct Settings {
 }
 
 /// An update of the settings. An omitted field is kept; `null` restores its default.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SettingsPatch {
     /// Whether users may set their own profiles; default `false`.
@@ -51,7 +54,7 @@ pub struct SettingsPatch {
 }
 
 /// Get the settings of the app
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/settings",
     tag = "settings",
@@ -59,7 +62,7 @@ pub struct SettingsPatch {
         (status = OK, description = "The settings", body = Settings),
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
     ),
-)]
+))]
 pub async fn get_settings(State(api): State<Api>, caller: Caller) -> Result<Json<Settings>, ApiError> {
     settings(&api, ProfileRequest::Settings { app: caller.app }).await
 }
@@ -67,7 +70,7 @@ pub async fn get_settings(State(api): State<Api>, caller: Caller) -> Result<Json
 /// Update the settings of the app
 ///
 /// They hold for every client request that starts after the response. Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     patch,
     path = "/v1/settings",
     tag = "settings",
@@ -76,7 +79,7 @@ pub async fn get_settings(State(api): State<Api>, caller: Caller) -> Result<Json
         (status = OK, description = "The settings after the update", body = Settings),
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
     ),
-)]
+))]
 pub async fn update_settings(
     State(api): State<Api>,
     Caller { app }: Caller,

@@ -11,11 +11,12 @@ use throng_protocol::code::{Class, Code};
 use throng_protocol::ids::{AppId, ChannelId, GroupId, ShardId, UserId, UserNumber};
 use throng_protocol::placement::Plane;
 use throng_transport::hedge;
-use utoipa::ToSchema;
 
 use crate::caller::Caller;
 use crate::content::body;
-use crate::error::{ApiError, ErrorBody};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use crate::fields;
 use crate::found::{self, written};
 use crate::input::{Input, Names, named};
@@ -24,23 +25,24 @@ use crate::people::{by, number_or_nobody};
 use crate::{Api, unexpected};
 
 /// A signal to send.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct NewSignal {
     /// The sending member; defaults to the app.
-    #[schema(value_type = String, required = false, example = "ann")]
+    #[cfg_attr(test, schema(value_type = String, required = false, example = "ann"))]
     #[serde(default, deserialize_with = "named")]
     sender: Option<UserId>,
     /// The channel whose subscribers receive the signal. Without `channel` and `users`, the subscribers of
     /// all channels of the group receive it.
-    #[schema(value_type = Option<String>, example = "hall")]
+    #[cfg_attr(test, schema(value_type = Option<String>, example = "hall"))]
     channel: Option<ChannelId>,
     /// The recipients, at most 300 members: with `channel`, those subscribed to it; without, wherever they
     /// are online. Null or omitted means everyone; an empty list is rejected.
-    #[schema(value_type = Option<Vec<String>>)]
+    #[cfg_attr(test, schema(value_type = Option<Vec<String>>))]
     users: Option<Vec<UserId>>,
     /// An application-defined type; at most 64 bytes.
-    #[schema(example = "call")]
+    #[cfg_attr(test, schema(example = "call"))]
     #[serde(default)]
     content_type: String,
     /// The body as text.
@@ -53,7 +55,8 @@ pub struct NewSignal {
 }
 
 /// Confirms that a signal was forwarded.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Passed {
     /// Always true. Does not imply that any client received the signal.
     passed: bool,
@@ -63,7 +66,7 @@ pub struct Passed {
 ///
 /// Signals are best effort and never stored: offline users do not receive them, and online users may miss
 /// them. Not idempotent: a retry sends another signal.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/groups/{group}/signals",
     tag = "messages",
@@ -76,7 +79,7 @@ pub struct Passed {
         (status = CONFLICT, description = "The channel is archived", body = ErrorBody),
         (status = PAYLOAD_TOO_LARGE, description = "The body exceeds 1,024 bytes", body = ErrorBody),
     ),
-)]
+))]
 pub async fn send_signal(
     State(api): State<Api>,
     caller: Caller,

@@ -5,20 +5,22 @@ use axum::extract::State;
 use serde::Serialize;
 use throng_protocol::cluster::{AccessAnswer, AccessChange, AccessQuestion, MEMBERS_PAGE_MAX, UserGroupInfo};
 use throng_protocol::ids::{GroupId, UserGroupId, UserId, UserNumber};
-use utoipa::ToSchema;
 
 use crate::Api;
 use crate::answers::Fenced;
 use crate::caller::Caller;
 use crate::deciding::{ask, change, numbered, page, unlike};
-use crate::error::{ApiError, ErrorBody};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use crate::input::{Input, Names, Parameters, limit};
 use crate::members::{Members, MembersAfter, NewMembers};
 use crate::paging::NamesAfter;
 use crate::people::known_number;
 
 /// A user group.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct UserGroup {
     /// The name of the user group.
     user_group: String,
@@ -27,7 +29,8 @@ pub struct UserGroup {
 }
 
 /// The user groups of a group.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct UserGroups {
     /// User groups, sorted by name.
     user_groups: Vec<UserGroup>,
@@ -45,7 +48,7 @@ impl From<UserGroupInfo> for UserGroup {
 }
 
 /// List the user groups of a group
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/user-groups",
     tag = "access",
@@ -54,7 +57,7 @@ impl From<UserGroupInfo> for UserGroup {
         (status = OK, description = "A page of user groups", body = UserGroups),
         (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
-)]
+))]
 pub async fn list_user_groups(
     State(api): State<Api>,
     caller: Caller,
@@ -74,7 +77,7 @@ pub async fn list_user_groups(
 /// Create a user group
 ///
 /// The user group starts empty. Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/user-groups/{user_group}",
     tag = "access",
@@ -87,7 +90,7 @@ pub async fn list_user_groups(
         (status = FORBIDDEN, description = "The group has reached the limit of 500 user groups", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
-)]
+))]
 pub async fn put_user_group(
     State(api): State<Api>,
     caller: Caller,
@@ -100,7 +103,7 @@ pub async fn put_user_group(
 ///
 /// It need not be empty. After `done`, it grants no access. A new user group with the same name is on no
 /// access list.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/groups/{group}/user-groups/{user_group}",
     tag = "access",
@@ -112,7 +115,7 @@ pub async fn put_user_group(
         (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
         (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
-)]
+))]
 pub async fn remove_user_group(
     State(api): State<Api>,
     caller: Caller,
@@ -122,7 +125,7 @@ pub async fn remove_user_group(
 }
 
 /// List the members of a user group
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/user-groups/{user_group}/members",
     tag = "access",
@@ -135,7 +138,7 @@ pub async fn remove_user_group(
         (status = OK, description = "A page of members, possibly short", body = Members),
         (status = NOT_FOUND, description = "No such group or user group", body = ErrorBody),
     ),
-)]
+))]
 pub async fn list_user_group_members(
     State(api): State<Api>,
     caller: Caller,
@@ -154,7 +157,7 @@ pub async fn list_user_group_members(
 ///
 /// Atomic, for at most 500 users; existing members are kept. A member who leaves the group also leaves its
 /// user groups. A user group may be as large as the group.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/groups/{group}/user-groups/{user_group}/members",
     tag = "access",
@@ -168,7 +171,7 @@ pub async fn list_user_group_members(
         (status = FORBIDDEN, description = "A user has reached the limit of 50 user groups", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group or user group, or a user is not a member", body = ErrorBody),
     ),
-)]
+))]
 pub async fn fill(
     State(api): State<Api>,
     caller: Caller,
@@ -181,7 +184,7 @@ pub async fn fill(
 }
 
 /// Remove a member from a user group
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/groups/{group}/user-groups/{user_group}/members/{user}",
     tag = "access",
@@ -194,7 +197,7 @@ pub async fn fill(
         (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
         (status = NOT_FOUND, description = "No such group, user group or user", body = ErrorBody),
     ),
-)]
+))]
 pub async fn take_out(
     State(api): State<Api>,
     caller: Caller,

@@ -6,26 +6,29 @@ use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::{AppKey, ERASED_NAME, MetaRequest, Reply, Request, TokenAlgorithm};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{UserId, UserNumber};
-use utoipa::ToSchema;
 
 use crate::caller::Caller;
-use crate::error::{ApiError, ErrorBody};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use crate::input::{Names, Spoken};
 use crate::limits::{TOKEN_SECONDS, TOKEN_SECONDS_MAX};
 use crate::people::number_or_nobody;
 use crate::{Api, now_ms, token, unexpected};
 
 /// A token request.
-#[derive(Debug, Default, Deserialize, ToSchema)]
+#[derive(Debug, Default, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct NewToken {
     /// The lifetime, 1 to 86,400 seconds (a day); default one hour.
-    #[schema(minimum = 1, maximum = 86_400, example = 3600)]
+    #[cfg_attr(test, schema(minimum = 1, maximum = 86_400, example = 3600))]
     seconds: Option<u64>,
 }
 
 /// An issued token.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Token {
     /// The JWT that the user's client authenticates with.
     token: String,
@@ -37,7 +40,7 @@ pub struct Token {
 ///
 /// Signed with the newest of the app's token keys. A back end that holds such a key can also sign tokens
 /// itself.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/users/{user}/token",
     tag = "users",
@@ -47,7 +50,7 @@ pub struct Token {
         (status = OK, description = "The token", body = Token),
         (status = FORBIDDEN, description = "The app has no token key", body = ErrorBody),
     ),
-)]
+))]
 pub async fn make_token(
     State(api): State<Api>,
     caller: Caller,

@@ -6,12 +6,12 @@ mod status;
 mod transport;
 mod worker;
 
-use serde_json::{Value, json};
 use throng_protocol::cluster::Refusal;
 use throng_protocol::cluster::events::{EventsReply, EventsRequest, Webhook, WebhookChange};
 
+#[cfg(test)]
 pub(crate) use endpoint::Payload;
-pub(crate) use routes::routes;
+pub(crate) use routes::ROUTES;
 pub use transport::{HttpTransport, ReceiverResponse, Transport, UrlPolicy};
 pub use worker::deliver;
 
@@ -39,32 +39,4 @@ impl Reader {
             _ => Err(Self::unexpected()),
         }
     }
-}
-
-/// The `webhooks` section of the OpenAPI document.
-pub(crate) fn documented_request() -> Value {
-    let header = |name: &str, description: &str| json!({"name": name, "in": "header", "required": true, "description": description, "schema": {"type": "string"}});
-    let response = |description: &str| json!({"description": description});
-    json!({"events": {"post": {
-        "tags": ["webhooks"],
-        "operationId": "receive_events",
-        "summary": "Receive a batch of events",
-        "description": "Signed per Standard Webhooks. Delivery is at least once: deduplicate by the id of each event.",
-        "security": [],
-        "parameters": [
-            header("webhook-id", "The id of the batch; the same events have the same id"),
-            header("webhook-timestamp", "The time of this attempt, in Unix seconds"),
-            header("webhook-signature", "`v1,` and the base64 of the HMAC-SHA-256 of `ID.TIMESTAMP.BODY`; two during a rotation, separated by a space"),
-        ],
-        "requestBody": {
-            "required": true,
-            "content": {"application/json": {"schema": {"$ref": "#/components/schemas/WebhookPayload"}}},
-        },
-        "responses": {
-            "2XX": response("Acknowledges all events of the batch"),
-            "410": response("Disables the webhook"),
-            "413": response("Halves the batch"),
-            "default": response("The events are sent again after 1 s to 5 minutes, or after `Retry-After`"),
-        },
-    }}})
 }

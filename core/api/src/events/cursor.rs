@@ -13,7 +13,6 @@ use throng_protocol::encoding;
 use throng_protocol::ids::{AppId, ShardId};
 use throng_protocol::model::Level;
 use throng_protocol::placement::SHARDS_PER_PLANE_MAX;
-use utoipa::ToSchema;
 
 use super::ReadError;
 
@@ -49,7 +48,8 @@ pub struct Gap {
 }
 
 /// The cause of a gap: `expired` if retention has removed unread events, `recovered` after a disaster recovery.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum GapReason {
     /// Retention has removed unread events.

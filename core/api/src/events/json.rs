@@ -5,7 +5,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::Serialize;
 use throng_protocol::cluster::events::{self as wire, EventPosition, EventSubject, EventType};
 use throng_protocol::ids::ShardId;
-use utoipa::ToSchema;
+#[cfg(test)]
 use utoipa::openapi::{Object, ObjectBuilder, Type};
 
 use super::{GapReason, short_hash};
@@ -16,16 +16,17 @@ use crate::messages::Message;
 const GAP: &str = "stream.gap";
 
 /// An event.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Event {
     /// The id, which is the same in every read and delivery. It is opaque, and does not sort.
-    #[schema(example = "evt_101_5321_0")]
+    #[cfg_attr(test, schema(example = "evt_101_5321_0"))]
     pub(crate) id: String,
     #[serde(rename = "type")]
-    #[schema(schema_with = type_schema)]
+    #[cfg_attr(test, schema(schema_with = type_schema))]
     kind: &'static str,
     /// The time of the change, in RFC 3339.
-    #[schema(example = "2026-03-01T12:00:00.250Z")]
+    #[cfg_attr(test, schema(example = "2026-03-01T12:00:00.250Z"))]
     timestamp: String,
     /// The same time in Unix milliseconds.
     pub(crate) at_ms: u64,
@@ -33,6 +34,7 @@ pub struct Event {
     data: EventData,
 }
 
+#[cfg(test)]
 fn type_schema() -> Object {
     let names = EventType::ALL.iter().map(|kind| kind.name()).chain([GAP]);
     let description = "The type. Only webhooks receive `stream.gap`. Later releases may add types.";
@@ -44,7 +46,8 @@ fn type_schema() -> Object {
 }
 
 /// The object of an event, by the first part of its type.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(untagged)]
 enum EventData {
     Message(Box<MessageEventData>),
@@ -55,7 +58,8 @@ enum EventData {
 }
 
 /// The data of `message.*`.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 struct MessageEventData {
     /// The group.
@@ -63,7 +67,7 @@ struct MessageEventData {
     /// The channel.
     channel: String,
     /// The id of the message: its epoch and seq.
-    #[schema(example = "1-42")]
+    #[cfg_attr(test, schema(example = "1-42"))]
     place: String,
     /// The epoch of the channel's log.
     epoch: u32,
@@ -78,7 +82,8 @@ struct MessageEventData {
 }
 
 /// The data of `member.*`.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 struct MemberEventData {
     /// The group.
@@ -96,7 +101,8 @@ struct MemberEventData {
 }
 
 /// The data of `group.*` and `channel.*`.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 struct GroupEventData {
     /// The group.
@@ -110,7 +116,8 @@ struct GroupEventData {
 }
 
 /// The data of `user.erased`.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 struct UserEventData {
     /// The user number that earlier events have shown. The name is erased.
@@ -118,7 +125,8 @@ struct UserEventData {
 }
 
 /// The data of `stream.gap`.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 struct GapEventData {
     /// The cause.

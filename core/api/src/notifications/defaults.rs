@@ -5,17 +5,19 @@ use axum::extract::State;
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::NotifyRequest;
 use throng_protocol::ids::{ChannelId, GroupId};
-use utoipa::ToSchema;
 
 use super::{NotificationLevel, Resolved, Scope};
 use crate::Api;
 use crate::caller::Caller;
 use crate::deciding::Deciding;
-use crate::error::{ApiError, ErrorBody};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use crate::input::{Input, Names, Parameters};
 
 /// The default level of a group or channel, which applies to members without a setting of their own.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct NotificationDefault {
     /// The default of exactly this group or channel; `null` if it has none.
     level: Option<NotificationLevel>,
@@ -37,7 +39,8 @@ impl From<Resolved> for NotificationDefault {
 }
 
 /// A new default.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct NewNotificationDefault {
     /// The level.
@@ -45,7 +48,7 @@ pub struct NewNotificationDefault {
 }
 
 /// Get the default notification level of a group
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/notifications",
     tag = "notifications",
@@ -57,7 +60,7 @@ pub struct NewNotificationDefault {
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
-)]
+))]
 pub async fn get_group_notification_default(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -70,7 +73,7 @@ pub async fn get_group_notification_default(
 /// Set the default notification level of a group
 ///
 /// Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/notifications",
     tag = "notifications",
@@ -84,7 +87,7 @@ pub async fn get_group_notification_default(
         (status = FORBIDDEN, description = "The member in `by` lacks `manage`, or the cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
-)]
+))]
 pub async fn set_group_notification_default(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -98,7 +101,7 @@ pub async fn set_group_notification_default(
 /// Remove the default notification level of a group
 ///
 /// Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/groups/{group}/notifications",
     tag = "notifications",
@@ -111,7 +114,7 @@ pub async fn set_group_notification_default(
         (status = FORBIDDEN, description = "The member in `by` lacks `manage`, or the cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
-)]
+))]
 pub async fn remove_group_notification_default(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -122,7 +125,7 @@ pub async fn remove_group_notification_default(
 }
 
 /// Get the default notification level of a channel
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/channels/{channel}/notifications",
     tag = "notifications",
@@ -135,7 +138,7 @@ pub async fn remove_group_notification_default(
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
     ),
-)]
+))]
 pub async fn get_channel_notification_default(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -148,7 +151,7 @@ pub async fn get_channel_notification_default(
 /// Set the default notification level of a channel
 ///
 /// Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/channels/{channel}/notifications",
     tag = "notifications",
@@ -163,7 +166,7 @@ pub async fn get_channel_notification_default(
         (status = FORBIDDEN, description = "The member in `by` lacks `manage`, or the cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
     ),
-)]
+))]
 pub async fn set_channel_notification_default(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -183,7 +186,7 @@ pub async fn set_channel_notification_default(
 /// Remove the default notification level of a channel
 ///
 /// Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/groups/{group}/channels/{channel}/notifications",
     tag = "notifications",
@@ -197,7 +200,7 @@ pub async fn set_channel_notification_default(
         (status = FORBIDDEN, description = "The member in `by` lacks `manage`, or the cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
     ),
-)]
+))]
 pub async fn remove_channel_notification_default(
     State(api): State<Api>,
     Caller { app }: Caller,

@@ -6,18 +6,20 @@ use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::NotifyChange;
 use throng_protocol::ids::UserId;
 use throng_protocol::notify::NotifySetting;
-use utoipa::ToSchema;
 
 use super::Owner;
 use super::json::{NotificationLevel, QuietHours, setting_fields};
 use crate::caller::Caller;
-use crate::error::{ApiError, ErrorBody};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use crate::input::{Input, Names, clearable};
 use crate::people::{existing_number, number};
 use crate::{Api, now_ms};
 
 /// The settings that apply in all groups of a user. Both can only lower a level.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct UserNotifications {
     /// The global level; `null` if it is unset or has expired.
     level: Option<NotificationLevel>,
@@ -28,7 +30,8 @@ pub struct UserNotifications {
 }
 
 /// An update of a user's global settings. An omitted one is kept; `null` removes it.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct UserNotificationsPatch {
     /// The global level.
@@ -56,7 +59,7 @@ impl UserNotificationsPatch {
 }
 
 /// Get the global level and quiet hours of a user
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/users/{user}/notifications",
     tag = "notifications",
@@ -66,7 +69,7 @@ impl UserNotificationsPatch {
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "The user never existed, or was erased", body = ErrorBody),
     ),
-)]
+))]
 pub async fn get_user_notifications(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -79,7 +82,7 @@ pub async fn get_user_notifications(
 /// Update the global level and quiet hours of a user
 ///
 /// Registers the user if the name is new. An invalid field rejects the whole update. Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     patch,
     path = "/v1/users/{user}/notifications",
     tag = "notifications",
@@ -89,7 +92,7 @@ pub async fn get_user_notifications(
         (status = OK, description = "The settings after the update", body = UserNotifications),
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
     ),
-)]
+))]
 pub async fn update_user_notifications(
     State(api): State<Api>,
     Caller { app }: Caller,

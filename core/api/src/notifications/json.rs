@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 use throng_protocol::notify::{self, NotifyLevel, NotifySetting, UnknownLevel};
+#[cfg(test)]
 use utoipa::openapi::{ObjectBuilder, RefOr, Schema, Type};
-use utoipa::{PartialSchema, ToSchema};
 
 use crate::error::ApiError;
 use crate::limits::MUTE_SECONDS_MAX;
@@ -46,7 +46,8 @@ impl From<NotificationLevel> for &'static str {
     }
 }
 
-impl PartialSchema for NotificationLevel {
+#[cfg(test)]
+impl utoipa::PartialSchema for NotificationLevel {
     fn schema() -> RefOr<Schema> {
         let description = "The messages that notify: `none`, `named` (mentions by name), `mentions` (any mention) or `all`.";
         ObjectBuilder::new()
@@ -57,7 +58,8 @@ impl PartialSchema for NotificationLevel {
     }
 }
 
-impl ToSchema for NotificationLevel {}
+#[cfg(test)]
+impl utoipa::ToSchema for NotificationLevel {}
 
 /// A user's setting as the fields `level` and `until_ms`. One that has expired at `at_ms` is unset.
 pub fn setting_fields(
@@ -75,13 +77,14 @@ fn expiry(until_ms: u64) -> Option<u64> {
 }
 
 /// An effective level and the rule that determined it.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct EffectiveLevel {
     /// The level.
     level: NotificationLevel,
     /// `channel_setting`, `group_setting`, `channel_default`, `group_default`, `app_default`, `large_group` or `small_group`; or
     /// `global_level` or `quiet_hours`, if that has lowered the level.
-    #[schema(value_type = String, example = "group_setting")]
+    #[cfg_attr(test, schema(value_type = String, example = "group_setting"))]
     rule: &'static str,
     /// When the deciding setting expires, in Unix milliseconds; `null` if it does not.
     until_ms: Option<u64>,
@@ -98,20 +101,21 @@ impl From<notify::EffectiveLevel> for EffectiveLevel {
 }
 
 /// A period of the day in which a user's level is lowered. It follows the wall clock, also across daylight-saving changes.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct QuietHours {
     /// The days on which a period starts; default all.
     #[serde(default = "Weekday::all")]
     days: Vec<Weekday>,
     /// The first minute of a period.
-    #[schema(value_type = String, example = "22:00")]
+    #[cfg_attr(test, schema(value_type = String, example = "22:00"))]
     start: TimeOfDay,
     /// The first minute after it; on the next day unless it is later than `start`.
-    #[schema(value_type = String, example = "07:00")]
+    #[cfg_attr(test, schema(value_type = String, example = "07:00"))]
     end: TimeOfDay,
     /// An IANA time zone.
-    #[schema(example = "Europe/Berlin")]
+    #[cfg_attr(test, schema(example = "Europe/Berlin"))]
     zone: String,
     /// The highest level during a period; default `none`.
     #[serde(default)]
@@ -146,7 +150,8 @@ impl From<notify::QuietHours> for QuietHours {
 }
 
 /// A day of the week.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "lowercase")]
 enum Weekday {
     Mon,

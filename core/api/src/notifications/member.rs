@@ -6,18 +6,20 @@ use futures_util::future::try_join;
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::NotifyChange;
 use throng_protocol::ids::{ChannelId, GroupId, UserId};
-use utoipa::{IntoParams, ToSchema};
 
 use super::json::{EffectiveLevel, NotificationLevel, setting_fields};
 use super::{Owner, Resolved, Scope, app_default};
 use crate::caller::Caller;
-use crate::error::{ApiError, ErrorBody};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use crate::input::{Input, Names, Parameters};
 use crate::people::known_number;
 use crate::{Api, now_ms};
 
 /// A member's setting for a group or channel, and the level that results from all settings and defaults.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct MemberNotifications {
     /// The member's own setting for exactly this group or channel; `null` if it is unset or has expired.
     level: Option<NotificationLevel>,
@@ -30,7 +32,8 @@ pub struct MemberNotifications {
 }
 
 /// A member's new setting.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct NewNotificationSetting {
     /// The level.
@@ -40,8 +43,9 @@ pub struct NewNotificationSetting {
 }
 
 /// The time for which levels are computed.
-#[derive(Debug, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
+#[cfg_attr(test, into_params(parameter_in = Query))]
 pub struct At {
     /// Evaluates the present settings at this time, in Unix milliseconds; default now.
     at_ms: Option<u64>,
@@ -50,7 +54,7 @@ pub struct At {
 /// Get a member's notification level in a group
 ///
 /// The levels are those of a channel without a setting or default of its own.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/users/{user}/groups/{group}/notifications",
     tag = "notifications",
@@ -64,7 +68,7 @@ pub struct At {
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group or member", body = ErrorBody),
     ),
-)]
+))]
 pub async fn get_group_notifications(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -77,7 +81,7 @@ pub async fn get_group_notifications(
 /// Set a member's notification level in a group
 ///
 /// Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/users/{user}/groups/{group}/notifications",
     tag = "notifications",
@@ -91,7 +95,7 @@ pub async fn get_group_notifications(
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group or member", body = ErrorBody),
     ),
-)]
+))]
 pub async fn set_group_notifications(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -104,7 +108,7 @@ pub async fn set_group_notifications(
 /// Remove a member's notification level in a group
 ///
 /// Settings for its channels stay. Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/users/{user}/groups/{group}/notifications",
     tag = "notifications",
@@ -117,7 +121,7 @@ pub async fn set_group_notifications(
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group or member", body = ErrorBody),
     ),
-)]
+))]
 pub async fn remove_group_notifications(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -127,7 +131,7 @@ pub async fn remove_group_notifications(
 }
 
 /// Get a member's notification level in a channel
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/users/{user}/groups/{group}/channels/{channel}/notifications",
     tag = "notifications",
@@ -142,7 +146,7 @@ pub async fn remove_group_notifications(
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group or member, or no channel that the member can access", body = ErrorBody),
     ),
-)]
+))]
 pub async fn get_channel_notifications(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -155,7 +159,7 @@ pub async fn get_channel_notifications(
 /// Set a member's notification level in a channel
 ///
 /// Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/users/{user}/groups/{group}/channels/{channel}/notifications",
     tag = "notifications",
@@ -170,7 +174,7 @@ pub async fn get_channel_notifications(
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group or member, or no channel that the member can access", body = ErrorBody),
     ),
-)]
+))]
 pub async fn set_channel_notifications(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -183,7 +187,7 @@ pub async fn set_channel_notifications(
 /// Remove a member's notification level in a channel
 ///
 /// Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/users/{user}/groups/{group}/channels/{channel}/notifications",
     tag = "notifications",
@@ -197,7 +201,7 @@ pub async fn set_channel_notifications(
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group or member, or no channel that the member can access", body = ErrorBody),
     ),
-)]
+))]
 pub async fn remove_channel_notifications(
     State(api): State<Api>,
     Caller { app }: Caller,

@@ -8,17 +8,19 @@ use throng_protocol::code::Code;
 use throng_protocol::device::{PROVIDER_BYTES_MAX, is_provider_name};
 use throng_protocol::ids::{AppId, DeviceId, UserId};
 use throng_protocol::push::Paused;
-use utoipa::ToSchema;
 
 use super::{PushStatus, execute, unexpected};
 use crate::Api;
 use crate::caller::Caller;
-use crate::error::{ApiError, ErrorBody};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use crate::input::{Names, Spoken};
 use crate::people::existing_number;
 
 /// The state of an app's pushes.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct AppPushStatus {
     #[serde(flatten)]
     status: PushStatus,
@@ -27,7 +29,8 @@ pub struct AppPushStatus {
 }
 
 /// The pauses of an app's pushes.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct PushPause {
     /// Whether the whole app is paused.
     all: bool,
@@ -45,11 +48,12 @@ impl From<Paused> for PushPause {
 }
 
 /// The scope of a pause.
-#[derive(Debug, Default, Deserialize, ToSchema)]
+#[derive(Debug, Default, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PushPauseScope {
     /// One provider; omit it for the whole app.
-    #[schema(example = "relay")]
+    #[cfg_attr(test, schema(example = "relay"))]
     provider: Option<String>,
 }
 
@@ -65,23 +69,26 @@ impl PushPauseScope {
 }
 
 /// The recipient of a test notification.
-#[derive(Debug, Default, Deserialize, ToSchema)]
+#[derive(Debug, Default, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct NewPushTest {
     /// One of the user's devices; omit it for all.
-    #[schema(value_type = Option<String>, example = "phone")]
+    #[cfg_attr(test, schema(value_type = Option<String>, example = "phone"))]
     device: Option<DeviceId>,
 }
 
 /// The result of a test notification.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct PushTest {
     /// The devices that have a push token.
     devices: Vec<PushTestResult>,
 }
 
 /// The result of a test notification for one device.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct PushTestResult {
     /// The device.
     name: String,
@@ -110,7 +117,7 @@ impl From<Vec<TestResult>> for PushTest {
 /// Get the state of the app's pushes
 ///
 /// Lists all workers, and only this app's providers. The status is 200 also if `healthy` is false.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/push/status",
     tag = "push",
@@ -118,7 +125,7 @@ impl From<Vec<TestResult>> for PushTest {
         (status = OK, description = "The state", body = AppPushStatus),
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
     ),
-)]
+))]
 pub async fn get_push_status(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -132,7 +139,7 @@ pub async fn get_push_status(
 /// Pause the pushes of the app or of one provider
 ///
 /// Takes effect within 2 seconds. Rounds wait until they are resumed; messages older than 6 hours are then skipped. Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/push/pause",
     tag = "push",
@@ -142,7 +149,7 @@ pub async fn get_push_status(
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "The provider is not configured", body = ErrorBody),
     ),
-)]
+))]
 pub async fn pause_push(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -163,7 +170,7 @@ pub async fn pause_push(
 /// Resume the pushes of the app or of one provider
 ///
 /// Resuming the app resumes all its providers. Resuming a provider does not lift a pause of the app. Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/push/resume",
     tag = "push",
@@ -173,7 +180,7 @@ pub async fn pause_push(
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "The provider is neither configured nor paused", body = ErrorBody),
     ),
-)]
+))]
 pub async fn resume_push(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -202,7 +209,7 @@ pub async fn resume_push(
 /// Send a test notification to a user
 ///
 /// Ignores the user's settings and activity, and pauses. A retry sends it again.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/users/{user}/push/test",
     tag = "push",
@@ -213,7 +220,7 @@ pub async fn resume_push(
         (status = FORBIDDEN, description = "Push is not configured, or the cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "No such user, or no such device with a push token", body = ErrorBody),
     ),
-)]
+))]
 pub async fn test_push(
     State(api): State<Api>,
     Caller { app }: Caller,

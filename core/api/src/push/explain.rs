@@ -7,30 +7,32 @@ use throng_protocol::cluster::push::{Explanation, PushReply, PushRequest, RoundP
 use throng_protocol::ids::{ChannelId, GroupId, UserId};
 use throng_protocol::notify::{self, NotifyRule, SMALL_GROUP_MEMBERS_MAX};
 use throng_protocol::push::{MESSAGE_AGE_MS_MAX, RoundKind};
-use utoipa::ToSchema;
 
 use super::{execute, unexpected};
 use crate::caller::Caller;
 use crate::devices::Device;
-use crate::error::{ApiError, ErrorBody};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use crate::input::Names;
 use crate::notifications::EffectiveLevel;
 use crate::people::existing_number;
 use crate::{Api, changes, messages};
 
 /// The push decision for a user and a message under the current state. Sent pushes are not recorded.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct PushExplanation {
     /// Whether the message notifies the user.
     notifies: bool,
     /// The first reason against a push: `removed`, `silent`, `uncounted`, `expired`, `content_type`, `sender_role`, `not_member`,
     /// `no_access`, `not_target`, `own_message`, `before_join`, `level`, `read`, `hidden`, `no_device` or `active`.
-    #[schema(value_type = Option<String>, example = "level")]
+    #[cfg_attr(test, schema(value_type = Option<String>, example = "level"))]
     skip: Option<&'static str>,
     /// The decision and its rule as an English sentence, whose wording may change.
     pub summary: String,
     /// The kind of the message's round for this user: `named`, `wide` or `ordinary`.
-    #[schema(value_type = String, example = "ordinary")]
+    #[cfg_attr(test, schema(value_type = String, example = "ordinary"))]
     kind: &'static str,
     /// The aggregation window of that kind, in seconds.
     window_s: u32,
@@ -41,7 +43,8 @@ pub struct PushExplanation {
 }
 
 /// A device, and the progress of its provider.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct ExplainedDevice {
     #[serde(flatten)]
     device: Device,
@@ -50,10 +53,11 @@ struct ExplainedDevice {
 }
 
 /// How far a provider's round has come for a user and a message.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct PushProgress {
     /// `no_provider`, `not_polled`, `waiting`, `running`, `recheck`, or `done` if no round is pending for the user.
-    #[schema(value_type = String, example = "waiting")]
+    #[cfg_attr(test, schema(value_type = String, example = "waiting"))]
     stage: &'static str,
     /// With `waiting` and `recheck`: the remaining time, in milliseconds.
     in_ms: Option<u64>,
@@ -114,7 +118,7 @@ impl From<Explanation> for PushExplanation {
 /// Explain whether a message notifies a user
 ///
 /// Evaluates the message now, and sends nothing. A message that was pushed and then read is reported as `read`.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/users/{user}/groups/{group}/channels/{channel}/messages/{message}/push/explain",
     tag = "push",
@@ -129,7 +133,7 @@ impl From<Explanation> for PushExplanation {
         (status = FORBIDDEN, description = "Push is not configured, or the cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "No such user, group, channel or message", body = ErrorBody),
     ),
-)]
+))]
 pub async fn explain_push(
     State(api): State<Api>,
     Caller { app }: Caller,

@@ -6,17 +6,19 @@ use serde::Serialize;
 use throng_protocol::cluster::push::{PushReply, PushRequest};
 use throng_protocol::ids::{AppId, GroupId};
 use throng_protocol::push;
-use utoipa::ToSchema;
 
 use super::policy_json::{EffectivePushPolicy, PushPolicy};
 use super::{execute, unexpected};
 use crate::Api;
 use crate::caller::Caller;
-use crate::error::{ApiError, ErrorBody};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use crate::input::{Input, Names};
 
 /// A push policy and its effect.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct PushPolicyView {
     /// The fields that exactly this app or group has set, in the form that `PUT` takes.
     policy: PushPolicy,
@@ -25,7 +27,7 @@ pub struct PushPolicyView {
 }
 
 /// Get the push policy of the app
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/push/policy",
     tag = "push",
@@ -33,7 +35,7 @@ pub struct PushPolicyView {
         (status = OK, description = "The policy", body = PushPolicyView),
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
     ),
-)]
+))]
 pub async fn get_push_policy(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -44,7 +46,7 @@ pub async fn get_push_policy(
 /// Set the push policy of the app
 ///
 /// Replaces the whole policy, and takes effect within 2 seconds. Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/push/policy",
     tag = "push",
@@ -53,7 +55,7 @@ pub async fn get_push_policy(
         (status = OK, description = "The policy after the change", body = PushPolicyView),
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
     ),
-)]
+))]
 pub async fn set_push_policy(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -65,7 +67,7 @@ pub async fn set_push_policy(
 /// Remove the push policy of the app
 ///
 /// Restores the defaults; groups keep their overrides. Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/push/policy",
     tag = "push",
@@ -73,7 +75,7 @@ pub async fn set_push_policy(
         (status = OK, description = "The policy after the change", body = PushPolicyView),
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
     ),
-)]
+))]
 pub async fn remove_push_policy(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -82,7 +84,7 @@ pub async fn remove_push_policy(
 }
 
 /// Get the push policy of a group
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/push/policy",
     tag = "push",
@@ -92,7 +94,7 @@ pub async fn remove_push_policy(
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
-)]
+))]
 pub async fn get_group_push_policy(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -104,7 +106,7 @@ pub async fn get_group_push_policy(
 /// Set the push policy of a group
 ///
 /// Replaces the whole policy of the group, whose unset fields inherit from the app, and takes effect within 2 seconds. Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/push/policy",
     tag = "push",
@@ -115,7 +117,7 @@ pub async fn get_group_push_policy(
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
-)]
+))]
 pub async fn set_group_push_policy(
     State(api): State<Api>,
     Caller { app }: Caller,
@@ -128,7 +130,7 @@ pub async fn set_group_push_policy(
 /// Remove the push policy of a group
 ///
 /// The app's policy applies again. Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/groups/{group}/push/policy",
     tag = "push",
@@ -138,7 +140,7 @@ pub async fn set_group_push_policy(
         (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
         (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
-)]
+))]
 pub async fn remove_group_push_policy(
     State(api): State<Api>,
     Caller { app }: Caller,

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use throng_protocol::ids::RoleId;
 use throng_protocol::push::{self, Grouping, RoundKind, Templates};
-use utoipa::ToSchema;
 
 use crate::error::ApiError;
 use crate::input::pairs;
 
 /// The push policy of an app, or a group's overrides of it. An omitted or `null` field has its default; in a group, the app's value.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PushPolicy {
     /// The aggregation window of mentions by name and targeted messages, in seconds, at most 3,600; default 0.
@@ -27,7 +27,7 @@ pub struct PushPolicy {
     /// The content types that push: at most 32 exact ones, or prefixes followed by `*`. `""` matches messages without one. Default: all.
     content_types: Option<Vec<String>>,
     /// A member's message pushes only if the member has one of these roles, at most 32. The app's messages always do. Default: all.
-    #[schema(value_type = Option<Vec<String>>)]
+    #[cfg_attr(test, schema(value_type = Option<Vec<String>>))]
     sender_roles: Option<Vec<RoleId>>,
     /// Whether notifications show the message text; default `true`.
     previews: Option<bool>,
@@ -82,7 +82,8 @@ impl From<push::PushPolicy> for PushPolicy {
 }
 
 /// The values in effect, with inheritance and defaults applied.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct EffectivePushPolicy {
     /// The windows while a group has at most 500 members.
     small_group_windows_s: PushWindows,
@@ -93,7 +94,7 @@ pub struct EffectivePushPolicy {
     /// The content types that push; `null` for all.
     content_types: Option<Vec<String>>,
     /// The sender roles that push; `null` for all.
-    #[schema(value_type = Option<Vec<String>>)]
+    #[cfg_attr(test, schema(value_type = Option<Vec<String>>))]
     sender_roles: Option<Vec<RoleId>>,
     /// Whether notifications show the message text.
     previews: bool,
@@ -121,7 +122,8 @@ impl From<push::PushPolicy> for EffectivePushPolicy {
 }
 
 /// Aggregation windows in seconds.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct PushWindows {
     /// Of mentions by name and targeted messages.
     named: u32,
@@ -132,9 +134,10 @@ struct PushWindows {
 }
 
 /// `group` or `channel`.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(try_from = "String", into = "&'static str")]
-#[schema(value_type = String, example = "group")]
+#[cfg_attr(test, schema(value_type = String, example = "group"))]
 struct PushGrouping(Grouping);
 
 impl TryFrom<String> for PushGrouping {
@@ -160,7 +163,8 @@ impl From<PushGrouping> for &'static str {
 
 /// The templates of one language, each of at most 256 bytes, with the placeholders `{sender}`, `{group}`, `{channel}`, `{text}`,
 /// `{count}` and `{channels}`. An unset one falls back to a shorter language tag, to `*`, and then to the built-in one.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 struct PushTemplates {
     /// The title.

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 use throng_protocol::cluster::push::{ProviderStatus, QuotaState, WorkerState, WorkerStatus};
 use throng_protocol::ids::AppId;
-use utoipa::ToSchema;
 
 /// The state of the push workers and providers.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct PushStatus {
     /// Whether all workers run and no provider fails. A pause or a used quota is not a fault.
     pub healthy: bool,
@@ -19,7 +19,8 @@ pub struct PushStatus {
 }
 
 /// The worker that sends the pushes of one management shard's groups.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct PushWorker {
     /// The management shard.
     pub shard: u32,
@@ -32,7 +33,8 @@ pub struct PushWorker {
 }
 
 /// The state of a push worker.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum PushWorkerState {
     /// It polls all message shards and stores its progress.
@@ -48,7 +50,8 @@ pub enum PushWorkerState {
 }
 
 /// One provider's rounds, summed over the workers and, for Web Push, over the origins.
-#[derive(Debug, Default, Serialize, ToSchema)]
+#[derive(Debug, Default, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct PushProvider {
     /// The app.
     pub app: String,
@@ -77,7 +80,8 @@ pub struct PushProvider {
 }
 
 /// The state of a provider's daily quota.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, ToSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum PushQuotaState {
     /// All rounds may run, or there is no quota.
@@ -90,7 +94,8 @@ pub enum PushQuotaState {
 }
 
 /// A provider's current failure at one worker.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct PushFailure {
     /// The worker's management shard.
     pub shard: u32,

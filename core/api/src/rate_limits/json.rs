@@ -7,12 +7,12 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Number;
 use throng_protocol::cluster::{ChannelNames, NamedRule, RuleChange};
 use throng_protocol::rate_limit::{Kind, Limit, LimitError, Rule, Scope, Target};
-use utoipa::ToSchema;
 
 use crate::error::ApiError;
 
 /// An update of rate limits, by kind. An omitted kind is kept; `null` removes its limit, so that the default applies.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RateLimitsPatch {
     /// New messages.
@@ -42,20 +42,21 @@ pub struct RateLimitsPatch {
 }
 
 /// A token bucket. Neither its rate nor its burst may be above the app-wide limit of the same kind.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 struct NewRateLimit {
     /// Requests, or bytes, per period.
     #[serde(deserialize_with = "rate")]
-    #[schema(minimum = 1, example = 5)]
+    #[cfg_attr(test, schema(minimum = 1, example = 5))]
     rate: u32,
     /// The period in seconds; default 1.
     #[serde(default, deserialize_with = "optional_whole")]
-    #[schema(minimum = 1, maximum = 86_400)]
+    #[cfg_attr(test, schema(minimum = 1, maximum = 86_400))]
     per_seconds: Option<u32>,
     /// The most that is admitted at once after a pause; default `rate`.
     #[serde(default, deserialize_with = "optional_whole")]
-    #[schema(minimum = 1, example = 10)]
+    #[cfg_attr(test, schema(minimum = 1, example = 10))]
     burst: Option<u32>,
     /// Whether excess requests are only counted, and not refused; default `false`.
     #[serde(default)]
@@ -63,12 +64,13 @@ struct NewRateLimit {
 }
 
 /// Allows each member without the permission `manage` one message per interval.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 struct NewSlowMode {
     /// The interval; 0 removes the limit, like `null`.
     #[serde(deserialize_with = "whole")]
-    #[schema(maximum = 21_600, example = 30)]
+    #[cfg_attr(test, schema(maximum = 21_600, example = 30))]
     seconds: u32,
     /// Whether excess messages are only counted, and not refused; default `false`.
     #[serde(default)]
@@ -191,7 +193,8 @@ fn rate<'de, D: Deserializer<'de>>(given: D) -> Result<u32, D::Error> {
 }
 
 /// The limits of each scope of an app.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct AppRateLimits {
     /// The limits of the app as a whole.
     app: RateLimits,
@@ -204,11 +207,13 @@ pub struct AppRateLimits {
 }
 
 /// The rate limits in effect, by kind. A kind without a limit is omitted.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct RateLimits(BTreeMap<String, RateLimit>);
 
 /// A limit in effect.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(untagged)]
 enum RateLimit {
     /// A token bucket: every kind but `slow_mode` and `connection`.
@@ -242,7 +247,8 @@ enum RateLimit {
 }
 
 /// The origin of a limit: the cluster's `operator`, the back end's `default`, or the group's, channel's or user's `own`.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 enum RateLimitSource {
     Operator,

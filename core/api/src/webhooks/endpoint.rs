@@ -14,7 +14,6 @@ use throng_protocol::cluster::Refusal;
 use throng_protocol::cluster::events::{Webhook, WebhookChange, WebhookError, WebhookProgress, WebhookState};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
-use utoipa::ToSchema;
 
 use super::{ReceiverResponse, Transport};
 use crate::events::{Batch, Event, ReadError, Reader, short_hash};
@@ -24,15 +23,16 @@ use crate::limits::{EVENTS_BATCH_MAX, EVENTS_WAIT_MAX, WEBHOOK_BACKOFF_MAX, WEBH
 const CEILING_PROBE_REQUESTS: u32 = 100;
 
 /// The body of a webhook request.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = WebhookPayload)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = WebhookPayload))]
 pub struct Payload<'a> {
     /// The app.
     app: &'a str,
     /// The name of the webhook.
     webhook: &'a str,
     /// 1 to 100 events.
-    #[schema(value_type = Vec<Event>)]
+    #[cfg_attr(test, schema(value_type = Vec<Event>))]
     events: &'a [Event],
 }
 

@@ -10,29 +10,31 @@ use throng_http::Secret;
 use throng_protocol::cluster::events::{EventFilter, Webhook, WebhookChange};
 use throng_protocol::code::Code;
 use url::Url;
-use utoipa::ToSchema;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::status::{WebhookStatus, next_event};
 use crate::Api;
 use crate::caller::Caller;
-use crate::error::{ApiError, ErrorBody};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use crate::events::{self, Reader, parse_filter, parse_id};
 use crate::input::{Input, Names, Spoken};
 use crate::limits::{ROTATION_OVERLAP_S, ROTATION_OVERLAP_S_MAX, WEBHOOK_URL_BYTES_MAX};
+use crate::routes::{Routes, routes};
 
 type Status = Result<Json<WebhookStatus>, ApiError>;
 
-pub fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::default()
-        .routes(routes!(list_webhooks))
-        .routes(routes!(put_webhook, get_webhook, delete_webhook))
-        .routes(routes!(pause_webhook, resume_webhook))
-        .routes(routes!(seek_webhook))
-        .routes(routes!(skip_webhook_event))
-        .routes(routes!(rotate_webhook_secret))
-}
+pub const ROUTES: Routes = routes![
+    list_webhooks,
+    put_webhook,
+    get_webhook,
+    delete_webhook,
+    pause_webhook,
+    resume_webhook,
+    seek_webhook,
+    skip_webhook_event,
+    rotate_webhook_secret,
+];
 
 /// The caller's webhook that the path names.
 struct Addressed {
@@ -95,25 +97,28 @@ impl Addressed {
 }
 
 /// The webhooks of an app.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Webhooks {
     /// The webhooks, ordered by name.
     webhooks: Vec<WebhookStatus>,
 }
 
 /// A deleted webhook.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct DeletedWebhook {
     /// Its name.
     name: String,
 }
 
 /// A webhook to create or update.
-#[derive(Deserialize, ToSchema)]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 struct NewWebhook {
     /// The receiver: HTTPS on a public address, unless the operator has allowed its origin.
-    #[schema(example = "https://hooks.example.com/throng")]
+    #[cfg_attr(test, schema(example = "https://hooks.example.com/throng"))]
     url: String,
     /// Types or patterns such as `message.*`; default: all.
     types: Option<Vec<String>>,
@@ -126,25 +131,28 @@ struct NewWebhook {
 }
 
 /// A new position.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 struct WebhookSeek {
     /// A cursor, `oldest`, `now`, or a time in Unix milliseconds (as a string) or RFC 3339.
-    #[schema(example = "oldest")]
+    #[cfg_attr(test, schema(example = "oldest"))]
     since: String,
 }
 
 /// An event to skip.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 struct WebhookSkip {
     /// The webhook's `next_event`.
-    #[schema(example = "evt_101_5321_0")]
+    #[cfg_attr(test, schema(example = "evt_101_5321_0"))]
     event: String,
 }
 
 /// A rotation of the secret.
-#[derive(Default, Deserialize, ToSchema)]
+#[derive(Default, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 struct WebhookRotation {
     /// The new secret; default: random. Repeating a given one changes nothing, except that it can shorten the overlap.
@@ -154,12 +162,12 @@ struct WebhookRotation {
 }
 
 /// List the app's webhooks
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/webhooks",
     tag = "webhooks",
     responses((status = OK, description = "The webhooks", body = Webhooks)),
-)]
+))]
 async fn list_webhooks(State(api): State<Api>, Caller { app }: Caller) -> Result<Json<Webhooks>, ApiError> {
     let reader = Reader::new(api.cluster, app);
     let webhooks = reader.webhooks(None).await?.into_iter();
@@ -170,7 +178,7 @@ async fn list_webhooks(State(api): State<Api>, Caller { app }: Caller) -> Result
 /// Create or update a webhook
 ///
 /// An update replaces the URL and the filter, and keeps the secret and the position. Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/webhooks/{name}",
     tag = "webhooks",
@@ -182,7 +190,7 @@ async fn list_webhooks(State(api): State<Api>, Caller { app }: Caller) -> Result
         (status = CONFLICT, description = "The webhook exists with another secret", body = ErrorBody),
         (status = GONE, description = "Events after `since` have expired", body = ErrorBody),
     ),
-)]
+))]
 async fn put_webhook(State(api): State<Api>, webhook: Addressed, Input(new): Input<NewWebhook>) -> Status {
     let url = parse_url(&api, &new.url).map_err(|problem| ApiError::invalid(format!("`url`: {problem}")))?;
     let filter = parse_filter(new.types, new.groups)?;
@@ -217,7 +225,7 @@ async fn put_webhook(State(api): State<Api>, webhook: Addressed, Input(new): Inp
 }
 
 /// Get a webhook with its lag and last error
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/webhooks/{name}",
     tag = "webhooks",
@@ -226,7 +234,7 @@ async fn put_webhook(State(api): State<Api>, webhook: Addressed, Input(new): Inp
         (status = OK, description = "The webhook", body = WebhookStatus),
         (status = NOT_FOUND, description = "No such webhook", body = ErrorBody),
     ),
-)]
+))]
 async fn get_webhook(webhook: Addressed) -> Status {
     webhook.status(webhook.get().await?).await
 }
@@ -234,13 +242,13 @@ async fn get_webhook(webhook: Addressed) -> Status {
 /// Delete a webhook
 ///
 /// Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/webhooks/{name}",
     tag = "webhooks",
     params(("name" = String, Path, description = "The webhook")),
     responses((status = OK, description = "The webhook does not exist any more", body = DeletedWebhook)),
-)]
+))]
 async fn delete_webhook(webhook: Addressed) -> Result<Json<DeletedWebhook>, ApiError> {
     webhook
         .reader
@@ -252,7 +260,7 @@ async fn delete_webhook(webhook: Addressed) -> Result<Json<DeletedWebhook>, ApiE
 /// Pause a webhook
 ///
 /// Its events wait until they expire. One request may still be in flight. Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/webhooks/{name}/pause",
     tag = "webhooks",
@@ -261,7 +269,7 @@ async fn delete_webhook(webhook: Addressed) -> Result<Json<DeletedWebhook>, ApiE
         (status = OK, description = "The webhook", body = WebhookStatus),
         (status = NOT_FOUND, description = "No such webhook", body = ErrorBody),
     ),
-)]
+))]
 async fn pause_webhook(webhook: Addressed) -> Status {
     webhook
         .status(webhook.change(WebhookChange::SetPaused(true)).await?)
@@ -271,7 +279,7 @@ async fn pause_webhook(webhook: Addressed) -> Status {
 /// Resume a webhook
 ///
 /// It also reactivates a disabled webhook, and ends the backoff of a failing one. Idempotent.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/webhooks/{name}/pause",
     tag = "webhooks",
@@ -280,7 +288,7 @@ async fn pause_webhook(webhook: Addressed) -> Status {
         (status = OK, description = "The webhook", body = WebhookStatus),
         (status = NOT_FOUND, description = "No such webhook", body = ErrorBody),
     ),
-)]
+))]
 async fn resume_webhook(webhook: Addressed) -> Status {
     webhook
         .status(webhook.change(WebhookChange::SetPaused(false)).await?)
@@ -290,7 +298,7 @@ async fn resume_webhook(webhook: Addressed) -> Status {
 /// Rewind a webhook, or move it forward
 ///
 /// `now` skips all waiting events.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/webhooks/{name}/seek",
     tag = "webhooks",
@@ -301,7 +309,7 @@ async fn resume_webhook(webhook: Addressed) -> Status {
         (status = NOT_FOUND, description = "No such webhook", body = ErrorBody),
         (status = GONE, description = "Events after `since` have expired", body = ErrorBody),
     ),
-)]
+))]
 async fn seek_webhook(webhook: Addressed, Input(seek): Input<WebhookSeek>) -> Status {
     let (expected, cursor) = (None, webhook.resolve(&seek.since).await?);
     webhook
@@ -312,7 +320,7 @@ async fn seek_webhook(webhook: Addressed, Input(seek): Input<WebhookSeek>) -> St
 /// Skip the next event of a webhook
 ///
 /// It unblocks a webhook whose receiver refuses one event. Idempotent: an event that the webhook has passed changes nothing.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/webhooks/{name}/skip",
     tag = "webhooks",
@@ -322,7 +330,7 @@ async fn seek_webhook(webhook: Addressed, Input(seek): Input<WebhookSeek>) -> St
         (status = OK, description = "The webhook", body = WebhookStatus),
         (status = NOT_FOUND, description = "No such webhook", body = ErrorBody),
     ),
-)]
+))]
 async fn skip_webhook_event(webhook: Addressed, Input(skip): Input<WebhookSkip>) -> Status {
     let has_passed = async |stored: &Webhook| {
         let cursor = webhook.reader.start(&stored.cursor).await?;
@@ -365,7 +373,7 @@ async fn skip_webhook_event(webhook: Addressed, Input(skip): Input<WebhookSkip>)
 /// Rotate the secret of a webhook
 ///
 /// During the overlap, requests carry the signatures of both secrets. Another rotation ends the oldest secret at once.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/webhooks/{name}/rotate",
     tag = "webhooks",
@@ -375,7 +383,7 @@ async fn skip_webhook_event(webhook: Addressed, Input(skip): Input<WebhookSkip>)
         (status = OK, description = "The webhook, with its new secret", body = WebhookStatus),
         (status = NOT_FOUND, description = "No such webhook", body = ErrorBody),
     ),
-)]
+))]
 async fn rotate_webhook_secret(webhook: Addressed, Spoken(rotation): Spoken<WebhookRotation>) -> Status {
     let secret = given_or_random(rotation.secret.as_deref())?;
     let overlap_s = rotation.overlap_seconds.unwrap_or(ROTATION_OVERLAP_S);

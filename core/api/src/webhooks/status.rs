@@ -3,7 +3,6 @@
 use serde::Serialize;
 use throng_protocol::cluster::Refusal;
 use throng_protocol::cluster::events::{Webhook, WebhookState};
-use utoipa::ToSchema;
 
 use crate::events::{Batch, Event, GapReason, ReadError, Reader};
 
@@ -11,7 +10,8 @@ use crate::events::{Batch, Event, GapReason, ReadError, Reader};
 const NEXT_EVENT_READS_MAX: usize = 10;
 
 /// A webhook and the state of its delivery.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct WebhookStatus {
     /// The name.
     name: String,
@@ -45,7 +45,8 @@ pub struct WebhookStatus {
 }
 
 /// A failed delivery.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct WebhookFailure {
     /// When it failed, in Unix milliseconds.
     at_ms: u64,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::StreamExt as _;
+use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use throng_protocol::cluster::Reply;
 use throng_protocol::cluster::events::{ActiveWebhook, EventsReply, EventsRequest};
@@ -21,7 +22,16 @@ use crate::limits::{GOODBYE, WEBHOOK_DISCOVERY_INTERVAL};
 /// Delivers webhooks until `stop`, and then gives the requests in flight a short grace period.
 ///
 /// All endpoints share this one task, so webhooks take at most one core from messages.
-pub async fn deliver(cluster: Arc<dyn Cluster>, transport: Arc<dyn Transport>, stop: CancellationToken) {
+/// Its future is boxed so that the body is compiled here, not in each crate that polls it.
+pub fn deliver(
+    cluster: Arc<dyn Cluster>,
+    transport: Arc<dyn Transport>,
+    stop: CancellationToken,
+) -> BoxFuture<'static, ()> {
+    Box::pin(run(cluster, transport, stop))
+}
+
+async fn run(cluster: Arc<dyn Cluster>, transport: Arc<dyn Transport>, stop: CancellationToken) {
     // The revision of each running endpoint; `None` ends it after its request in flight.
     let mut revisions: BTreeMap<(AppId, String), watch::Sender<Option<u64>>> = BTreeMap::new();
     let mut running = FuturesUnordered::new();

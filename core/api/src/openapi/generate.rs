@@ -1,0 +1,181 @@
+//! Generates the OpenAPI document from the handlers and the shared parts: metadata, the security scheme and common error responses.
+
+use axum::http::Method;
+use serde_json::{Value, json};
+use utoipa::openapi::path::{Operation, ParameterIn};
+use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
+use utoipa::openapi::{ContentBuilder, OpenApi as Document, PathItem, Ref, RefOr, ResponseBuilder};
+use utoipa::{Modify, OpenApi, PartialSchema as _, ToSchema as _};
+
+use super::{DOCUMENT, STALE};
+use crate::error::{ErrorBody, ErrorDetail};
+use crate::{call_limit, routes, webhooks};
+
+#[derive(OpenApi)]
+#[openapi(
+    info(
+        title = "throng Server API",
+        description = "The HTTP API for app back ends. Authenticate with `Authorization: Bearer KEY`; create keys with `throng ctl api-key`. Errors carry the codes of the protocol specification. Names of users, groups and channels have 1 to 64 bytes and no control characters.",
+    ),
+    security(("key" = [])),
+    modifiers(&WithKey),
+    tags(
+        (name = "users", description = "Users: tokens, groups, unread counts, erasure"),
+        (name = "groups", description = "Groups"),
+        (name = "direct chats", description = "Direct chats and blocks"),
+        (name = "channels", description = "Channels of groups"),
+        (name = "members", description = "Membership: add, kick, mute"),
+        (name = "roles", description = "Roles and permissions"),
+        (name = "access", description = "Access lists of private channels, and user groups"),
+        (name = "messages", description = "Messages of channels"),
+        (name = "profiles", description = "Profiles of users; titles and topics of groups and channels"),
+        (name = "notifications", description = "Notification levels of users, groups and channels; quiet hours"),
+        (name = "devices", description = "Devices of users and their push tokens; sign-out"),
+        (name = "push", description = "Offline push: policy, status, pauses, tests and explanations"),
+        (name = "rate limits", description = "Rate limits of groups, channels and users; slow mode"),
+        (name = "delivery", description = "Delivery policies of groups and channels"),
+        (name = "presence", description = "Online status of users, and its visibility in groups"),
+        (name = "events", description = "The stream of an app's events"),
+        (name = "webhooks", description = "Endpoints that receive the stream of events"),
+        (name = "settings", description = "Settings of the app"),
+        (name = "api", description = "This document"),
+    ),
+)]
+struct Base;
+
+struct WithKey;
+
+impl Modify for WithKey {
+    fn modify(&self, document: &mut Document) {
+        let components = document.components.get_or_insert_default();
+        components.add_security_scheme("key", SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer)));
+        let mut add = |name: &str, schema| components.schemas.insert(name.to_owned(), schema);
+        add(&ErrorBody::name(), ErrorBody::schema());
+        add(&ErrorDetail::name(), ErrorDetail::schema());
+    }
+}
+
+/// Error responses common to all operations.
+const ANY: [(&str, &str); 4] = [
+    ("400", "Invalid request; `text` names the problem"),
+    ("401", "Missing or invalid API key"),
+    ("500", "Internal error; retry"),
+    (
+        "503",
+        "No leader could be reached in time, or the node is draining; retry",
+    ),
+];
+
+/// The error response of operations that take `by`.
+const BY_MEMBER: (&str, &str) = ("403", "The member named in `by` lacks permission");
+
+/// The error response of operations that rate limits apply to.
+const RATE_LIMITED: (&str, &str) = (
+    "429",
+    "A rate limit is exceeded; retry after `Retry-After` seconds",
+);
+
+/// The text of the document.
+fn generated() -> String {
+    let mut document = Base::openapi();
+    for routes in routes::ALL {
+        document.merge((routes.document)());
+    }
+    for (route, item) in &mut document.paths.paths {
+        // An operation that needs no key has only its own responses.
+        for (method, operation) in operations(item).filter(|(_, operation)| operation.security.is_none()) {
+            with_any(operation, !call_limit::is_exempt(&method, route));
+        }
+    }
+    let schemas = &mut document.components.get_or_insert_default().schemas;
+    schemas.insert(
+        webhooks::Payload::name().into_owned(),
+        webhooks::Payload::schema(),
+    );
+    let webhooks = webhook_request();
+    serde_json::to_string_pretty(&WithWebhooks { document, webhooks }).unwrap() + "\n"
+}
+
+/// utoipa lacks the `webhooks` section of OpenAPI 3.1.
+#[derive(serde::Serialize)]
+struct WithWebhooks {
+    #[serde(flatten)]
+    document: Document,
+    webhooks: Value,
+}
+
+fn operations(item: &mut PathItem) -> impl Iterator<Item = (Method, &mut Operation)> {
+    [
+        (Method::GET, &mut item.get),
+        (Method::PUT, &mut item.put),
+        (Method::POST, &mut item.post),
+        (Method::PATCH, &mut item.patch),
+        (Method::DELETE, &mut item.delete),
+    ]
+    .into_iter()
+    .filter_map(|(method, operation)| Some((method, operation.as_mut()?)))
+}
+
+fn with_any(operation: &mut Operation, is_limited: bool) {
+    let by = query_parameters(operation).any(|name| name == "by");
+    let optional = [by.then_some(BY_MEMBER), is_limited.then_some(RATE_LIMITED)];
+    for (status, description) in ANY.into_iter().chain(optional.into_iter().flatten()) {
+        let content = ContentBuilder::new()
+            .schema(Some(Ref::from_schema_name(ErrorBody::name())))
+            .build();
+        let response = ResponseBuilder::new()
+            .description(description)
+            .content("application/json", content)
+            .build();
+        let responses = &mut operation.responses.responses;
+        responses.entry(status.to_owned()).or_insert(response.into());
+    }
+}
+
+/// The `webhooks` section of the OpenAPI document.
+fn webhook_request() -> Value {
+    let header = |name: &str, description: &str| json!({"name": name, "in": "header", "required": true, "description": description, "schema": {"type": "string"}});
+    let response = |description: &str| json!({"description": description});
+    json!({"events": {"post": {
+        "tags": ["webhooks"],
+        "operationId": "receive_events",
+        "summary": "Receive a batch of events",
+        "description": "Signed per Standard Webhooks. Delivery is at least once: deduplicate by the id of each event.",
+        "security": [],
+        "parameters": [
+            header("webhook-id", "The id of the batch; the same events have the same id"),
+            header("webhook-timestamp", "The time of this attempt, in Unix seconds"),
+            header("webhook-signature", "`v1,` and the base64 of the HMAC-SHA-256 of `ID.TIMESTAMP.BODY`; two during a rotation, separated by a space"),
+        ],
+        "requestBody": {
+            "required": true,
+            "content": {"application/json": {"schema": {"$ref": "#/components/schemas/WebhookPayload"}}},
+        },
+        "responses": {
+            "2XX": response("Acknowledges all events of the batch"),
+            "410": response("Disables the webhook"),
+            "413": response("Halves the batch"),
+            "default": response("The events are sent again after 1 s to 5 minutes, or after `Retry-After`"),
+        },
+    }}})
+}
+
+/// The names of an operation's query parameters.
+fn query_parameters(operation: &Operation) -> impl Iterator<Item = &str> {
+    let parameters = operation.parameters.iter().flatten();
+    parameters.filter_map(|parameter| match parameter {
+        RefOr::T(parameter) if parameter.parameter_in == ParameterIn::Query => Some(parameter.name.as_str()),
+        _ => None,
+    })
+}
+
+#[test]
+fn the_committed_document_matches_the_handlers() {
+    let generated = generated();
+    if std::env::var_os("THRONG_WRITE_OPENAPI").is_some() {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/openapi.json");
+        return std::fs::write(path, generated).unwrap();
+    }
+    // Not `assert_eq`, which would print both documents.
+    assert!(generated == DOCUMENT, "{STALE}");
+}

@@ -1,0 +1,206 @@
+//! The table of all handlers, from which both the router and the OpenAPI document are built.
+//!
+//! A route's method and path are declared once, in the `utoipa::path` attribute of its handler. A test copies them into the committed
+//! [document](crate::openapi), and the router reads them from there by the operation id, which is the handler's name.
+
+use axum::Router;
+use axum::extract::Request;
+use axum::response::Response;
+use axum::routing::{MethodFilter, on};
+use futures_util::future::BoxFuture;
+
+use crate::openapi::Operation;
+use crate::{
+    Api, access, badges, changes, channels, deletion, delivery, devices, direct, erasure, events, groups,
+    headings, list_updates, members, memberships, mentions, messages, notifications, openapi, presence,
+    profiles, push, rate_limits, removals, retention, roles, settings, signals, user_groups, users, webhooks,
+};
+
+/// Declares a list of handlers.
+macro_rules! routes {
+    ($($handler:path),+ $(,)?) => {
+        $crate::routes::Routes {
+            handlers: &[$($crate::routes::Handler {
+                name: stringify!($handler),
+                call: |request, api| axum::handler::Handler::call($handler, request, api),
+            }),+],
+            #[cfg(test)]
+            document: || {
+                #[derive(utoipa::OpenApi)]
+                #[openapi(paths($($handler),+))]
+                struct Paths;
+                <Paths as utoipa::OpenApi>::openapi()
+            },
+        }
+    };
+}
+pub(crate) use routes;
+
+/// The handlers of one area of the API.
+pub struct Routes {
+    pub handlers: &'static [Handler],
+    /// Generates their part of the OpenAPI document.
+    #[cfg(test)]
+    pub document: fn() -> utoipa::openapi::OpenApi,
+}
+
+/// A type-erased handler, so that axum's service stack is instantiated once instead of once per handler.
+#[derive(Clone, Copy)]
+pub struct Handler {
+    /// The path of the function, as the table writes it.
+    pub name: &'static str,
+    pub call: fn(Request, Api) -> BoxFuture<'static, Response>,
+}
+
+impl axum::handler::Handler<(), Api> for Handler {
+    type Future = BoxFuture<'static, Response>;
+
+    fn call(self, request: Request, api: Api) -> Self::Future {
+        (self.call)(request, api)
+    }
+}
+
+/// Routes each operation of the document to its handler.
+pub fn router(operations: &[Operation]) -> Router<Api> {
+    let mut router = Router::new();
+    for handler in ALL.iter().flat_map(|routes| routes.handlers) {
+        let id = handler.name.rsplit([':', ' ']).next();
+        let operation = operations.iter().find(|operation| Some(operation.id) == id);
+        let operation = operation.expect(openapi::STALE);
+        let method = MethodFilter::try_from(operation.method.clone()).expect(openapi::STALE);
+        router = router.route(operation.path, on(method, *handler));
+    }
+    router
+}
+
+/// All handlers.
+pub const ALL: &[Routes] = &[
+    GROUPS,
+    MEMBERS,
+    ACCESS,
+    MESSAGES,
+    USERS,
+    PROFILES,
+    RATE_LIMITS,
+    DEVICES,
+    notifications::ROUTES,
+    delivery::ROUTES,
+    presence::ROUTES,
+    push::ROUTES,
+    events::ROUTES,
+    webhooks::ROUTES,
+    routes![openapi::read_document],
+];
+
+/// The endpoints of groups and channels.
+const GROUPS: Routes = routes![
+    groups::list_groups,
+    groups::put_group,
+    groups::get_group,
+    groups::update_group,
+    groups::delete_group,
+    deletion::get_deletion,
+    groups::set_limits,
+    groups::set_policy,
+    list_updates::set_list_updates,
+    channels::list_channels,
+    channels::put_channel,
+    channels::get_channel,
+    channels::delete_channel,
+    channels::set_default_channel,
+    channels::archive_channel,
+    channels::reopen_channel,
+    retention::set_retention,
+];
+
+/// The endpoints of a group's members.
+const MEMBERS: Routes = routes![
+    members::list_members,
+    members::add_members,
+    members::get_member,
+    members::remove_member,
+    members::mute_member,
+    members::unmute_member,
+    removals::remove_members,
+];
+
+/// The endpoints of roles, access lists and user groups.
+const ACCESS: Routes = routes![
+    roles::list_roles,
+    roles::put_role,
+    roles::remove_role,
+    roles::assign_roles,
+    access::get_access,
+    access::put_access,
+    access::list_listed,
+    access::let_in,
+    access::put_out,
+    user_groups::list_user_groups,
+    user_groups::put_user_group,
+    user_groups::remove_user_group,
+    user_groups::list_user_group_members,
+    user_groups::fill,
+    user_groups::take_out,
+];
+
+/// The endpoints of messages, mentions and signals.
+const MESSAGES: Routes = routes![
+    messages::list_messages,
+    messages::send_message,
+    messages::get_message,
+    changes::modify_message,
+    changes::delete_message,
+    changes::recall_message,
+    changes::expand_message,
+    changes::read_expansion,
+    signals::send_signal,
+    mentions::list_mentions,
+];
+
+/// The endpoints of a user's tokens, erasure, groups, unread counts, direct chats and blocks.
+const USERS: Routes = routes![
+    users::make_token,
+    erasure::erase_user,
+    erasure::get_erasure,
+    memberships::list_memberships,
+    badges::count_unread,
+    direct::put_direct_chat,
+    direct::list_blocks,
+    direct::block_user,
+    direct::unblock_user,
+];
+
+/// The endpoints of profiles and app settings.
+const PROFILES: Routes = routes![
+    profiles::get_profile,
+    profiles::update_profile,
+    profiles::query_profiles,
+    profiles::update_profiles,
+    headings::get_group_profile,
+    headings::update_group_profile,
+    headings::get_channel_profile,
+    headings::update_channel_profile,
+    settings::get_settings,
+    settings::update_settings,
+];
+
+/// The endpoints of rate limits.
+const RATE_LIMITS: Routes = routes![
+    rate_limits::get_app_rate_limits,
+    rate_limits::get_default_rate_limits,
+    rate_limits::update_default_rate_limits,
+    rate_limits::get_group_rate_limits,
+    rate_limits::update_group_rate_limits,
+    rate_limits::get_channel_rate_limits,
+    rate_limits::update_channel_rate_limits,
+    rate_limits::get_user_rate_limits,
+    rate_limits::update_user_rate_limits,
+];
+
+/// The endpoints of devices and sign-out.
+const DEVICES: Routes = routes![
+    devices::list_devices,
+    devices::register_device,
+    devices::remove_device,
+    devices::sign_out,
+];
