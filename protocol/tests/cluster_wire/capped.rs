@@ -2,8 +2,8 @@
 
 use throng_protocol::cluster::*;
 
-use crate::sample::Samples;
-use crate::values::*;
+use super::sample::Samples;
+use super::values::*;
 
 pub fn add(samples: &mut Samples) {
     let pair = UserPair {

@@ -4,8 +4,8 @@ use throng_protocol::cluster::events::*;
 use throng_protocol::cluster::{ClusterIdentity, Request};
 use throng_protocol::ids::Seq;
 
-use crate::sample::Samples;
-use crate::values::*;
+use super::sample::Samples;
+use super::values::*;
 
 const AT: EventPosition = EventPosition {
     index: 300,

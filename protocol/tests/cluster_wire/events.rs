@@ -3,8 +3,8 @@
 use throng_protocol::cluster::*;
 use throng_protocol::ids::*;
 
-use crate::sample::Samples;
-use crate::values::*;
+use super::sample::Samples;
+use super::values::*;
 
 pub fn add(samples: &mut Samples) {
     samples.messages(vec![ClusterHello {
@@ -46,7 +46,7 @@ pub fn add(samples: &mut Samples) {
         PresenceEvent::Listed(vec![NUMBER]),
         PresenceEvent::Read(device_reads()),
         PresenceEvent::SignedOut(vec![(NUMBER, 9)]),
-        PresenceEvent::Inbox(Box::new(crate::inbox::update())),
+        PresenceEvent::Inbox(Box::new(super::inbox::update())),
         PresenceEvent::Rows(vec![RowChange {
             user: NUMBER,
             channel: (group(), channel()),

@@ -4,8 +4,8 @@ use throng_protocol::cluster::Reply;
 use throng_protocol::cluster::inbox::*;
 use throng_protocol::ids::Seq;
 
-use crate::sample::Samples;
-use crate::values::*;
+use super::sample::Samples;
+use super::values::*;
 
 const AT: JournalPosition = JournalPosition {
     index: 300,

@@ -7,8 +7,8 @@ use throng_protocol::notify::{
     GroupDefaults, GroupSettings, LocalTime, NotifyLevel, NotifySetting, QuietHours, UserSettings,
 };
 
-use crate::sample::Samples;
-use crate::values::*;
+use super::sample::Samples;
+use super::values::*;
 
 pub fn add(samples: &mut Samples) {
     samples.requests(requests(), Request::Notify);

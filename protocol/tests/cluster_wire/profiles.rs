@@ -3,8 +3,8 @@
 use throng_protocol::cluster::*;
 use throng_protocol::notify::NotifyLevel;
 
-use crate::sample::Samples;
-use crate::values::*;
+use super::sample::Samples;
+use super::values::*;
 
 const SETTINGS: AppSettingsUpdate = AppSettingsUpdate {
     clients_set_profiles: Some(true),

@@ -6,9 +6,9 @@ use throng_protocol::ids::{DeviceId, NodeId, Seq, ShardId, Ts};
 use throng_protocol::notify::{EffectiveLevel, LocalTime, NotifyLevel, NotifyRule};
 use throng_protocol::push::*;
 
-use crate::notifications::{defaults, settings};
-use crate::sample::Samples;
-use crate::values::*;
+use super::notifications::{defaults, settings};
+use super::sample::Samples;
+use super::values::*;
 
 const OWNER: ShardId = ShardId(3);
 const CURSOR: PollCursor = PollCursor {

@@ -4,7 +4,7 @@ use throng_protocol::cluster::{Append, By, decode_at, encode_at};
 use throng_protocol::ids::ClientMessageId;
 use throng_protocol::model::KeptQualities;
 
-use crate::values::*;
+use super::values::*;
 
 fn append(qualities: Option<Box<KeptQualities>>) -> Append {
     Append {

@@ -4,8 +4,8 @@ use throng_protocol::cluster::*;
 use throng_protocol::code::Code;
 use throng_protocol::rate_limit::{Kind, Limit, Limited, Rule, Scope, Subject, Target};
 
-use crate::sample::Samples;
-use crate::values::*;
+use super::sample::Samples;
+use super::values::*;
 
 const LIMIT: Limit = Limit {
     rate: 5,

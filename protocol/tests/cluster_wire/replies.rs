@@ -8,8 +8,8 @@ use throng_protocol::model::{DeliveryMode, DeliveryPolicy};
 use throng_protocol::placement::{ClusterMap, NodeInfo, Plane, ShardInfo};
 use throng_protocol::rate_limit::Subject;
 
-use crate::sample::Samples;
-use crate::values::*;
+use super::sample::Samples;
+use super::values::*;
 
 pub fn add(samples: &mut Samples) {
     let refusals = vec![
@@ -19,7 +19,7 @@ pub fn add(samples: &mut Samples) {
         refusal(),
         Refusal::GrantStale,
         Refusal::NoAccess,
-        crate::rate_limits::rate_limited(Subject::App),
+        super::rate_limits::rate_limited(Subject::App),
     ];
     samples.answers(refusals, Err);
     let replies = [
@@ -161,10 +161,10 @@ fn node() -> Vec<Reply> {
         }),
         Reply::DeliverFrom { expected: 4 },
         Reply::Delivered { count: 2 },
-        crate::capped::direct(),
+        super::capped::direct(),
         Reply::Blocks(vec![(NUMBER, user())]),
         Reply::GrantLifetime { seconds: 3_600 },
-        Reply::Inbox(Box::new(crate::inbox::watermark())),
+        Reply::Inbox(Box::new(super::inbox::watermark())),
         Reply::Removed {
             removed: 2,
             version: 9,
@@ -262,7 +262,7 @@ fn members() -> Vec<Reply> {
         grant: grant(),
         channels: vec![place],
         title: "Town".to_owned(),
-        defaults: crate::notifications::defaults(),
+        defaults: super::notifications::defaults(),
         list_interval_s: 30,
         kind: GroupKind::Direct,
         peer: Some(user()),
@@ -460,7 +460,7 @@ fn sessions() -> Vec<Reply> {
             channels: vec![read],
             has_inbox: true,
             all_changed: 19,
-            settings: Box::new(crate::notifications::settings()),
+            settings: Box::new(super::notifications::settings()),
         }),
         Reply::Unread {
             index: 20,
@@ -716,10 +716,10 @@ fn nodes() -> Vec<NodesReply> {
             holds: true,
             takes_part: false,
             groups: vec![group],
-            zone: Some(crate::shards::zone()),
+            zone: Some(super::shards::zone()),
             shards: vec![ShardId(1), SHARD],
             formed: vec![ShardId(102)],
-            role: throng_protocol::placement::NodeRole::Pool(crate::shards::pool()),
+            role: throng_protocol::placement::NodeRole::Pool(super::shards::pool()),
         }),
         NodesReply::MapVersion(3),
         NodesReply::Drained(vec![SHARD]),
@@ -727,9 +727,9 @@ fn nodes() -> Vec<NodesReply> {
             version: 3,
             shards: 7,
             nodes: vec![node],
-            placed: Some(crate::shards::report()),
+            placed: Some(super::shards::report()),
         }),
-        NodesReply::Shards(crate::shards::report()),
+        NodesReply::Shards(super::shards::report()),
         NodesReply::Generation(3_000),
         NodesReply::Allowed(true),
         NodesReply::Hindered(Hindrance {

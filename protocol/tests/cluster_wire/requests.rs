@@ -5,8 +5,8 @@ use throng_protocol::cluster::*;
 use throng_protocol::ids::*;
 use throng_protocol::model::DeliveryMode;
 
-use crate::sample::Samples;
-use crate::values::*;
+use super::sample::Samples;
+use super::values::*;
 
 pub fn add(samples: &mut Samples) {
     let of_group = |request: GroupRequest| request.of(&app(), &group());
@@ -504,9 +504,9 @@ fn shard_reads() -> Vec<ShardRequest> {
         ShardRequest::Pages {
             questions: vec![page],
         },
-        crate::capped::read_blocks(),
+        super::capped::read_blocks(),
         ShardRequest::Inventory(InventoryRequest::Issued),
-        ShardRequest::Inbox(Box::new(crate::inbox::read())),
+        ShardRequest::Inbox(Box::new(super::inbox::read())),
         ShardRequest::Deletion {
             app: app(),
             group: group(),

@@ -4,8 +4,8 @@ use throng_protocol::cluster::*;
 use throng_protocol::ids::*;
 use throng_protocol::placement::{ClusterMap, NodeInfo, NodeRole, Placement, Tenant};
 
-use crate::sample::Samples;
-use crate::values::*;
+use super::sample::Samples;
+use super::values::*;
 
 pub fn add(samples: &mut Samples) {
     let shard = SHARD;

@@ -7,10 +7,10 @@ use throng_protocol::message::{Authenticate, Capabilities, FindMembers, HelloOk,
 use throng_protocol::session::client::{ClientEvent, OpId, RequestError};
 use throng_protocol::session::server::ServerSession;
 
-use crate::malformed::{Malformed, field};
-use crate::raw::Value;
-use crate::samples::{Sample, group};
-use crate::support::{Client, authenticate, frame_of, hello, told, welcome};
+use super::malformed::{Malformed, field};
+use super::raw::Value;
+use super::samples::{Sample, group};
+use super::support::{Client, authenticate, frame_of, hello, told, welcome};
 
 pub fn samples() -> Vec<Sample> {
     let listed = |requests| Capabilities { requests }.into();

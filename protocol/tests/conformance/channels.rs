@@ -5,9 +5,9 @@ use throng_protocol::ids::{ChannelId, ChannelNumber};
 use throng_protocol::limits::CHANNELS_LISTED_MAX;
 use throng_protocol::message::{Channels, ListedChannel, Message, ReadChannels};
 
-use crate::malformed::{Malformed, field};
-use crate::raw::{Table, Value, text};
-use crate::samples::{Sample, group};
+use super::malformed::{Malformed, field};
+use super::raw::{Table, Value, text};
+use super::samples::{Sample, group};
 
 fn named(name: &str) -> ChannelId {
     ChannelId::new(name).expect("valid")

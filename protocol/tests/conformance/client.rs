@@ -6,9 +6,9 @@ use throng_protocol::ids::GroupId;
 use throng_protocol::message::{Done, Drain, Error, HelloOk, Message, Ping, Pong, Welcome};
 use throng_protocol::session::client::{Answer, ClientEvent, DisconnectReason, RequestError};
 
-use crate::raw::{Value, framed};
-use crate::samples::group;
-use crate::support::{Client, Outcome, error, read, request_of, welcome};
+use super::raw::{Value, framed};
+use super::samples::group;
+use super::support::{Client, Outcome, error, read, request_of, welcome};
 
 /// One of several groups: what is asked about one goes out in the order of the calls.
 fn group_number(number: u32) -> GroupId {
@@ -280,8 +280,8 @@ fn a_frame_that_only_clients_send_or_that_opens_again_is_out_of_order() {
         server_time_ms: 0,
     };
     let messages: [Message; 4] = [
-        crate::support::hello().into(),
-        crate::support::authenticate().into(),
+        super::support::hello().into(),
+        super::support::authenticate().into(),
         again.into(),
         welcome().into(),
     ];

@@ -4,8 +4,8 @@ use throng_protocol::ids::{Epoch, Position, Seq, Ts};
 use throng_protocol::message::{ClientAck, Deliver, Entry, Message, Page, Place, Start};
 use throng_protocol::session::client::{ACK_DELAY_MS, ClientEvent, GAP_WAIT_MS, SubscribeFrom};
 
-use crate::samples::{channel, entry, group};
-use crate::support::{Client, NUMBER, at, deliver, request_of, subscribed, welcome};
+use super::samples::{channel, entry, group};
+use super::support::{Client, NUMBER, at, deliver, request_of, subscribed, welcome};
 
 fn acked(said: &[Message]) -> Vec<Position> {
     let acks = said.iter().filter_map(|message| match message {

@@ -11,7 +11,7 @@ use throng_protocol::notify::{
     EffectiveLevel, LocalTime, NotifyLevel, NotifyRule, NotifySetting, Preferences, QuietHours, Relevance,
 };
 
-use crate::json::{fields, hex, long};
+use super::json::{fields, hex, long};
 
 const NOW_MS: u64 = 1_800_000_000_000;
 const QUIET: NotifyRule = NotifyRule::QuietHours;

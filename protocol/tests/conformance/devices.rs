@@ -5,10 +5,10 @@ use throng_protocol::device::{DEVICES_MAX, Device, ListedDevice, PushKeys, PushT
 use throng_protocol::ids::{AppId, DeviceId};
 use throng_protocol::message::{Devices, Message, ReadDevices, RegisterDevice, RemoveDevice, SetActivity};
 
-use crate::json::{hex, long, unhex};
-use crate::malformed::{Malformed, field};
-use crate::raw::{Value, text};
-use crate::samples::Sample;
+use super::json::{hex, long, unhex};
+use super::malformed::{Malformed, field};
+use super::raw::{Value, text};
+use super::samples::Sample;
 
 /// The base point of P-256.
 const POINT: &str = "046b17d1f2e12c4247f8bce6e563a440f277037d812deb33a0f4a13945d898c296\

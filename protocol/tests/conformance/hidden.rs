@@ -4,9 +4,9 @@ use serde_json::{Value as Json, json};
 use throng_protocol::ids::{ChannelNumber, Epoch, Seq};
 use throng_protocol::message::{Hidden, Hide, Message, ReadHidden};
 
-use crate::malformed::{Malformed, field};
-use crate::raw::{Table, Value, text};
-use crate::samples::{Sample, channel, group};
+use super::malformed::{Malformed, field};
+use super::raw::{Table, Value, text};
+use super::samples::{Sample, channel, group};
 
 pub fn samples() -> Vec<Sample> {
     let hide = |seqs: Vec<u64>| Hide {

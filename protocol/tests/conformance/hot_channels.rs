@@ -8,10 +8,10 @@ use throng_protocol::message::{
     SubscribeOptions, Typist,
 };
 
-use crate::json::{hex, long};
-use crate::malformed::{Malformed, field};
-use crate::raw::{Value, text};
-use crate::samples::{Sample, channel, group};
+use super::json::{hex, long};
+use super::malformed::{Malformed, field};
+use super::raw::{Value, text};
+use super::samples::{Sample, channel, group};
 
 const CHANNEL: ChannelNumber = ChannelNumber((3 << 40) | 7);
 

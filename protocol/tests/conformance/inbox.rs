@@ -12,11 +12,11 @@ use throng_protocol::message::{
     SetBlock,
 };
 
-use crate::json::{entries, hex, long};
-use crate::malformed::{Malformed, field};
-use crate::raw::{Value, text};
-use crate::samples::{Sample, channel, entry, group};
-use crate::support::read;
+use super::json::{entries, hex, long};
+use super::malformed::{Malformed, field};
+use super::raw::{Value, text};
+use super::samples::{Sample, channel, entry, group};
+use super::support::read;
 
 const CURSOR: Bytes = Bytes::from_static(&[1, 0, 0xff, 42]);
 

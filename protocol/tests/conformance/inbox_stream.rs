@@ -8,8 +8,8 @@ use throng_protocol::inbox::{InboxCursor, InboxEvent, InboxStart, NEWS_BYTES_MAX
 use throng_protocol::limits::{BODY_BYTES_MAX, INBOX_CURSOR_BYTES_MAX};
 use throng_protocol::message::{Entry, Hole, Inbox, InboxItem, InboxNews, InboxState, Page};
 
-use crate::json::{hex, unhex};
-use crate::samples::{entry, group};
+use super::json::{hex, unhex};
+use super::samples::{entry, group};
 
 fn number(of: &Value, field: &str) -> u64 {
     of[field].as_u64().unwrap_or_default()

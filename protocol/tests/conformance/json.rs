@@ -98,23 +98,23 @@ pub fn fields(message: &Message) -> Map<String, Value> {
         .or_else(|| reading(message))
         .or_else(|| rights(message))
         .or_else(|| changes(message))
-        .or_else(|| crate::signals::fields(message))
-        .or_else(|| crate::mentions::fields(message))
-        .or_else(|| crate::versions::fields(message))
-        .or_else(|| crate::hidden::fields(message))
-        .or_else(|| crate::channels::fields(message))
-        .or_else(|| crate::rights::fields(message))
-        .or_else(|| crate::memberships::fields(message))
-        .or_else(|| crate::unread::fields(message))
-        .or_else(|| crate::listing::fields(message))
-        .or_else(|| crate::service::fields(message))
-        .or_else(|| crate::capabilities::fields(message))
-        .or_else(|| crate::members::fields(message))
-        .or_else(|| crate::profiles::fields(message))
-        .or_else(|| crate::notifications::fields(message))
-        .or_else(|| crate::devices::fields(message))
-        .or_else(|| crate::hot_channels::fields(message))
-        .or_else(|| crate::inbox::fields(message))
+        .or_else(|| super::signals::fields(message))
+        .or_else(|| super::mentions::fields(message))
+        .or_else(|| super::versions::fields(message))
+        .or_else(|| super::hidden::fields(message))
+        .or_else(|| super::channels::fields(message))
+        .or_else(|| super::rights::fields(message))
+        .or_else(|| super::memberships::fields(message))
+        .or_else(|| super::unread::fields(message))
+        .or_else(|| super::listing::fields(message))
+        .or_else(|| super::service::fields(message))
+        .or_else(|| super::capabilities::fields(message))
+        .or_else(|| super::members::fields(message))
+        .or_else(|| super::profiles::fields(message))
+        .or_else(|| super::notifications::fields(message))
+        .or_else(|| super::devices::fields(message))
+        .or_else(|| super::hot_channels::fields(message))
+        .or_else(|| super::inbox::fields(message))
         .or_else(|| rest(message));
     match value {
         Some(Value::Object(fields)) => fields,
@@ -129,7 +129,7 @@ fn opening(message: &Message) -> Option<Value> {
             json!({"version": m.version, "edge": m.edge, "server_time_ms": long(m.server_time_ms)})
         }
         Message::Authenticate(m) => json!({
-            "token": m.token, "device": m.device.as_str(), "opens": crate::service::opens(&m.opens),
+            "token": m.token, "device": m.device.as_str(), "opens": super::service::opens(&m.opens),
             "capabilities": m.capabilities,
         }),
         Message::Welcome(m) => json!({

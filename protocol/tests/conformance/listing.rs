@@ -14,10 +14,10 @@ use throng_protocol::message::{
 };
 use throng_protocol::notify::{EffectiveLevel, NotifyLevel, NotifyRule};
 
-use crate::json::hex;
-use crate::malformed::{Malformed, field};
-use crate::raw::{Value, text};
-use crate::samples::{Sample, channel, group};
+use super::json::hex;
+use super::malformed::{Malformed, field};
+use super::raw::{Value, text};
+use super::samples::{Sample, channel, group};
 
 const NOW_S: u64 = 1_800_000_000;
 

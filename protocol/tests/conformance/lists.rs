@@ -7,7 +7,7 @@ use throng_protocol::ids::{ChannelId, Epoch, GroupId, Position, Seq, ShardId, Us
 use throng_protocol::listing::{LastContent, LastMessage, ListRow, NewsItem, NewsRow};
 use throng_protocol::message::{List, ListGroup, ListNews, ListRead, Message};
 
-use crate::json::{fields, hex, long};
+use super::json::{fields, hex, long};
 
 const NOW_S: u64 = 1_800_000_000;
 /// The user whose list it is.

@@ -10,8 +10,8 @@ use throng_protocol::limits::{
 };
 use throng_protocol::message::{Deliver, Join, Message, Ping};
 
-use crate::raw::{self, Table, Value, framed, text};
-use crate::samples;
+use super::raw::{self, Table, Value, framed, text};
+use super::samples;
 
 /// Where a receiver notices what is wrong.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,20 +55,20 @@ pub fn files() -> Vec<(&'static str, Vec<Malformed>)> {
         ("types", types()),
         ("payloads", payloads()),
         ("names", names()),
-        ("mentions", crate::mentions::malformed()),
-        ("hidden", crate::hidden::malformed()),
-        ("channels", crate::channels::malformed()),
-        ("rights", crate::rights::malformed()),
-        ("memberships", crate::memberships::malformed()),
-        ("capabilities", crate::capabilities::malformed()),
-        ("members", crate::members::malformed()),
-        ("profiles", crate::profiles::malformed()),
-        ("notifications", crate::notifications::malformed()),
-        ("devices", crate::devices::malformed()),
-        ("hot_channels", crate::hot_channels::malformed()),
-        ("inbox", crate::inbox::malformed()),
-        ("unread", crate::unread::malformed()),
-        ("listing", crate::listing::malformed()),
+        ("mentions", super::mentions::malformed()),
+        ("hidden", super::hidden::malformed()),
+        ("channels", super::channels::malformed()),
+        ("rights", super::rights::malformed()),
+        ("memberships", super::memberships::malformed()),
+        ("capabilities", super::capabilities::malformed()),
+        ("members", super::members::malformed()),
+        ("profiles", super::profiles::malformed()),
+        ("notifications", super::notifications::malformed()),
+        ("devices", super::devices::malformed()),
+        ("hot_channels", super::hot_channels::malformed()),
+        ("inbox", super::inbox::malformed()),
+        ("unread", super::unread::malformed()),
+        ("listing", super::listing::malformed()),
         (
             "fields",
             [
@@ -81,9 +81,9 @@ pub fn files() -> Vec<(&'static str, Vec<Malformed>)> {
             ]
             .concat(),
         ),
-        ("signals", crate::signals::malformed()),
-        ("versions", crate::versions::malformed()),
-        ("service", crate::service::malformed()),
+        ("signals", super::signals::malformed()),
+        ("versions", super::versions::malformed()),
+        ("service", super::service::malformed()),
     ]
 }
 

@@ -6,11 +6,11 @@ use throng_protocol::ids::{ChannelId, RoleId, UserId, UserNumber};
 use throng_protocol::limits::{MEMBERS_CURSOR_BYTES_MAX, MEMBERS_MAX};
 use throng_protocol::message::{FindMembers, Member, Members, Message, ReadMembers};
 
-use crate::json::long;
-use crate::malformed::{Malformed, field};
-use crate::raw::{Value, text};
-use crate::samples::{Sample, channel, group};
-use crate::support::read;
+use super::json::long;
+use super::malformed::{Malformed, field};
+use super::raw::{Value, text};
+use super::samples::{Sample, channel, group};
+use super::support::read;
 
 fn user(name: &str) -> UserId {
     UserId::new(name).expect("valid")

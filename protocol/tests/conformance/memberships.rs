@@ -5,9 +5,9 @@ use throng_protocol::ids::GroupId;
 use throng_protocol::limits::GROUPS_LISTED_MAX;
 use throng_protocol::message::{Groups, Message, ReadGroups};
 
-use crate::malformed::{Malformed, field};
-use crate::raw::{Value, text};
-use crate::samples::Sample;
+use super::malformed::{Malformed, field};
+use super::raw::{Value, text};
+use super::samples::Sample;
 
 fn named(name: &str) -> GroupId {
     GroupId::new(name).expect("valid")

@@ -6,9 +6,9 @@ use throng_protocol::ids::{ChannelNumber, Epoch, Position, Seq, Ts, UserId, User
 use throng_protocol::limits::{MENTIONS_CURSOR_BYTES_MAX, MENTIONS_PAGE_MAX};
 use throng_protocol::message::{Mentioned, Message, ReadMentions};
 
-use crate::malformed::{Malformed, field};
-use crate::raw::{Table, Value, text};
-use crate::samples::{Sample, channel, group};
+use super::malformed::{Malformed, field};
+use super::raw::{Table, Value, text};
+use super::samples::{Sample, channel, group};
 
 pub fn samples() -> Vec<Sample> {
     let read = |since: &str, newer, limit| ReadMentions {

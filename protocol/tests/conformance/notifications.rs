@@ -7,10 +7,10 @@ use throng_protocol::notify::{
     EffectiveLevel, NotifyLevel, NotifyRule, NotifySetting, Preferences, QuietHours,
 };
 
-use crate::json::long;
-use crate::malformed::{Malformed, field};
-use crate::raw::{Value, text};
-use crate::samples::{Sample, channel, group};
+use super::json::long;
+use super::malformed::{Malformed, field};
+use super::raw::{Value, text};
+use super::samples::{Sample, channel, group};
 
 const UNTIL_MS: u64 = 1_800_000_000_000;
 

@@ -10,8 +10,8 @@ use throng_protocol::ids::{
 use throng_protocol::message::{Deliver, Entry, Message, Page, Qualities, Quote};
 use throng_protocol::originals::{Original, Originals, Wanted};
 
-use crate::json::{fields, hex, long};
-use crate::samples::entry;
+use super::json::{fields, hex, long};
+use super::samples::entry;
 
 /// The channel that quotes, and the one it quotes.
 const OWN: ChannelNumber = ChannelNumber(7);

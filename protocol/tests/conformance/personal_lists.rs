@@ -6,7 +6,7 @@ use throng_protocol::listing::{NewsItem, RowLevel};
 use throng_protocol::message::{ListChanged, Message};
 use throng_protocol::notify::{EffectiveLevel, NotifyLevel, NotifyRule};
 
-use crate::lists::{self, Sample, kept_from, last, list, list_with, news_of, of_epoch, read};
+use super::lists::{self, Sample, kept_from, last, list, list_with, news_of, of_epoch, read};
 
 /// The generation of a report that counts in whichever is current.
 const CURRENT: u32 = u32::MAX;

@@ -10,12 +10,12 @@ use throng_protocol::message::{
 use throng_protocol::profile::Field;
 use throng_protocol::session::client::CommandError;
 
-use crate::capabilities::connect;
-use crate::json::long;
-use crate::malformed::{Malformed, field};
-use crate::raw::{Value, text};
-use crate::samples::{Sample, channel, group};
-use crate::support::{Client, read};
+use super::capabilities::connect;
+use super::json::long;
+use super::malformed::{Malformed, field};
+use super::raw::{Value, text};
+use super::samples::{Sample, channel, group};
+use super::support::{Client, read};
 
 fn user(name: &str) -> UserId {
     UserId::new(name).expect("valid")

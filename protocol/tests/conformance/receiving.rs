@@ -10,9 +10,9 @@ use throng_protocol::message::{
 };
 use throng_protocol::session::client::{ClientEvent, GAP_WAIT_MS, SubscribeFrom};
 
-use crate::json::{fields, hex, long};
-use crate::samples::{channel, entry, group};
-use crate::support::{Client, NUMBER, at, deliver, request_of, subscribed, welcome};
+use super::json::{fields, hex, long};
+use super::samples::{channel, entry, group};
+use super::support::{Client, NUMBER, at, deliver, request_of, subscribed, welcome};
 
 /// Something that comes, or milliseconds in which nothing does.
 #[derive(Debug, Clone)]

@@ -4,9 +4,9 @@ use serde_json::{Value as Json, json};
 use throng_protocol::ids::{GroupId, RoleId};
 use throng_protocol::message::{Message, ReadRights, Rights};
 
-use crate::malformed::{Malformed, field};
-use crate::raw::Value;
-use crate::samples::{Sample, group};
+use super::malformed::{Malformed, field};
+use super::raw::Value;
+use super::samples::{Sample, group};
 
 pub fn samples() -> Vec<Sample> {
     let rights = |permissions: &[&str], roles: &[&str], muted_until_ms| Rights {

@@ -12,9 +12,9 @@ use throng_protocol::message::{
 };
 use throng_protocol::session::server::{ServerEvent, ServerSession};
 
-use crate::raw::{Value, framed, text};
-use crate::samples::{channel, group};
-use crate::support::{
+use super::raw::{Value, framed, text};
+use super::samples::{channel, group};
+use super::support::{
     asked_of_shell, at, authenticate, frame_of, hello, open_server, subscribed, told, welcome,
 };
 
@@ -203,7 +203,7 @@ fn a_body_of_any_bytes_reaches_the_shell_as_it_came() {
         Bytes::from(vec![7; 131_072]),
     ] {
         let table = vec![(0, Value::U64(1)), (1, text("g")), (2, text("c"))];
-        let mut send = match crate::support::read(&framed(10, &table)) {
+        let mut send = match super::support::read(&framed(10, &table)) {
             Message::Send(send) => send,
             other => panic!("{other:?}"),
         };

@@ -10,10 +10,10 @@ use throng_protocol::message::{Authenticate, Done, Intent, Join, Message, Servic
 use throng_protocol::session::client::{Answer, ClientEvent};
 use throng_protocol::session::server::{ServerEvent, ServerSession};
 
-use crate::malformed::{Malformed, field};
-use crate::raw::{Table, Value, text};
-use crate::samples::{Sample, channel, group};
-use crate::support::{
+use super::malformed::{Malformed, field};
+use super::raw::{Table, Value, text};
+use super::samples::{Sample, channel, group};
+use super::support::{
     Client, asked_of_shell, authenticate, deliver, error, frame_of, hello, open_server, request_of, told,
     welcome,
 };

@@ -6,10 +6,10 @@ use throng_protocol::ids::{ChannelId, UserId, UserNumber};
 use throng_protocol::limits::SIGNAL_BODY_BYTES_MAX;
 use throng_protocol::message::{Message, Signal, Signalled};
 
-use crate::json::hex;
-use crate::malformed::{Malformed, field};
-use crate::raw::{Table, Value, text};
-use crate::samples::{Sample, channel, group};
+use super::json::hex;
+use super::malformed::{Malformed, field};
+use super::raw::{Table, Value, text};
+use super::samples::{Sample, channel, group};
 
 const TIME_MS: u64 = 1_795_478_400_000;
 

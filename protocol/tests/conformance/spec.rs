@@ -234,7 +234,7 @@ fn the_worked_examples_are_what_the_code_does() {
         .collect();
     let join = throng_protocol::message::Join {
         request: 3,
-        group: crate::samples::group(),
+        group: super::samples::group(),
     };
     assert_eq!(example, Message::from(join).encode().to_vec());
 }

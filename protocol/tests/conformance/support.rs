@@ -14,7 +14,7 @@ use throng_protocol::session::client::{
 };
 use throng_protocol::session::server::{ServerEvent, ServerSession};
 
-use crate::samples::{channel, entry, group};
+use super::samples::{channel, entry, group};
 
 /// A command and its one answer.
 pub type Outcome = (OpId, Result<Answer, RequestError>);

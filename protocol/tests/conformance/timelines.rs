@@ -9,9 +9,9 @@ use throng_protocol::message::{
 };
 use throng_protocol::timeline::{Shown, Skip, Stale, Timeline, begins_at_head};
 
-use crate::json::{fields, hex, keys, long, qualities, values};
-use crate::receiving::skipped;
-use crate::samples::{channel, entry, group};
+use super::json::{fields, hex, keys, long, qualities, values};
+use super::receiving::skipped;
+use super::samples::{channel, entry, group};
 
 const CHANNEL: ChannelNumber = ChannelNumber(7);
 const MODIFY: u8 = 2;

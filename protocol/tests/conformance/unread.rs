@@ -8,9 +8,9 @@ use throng_protocol::message::{
     GroupTotal, MarkRead, Message, ReadTotals, ReadUnread, ReadUpTo, Totals, Unread, UnreadChannel,
 };
 
-use crate::malformed::{Malformed, field};
-use crate::raw::{Table, Value, text};
-use crate::samples::{Sample, channel, group};
+use super::malformed::{Malformed, field};
+use super::raw::{Table, Value, text};
+use super::samples::{Sample, channel, group};
 
 fn read(epoch: u32, seq: u64, generation: u32) -> Read {
     let position = Position {

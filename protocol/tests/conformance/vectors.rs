@@ -11,10 +11,10 @@ use throng_protocol::code::Code;
 use throng_protocol::frame::{self, Frame};
 use throng_protocol::message::Message;
 
-use crate::json::{fields, hex, unhex};
-use crate::malformed::{self, Layer, Malformed};
-use crate::raw::{Table, Value as Raw, framed, text};
-use crate::{decisions, listing, lists, originals, personal_lists, receiving, samples, timelines};
+use super::json::{fields, hex, unhex};
+use super::malformed::{self, Layer, Malformed};
+use super::raw::{Table, Value as Raw, framed, text};
+use super::{decisions, listing, lists, originals, personal_lists, receiving, samples, timelines};
 
 fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("vectors")

@@ -6,9 +6,9 @@ use throng_protocol::ids::{ChannelNumber, Epoch, Position, Seq};
 use throng_protocol::limits::VERSIONS_MAX;
 use throng_protocol::message::{Message, ReadVersions, Versions};
 
-use crate::malformed::{Malformed, field};
-use crate::raw::{Table, Value, text};
-use crate::samples::{Sample, channel, group};
+use super::malformed::{Malformed, field};
+use super::raw::{Table, Value, text};
+use super::samples::{Sample, channel, group};
 
 pub fn samples() -> Vec<Sample> {
     let read = |from, to, since| ReadVersions {
