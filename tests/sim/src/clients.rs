@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::cluster::REQUEST_DEADLINE;
 use crate::history::{Answer, Ask, BodyHash, Channel, Client, Host as Where, Sub, What};
-use crate::host::Host;
+use crate::host::{Host, spawn};
 use crate::net::{Network, Us};
 use crate::recorder::Recorder;
 use crate::workload::Step;
@@ -116,10 +116,10 @@ impl Driver {
             return self.recorder.restart(self.client);
         };
         self.restored(&sdk);
-        tokio::spawn(self.clone().hear(sdk.clone(), sdk.signals()));
-        tokio::spawn(self.clone().watch(sdk.clone()));
+        spawn(self.clone().hear(sdk.clone(), sdk.signals()));
+        spawn(self.clone().watch(sdk.clone()));
         if world::keeps_list(self.client) {
-            tokio::spawn(self.clone().keep_live(sdk.clone()));
+            spawn(self.clone().keep_live(sdk.clone()));
         }
         let news = self.recorder.news(self.client);
         let mut follows = BTreeMap::new();
@@ -182,7 +182,7 @@ impl Driver {
             let hash = BodyHash::of(&body.draft.body);
             self.record(What::Asked(op, Ask::Send { channel, key, hash }));
             let driver = self.clone();
-            tokio::spawn(async move {
+            spawn(async move {
                 let answer = asks::sent(send.answer().await);
                 driver.record(What::Answered(op, answer));
             });
@@ -215,7 +215,7 @@ impl Driver {
         match step {
             Step::Ask(op, ask @ Ask::Subscribe { sub, channel, from }) => {
                 self.record(What::Asked(op, ask));
-                let following = tokio::spawn(async move { driver.follow(sdk, op, sub, channel, from).await });
+                let following = spawn(async move { driver.follow(sdk, op, sub, channel, from).await });
                 follows.insert(sub, following.abort_handle());
             }
             Step::Ask(
@@ -223,42 +223,42 @@ impl Driver {
                 ask @ (Ask::Assign { .. } | Ask::Permit { .. } | Ask::Place { .. } | Ask::Enlist { .. }),
             ) => {
                 self.record(What::Asked(op, ask));
-                tokio::spawn(async move {
+                spawn(async move {
                     let answer = driver.govern(ask).await;
                     driver.record(What::Answered(op, answer));
                 });
             }
             Step::Ask(op, ask @ Ask::Mentions { group, whole }) => {
                 self.record(What::Asked(op, ask));
-                tokio::spawn(async move {
+                spawn(async move {
                     let answer = driver.mentions(&sdk, group, whole).await;
                     driver.record(What::Answered(op, answer));
                 });
             }
             Step::Ask(op, ask @ Ask::Listed { channel }) => {
                 self.record(What::Asked(op, ask));
-                tokio::spawn(async move {
+                spawn(async move {
                     let answer = driver.listed(&sdk, channel).await;
                     driver.record(What::Answered(op, answer));
                 });
             }
             Step::Ask(op, ask @ Ask::Live { channel, head, read }) => {
                 self.record(What::Asked(op, ask));
-                tokio::spawn(async move {
+                spawn(async move {
                     let answer = driver.live(channel, head, read).await;
                     driver.record(What::Answered(op, answer));
                 });
             }
             Step::Ask(op, ask @ Ask::Signal { .. }) => {
                 self.record(What::Asked(op, ask));
-                tokio::spawn(async move {
+                spawn(async move {
                     let answer = driver.signal(&sdk, op, ask).await;
                     driver.record(What::Answered(op, answer));
                 });
             }
             Step::Ask(op, ask) => {
                 self.record(What::Asked(op, ask));
-                tokio::spawn(async move {
+                spawn(async move {
                     let answer = asks::answer(&sdk, driver.client.user(), ask).await;
                     driver.record(What::Answered(op, answer));
                 });
@@ -271,11 +271,13 @@ impl Driver {
             }
             Step::DropConnection => {
                 self.record(What::DroppedConnection);
-                tokio::spawn(async move { sdk.drop_connection().await });
+                spawn(async move {
+                    sdk.drop_connection().await;
+                });
             }
             Step::Freeze { ms } => {
                 self.record(What::Frozen { ms });
-                tokio::spawn(async move { sdk.pause_reading(Duration::from_millis(ms)).await });
+                spawn(async move { sdk.pause_reading(Duration::from_millis(ms)).await });
             }
             Step::Restart => self.recorder.restart(self.client),
             Step::Wait(_) => {}

@@ -4,16 +4,28 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use throng_core::Clock;
 use throng_protocol::steady::Steady;
 use tokio::runtime::{Builder, Runtime};
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until};
 
 use crate::net::{HostId, Network, Us};
 
 /// The wall clock of the world when a run begins, Unix milliseconds.
 pub const EPOCH_MS: u64 = 1_750_000_000_000;
+
+/// Starts a task on the host that runs the caller. Unlike `tokio::spawn`, it shares its code among all tasks.
+pub fn spawn(task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
+    tokio::spawn(erased(task))
+}
+
+/// Tokio instantiates over a hundred functions for each type of task, so all of ours have one type.
+fn erased(task: impl Future<Output = ()> + Send + 'static) -> BoxFuture<'static, ()> {
+    Box::pin(task)
+}
 
 /// The wall clock of a host: it may be wrong, run at another rate, and jump.
 #[derive(Debug, Clone)]
@@ -119,7 +131,7 @@ impl Host {
     /// Starts a task on a host that is up; it runs when the host has its turn.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         if let Some(running) = &self.running {
-            running.runtime.spawn(task);
+            running.runtime.spawn(erased(task));
         }
     }
 

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use throng_protocol::sort;
 use tokio::sync::Notify;
 
 use crate::history::{Answer, Client, Event, History, Host, Op, Sub, What};
@@ -136,7 +137,7 @@ impl Recorder {
     pub fn window_ends(&self) {
         let mut inner = self.0.lock();
         let mut window = std::mem::take(&mut inner.window);
-        window.sort_by_key(|event| event.at_us);
+        sort::sort_by_key(&mut window, |event| event.at_us);
         for Event { at_us, host, what } in window {
             inner.history.push(at_us, host, what);
         }

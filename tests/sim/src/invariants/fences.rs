@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use throng_protocol::ids::{Seq, Ts};
+use throng_protocol::sort;
 use throng_protocol::steady::FOLLOWED_MS;
 
 use crate::history::{Answer, Ask, Channel, FenceKind, Group, Host, User, What};
@@ -103,7 +104,7 @@ pub(super) fn causes(run: &Run, group: Group, user: User, kind: FenceKind) -> Ve
         .filter(caused)
         .filter(|asked| asked.may_have_happened())
         .collect();
-    causes.sort_by_key(|asked| asked.at_us);
+    sort::sort_by_key(&mut causes, |asked| asked.at_us);
     causes
 }
 

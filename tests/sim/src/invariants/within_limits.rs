@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use throng_protocol::rate_limit::Kind;
+use throng_protocol::sort;
 
 use super::{Invariant, Violation};
 use crate::history::{Answer, Ask, User, What};
@@ -46,7 +47,7 @@ fn check(run: &Run) -> Result<(), Violation> {
         let elections = elections(run, limit);
         for (member, mut messages) in buckets(run, limit) {
             messages.retain(|message| message.sent_us >= event.at_us + LOADED_US);
-            messages.sort_by_key(|message| message.acked_us);
+            sort::sort_by_key(&mut messages, |message| message.acked_us);
             within(limit, &messages, &elections).map_err(|(event, why)| {
                 let from = member.map(|member| format!(" from {member}")).unwrap_or_default();
                 Violation::at(event, format!("{} stored{from} {why}; {limit:?}", limit.channel))

@@ -19,10 +19,15 @@ struct Tally {
 impl Tallies {
     /// Counts a check of something that happened at `at`. `seen` describes it if it fails.
     pub fn check(&mut self, subject: &'static str, at: Us, holds: bool, seen: impl FnOnce() -> String) {
+        self.count(subject, at, (!holds).then(seen));
+    }
+
+    /// The non-generic part of `check`, which has over a hundred callers.
+    fn count(&mut self, subject: &'static str, at: Us, failure: Option<String>) {
         let tally = self.0.entry(subject).or_default();
         tally.checked += 1;
-        if !holds {
-            let text = format!("at {at} us: {}", seen());
+        if let Some(seen) = failure {
+            let text = format!("at {at} us: {seen}");
             tracing::debug!("WRONG {subject} {text}");
             tally.wrong += 1;
             tally.first_wrong.get_or_insert(text);

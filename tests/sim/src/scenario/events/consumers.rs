@@ -16,6 +16,7 @@ use throng_server_api::webhooks::{ReceiverResponse, Transport};
 use super::{MS, SECOND, World};
 use crate::clients::BackEnd;
 use crate::cluster::CORES;
+use crate::host::spawn;
 use crate::net::Us;
 
 pub(super) const ALPHA: &str = "alpha";
@@ -158,7 +159,7 @@ impl World {
             .to_string();
         let filter = match consumer.kind {
             Kind::Stream => {
-                tokio::spawn(Arc::clone(self).follow(consumer, app, cursor));
+                spawn(Arc::clone(self).follow(consumer, app, cursor));
                 return Ok(());
             }
             Kind::Webhook => EventFilter::default(),

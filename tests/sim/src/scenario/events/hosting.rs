@@ -14,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 use super::World;
 use super::consumers::Receivers;
 use crate::cluster::Guest;
+use crate::host::spawn;
 
 /// The calls that may wait for a node's turn; more fail. Each app makes one at a time.
 const CALLS_MAX: usize = 8;
@@ -36,10 +37,10 @@ impl Guest for Hosting {
         let cluster: Arc<dyn Cluster> = Arc::new(Node(core.back_ends()));
         let receivers = Arc::new(Receivers(Arc::clone(&self.world)));
         let never = CancellationToken::new();
-        tokio::spawn(webhooks::deliver(Arc::clone(&cluster), receivers, never));
+        spawn(webhooks::deliver(Arc::clone(&cluster), receivers, never));
         let (sender, mut calls) = mpsc::channel::<ApiCall>(CALLS_MAX);
         self.world.nodes.lock().insert(self.node, sender);
-        tokio::spawn(async move {
+        spawn(async move {
             while let Some(call) = calls.recv().await {
                 call(Arc::clone(&cluster));
             }
@@ -72,7 +73,7 @@ impl World {
         let (app, (respond, response)) = (app.clone(), oneshot::channel());
         let call: ApiCall = Box::new(move |cluster| {
             let handled = handler(Reader::new(cluster, app));
-            tokio::spawn(async move { drop(respond.send(handled.await)) });
+            spawn(async move { drop(respond.send(handled.await)) });
         });
         self.nodes.lock().get(&node)?.try_send(call).ok()?;
         response.await.ok()

@@ -19,6 +19,7 @@ use crate::carrier::{Role, SimCarrier};
 use crate::clients::BackEnd;
 use crate::cluster::{EDGES, REQUEST_DEADLINE, edge_address};
 use crate::history::User;
+use crate::host::spawn;
 use crate::net::{HostId, Network};
 use crate::{rng, setup, token};
 
@@ -76,7 +77,7 @@ pub(super) async fn run(net: Network, host: HostId, seed: u64) -> Result<Arc<Wor
     });
     world.create().await?;
     for device in &world.devices {
-        tokio::spawn(Arc::clone(device).follow(Arc::clone(&world)));
+        spawn(Arc::clone(device).follow(Arc::clone(&world)));
     }
     while world
         .devices

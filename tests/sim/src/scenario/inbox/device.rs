@@ -17,6 +17,7 @@ use super::{RETRY_PAUSE, World, wait};
 use crate::carrier::{Role, SimCarrier};
 use crate::cluster::{EDGES, REQUEST_DEADLINE, edge_address};
 use crate::history::User;
+use crate::host::spawn;
 use crate::net::{HostId, Network, Us};
 use crate::scenario::lists::list_tracer;
 use crate::{rng, setup, token};
@@ -155,7 +156,7 @@ impl Device {
             ended = follow_lobby(world, &sdk), if self.user == OWNER => ended?,
         }
         tracing::debug!("{} us: {} goes away", world.now(), self.name);
-        tokio::spawn(async move { sdk.close().await });
+        spawn(async move { sdk.close().await });
         let mut stream = self.stream.lock();
         stream.uncommitted.clear();
         stream.returns += 1;

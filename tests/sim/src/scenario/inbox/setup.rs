@@ -18,6 +18,7 @@ use super::model::{CUSTOMERS, Fact, Group, MEMBERS, OWNER, Room, USERS};
 use super::{RETRY_PAUSE, World, has_many_chats, wait};
 use crate::clients::BackEnd;
 use crate::history::User;
+use crate::host::spawn;
 use crate::token;
 
 pub(super) async fn run(dialer: Dialer) -> Result<Arc<World>> {
@@ -66,7 +67,7 @@ pub(super) async fn run(dialer: Dialer) -> Result<Arc<World>> {
     });
     join_all([Group::Team, Group::Club, Group::Town].map(|group| world.create(group))).await;
     for device in &world.devices {
-        tokio::spawn(Arc::clone(device).run(Arc::clone(&world)));
+        spawn(Arc::clone(device).run(Arc::clone(&world)));
     }
     // Entries are due only from an inbox's first cursor on.
     while world

@@ -19,6 +19,7 @@ use super::layout::{
 };
 use crate::clients::BackEnd;
 use crate::cluster::EDGES;
+use crate::host::spawn;
 use crate::net::{HostId, Network};
 use crate::token;
 
@@ -72,7 +73,7 @@ pub(super) async fn run(net: Network, host: HostId, seed: u64) -> Result<World> 
     let slow = FenceRequest::SetListInterval { seconds }.of(&world.app, &Group::Slow.id());
     world.back_end.insist(&slow).await;
     for device in &world.devices {
-        tokio::spawn(Arc::clone(device).follow());
+        spawn(Arc::clone(device).follow());
     }
     Ok(world)
 }

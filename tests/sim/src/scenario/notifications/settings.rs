@@ -20,7 +20,7 @@ use super::levels::outcomes;
 use super::registers::Registers;
 use super::{MEMBERS, PROPAGATION, World};
 use crate::history::User;
-use crate::host::EPOCH_MS;
+use crate::host::{EPOCH_MS, spawn};
 use crate::net::Us;
 use crate::world::CREATOR;
 
@@ -68,7 +68,7 @@ impl Settings {
         try_join!(groups::create(&world, 0), groups::create(&world, 1))?;
         let live_lists = members.iter().map(|(_, sdk)| {
             let (lists, live) = watch::channel(ChannelList::default());
-            tokio::spawn(keep_live(Arc::clone(&world), sdk.clone(), lists));
+            spawn(keep_live(Arc::clone(&world), sdk.clone(), lists));
             live
         });
         Ok(Self {

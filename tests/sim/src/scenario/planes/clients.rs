@@ -26,6 +26,7 @@ use super::{MS, wait};
 use crate::clients::BackEnd;
 use crate::cluster::{EDGES, REQUEST_DEADLINE, edge_address};
 use crate::history::User;
+use crate::host::spawn;
 use crate::net::{HostId, Network, Us};
 use crate::{rng, setup, token, world};
 
@@ -158,11 +159,11 @@ impl Clients {
             errors: Mutex::default(),
         });
         for (place, list) in lists.into_iter().enumerate() {
-            tokio::spawn(Arc::clone(&clients).follow(place, list));
-            tokio::spawn(Arc::clone(&clients).write(place));
+            spawn(Arc::clone(&clients).follow(place, list));
+            spawn(Arc::clone(&clients).write(place));
             // A read can cause a list request, which would repair a wrong row, so one member never reads.
             if place > 0 {
-                tokio::spawn(Arc::clone(&clients).mark_read(place));
+                spawn(Arc::clone(&clients).mark_read(place));
             }
         }
         Ok(clients)
@@ -324,7 +325,7 @@ impl Session {
             .await?;
         let inbox = Arc::new(Mutex::new(Inbox::default()));
         let filled = Arc::clone(&inbox);
-        tokio::spawn(async move {
+        spawn(async move {
             while let Some(event) = subscription.recv_event().await {
                 if let Event::Delivery(delivery) = event {
                     filled.lock().entries.push((delivery.seq, delivery.entry().body));

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use throng_protocol::ids::Ts;
 use throng_protocol::push::RoundKind;
+use throng_protocol::sort;
 use throng_push::PushedMessage;
 
 use super::journal::{Attempt, Journal, Message, Op};
@@ -98,7 +99,7 @@ fn streams<'a>(world: &World, journal: &'a Journal, tallies: &mut Tallies) -> St
         }
     }
     for stream in streams.values_mut() {
-        stream.sort_by_key(|shown| shown.attempt.at);
+        sort::sort_by_key(stream, |shown| shown.attempt.at);
     }
     streams
 }

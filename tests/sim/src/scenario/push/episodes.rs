@@ -9,6 +9,7 @@ use throng_protocol::cluster::push::PushRequest;
 use throng_protocol::cluster::{DeviceOperation, DeviceReply, Reply};
 use throng_protocol::ids::DeviceId;
 use throng_protocol::notify::NotifyLevel;
+use throng_protocol::sort;
 use tokio::{join, try_join};
 
 use super::hosting::{Health, LATENCY};
@@ -318,7 +319,7 @@ fn crowd_devices(world: &World) -> Vec<Device> {
         is_member && device.provider == Provider::Beta
     });
     let mut devices: Vec<Device> = devices.copied().collect();
-    devices.sort_by_key(|device| world.numbers[&device.user]);
+    sort::sort_by_key(&mut devices, |device| world.numbers[&device.user]);
     devices
 }
 

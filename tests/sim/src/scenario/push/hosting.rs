@@ -15,6 +15,7 @@ use super::World;
 use super::journal::{Attempt, Journal, Outcome};
 use super::layout::{Provider, Token, WITHDRAWING};
 use crate::cluster::Guest;
+use crate::host::spawn;
 use crate::net::Us;
 
 /// The response time of a healthy provider.
@@ -75,7 +76,7 @@ impl Guest for PushSection {
         });
         let engine = Engine::new(node, providers.into());
         core.host_push(Arc::new(Hosted(engine.clone())));
-        tokio::spawn(async move { engine.run(Default::default()).await });
+        spawn(async move { engine.run(Default::default()).await });
     }
 }
 

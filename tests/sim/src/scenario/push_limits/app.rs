@@ -16,6 +16,7 @@ use throng_protocol::ids::{
     AppId, ChannelId, ClientMessageId, DeviceId, GroupId, Seq, ShardId, UserId, UserNumber,
 };
 use throng_protocol::placement::{PlacementKey, Plane};
+use throng_protocol::sort;
 
 use super::MS;
 use super::services::Service;
@@ -68,7 +69,7 @@ impl App {
             };
             app.users.push((user, number));
         }
-        app.users.sort_by_key(|(_, number)| *number);
+        sort::sort_by_key(&mut app.users, |(_, number)| *number);
         let Reply::Map(map) = app.back_end.insist(&MetaRequest::Map.into()).await else {
             bail!("expected the cluster map");
         };

@@ -13,10 +13,12 @@ use throng_core::{BackEnds, CoreNode, HostedPush};
 use throng_protocol::cluster::push::PushRequest;
 use throng_protocol::cluster::{Answer, Request};
 use throng_protocol::ids::{AppId, ShardId, UserId};
+use throng_protocol::sort;
 use throng_push::{Engine, Failure, Options, ProviderEntry, Push, Quota, Rate, Verdict};
 
 use super::{MS, wait};
 use crate::cluster::Guest;
+use crate::host::spawn;
 use crate::net::{Network, Us};
 use crate::{rng, token};
 
@@ -143,7 +145,7 @@ impl Services {
     pub fn batches(&self, service: Service, from: Us) -> Vec<Arc<Batch>> {
         let mut batches = self.batches.lock().clone();
         batches.retain(|batch| batch.service == service && batch.at >= from);
-        batches.sort_by_key(|batch| batch.at);
+        sort::sort_by_key(&mut batches, |batch| batch.at);
         batches
     }
 
@@ -184,7 +186,7 @@ impl Guest for PushSection {
         let node = Node(core.back_ends(), Arc::clone(&self.0));
         let engine = Engine::new(Arc::new(node), providers.into());
         core.host_push(Arc::new(Hosted(engine.clone())));
-        tokio::spawn(async move { engine.run(Default::default()).await });
+        spawn(async move { engine.run(Default::default()).await });
     }
 }
 

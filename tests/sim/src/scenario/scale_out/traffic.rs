@@ -18,6 +18,7 @@ use tokio::time::sleep;
 
 use crate::clients::BackEnd;
 use crate::cluster::{EDGES, REQUEST_DEADLINE, edge_address};
+use crate::host::spawn;
 use crate::net::{HostId, Network};
 use crate::{setup, token, world};
 
@@ -91,8 +92,8 @@ impl Traffic {
         }
         let [writer, reader] =
             [number, number + 1].map(|turn| self.sessions[turn % self.sessions.len()].clone());
-        tokio::spawn(Arc::clone(&self).write(writer, channel.clone()));
-        tokio::spawn(Arc::clone(&self).read(reader, channel.clone()));
+        spawn(Arc::clone(&self).write(writer, channel.clone()));
+        spawn(Arc::clone(&self).read(reader, channel.clone()));
         Ok(channel)
     }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use throng_protocol::push::RoundKind;
+use throng_protocol::sort;
 
 use super::{Cases, PAGE_AGE, Shown, Streams, rank};
 use crate::net::Us;
@@ -153,7 +154,7 @@ fn assign(device: &Device, mut dues: Vec<Due<'_>>, stream: &[Shown<'_>], tallies
     let mut pushes: Vec<_> = accepted
         .map(|shown| (shown, shown.attempt.notification.more))
         .collect();
-    dues.sort_by_key(|due| Reverse(rank(due.is_mention, due.message)));
+    sort::sort_by_key(&mut dues, |due| Reverse(rank(due.is_mention, due.message)));
     for due in dues {
         let is_timely = |shown: &Shown<'_>| due.period.contains(&shown.attempt.at);
         let is_shown = pushes

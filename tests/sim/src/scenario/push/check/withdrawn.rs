@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use throng_protocol::sort;
 use throng_push::Withdrawal;
 
 use super::{Cases, Shown, Streams};
@@ -34,7 +35,7 @@ pub(super) fn check(journal: &Journal, streams: &Streams<'_>, tallies: &mut Tall
     }
     let mut due = BTreeMap::from([(Withdrawal::Read, 0), (Withdrawal::Removed, 0)]);
     for slot in slots.values_mut() {
-        slot.pushes.sort_by_key(|shown| shown.attempt.at);
+        sort::sort_by_key(&mut slot.pushes, |shown| shown.attempt.at);
         for withdrawal in &slot.withdrawals {
             check_allowed(journal, slot, withdrawal, tallies);
         }
