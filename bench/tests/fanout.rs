@@ -1,24 +1,21 @@
 //! A small fan-out run from end to end: every system that is here delivers everything, and what it cost
 //! is told. How much it costs says nothing on a machine that does other things meanwhile.
 
+mod inbox;
+mod limits;
+mod members;
+
 use std::path::Path;
 use std::process::Command;
 
-const BENCH: &str = env!("CARGO_BIN_EXE_throng-bench");
-
-#[path = "fanout/inbox.rs"]
-mod inbox;
-#[path = "fanout/limits.rs"]
-mod limits;
-#[path = "fanout/members.rs"]
-mod members;
+use crate::BENCH;
 
 #[test]
 fn every_system_delivers_everything_and_its_cost_is_told() {
     if !throng_tools::on_linux("CPU affinity and /proc") {
         return;
     }
-    // `cargo test --workspace` builds it beside this program; `cargo test -p throng-bench` does not.
+    // `tests/all` builds it beside this program; `cargo test -p throng-bench` does not.
     if !Path::new(BENCH).with_file_name("throng").is_file() {
         throng_tools::left_out("there is no throng beside throng-bench; `cargo build -p throng` makes it");
         return;

@@ -10,6 +10,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
 
+use crate::BENCH;
+
 #[derive(serde::Deserialize)]
 struct Stored {
     /// What made the figures, as `rustc -V` says.
@@ -21,8 +23,6 @@ struct Stored {
 fn stored() -> Stored {
     serde_json::from_str(include_str!("../guards.json")).unwrap()
 }
-
-const BENCH: &str = env!("CARGO_BIN_EXE_throng-bench");
 
 /// Rounds of the short run and of the long one: what both have in common is no kernel.
 const ROUNDS: [u64; 2] = [100, 600];

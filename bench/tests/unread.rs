@@ -1,12 +1,10 @@
 //! A small run of `throng-bench unread` from end to end: every answer is what the recount says, and its cost is told.
 
+mod push;
+
 use std::process::Command;
 
-const BENCH: &str = env!("CARGO_BIN_EXE_throng-bench");
-
-// A module, to save a test binary.
-#[path = "unread/push.rs"]
-mod push;
+use crate::BENCH;
 
 #[test]
 fn every_count_is_right_and_neither_messages_nor_members_show_in_what_is_read_and_written() {
