@@ -26,6 +26,7 @@ use throng_protocol::cluster::{
 use throng_protocol::code::Class;
 use throng_protocol::ids::{AppId, ChannelId, GroupId, NodeId, RoleId, Seq, ShardId, UserId, UserNumber};
 use throng_protocol::limits::PAGE_ENTRIES_MAX;
+use throng_protocol::sort;
 use throng_transport::{ClusterConnectError, ClusterEndpoint, ClusterPool, ClusterTls, PoolError};
 use tokio::time::Instant;
 
@@ -385,7 +386,7 @@ impl Admin {
         loop {
             let (mut untrusted, mut answered, mut stranger) = (0, false, None);
             let mut order = places.clone();
-            order.sort_by_key(|(id, _)| Some(*id) != hint);
+            sort::sort_by_key(&mut order, |(id, _)| Some(*id) != hint);
             hint = None;
             for (id, addr) in order {
                 match self.ask_node(id, &addr, &request, ANSWER_TIMEOUT).await {

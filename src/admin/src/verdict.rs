@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use throng_core::FAR_BEHIND;
+use throng_output::collect::CollectTree as _;
 use throng_protocol::cluster::{NodeStatus, ShardStatus, ShardsReport, TooFar};
 
 pub use self::outages::Outage;
@@ -398,7 +399,7 @@ fn waits(core: &Core) -> Option<String> {
 /// The number of reasons and one example; usually they are all the same.
 fn one_reason<'a>(reasons: impl Iterator<Item = &'a str>) -> Option<(usize, String)> {
     let reasons: Vec<&str> = reasons.collect();
-    let different: BTreeSet<&str> = reasons.iter().copied().collect();
+    let different: BTreeSet<&str> = reasons.iter().copied().collect_tree();
     let first = different.first()?;
     let text = match different.len() - 1 {
         0 => (*first).to_owned(),

@@ -15,6 +15,7 @@ use throng_admin::Admin;
 use throng_admin::cluster_file::ClusterFile;
 use throng_backup::{Object, TransferError, Upload, strip_scheme};
 use throng_core::{BackupFolder, Contents, CopyReader, OpenError};
+use throng_output::collect::CollectTree as _;
 use throng_output::failure::{Exit, Failure};
 use throng_output::signals::Signals;
 use throng_output::tell;
@@ -329,7 +330,7 @@ async fn await_applied(admin: &Admin, node: NodeId, wanted: &BTreeMap<u32, u64>)
         let applied = shards
             .iter()
             .map(|shard| (shard.shard.0, shard.applied))
-            .collect();
+            .collect_tree();
         let missing = missing(wanted, &applied)?;
         if Instant::now() >= deadline {
             return Some(missing);

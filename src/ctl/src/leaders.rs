@@ -11,6 +11,7 @@ use futures_util::future::join_all;
 use serde::Serialize;
 use throng_admin::verdict::may_vote;
 use throng_admin::{Admin, NodeAnswer, names};
+use throng_output::collect::CollectTree as _;
 use throng_output::failure::{Exit, Failure};
 use throng_output::tell;
 use throng_protocol::cluster::{LeaderNode, LeadersStatus, ShardsReport};
@@ -108,12 +109,13 @@ impl Seen {
             (node, admin.leaders(node, None).await)
         });
         let (told, placed) = tokio::join!(join_all(asked), admin.placed());
-        Self::of(told.into_iter().collect(), placed)
+        Self::of(told.into_iter().collect_tree(), placed)
     }
 
     fn of(told: BTreeMap<NodeId, NodeAnswer<LeadersStatus>>, placed: Option<ShardsReport>) -> Self {
         let mapped = placed.iter().flat_map(|placed| &placed.map.shards);
-        let mut shards: BTreeMap<ShardId, Option<NodeId>> = mapped.map(|shard| (shard.id, None)).collect();
+        let mut shards: BTreeMap<ShardId, Option<NodeId>> =
+            mapped.map(|shard| (shard.id, None)).collect_tree();
         for (node, status) in answers(&told) {
             for (shard, leader) in &status.shards {
                 if placed
@@ -331,7 +333,7 @@ async fn hand_over(args: MoveArgs) -> Result<Exit, Failure> {
 async fn take(admin: &Admin, seen: &Seen, wanted: BTreeSet<ShardId>, to: NodeId) -> Exit {
     let mut stay = ask_leaders(admin, seen, &wanted, to).await;
     let going = wanted.iter().copied().filter(|shard| !stay.contains_key(shard));
-    let late = await_leader(admin, going.collect(), to).await;
+    let late = await_leader(admin, going.collect_tree(), to).await;
     stay.extend(
         late.into_iter()
             .map(|shard| (shard, format!("core-{to} does not lead it yet"))),
@@ -339,7 +341,7 @@ async fn take(admin: &Admin, seen: &Seen, wanted: BTreeSet<ShardId>, to: NodeId)
     let led: Vec<ShardId> = wanted
         .into_iter()
         .filter(|shard| !stay.contains_key(shard))
-        .collect();
+        .collect_tree();
     if !led.is_empty() {
         tell::say(format!("core-{to} leads {}", names::shards(&led)));
         let preferred: Vec<String> = seen
@@ -397,8 +399,8 @@ fn wanted(seen: &Seen, args: &MoveArgs) -> Result<BTreeSet<ShardId>, Failure> {
         )
     };
     let wanted: BTreeSet<ShardId> = match args.all {
-        true => seen.shards.keys().copied().filter(votes).collect(),
-        false => args.shard.iter().copied().map(ShardId).collect(),
+        true => seen.shards.keys().copied().filter(votes).collect_tree(),
+        false => args.shard.iter().copied().map(ShardId).collect_tree(),
     };
     if wanted.is_empty() {
         return Err(no_vote("any shard".to_owned()));

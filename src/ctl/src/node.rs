@@ -14,6 +14,7 @@ use serde::Serialize;
 use throng_admin::Admin;
 use throng_admin::cluster_file::ClusterFile;
 use throng_admin::host_port::HostPort;
+use throng_output::collect::CollectTree as _;
 use throng_output::failure::{Exit, Failure};
 use throng_output::tell;
 use throng_protocol::cluster::{ClusterNodes, NodeStanding, NodeStatus, ShardsReport, SnapshotProgress};
@@ -263,7 +264,7 @@ async fn refills(admin: &Admin, seen: &ClusterNodes) -> BTreeMap<NodeId, Refill>
     let statuses = statuses.into_iter().flatten();
     statuses
         .map(|status| (status.node, Refill::of(&status)))
-        .collect()
+        .collect_tree()
 }
 
 fn snapshot_text(snapshot: &SnapshotProgress) -> String {

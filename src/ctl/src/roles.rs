@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 use throng_admin::names;
+use throng_output::collect::CollectTree as _;
 use throng_protocol::cluster::ShardsReport;
 use throng_protocol::ids::{NodeId, PoolId};
 use throng_protocol::placement::{DataPlane, META_SHARD, NodeRole, Placement, Plane};
@@ -89,7 +90,7 @@ fn meta_majority(ShardsReport { map, placement, .. }: &ShardsReport) -> Option<S
                 .get(node)
                 .is_none_or(|role| role.admits(plane, None))
         };
-        let nodes: BTreeSet<NodeId> = map.nodes.iter().map(|node| node.id).filter(holds).collect();
+        let nodes: BTreeSet<NodeId> = map.nodes.iter().map(|node| node.id).filter(holds).collect_tree();
         (plane, nodes)
     });
     planes.iter().find_map(|(plane, nodes)| {

@@ -10,6 +10,7 @@ use throng_admin::health::Health;
 use throng_admin::probe::look;
 use throng_admin::shard_change::factor;
 use throng_admin::verdict::{Core, Edge, Outage, Seen};
+use throng_output::collect::CollectTree as _;
 use throng_output::failure::{Exit, Failure};
 use throng_output::tell;
 use throng_protocol::cluster::{ClusterIdentity, ShardsReport};
@@ -268,7 +269,9 @@ fn releases(seen: &Seen, level: Option<u16>) -> Option<String> {
     let all = cores.chain(seen.edges.iter().map(|edge| &edge.about));
     let is_complete = all.clone().all(|about| about.heard);
     let heard = all.filter(|about| about.heard);
-    let runs: BTreeSet<_> = heard.map(|about| (about.version.as_ref(), about.wire)).collect();
+    let runs: BTreeSet<_> = heard
+        .map(|about| (about.version.as_ref(), about.wire))
+        .collect_tree();
     let (version, wire) = runs
         .iter()
         .find_map(|(version, wire)| Some(((*version)?, (*wire)?)))?;

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use throng_core::{STORE_FOLDER, is_store, verify_without_wal};
 use throng_output::failure::{Exit, Failure};
 use throng_output::tell;
+use throng_protocol::sort;
 use throng_server::store_check::{Found, apart, warn_without_quorum};
 
 /// The arguments of `throng ctl verify`.
@@ -80,7 +81,7 @@ fn stores(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
         .map(|entry| entry.path().join(STORE_FOLDER))
         .filter(|dir| is_store(dir))
         .collect();
-    found.sort();
+    sort::sort_by(&mut found, Ord::cmp);
     if found.is_empty() {
         return Err(Failure::usage(
             "the directory contains no store",

@@ -2,6 +2,7 @@
 //!
 //! It depends on no other throng package.
 
+pub mod collect;
 pub mod failure;
 pub mod json;
 pub mod log;

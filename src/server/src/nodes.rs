@@ -19,6 +19,7 @@ use std::time::Duration;
 use futures_util::future::LocalBoxFuture;
 use throng_core::{CoreConfig, CoreError, CoreNode, Leaders, PeerConfig};
 use throng_gateway::{ClientTlsFiles, ClusterTlsFiles, CoreAddress, Gateway, GatewayConfig, GatewayError};
+use throng_output::collect::CollectTree as _;
 use throng_output::failure::{Exit, Failure};
 use throng_output::signals::{Hangups, Signals};
 use throng_output::tell;
@@ -400,7 +401,7 @@ fn leaders(file: &CoreFile) -> Leaders {
         .iter()
         .filter_map(|node| Some((NodeId(node.id), node.region.clone()?)));
     Leaders {
-        regions: regions.collect(),
+        regions: regions.collect_tree(),
         ..Leaders::default()
     }
 }

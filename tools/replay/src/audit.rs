@@ -5,6 +5,8 @@
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included};
 
+use crate::collect::CollectTree as _;
+
 /// The ack of one message of the trace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Acked {
@@ -87,7 +89,7 @@ pub fn judge(history: &ChannelHistory<'_>, observers: &[&DeliveryLog]) -> Verdic
         .iter()
         .filter_map(|(n, _, ack)| Some((ack.as_ref()?.seq, *n)))
         .chain(history.changes.iter().copied())
-        .collect();
+        .collect_tree();
     let acked = history
         .messages
         .iter()

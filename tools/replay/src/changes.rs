@@ -27,6 +27,7 @@ use super::observers::Observed;
 use super::readers;
 use super::readers::recount::{Audience, LogEntry, Mentioned};
 use crate::Error;
+use crate::collect::CollectTree as _;
 
 /// Ids of changes: above those of messages, which are numbers of lines.
 const FIRST_ID: u64 = 1 << 40;
@@ -443,7 +444,7 @@ impl Changes {
                 let model = Model::new(self.sent(context, &channel), made);
                 (channel, model)
             })
-            .collect();
+            .collect_tree();
         for (channel, model) in &models {
             for observed in observed {
                 let Some(watched) = observed.channels.get(channel) else {
@@ -605,7 +606,7 @@ pub async fn allow_mentions(context: &Context) -> Result<(), Error> {
     let groups: BTreeSet<_> = lines
         .filter(|(index, _)| context.topics.is_none() || context.changes.mention(*index) != Mention::Nobody)
         .map(|(_, line)| context.group_of(&line.ch))
-        .collect();
+        .collect_tree();
     for group in groups {
         for (role, permissions) in [("everyone", everyone), (ROLE, Permissions::NONE)] {
             context.host.put_role(group, role, permissions).await?;
@@ -664,7 +665,7 @@ fn states(channel: &ChannelId, timeline: &Timeline) -> BTreeMap<u64, State> {
     timeline
         .messages()
         .map(|entry| (entry.seq.0, state(channel, entry)))
-        .collect()
+        .collect_tree()
 }
 
 fn state(channel: &ChannelId, entry: &Entry) -> State {
@@ -678,7 +679,7 @@ fn state(channel: &ChannelId, entry: &Entry) -> State {
         body: entry.body.to_vec(),
         left,
         version: entry.version.0,
-        keys: entry.expansion.iter().cloned().collect(),
+        keys: entry.expansion.iter().cloned().collect_tree(),
         quote: qualities.quote.map(|quote| {
             let of = quote.channel.unwrap_or_else(|| channel.clone());
             (of.to_string(), quote.position.seq.0)

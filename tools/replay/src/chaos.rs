@@ -22,6 +22,7 @@ use tokio::time::Instant;
 use super::context::Context;
 use super::external::Fault;
 use super::report::Chaos;
+use crate::collect::CollectTree as _;
 use crate::{Error, Host, Node, shards};
 
 /// The poll interval while nodes are not ready; a restart takes seconds.
@@ -209,7 +210,7 @@ pub async fn run(context: Arc<Context>, plan: Plan, seed: u64) -> Result<BTreeMa
                 },
             )
         })
-        .collect();
+        .collect_tree();
     let mut recoveries = Vec::new();
     for (turn, (index, kind)) in plan.faults.iter().enumerate() {
         if kind.kills_a_process() || kind.changes_shards() || *kind == Kind::KeyRotation {
@@ -247,7 +248,7 @@ pub async fn run(context: Arc<Context>, plan: Plan, seed: u64) -> Result<BTreeMa
     Ok(results
         .into_iter()
         .map(|(kind, result)| (kind.name().to_owned(), result))
-        .collect())
+        .collect_tree())
 }
 
 /// The number of injected faults that may have interrupted the group's push worker, in the result of [`run`].

@@ -18,6 +18,7 @@ use throng_client::ChannelId;
 use self::audit::{Audit, Findings, Log, Subject};
 use self::receiver::Receiver;
 use self::stream::Follower;
+use crate::collect::CollectTree as _;
 use crate::context::Context;
 use crate::{Error, Host, readers};
 
@@ -158,7 +159,7 @@ async fn export(context: &Context) -> Result<BTreeMap<(String, String), Log>, Er
 
 /// The types of the events that the replay has caused for each group, channel and member, in order.
 fn management(context: &Context, observers: &[String]) -> BTreeMap<(String, Subject), Vec<&'static str>> {
-    let mut everywhere: BTreeSet<String> = observers.iter().cloned().collect();
+    let mut everywhere: BTreeSet<String> = observers.iter().cloned().collect_tree();
     everywhere.insert(readers::scenario::owner(context));
     if context.topics.is_none() {
         everywhere.extend(readers::names());

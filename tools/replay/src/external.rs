@@ -27,6 +27,7 @@ use super::observers::Observed;
 use super::record::hash;
 use super::trace::Line;
 use crate::Error;
+use crate::collect::CollectTree as _;
 
 /// How long a program may take to end after its stdin has.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -303,7 +304,7 @@ impl Supervisor {
     fn restart(&mut self) -> Result<(), Error> {
         (self.process, self.lines) = start(&self.program, &self.context, self.store_dir.path())?;
         self.is_killed = false;
-        self.resumes = self.observed.channels.keys().cloned().collect();
+        self.resumes = self.observed.channels.keys().cloned().collect_tree();
         self.observed.resumes += 1;
         Ok(())
     }

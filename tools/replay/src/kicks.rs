@@ -12,6 +12,7 @@ use rand::rngs::StdRng;
 use rand::seq::IteratorRandom;
 use rand::{Rng, SeedableRng};
 use throng_client::{ChannelId, Client, Code, GroupId, RequestError, UserId};
+use throng_protocol::sort;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
@@ -21,6 +22,7 @@ use super::members::Member;
 use super::push::audit::Absence;
 use super::record::{KickLine, Record, now_us};
 use super::report::KickReport;
+use crate::collect::CollectTree as _;
 use crate::{Error, Fenced};
 
 /// Members who are kicked in turn. Each has two devices that watch every channel, so that more would
@@ -73,7 +75,7 @@ pub fn members(users: &BTreeMap<String, usize>, owner: &str, kicks: usize, seed:
             (draw.powf(1.0 / *messages as f64), user)
         })
         .collect();
-    weighted.sort_by(|a, b| b.0.total_cmp(&a.0));
+    sort::sort_by(&mut weighted, |a, b| b.0.total_cmp(&a.0));
     weighted.truncate(MEMBERS_MAX.min(kicks));
     weighted.into_iter().map(|(_, user)| user.clone()).collect()
 }
@@ -289,7 +291,7 @@ pub async fn exported(
         let positions = fences
             .into_iter()
             .map(|fence| (fence.version, fence.after.0))
-            .collect();
+            .collect_tree();
         Ok::<_, Error>((channel, positions))
     };
     let mut all = stream::iter(channels).map(read).buffer_unordered(AT_ONCE);

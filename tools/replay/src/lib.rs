@@ -36,6 +36,7 @@
 mod audit;
 mod changes;
 mod chaos;
+mod collect;
 mod context;
 mod error;
 mod events;

@@ -22,6 +22,7 @@ use super::record::{DeliveryLine, JoinLine, Record, hash, now_us, write_line};
 use super::senders::histogram;
 use super::trace::Line;
 use crate::Error;
+use crate::collect::CollectTree as _;
 
 /// Quoted messages that wait until they are read together.
 const READ_QUOTED_AT: usize = 50;
@@ -255,7 +256,7 @@ impl Observer {
             };
             tokio::select! {
                 biased;
-                () = leaving => return Ok(Some(all.iter().map(|one| (one.channel().clone(), one.position())).collect())),
+                () = leaving => return Ok(Some(all.iter().map(|one| (one.channel().clone(), one.position())).collect_tree())),
                 delivery = all.next() => match delivery {
                     Some(delivery) => self.take(&delivery)?,
                     None => return Err(Error::new(format!("{}'s session ended", self.name), "replay", "check the edge's log")),

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use throng_client::Client;
 use tokio::sync::Mutex;
 
+use crate::collect::CollectTree as _;
 use crate::{Error, Host, SENDER_DEVICE};
 
 /// The offline users, by name.
@@ -26,7 +27,7 @@ impl OfflineUsers {
             let session = Mutex::new(None);
             (name.clone(), OfflineUser { name, session })
         };
-        Self(names.into_iter().map(user).collect())
+        Self(names.into_iter().map(user).collect_tree())
     }
 
     /// The user of this name, if it is an offline one.

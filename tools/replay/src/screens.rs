@@ -15,6 +15,7 @@ use futures_util::future::{TryFutureExt as _, try_join_all};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use throng_client::{ChannelId, Chat, Class, Client, Code, RequestError, Seq, Timeline};
+use throng_protocol::sort;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout, timeout_at};
 
@@ -140,7 +141,7 @@ fn is_hot(trace: &Trace, rate: Option<u32>) -> bool {
 /// The users with a screen: that share of the kicked members and of the others, the most active first.
 fn choose(users: &BTreeMap<String, usize>, is_member: impl Fn(&str) -> bool, share: f64) -> Vec<String> {
     let mut ranked: Vec<(&String, &usize)> = users.iter().collect();
-    ranked.sort_by_key(|(_, messages)| Reverse(**messages));
+    sort::sort_by_key(&mut ranked, |(_, messages)| Reverse(**messages));
     let names = ranked.into_iter().map(|(user, _)| user.clone());
     let (mut members, mut others): (Vec<String>, Vec<String>) = names.partition(|user| is_member(user));
     let part = |of: usize| (of as f64 * share).ceil() as usize;

@@ -13,6 +13,7 @@ use serde::Serialize;
 use throng_client::{ChannelId, GroupId};
 
 use self::lists::ListReport;
+use crate::collect::CollectTree as _;
 use crate::{Error, Host, Options, Participants, SETUP_CONCURRENCY, Trace, chaos, shards};
 
 /// The cap of every group: the highest that the server accepts.
@@ -144,7 +145,7 @@ impl Topics {
         }
         let groups = stream::iter(&self.0).map(|(channel, group)| async move {
             let senders = trace.in_channel(channel).map(|(_, line)| &line.u);
-            let members: BTreeSet<String> = senders.chain(observers).cloned().collect();
+            let members: BTreeSet<String> = senders.chain(observers).cloned().collect_tree();
             host.create_capped(group, MEMBERS_MAX, owner_name, members).await
         });
         groups

@@ -6,6 +6,8 @@ use std::sync::Arc;
 use serde::Deserialize;
 use throng_client::ChannelId;
 
+use crate::collect::CollectTree as _;
+
 /// One message of a trace; fields beyond these are not needed here.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct Line {
@@ -90,7 +92,7 @@ impl Trace {
     /// The index of every message, by its `n`.
     pub fn index_of(&self) -> Arc<BTreeMap<u64, usize>> {
         let indices = self.lines.iter().enumerate();
-        Arc::new(indices.map(|(index, line)| (line.n, index)).collect())
+        Arc::new(indices.map(|(index, line)| (line.n, index)).collect_tree())
     }
 }
 

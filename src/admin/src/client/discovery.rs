@@ -12,6 +12,7 @@ use throng_output::failure::Failure;
 use throng_output::tell;
 use throng_protocol::cluster::{NodeDirectory, NodeRequest, NodesReply, NodesRequest, Reply, Request};
 use throng_protocol::ids::NodeId;
+use throng_protocol::sort;
 use tokio::time::{Instant, timeout_at};
 
 use super::{Admin, Places, STATUS_TIMEOUT};
@@ -60,8 +61,9 @@ impl Admin {
                 .cores()
                 .map(|(id, node)| (NodeId(id), node.addr.clone()));
             self.nodes = places.collect();
-            self.nodes
-                .sort_by_key(|(id, _)| (!found.0.contains_key(id), found.is_former(*id)));
+            sort::sort_by_key(&mut self.nodes, |(id, _)| {
+                (!found.0.contains_key(id), found.is_former(*id))
+            });
             self.discovered = found;
             self
         })

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::{BoxFuture, join_all};
+use throng_output::collect::CollectTree as _;
 use throng_output::failure::Failure;
 use throng_protocol::cluster::{
     Hindrance, NodeRequest, NodesReply, NodesRequest, Reply, Request, ShardsChange, ShardsReport,
@@ -72,7 +73,7 @@ impl Admin {
             NodesReply::Shards(report) => Some((node, *report)),
             _ => None,
         });
-        reports.collect()
+        reports.collect_tree()
     }
 
     async fn newest_placement(&self) -> Option<ShardsReport> {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use throng_output::collect::CollectTree as _;
 use throng_protocol::cluster::{ShardStatus, ShardsReport};
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::placement::META_SHARD;
@@ -48,7 +49,7 @@ impl Seen {
     /// All shards, and whether each has a leader.
     pub(super) fn leaders(&self) -> BTreeMap<ShardId, bool> {
         let mapped = self.placed.iter().flat_map(|placed| &placed.map.shards);
-        let mut leaders: BTreeMap<ShardId, bool> = mapped.map(|shard| (shard.id, false)).collect();
+        let mut leaders: BTreeMap<ShardId, bool> = mapped.map(|shard| (shard.id, false)).collect_tree();
         for (node, replica) in self.replicas() {
             // A learner has no election timeout, so it may still name a dead leader.
             let counts = |placed| may_vote(placed, replica.shard, node) && replica.failed.is_none();

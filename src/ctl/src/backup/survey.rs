@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::{join, join_all};
 use throng_admin::{Admin, Silence};
+use throng_output::collect::CollectTree as _;
 use throng_protocol::cluster::{LogEnd, ShardsReport};
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::placement::Plane;
@@ -69,7 +70,7 @@ impl Survey {
                 });
             }
             let applied = status.shards.iter().map(|status| (status.shard, status.applied));
-            survey.applied.insert(node, applied.collect());
+            survey.applied.insert(node, applied.collect_tree());
         }
         survey
     }
@@ -108,7 +109,7 @@ impl Survey {
             .shards
             .iter()
             .map(|shard| (shard.id.0, self.applied(shard.id)))
-            .collect();
+            .collect_tree();
         await_applied(admin, node, &wanted)
             .await
             .is_none()
@@ -120,7 +121,7 @@ impl Survey {
         let mapped = self.newest.map.shards.iter().filter(|shard| shard.plane == plane);
         let forming = self.newest.placement.forming.keys().copied();
         let forming = forming.filter(|shard| plane == Plane::Message && self.replicas.contains_key(shard));
-        mapped.map(|shard| shard.id).chain(forming).collect()
+        mapped.map(|shard| shard.id).chain(forming).collect_tree()
     }
 
     /// The shards of the map that have no [source](Self::source).

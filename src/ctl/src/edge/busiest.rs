@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 
 use serde::Serialize;
 use throng_admin::health::Figures;
+use throng_protocol::sort;
 
 /// One of the channels with the most deliveries at an edge.
 #[derive(Debug, PartialEq, Serialize)]
@@ -55,7 +56,9 @@ pub fn busiest(figures: &Figures) -> Vec<BusyChannel> {
         .series("throng_gateway_busy_channel_rate")
         .filter_map(channel)
         .collect();
-    channels.sort_by_key(|channel| Reverse(channel.rate.saturating_mul(channel.subscribers)));
+    sort::sort_by_key(&mut channels, |channel| {
+        Reverse(channel.rate.saturating_mul(channel.subscribers))
+    });
     channels
 }
 

@@ -11,6 +11,7 @@ use throng_output::failure::{Exit, Failure};
 use throng_output::tell;
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::placement::SHARDS_PER_PLANE_MAX;
+use throng_protocol::sort;
 
 use super::{Seen, answers, take};
 
@@ -125,7 +126,7 @@ fn improvement(plane: &[Led], done: &[Led]) -> Option<BTreeMap<ShardId, NodeId>>
         }
     }
     let mut leaders: Vec<NodeId> = plane.iter().map(|led| led.leader).collect();
-    leaders.sort_by_key(|node| (Reverse(load(node)), *node));
+    sort::sort_by_key(&mut leaders, |node| (Reverse(load(node)), *node));
     leaders.dedup();
     leaders.into_iter().find_map(|from| {
         let (to, transfers) = paths(plane, from)

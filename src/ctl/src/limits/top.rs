@@ -10,6 +10,7 @@ use throng_output::tell;
 use throng_protocol::cluster::TOP_ROWS_MAX;
 use throng_protocol::ids::AppId;
 use throng_protocol::rate_limit::{Kind, Limit, Scope};
+use throng_protocol::sort;
 
 use super::show::{describe, limit_json, table};
 use crate::app::{Target, report};
@@ -113,7 +114,7 @@ fn ranked(
         .iter()
         .filter(|(key, rates)| weight(key, rates) > 0.0)
         .collect();
-    ranked.sort_by(|a, b| weight(b.0, b.1).total_cmp(&weight(a.0, a.1)));
+    sort::sort_by(&mut ranked, |a, b| weight(b.0, b.1).total_cmp(&weight(a.0, a.1)));
     ranked.truncate(rows);
     ranked
 }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 use throng_admin::names;
 use throng_admin::shard_change::factor;
+use throng_output::collect::CollectTree as _;
 use throng_output::tell;
 use throng_protocol::cluster::ShardsReport;
 use throng_protocol::ids::{NodeId, ShardId};
@@ -36,11 +37,11 @@ pub fn json(report: &ShardsReport, plan: &ShardsReport) -> String {
         .zones
         .iter()
         .map(|(node, zone)| (node.to_string(), zone.as_str()))
-        .collect();
+        .collect_tree();
     let nodes = report.map.nodes.iter();
     let roles: BTreeMap<String, RoleFields> = nodes
         .map(|node| (node.id.to_string(), RoleFields::of(placement, node.id)))
-        .collect();
+        .collect_tree();
     let object = json!({
         "version": report.map.version,
         "replicas": placement.replicas,
@@ -176,7 +177,7 @@ fn zone_warning(report: &ShardsReport) -> Option<String> {
         let zones = nodes
             .iter()
             .map(|node| report.placement.zones.get(node).ok_or(*node));
-        zones.collect::<BTreeSet<_>>().len()
+        zones.collect_tree::<BTreeSet<_>>().len()
     };
     for shard in report
         .map

@@ -10,6 +10,7 @@ use throng_client::{
     GroupTotal, Mention, OutgoingMessage, Position, Quote, ReadUpTo, RequestError, Seq, Signal,
     UnreadChannel, UserId,
 };
+use throng_output::collect::CollectTree as _;
 
 use super::history::{Early, History};
 use super::names::piece;
@@ -374,7 +375,7 @@ async fn without_hidden(client: &Client, group: &GroupId, mut mentions: Vec<Ment
             let seqs = hidden.unwrap_or_default().into_iter();
             seqs.map(move |seq| (channel.clone(), Position { epoch, seq }))
         });
-    let hidden: BTreeSet<_> = join_all(reads).await.into_iter().flatten().collect();
+    let hidden: BTreeSet<_> = join_all(reads).await.into_iter().flatten().collect_tree();
     mentions.retain(|mention| !hidden.contains(&(mention.channel.clone(), mention.position)));
     mentions
 }

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use serde_json::Value;
+use throng_output::collect::CollectTree as _;
 use throng_protocol::settings::{Kind, Reload, Setting};
+use throng_protocol::sort;
 
 use super::NodeFile;
 
@@ -34,7 +36,7 @@ pub fn differences<T: NodeFile>(old: &T, new: &T) -> Vec<Difference> {
     let json = |file: &T| serde_json::to_value(file).unwrap_or_default();
     let mut found = Vec::new();
     compare(&T::schema().root, "", None, [&json(old), &json(new)], &mut found);
-    found.sort_by_key(|difference| (difference.key.clone(), difference.id));
+    sort::sort_by_key(&mut found, |difference| (difference.key.clone(), difference.id));
     found
 }
 
@@ -64,7 +66,7 @@ fn compare(
             }
             Kind::Tables(keys) if has_ids(keys) => {
                 let all = entries(old).chain(entries(new));
-                let ids: BTreeSet<Option<u64>> = all.map(|entry| entry["id"].as_u64()).collect();
+                let ids: BTreeSet<Option<u64>> = all.map(|entry| entry["id"].as_u64()).collect_tree();
                 for id in ids {
                     match [old, new].map(|array| entries(array).find(|entry| entry["id"].as_u64() == id)) {
                         [Some(old), Some(new)] => compare(keys, &format!("{key}."), id, [old, new], found),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::ops::Range;
 
+use throng_output::collect::CollectTree as _;
 use throng_output::failure::Failure;
 use throng_protocol::settings::{Kind, Setting};
 use toml_edit::{Item, TableLike, TomlError, Value};
@@ -33,7 +34,7 @@ impl Sources {
         Self {
             schema,
             file: file.to_owned(),
-            places: spans.into_iter().filter_map(place).collect(),
+            places: spans.into_iter().filter_map(place).collect_tree(),
         }
     }
 

@@ -5,6 +5,7 @@ use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
 use serde::de::DeserializeOwned;
+use throng_output::collect::CollectTree as _;
 use throng_output::failure::Failure;
 use throng_output::text;
 use throng_protocol::settings::{Kind, Setting};
@@ -27,7 +28,7 @@ impl Overlay {
         schema: &Schema,
         vars: impl Iterator<Item = (OsString, OsString)>,
     ) -> Result<Self, Failure> {
-        let vars: BTreeMap<OsString, OsString> = vars.collect();
+        let vars: BTreeMap<OsString, OsString> = vars.collect_tree();
         let mut values = BTreeMap::new();
         for key in schema.keys().into_iter().filter(|key| key.can_override) {
             let name = schema.variable(&key.path);
@@ -235,6 +236,12 @@ fn tables_in(item: &Item) -> Vec<&dyn TableLike> {
         }
         other => other.as_table_like().into_iter().collect(),
     }
+}
+
+/// Parses TOML without reporting errors. It shares its deserializer with [`Text::parse`], because each further one would instantiate
+/// the code for all settings again.
+pub fn parse_plain<T: DeserializeOwned>(text: &str) -> Option<T> {
+    serde_path_to_error::deserialize(toml::Deserializer::parse(text).ok()?).ok()
 }
 
 fn deserialize<T: DeserializeOwned>(text: &str, sources: &Sources) -> Result<T, Failure> {

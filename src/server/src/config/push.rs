@@ -115,8 +115,9 @@ impl NodeFile for ProvidersFile {
 impl ProviderSettings {
     /// An entry with the defaults of all other keys.
     pub fn new(app: &str, name: &str, kind: &str) -> Self {
-        let keys = serde_json::json!({"app": app, "name": name, "type": kind});
-        serde_json::from_value(keys).expect("the type exists, and no other key is required")
+        let [app, name, kind] = [app, name, kind].map(toml::Value::from);
+        super::parse_plain(&format!("app = {app}\nname = {name}\ntype = {kind}"))
+            .expect("the type exists, and no other key is required")
     }
 
     /// The keys whose values go to an adapter as they are.

@@ -2,6 +2,8 @@
 
 use std::ffi::{OsStr, OsString};
 
+use throng_protocol::sort;
+
 use super::schema::Schema;
 use super::{CoreFile, GatewayFile, NodeFile};
 
@@ -20,7 +22,7 @@ pub fn for_nodes(names: impl Iterator<Item = OsString>) -> Vec<String> {
     let ours = names.filter(|name| is_for_nodes(name));
     let mut ours: Vec<String> = ours.map(|name| name.to_string_lossy().into_owned()).collect();
     ours.retain(|name| !is_of_kubernetes(name));
-    ours.sort();
+    sort::sort_by(&mut ours, Ord::cmp);
     ours
 }
 
@@ -51,7 +53,7 @@ pub fn without_effect(schema: &Schema, names: impl Iterator<Item = OsString>) ->
             .then(|| format!("{name} has no effect; did you mean {nearest}?"))
     });
     let mut advice: Vec<String> = advice.collect();
-    advice.sort();
+    sort::sort_by(&mut advice, Ord::cmp);
     advice
 }
 

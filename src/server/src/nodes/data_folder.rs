@@ -12,11 +12,12 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use throng_admin::cluster_file::write_private;
 use throng_core::STORE_FOLDER;
+use throng_output::collect::CollectTree as _;
 use throng_output::failure::Failure;
 use throng_output::own_folder;
 
 use super::repair::ASIDE;
-use crate::config::CoreFile;
+use crate::config::{CoreFile, parse_plain};
 
 pub const NOTE: &str = "belongs-to.json";
 
@@ -145,7 +146,7 @@ fn read(data: &Path) -> Result<Option<Owner>, Failure> {
     // A store from before there were notes, and `up` has started its node.
     let text = fs::read_to_string(data.join(CONFIGURATION)).ok();
     let file = text.filter(|_| data.join(STORE_FOLDER).exists());
-    let file: Option<CoreFile> = file.and_then(|text| toml::from_str(&text).ok());
+    let file: Option<CoreFile> = file.and_then(|text| parse_plain(&text));
     Ok(file.as_ref().map(Owner::of))
 }
 
@@ -168,7 +169,7 @@ fn certificates(pem: &str) -> BTreeSet<String> {
         let digest = Sha256::digest(body);
         digest.iter().map(|byte| format!("{byte:02x}")).collect()
     };
-    bodies.map(hash).collect()
+    bodies.map(hash).collect_tree()
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ use throng_core::{
     BackupFolder, ClockError, LeftOver, Merge, PeerReport, RecoverOptions, STORE_FOLDER, ShardGaps,
     missing_wal, preview_recovery, recover_with,
 };
+use throng_output::collect::CollectTree as _;
 use throng_output::failure::{Exit, Failure};
 use throng_output::tell;
 use throng_protocol::ids::NodeId;
@@ -119,7 +120,11 @@ async fn run_recovery(args: RecoverArgs) -> Result<Exit, Failure> {
         false => Others::read_only(&file)?,
     };
     // If others go on, nothing is to be recovered, whatever is here.
-    let others: BTreeMap<u64, String> = file.nodes.iter().map(|node| (node.id, node.address())).collect();
+    let others: BTreeMap<u64, String> = file
+        .nodes
+        .iter()
+        .map(|node| (node.id, node.address()))
+        .collect_tree();
     let mut silent = silent_ones(&file, client.as_ref(), &others).await?;
     let merged = fill(&found, &args.fill_from)?;
     let sources = std::iter::once(&found).chain(&args.fill_from);
@@ -132,7 +137,7 @@ async fn run_recovery(args: RecoverArgs) -> Result<Exit, Failure> {
         refuse_running_original(client.as_ref(), &left.nodes, &others).await?;
         let known = left.nodes.iter().map(|node| (node.id.0, node.address.clone()));
         let unnamed = known.filter(|(id, _)| !others.contains_key(id));
-        silent.extend(silent_ones(&file, client.as_ref(), &unnamed.collect()).await?);
+        silent.extend(silent_ones(&file, client.as_ref(), &unnamed.collect_tree()).await?);
     }
     if client.is_none() && !silent.is_empty() {
         tell::note("the other core nodes were not queried, because this node has no valid certificate yet");

@@ -17,6 +17,7 @@ use throng_core::{
     ClosedStore, CoreError, CoreNode, Damage, DiscardBlocker, OpenError, STORE_FOLDER, discard_blocker,
     missing_wal,
 };
+use throng_output::collect::CollectTree as _;
 use throng_output::failure::Failure;
 use throng_protocol::ids::NodeId;
 use tokio::time::{Instant, sleep};
@@ -226,8 +227,9 @@ pub async fn tidy(data: &Path, node: &CoreNode) -> Infallible {
 /// What keeps the others from doing without this node; `None` if nothing does.
 async fn missing(file: &CoreFile, others: &Others) -> Option<DiscardBlocker> {
     let configured = file.nodes.iter().filter(|node| node.id != file.id);
-    let mut peers: BTreeMap<NodeId, String> =
-        configured.map(|node| (NodeId(node.id), node.address())).collect();
+    let mut peers: BTreeMap<NodeId, String> = configured
+        .map(|node| (NodeId(node.id), node.address()))
+        .collect_tree();
     // A shard's other replicas may be on nodes that were added after the file was written.
     let maps = join_all(peers.iter().map(|(id, address)| others.map(*id, address))).await;
     let newest = maps
@@ -239,5 +241,5 @@ async fn missing(file: &CoreFile, others: &Others) -> Option<DiscardBlocker> {
         peers.entry(node.id).or_insert(node.address);
     }
     let reports = join_all(peers.iter().map(|(id, address)| others.look(*id, address))).await;
-    discard_blocker(&peers.into_keys().zip(reports).collect())
+    discard_blocker(&peers.into_keys().zip(reports).collect_tree())
 }

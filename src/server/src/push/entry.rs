@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 
 use throng_http::{OriginPattern, Proxy};
+use throng_output::collect::CollectTree as _;
 use throng_output::failure::Failure;
 use throng_protocol::device::{PROVIDER_BYTES_MAX, is_provider_name};
 use throng_protocol::ids::AppId;
@@ -224,10 +225,10 @@ impl<'a> Entry<'a> {
             auth_url: url("auth_url", &given.auth_url)?,
             text: literals
                 .filter_map(|(key, value)| Some((key, value.clone()?.0)))
-                .collect(),
+                .collect_tree(),
             template_params: parameters
                 .map(|(name, value)| (name.clone(), value.0.clone()))
-                .collect(),
+                .collect_tree(),
         })
     }
 

@@ -4,6 +4,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::collect::CollectTree as _;
+
 /// What was done to a message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Mutation {
@@ -138,7 +140,7 @@ impl Model {
             };
             (sent.seq, state)
         };
-        let mut messages: BTreeMap<u64, State> = sent.into_iter().map(message).collect();
+        let mut messages: BTreeMap<u64, State> = sent.into_iter().map(message).collect_tree();
         made.sort_by_key(|made| made.seq);
         for made in made {
             if let Some(state) = messages.get_mut(&made.target) {

@@ -17,6 +17,7 @@ use throng_protocol::cluster::{Entry, Hole};
 use throng_protocol::model::EntryKind;
 
 use super::json::{Event, Message};
+use crate::collect::CollectTree as _;
 
 /// The number of faults that the report describes.
 const EXAMPLES_MAX: usize = 8;
@@ -155,7 +156,7 @@ impl Audit {
                 self.check_content(consumer, event, &mut found);
             }
         }
-        let scopes: BTreeSet<&Scope<'_>> = streamed.keys().chain(delivered.keys()).collect();
+        let scopes: BTreeSet<&Scope<'_>> = streamed.keys().chain(delivered.keys()).collect_tree();
         for scope in scopes {
             let [left, right] = [&streamed, &delivered].map(|feed| feed.get(scope).into_iter().flatten());
             if !left.map(|event| &event.id).eq(right.map(|event| &event.id)) {
@@ -211,7 +212,7 @@ impl Audit {
                 }
             }
         }
-        let keys: BTreeSet<_> = self.management.keys().chain(observed.keys()).collect();
+        let keys: BTreeSet<_> = self.management.keys().chain(observed.keys()).collect_tree();
         for key in keys {
             let expected = self.management.get(key).map_or(&[][..], Vec::as_slice);
             let observed = observed.get(key).map_or(&[][..], Vec::as_slice);
@@ -349,7 +350,7 @@ fn target(entry: &Entry) -> u64 {
 }
 
 fn is_final(message: &Message, exported: &Entry) -> bool {
-    let expansion: BTreeMap<String, String> = exported.expansion.iter().cloned().collect();
+    let expansion: BTreeMap<String, String> = exported.expansion.iter().cloned().collect_tree();
     message.version == exported.version.0
         && message.hole.as_deref() == (exported.hole != Hole::None).then(|| exported.hole.name())
         && message.body == STANDARD.encode(&exported.body)

@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use throng_client::ChannelId;
 
 use super::recount::{Audience, Log, LogEntry, Mentioned, Span};
+use crate::collect::CollectTree as _;
 use crate::context::Context;
 
 /// Written by all who store something, and read when everything is acked.
@@ -96,6 +97,6 @@ impl Ledger {
             let log = Log::new(page.entries, &page.removed, page.hidden);
             (channel, log.with_edits(page.edits))
         };
-        pages.into_iter().map(log).collect()
+        pages.into_iter().map(log).collect_tree()
     }
 }

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
+use crate::collect::CollectTree as _;
+
 /// A reason.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Case {
@@ -74,7 +76,7 @@ pub struct Tally(pub BTreeMap<&'static str, u64>);
 
 impl Default for Tally {
     fn default() -> Self {
-        Self(ALL.iter().map(|(_, name)| (*name, 0)).collect())
+        Self(ALL.iter().map(|(_, name)| (*name, 0)).collect_tree())
     }
 }
 

@@ -6,6 +6,8 @@ use serde::Serialize;
 use throng_client::{Entry, Seq, Shown, Timeline};
 use throng_protocol::cluster::{self, EntryKind};
 
+use crate::collect::CollectTree as _;
+
 /// A run with this many skips or fewer proves too little.
 const SKIPS_MIN: u64 = 100;
 
@@ -44,7 +46,7 @@ impl Export {
     pub fn new(log: Vec<cluster::Entry>) -> Self {
         let head = log.last().map_or(Seq(0), |entry| entry.seq);
         let messages = log.into_iter().filter(|entry| entry.kind == EntryKind::Message);
-        let messages = messages.map(|entry| (entry.seq, entry)).collect();
+        let messages = messages.map(|entry| (entry.seq, entry)).collect_tree();
         Self { head, messages }
     }
 

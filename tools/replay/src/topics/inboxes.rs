@@ -10,6 +10,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::audit::DeliveryLog;
+use crate::collect::CollectTree as _;
 use crate::context::Context;
 use crate::fences::Stay;
 use crate::members::{DEVICES, Member, Received};
@@ -64,7 +65,7 @@ impl Inboxes {
                 channels: channels
                     .into_iter()
                     .map(|channel| (channel, DeliveryLog::default()))
-                    .collect(),
+                    .collect_tree(),
                 ..Observed::new()
             },
             ended: Vec::new(),

@@ -10,6 +10,7 @@ use throng_client::{ChannelId, ChannelList, Client, RequestError};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
+use crate::collect::CollectTree as _;
 use crate::context::Context;
 use crate::readers::recount::{CountQuery, Filter, Log};
 use crate::{Error, task_failed};
@@ -116,7 +117,12 @@ fn expected(context: &Context) -> BTreeMap<ChannelId, Expected> {
             },
         )
     };
-    context.trace.channels().into_iter().map(of_channel).collect()
+    context
+        .trace
+        .channels()
+        .into_iter()
+        .map(of_channel)
+        .collect_tree()
 }
 
 impl Holder {

@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::model::{History, Level, LevelQuery, Outcome, Scope};
 use super::view::{ListView, RowView};
+use crate::collect::CollectTree as _;
 use crate::readers::recount::{Count, Filter, Log};
 use crate::readers::tally::Case;
 use crate::readers::verdict::{DESCRIBED_MAX, LOGGED_MAX, Logs};
@@ -92,7 +93,7 @@ impl BadgeReport {
             exact: 0,
             wrong: 0,
             settled_ms_max: 0,
-            cases: cases.map(|case| (case, 0)).collect(),
+            cases: cases.map(|case| (case, 0)).collect_tree(),
             examples: Vec::new(),
         }
     }
