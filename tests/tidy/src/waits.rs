@@ -85,14 +85,6 @@ const ALLOWED: &[(&str, &str)] = &[
         "pauses before it retries a failed request",
     ),
     (
-        "tools/replay/src/events/stream.rs",
-        "pauses before it retries a failed read, as a back end does",
-    ),
-    (
-        "tools/replay/src/push.rs",
-        "polls the push workers' status before a deadline, as an operator does",
-    ),
-    (
         "tests/cluster/whole/balancer.rs",
         "polls a health check before a deadline, as a load balancer does",
     ),
@@ -259,22 +251,6 @@ const ALLOWED: &[(&str, &str)] = &[
     (
         "tests/push/harness/cluster.py",
         "polls the push status and the mocks' counts before a deadline, as an operator does",
-    ),
-    (
-        "tools/replay/src/chaos.rs",
-        "polls `/readyz` of restarted nodes until a deadline",
-    ),
-    (
-        "tools/replay/src/readers/notify/script.rs",
-        "waits for a setting to expire, and polls until a deadline for caches of the app's default",
-    ),
-    (
-        "tools/replay/src/readers/reader.rs",
-        "polls until a deadline for a retention pass, which sends no notification",
-    ),
-    (
-        "tools/replay/src/rotation.rs",
-        "paces the senders during a key rotation",
     ),
 ];
 
