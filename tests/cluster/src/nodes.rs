@@ -3,12 +3,9 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
-use std::ops::Range;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::LazyLock;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -22,9 +19,6 @@ const READY: Duration = Duration::from_secs(60);
 
 /// The addresses in the examples: three per core node and two per edge.
 const EXAMPLE_PORTS: usize = 3 * 3 + 2 * 2;
-
-/// Below the ports of `throng up` and the ephemeral ones, which any connection could take while a node is down.
-const PORTS: Range<u16> = 10_000..20_000;
 
 /// Processes started by hand, and the folder tools find them by.
 #[derive(Debug)]
@@ -243,20 +237,7 @@ fn example(binary: &Binary, kind: &str) -> Result<String> {
     Ok(String::from_utf8(output.stdout)?.replace("\nsession = 8\n", "\nsession = 2\n"))
 }
 
-/// Unused addresses on loopback, each with a port that this process has not returned before.
+/// Unused addresses on loopback that no other test gets, also while their nodes are down.
 pub fn free_ports(count: usize) -> Result<Vec<SocketAddr>> {
-    // The random start keeps concurrent processes apart.
-    static NEXT: LazyLock<AtomicUsize> = LazyLock::new(|| rand::random_range(0..PORTS.len()).into());
-    let candidates = PORTS.filter_map(|_| {
-        PORTS
-            .clone()
-            .nth(NEXT.fetch_add(1, Ordering::Relaxed) % PORTS.len())
-    });
-    let ports: Vec<SocketAddr> = candidates
-        .map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port)))
-        .filter(|address| UdpSocket::bind(address).is_ok() && TcpListener::bind(address).is_ok())
-        .take(count)
-        .collect();
-    ensure!(ports.len() == count, "too few of the ports {PORTS:?} are free");
-    Ok(ports)
+    throng_tools::free_addresses(count).context("reserving ports")
 }

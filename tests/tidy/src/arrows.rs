@@ -129,6 +129,8 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
             "throng-power",
             // Whether one order explains what processes answered.
             "throng-lin",
+            // Ports that no other test has.
+            "throng-tools",
         ],
     ),
     // The simulation puts a whole system together from its parts.

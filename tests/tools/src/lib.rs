@@ -2,9 +2,13 @@
 //!
 //! A test without its tool holds nothing, and `ok` beside its name says otherwise. So it says on the terminal what it left out,
 //! past what `cargo test` captures; where everything is to be tested, with `CI` set, it fails.
+//!
+//! Tests also get from here what else depends on the machine: free ports, and whether bounds on wall time are checked.
 
 mod npm;
+mod ports;
 mod python;
+mod timed;
 
 use std::env;
 use std::io::{self, Write as _};
@@ -13,7 +17,9 @@ use std::process::Output;
 use std::thread;
 
 pub use npm::npm_packages;
+pub use ports::free_addresses;
 pub use python::python;
+pub use timed::{assert_timed, is_timed};
 
 /// The output of a tool, or `None` where it is absent.
 ///

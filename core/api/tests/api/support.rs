@@ -1,6 +1,6 @@
 //! A core node with two apps, whose back ends ask it.
 
-use std::net::{SocketAddr, UdpSocket};
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::Router;
@@ -78,10 +78,6 @@ pub struct World {
     _folder: TempDir,
 }
 
-fn free_address() -> SocketAddr {
-    UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap()
-}
-
 impl World {
     pub async fn start() -> Self {
         Self::start_in(tempfile::tempdir().unwrap()).await
@@ -95,7 +91,7 @@ impl World {
             clients_create_groups: true,
             id: ME,
             cluster: CLUSTER.to_owned(),
-            listen: free_address(),
+            listen: "127.0.0.1:0".parse().unwrap(),
             advertise: None,
             data: folder.path().join("data"),
             observe: None,
