@@ -9,6 +9,7 @@ use throng_protocol::cluster::{
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, EdgeId, NodeId, Seq, UserNumber};
 
+use crate::slow_motion;
 use crate::support::{TestCluster, app, append, channel, group, management_of, metric, until, user};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -82,9 +83,10 @@ async fn users_have_one_number_each_and_members_only_get_grants() {
     assert_eq!(edge.ask(&create).await, Err(Code::NotMember));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[tokio::test]
 async fn in_a_settled_cluster_nobody_looks_for_a_leader() {
-    let cluster = TestCluster::start().await;
+    slow_motion::start();
+    let cluster = TestCluster::start_for_failover().await;
     let edge = cluster.edge();
     edge.create_group("town", "ann").await;
     let beats = |cluster: &TestCluster| -> Vec<u64> {
@@ -96,8 +98,7 @@ async fn in_a_settled_cluster_nobody_looks_for_a_leader() {
     };
     let followers = 2 * cluster.node(0).progress().len() as u64;
     let (first, before) = (beats(&cluster), silences(&cluster));
-    // Four seconds of beats from two other nodes, in which a group that heard none would begin to tick about
-    // ten times; a machine that stands still for a moment has it begin once or twice.
+    // Four seconds of beats from two other nodes, in which a group that heard none would begin to tick about ten times.
     until("the nodes hear each other", || {
         let now = beats(&cluster);
         now.iter().zip(&first).all(|(now, first)| now - first >= 60)
@@ -190,7 +191,7 @@ async fn peers_ask_only_what_is_theirs() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn every_node_answers_back_ends_whoever_leads_and_whoever_is_gone() {
-    let mut cluster = TestCluster::start().await;
+    let mut cluster = TestCluster::start_for_failover().await;
     let edge = cluster.edge();
     edge.create_group("town", "ann").await;
     let look = GroupRequest::Info.of(&app(), &group("town"));

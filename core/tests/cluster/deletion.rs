@@ -20,9 +20,8 @@ use crate::support::{TestCluster, TestPeer, app, group, until, until_async};
 /// The one session shard of these clusters.
 pub const SESSION: ShardId = ShardId(201);
 
-/// Three nodes whose background tasks poll often.
-pub async fn start(change: impl Fn(&mut CoreSettings)) -> TestCluster {
-    let mut cluster = TestCluster::prepare();
+/// Starts the nodes of a prepared cluster with background tasks that poll often.
+pub async fn start(mut cluster: TestCluster, change: impl Fn(&mut CoreSettings)) -> TestCluster {
     for (place, config) in cluster.configs.clone().into_iter().enumerate() {
         let tls =
             ClusterTls::load(&config.tls.ca, &config.tls.cert, &config.tls.key, &config.cluster).unwrap();
@@ -74,7 +73,7 @@ pub async fn delete(admin: &TestPeer, info: &ChannelInfo) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn drafts_go_with_channels_deleted_before_and_after_the_upgrade() {
-    let mut cluster = TestCluster::start_at(throng_protocol::model::Level::SECOND).await;
+    let mut cluster = TestCluster::start_for_failover_at(throng_protocol::model::Level::SECOND).await;
     let (edge, admin) = (cluster.edge(), cluster.peer(PeerId::Admin));
     let ann = edge.create_group("town", "ann").await;
     let grant = edge.grant("town", "ann", ann).await.unwrap();
@@ -116,7 +115,10 @@ async fn drafts_go_with_channels_deleted_before_and_after_the_upgrade() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn logs_are_compacted_by_size_and_by_age_while_a_follower_is_down() {
-    let mut cluster = start(|settings| settings.storage.log_max_bytes = 1 << 20).await;
+    let mut cluster = start(TestCluster::prepare(), |settings| {
+        settings.storage.log_max_bytes = 1 << 20
+    })
+    .await;
     let edge = cluster.edge();
     let ann = edge.create_group("town", "ann").await;
     let hall = edge.create_channel("town", "hall", ann).await;

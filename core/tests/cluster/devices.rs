@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::presence::{TestLane, session_shard};
-use crate::support::{CLUSTER, PATIENCE, TestCluster, TestPeer, app, until_async, user};
+use crate::support::{CLUSTER, PATIENCE, TestCluster, TestPeer, app, quick_failover, until_async, user};
 
 fn request(number: u64, operation: DeviceOperation) -> Request {
     Request::Devices(Box::new(DeviceRequest {
@@ -73,7 +73,11 @@ async fn event(cluster: &TestCluster, shard: ShardId, mut lane: TestLane, number
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn contested_tokens_end_with_one_owner_although_a_leader_dies() {
-    let mut cluster = TestCluster::start_with(|config| config.shards.session = 2).await;
+    let mut cluster = TestCluster::start_with(|config| {
+        quick_failover(config);
+        config.shards.session = 2;
+    })
+    .await;
     let map = cluster.edge().map().await;
     let home = |number| {
         let name = user(&format!("user-{number}"));
@@ -111,7 +115,7 @@ async fn contested_tokens_end_with_one_owner_although_a_leader_dies() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn devices_need_version_3_and_a_sign_out_outlives_its_leader() {
-    let mut cluster = TestCluster::start_at(Level::SECOND).await;
+    let mut cluster = TestCluster::start_for_failover_at(Level::SECOND).await;
     let (edge, admin) = (cluster.edge(), cluster.peer(PeerId::Admin));
     let shard = session_shard(&edge).await;
     let private = EphemeralPrivateKey::generate(&ECDH_P256, &SystemRandom::new()).unwrap();
@@ -201,7 +205,9 @@ async fn a_back_end_gets_the_answers_of_version_2_from_nodes_of_an_older_release
     let mut cluster = TestCluster::start_at(Level::SECOND).await;
     let shard = session_shard(&cluster.edge()).await;
     let mut older = JoinSet::new();
-    for place in [1, 2] {
+    // The leader goes last, so that the first node cannot be elected meanwhile.
+    cluster.lead(1, shard).await;
+    for place in [2, 1] {
         older.spawn(downgrade(&mut cluster, place).await);
     }
     let node = cluster.node(0);

@@ -146,7 +146,7 @@ async fn an_emptied_node_does_not_vote_among_peers_of_the_previous_release() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn an_emptied_node_gets_everything_back_and_votes_again() {
-    let mut cluster = TestCluster::start().await;
+    let mut cluster = TestCluster::start_for_failover().await;
     let mut writer = Writer::new(&cluster).await;
     writer.write(30).await;
     // The second time its first replacement is lost as well.
@@ -173,7 +173,7 @@ async fn an_emptied_node_gets_everything_back_and_votes_again() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_node_on_a_disk_that_was_replaced_is_not_ready_and_says_what_to_do() {
-    let mut cluster = TestCluster::start().await;
+    let mut cluster = TestCluster::start_for_failover().await;
     cluster.kill(0).await;
     cluster.empty(0).await;
     cluster.ready().await;
@@ -191,7 +191,7 @@ async fn a_node_on_a_disk_that_was_replaced_is_not_ready_and_says_what_to_do() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn two_emptied_nodes_begin_nothing_anew_beside_one_that_has_everything() {
-    let mut cluster = TestCluster::start().await;
+    let mut cluster = TestCluster::start_for_failover().await;
     let mut writer = Writer::new(&cluster).await;
     writer.write(10).await;
     for place in 0..3 {
@@ -227,7 +227,7 @@ async fn two_emptied_nodes_begin_nothing_anew_beside_one_that_has_everything() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_node_that_is_emptied_during_an_upgrade_waits_for_its_end() {
-    let mut cluster = TestCluster::start_at(Level::FIRST).await;
+    let mut cluster = TestCluster::start_for_failover_at(Level::FIRST).await;
     let mut writer = Writer::new(&cluster).await;
     writer.write(10).await;
     cluster.kill(2).await;
@@ -244,6 +244,7 @@ async fn a_node_that_is_emptied_during_an_upgrade_waits_for_its_end() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_node_with_a_wrong_clock_gives_the_only_whole_log_to_another() {
+    // The node must compare its clock, which it does every 2 s, before its first election.
     let mut cluster = TestCluster::start_at(Level::FIRST).await;
     let mut writer = Writer::new(&cluster).await;
     writer.write(5).await;

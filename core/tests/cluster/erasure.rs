@@ -34,7 +34,7 @@ pub async fn until_erased(admin: &TestPeer, name: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn an_erasure_needs_level_3_and_outlives_its_coordinator() {
-    let mut cluster = TestCluster::start_at(Level::SECOND).await;
+    let mut cluster = TestCluster::start_for_failover_at(Level::SECOND).await;
     let (edge, admin) = (cluster.edge(), cluster.peer(PeerId::Admin));
     let ann = edge.create_group("town", "ann").await;
     let hall = edge.create_channel("town", "hall", ann).await;

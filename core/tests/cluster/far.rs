@@ -77,8 +77,6 @@ async fn far_apart() -> TestCluster {
                 cluster.configs[place].peers[other].address = long_way(address).await.to_string();
             }
         }
-        let timings = &mut cluster.configs[place].timings;
-        (timings.election_min_ms, timings.election_max_ms) = (1_000, 2_000);
     }
     for place in 0..3 {
         cluster.start_node(place).await;
@@ -128,16 +126,17 @@ async fn nodes_that_are_far_apart_hear_each_other_follow_channels_and_hand_over(
         epoch: Epoch(1),
         seq: Seq(1),
     };
-    feed.send(&FeedRequest::Follow {
-        channel: unknown,
-        position,
-        fenced: 0,
-    })
-    .await;
+    let first = feed
+        .ask(&FeedRequest::Follow {
+            channel: unknown,
+            position,
+            fenced: 0,
+        })
+        .await;
     let Some(FeedEvent::Refused {
         refusal: Refusal::Code { code, .. },
         ..
-    }) = feed.next().await
+    }) = first
     else {
         panic!("it is followed")
     };

@@ -10,9 +10,10 @@ use throng_protocol::ids::{Epoch, Seq};
 use tokio::time::Instant;
 
 use crate::feeds::{collect, take};
+use crate::slow_motion;
 use crate::support::{
     TestCluster, TestFeed, app, append, channel, counted, group, http, management_of, message_of, metric,
-    until, until_async,
+    quick_failover, until, until_async,
 };
 
 fn bodies(count: u64) -> Vec<String> {
@@ -21,7 +22,7 @@ fn bodies(count: u64) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn appends_and_feeds_go_on_when_the_leader_is_lost() {
-    let mut cluster = TestCluster::start().await;
+    let mut cluster = TestCluster::start_for_failover().await;
     let edge = cluster.edge();
     let ann = edge.create_group("town", "ann").await;
     let hall = edge.create_channel("town", "hall", ann).await;
@@ -95,7 +96,7 @@ async fn the_end_of_a_node_is_not_told_as_a_failure_of_its_replicas() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_restart_of_all_nodes_finds_everything() {
-    let mut cluster = TestCluster::start().await;
+    let mut cluster = TestCluster::start_for_failover().await;
     let edge = cluster.edge();
     let ann = edge.create_group("town", "ann").await;
     let hall = edge.create_channel("town", "hall", ann).await;
@@ -129,12 +130,7 @@ async fn a_restart_of_all_nodes_finds_everything() {
 /// shard is lost before there is one: only the outbox can open the channel's log.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_channel_is_opened_though_the_leader_was_lost_before_it_told_the_message_shard() {
-    let mut cluster = TestCluster::start_with(|config| {
-        // Long enough that no election ends while the test stops nodes.
-        config.timings.election_min_ms = 4_000;
-        config.timings.election_max_ms = 5_000;
-    })
-    .await;
+    let mut cluster = TestCluster::start().await;
     let edge = cluster.edge();
     let ann = edge.create_group("town", "ann").await;
     let map = edge.map().await;
@@ -149,6 +145,8 @@ async fn a_channel_is_opened_though_the_leader_was_lost_before_it_told_the_messa
         cluster.applied(third, message),
     );
 
+    // The third replica alone cannot elect a leader, however long the next steps take.
+    cluster.node(first).stop_replica(message).await.unwrap();
     cluster.kill(second).await;
     let create = GroupRequest::CreateChannel {
         private: false,
@@ -188,8 +186,9 @@ async fn a_channel_is_opened_though_the_leader_was_lost_before_it_told_the_messa
     assert_eq!(appended.seq, Seq(1));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[tokio::test]
 async fn a_drained_node_leads_nothing_and_costs_no_election() {
+    slow_motion::start();
     let mut cluster = TestCluster::start_with(|config| {
         // An election would take longer than the test allows.
         config.timings.election_min_ms = 8_000;
@@ -260,6 +259,7 @@ async fn a_replica_that_was_away_for_long_gets_a_snapshot() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_node_whose_store_is_full_says_why_and_acknowledges_nothing() {
     let mut cluster = TestCluster::prepare();
+    cluster.configs.iter_mut().for_each(quick_failover);
     cluster.configs[2].storage.mib_max = 4;
     for place in 0..3 {
         cluster.start_node(place).await;

@@ -56,13 +56,14 @@ async fn a_feed_of_every_replica_tells_each_message_once_and_in_order() {
             epoch: Epoch(1),
             seq: Seq(0),
         };
-        feed.send(&FeedRequest::Follow {
-            channel: hall.clone(),
-            position,
-            fenced: 0,
-        })
-        .await;
-        let Some(FeedEvent::Opened { epoch, from, .. }) = feed.next().await else {
+        let first = feed
+            .ask(&FeedRequest::Follow {
+                channel: hall.clone(),
+                position,
+                fenced: 0,
+            })
+            .await;
+        let Some(FeedEvent::Opened { epoch, from, .. }) = first else {
             panic!("not opened")
         };
         assert_eq!((epoch, from), (Epoch(1), Seq(0)));
@@ -98,13 +99,14 @@ async fn positions_that_cannot_be_served_are_reset_and_unfollowed_channels_are_s
     });
     for (epoch, seq) in [(Epoch(7), Seq(0)), (Epoch(1), Seq(5))] {
         let position = Position { epoch, seq };
-        feed.send(&FeedRequest::Follow {
-            channel: hall.clone(),
-            position,
-            fenced: 0,
-        })
-        .await;
-        assert_eq!(feed.next().await, reset);
+        let first = feed
+            .ask(&FeedRequest::Follow {
+                channel: hall.clone(),
+                position,
+                fenced: 0,
+            })
+            .await;
+        assert_eq!(first, reset);
     }
     // A follow without a position starts at the head, and replaces the one before.
     let follow = FeedRequest::Follow {
@@ -130,16 +132,17 @@ async fn positions_that_cannot_be_served_are_reset_and_unfollowed_channels_are_s
     feed.send(&FeedRequest::Unfollow { channel: hall.number }).await;
     let mut unknown = hall.clone();
     unknown.number = ChannelNumber(77);
-    feed.send(&FeedRequest::Follow {
-        channel: unknown,
-        position: Position::default(),
-        fenced: 0,
-    })
-    .await;
+    let first = feed
+        .ask(&FeedRequest::Follow {
+            channel: unknown,
+            position: Position::default(),
+            fenced: 0,
+        })
+        .await;
     let Some(FeedEvent::Refused {
         channel,
         refusal: Refusal::Code { code, .. },
-    }) = feed.next().await
+    }) = first
     else {
         panic!("not refused")
     };

@@ -1,7 +1,10 @@
 //! Kicks, mutes and leaving: what they end, when, and on which replicas.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
+use throng_core::Clock;
 use throng_protocol::cluster::{
     Anchor, ChannelInfo, ChannelRequest, Direction, FeedEvent, FeedRequest, Fence, FenceKind, FenceRequest,
     FenceTable, Fenced, Grant, GroupRequest, Page, PeerId, Refusal, Reply, Request,
@@ -10,9 +13,10 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{Epoch, Position, Seq, UserNumber};
 use tokio::time::Instant;
 
+use crate::slow_motion::{self, slowed};
 use crate::support::{
     PATIENCE, TestCluster, TestFeed, TestPeer, app, append, channel, counted, group, management_of,
-    message_of, metric, now_ms, until, user,
+    message_of, metric, now_ms, quick_failover, until, user,
 };
 
 fn kick(name: &str, number: UserNumber, by: Option<UserNumber>) -> Request {
@@ -191,8 +195,8 @@ async fn rights_are_taken_by_the_creator_and_by_operators_only() {
     assert_eq!(edge.grant("town", "ann", ann).await, Err(Code::NotMember));
 }
 
-/// A cluster whose message shard of `hall` has lost its leader, and elects no other for seconds,
-/// while the management shard of `town` has one. Returns the place of the node that was lost.
+/// A cluster whose message shard of `hall` has lost its leader, and has no quorum until the lost node is back. The first node leads
+/// the management shard of `town`.
 struct Leaderless {
     cluster: TestCluster,
     hall: ChannelInfo,
@@ -203,12 +207,7 @@ struct Leaderless {
 }
 
 async fn leaderless() -> Leaderless {
-    let mut cluster = TestCluster::start_with(|config| {
-        // Long enough that no election ends before the kick is answered.
-        config.timings.election_min_ms = 8_000;
-        config.timings.election_max_ms = 10_000;
-    })
-    .await;
+    let mut cluster = TestCluster::start().await;
     let edge = cluster.edge();
     let ann = edge.create_group("town", "ann").await;
     let hall = edge.create_channel("town", "hall", ann).await;
@@ -221,6 +220,7 @@ async fn leaderless() -> Leaderless {
     cluster.lead(lost, hall.shard).await;
     cluster.settled(management).await;
     cluster.settled(hall.shard).await;
+    cluster.node(0).stop_replica(hall.shard).await.unwrap();
     cluster.kill(lost).await;
     Leaderless {
         cluster,
@@ -289,8 +289,9 @@ async fn a_kick_that_a_shard_cannot_take_names_its_channels_and_holds_once_it_ca
 
 /// Another node leads before a kick that was stored is answered: the answer must not be the one that
 /// says nothing was done.
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[tokio::test]
 async fn a_kick_whose_leader_hands_over_before_the_answer_is_not_told_as_not_done() {
+    slow_motion::start();
     let Leaderless {
         cluster, ann, bob, ..
     } = leaderless().await;
@@ -302,11 +303,15 @@ async fn a_kick_whose_leader_hands_over_before_the_answer_is_not_told_as_not_don
         let edge = edge.clone();
         async move { edge.ask_node(leader, &kick("bob", bob, Some(ann))).await }
     });
-    until("the kick is committed", || {
-        cluster.applied(third, management) > committed
-    })
-    .await;
-    cluster.lead(third, management).await;
+    let handing_over = async {
+        until("the kick is committed", || {
+            cluster.applied(third, management) > committed
+        })
+        .await;
+        cluster.lead(third, management).await;
+    };
+    // The kick waits only 2 s for its fence.
+    slowed(10, handing_over).await;
     let answer = asking.await.unwrap();
     assert!(
         matches!(
@@ -406,6 +411,7 @@ async fn whoever_is_back_before_the_fence_has_arrived_sends_behind_it() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_fence_holds_on_a_new_leader_after_a_restart_and_after_a_snapshot() {
     let mut cluster = TestCluster::start_with(|config| {
+        quick_failover(config);
         config.storage.snapshot_every = 40;
         config.storage.log_keep = 5;
     })
@@ -573,8 +579,8 @@ async fn a_reopened_feed_gets_only_the_fences_that_its_edge_lacks(
             position,
             fenced: last,
         };
-        live.send(&follow).await;
-        let Some(FeedEvent::Opened { fences, .. } | FeedEvent::Reset { fences, .. }) = live.next().await
+        let Some(FeedEvent::Opened { fences, .. } | FeedEvent::Reset { fences, .. }) =
+            live.ask(&follow).await
         else {
             panic!("no table for {position:?}")
         };
@@ -582,15 +588,36 @@ async fn a_reopened_feed_gets_only_the_fences_that_its_edge_lacks(
     }
 }
 
+/// The machine's clock, until it is stopped at a time.
+#[derive(Debug, Default)]
+struct StoppableClock(Mutex<Option<u64>>);
+
+impl StoppableClock {
+    fn stop_at(&self, ms: u64) {
+        *self.0.lock() = Some(ms);
+    }
+}
+
+impl Clock for StoppableClock {
+    fn now_ms(&self) -> u64 {
+        self.0.lock().unwrap_or_else(now_ms)
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_mute_ends_by_the_time_of_the_message_and_leaving_does_not_shorten_it() {
-    let cluster = TestCluster::start().await;
+    let (mut cluster, clock) = (TestCluster::prepare(), Arc::new(StoppableClock::default()));
+    for place in 0..3 {
+        cluster.start_node_with_clock(place, clock.clone()).await;
+    }
+    cluster.ready().await;
     let edge = cluster.edge();
     let ann = edge.create_group("town", "ann").await;
     let hall = edge.create_channel("town", "hall", ann).await;
     let bob = join(&edge, "bob").await;
     let old = edge.grant("town", "bob", bob).await.unwrap();
     let until = now_ms() + 1_500;
+    clock.stop_at(until - 1_500);
     done(&edge, &mute("bob", bob, until, Some(ann))).await;
     assert!(is_stale(&edge, &append(&hall, &old, 1, "muted")).await);
     // Reading goes on, under the old grant too.
@@ -605,18 +632,10 @@ async fn a_mute_ends_by_the_time_of_the_message_and_leaving_does_not_shorten_it(
     assert_eq!(edge.ask(&leave).await, Ok(Reply::Done));
     join(&edge, "bob").await;
     let fresh = edge.grant("town", "bob", bob).await.unwrap();
-    let deadline = Instant::now() + PATIENCE;
-    let mut refusals = 0;
-    let appended = loop {
-        match edge.append(&hall, &fresh, 1, "muted").await {
-            Ok(appended) => break appended,
-            Err(code) => assert_eq!(code, Code::Muted),
-        }
-        refusals += 1;
-        assert!(Instant::now() < deadline, "the mute does not end");
-    };
-    assert_eq!(appended.seq, Seq(1));
-    assert!(refusals > 0, "the mute had ended before it was tried");
+    clock.stop_at(until - 1);
+    assert_eq!(edge.append(&hall, &fresh, 1, "muted").await, Err(Code::Muted));
+    clock.stop_at(until);
+    assert_eq!(edge.append(&hall, &fresh, 1, "muted").await.unwrap().seq, Seq(1));
     let found = whole(&edge, &hall).await;
     assert!(
         found.entries[0].ts.millis() >= until,

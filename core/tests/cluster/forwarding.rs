@@ -21,7 +21,7 @@ async fn measure(total: &mut Duration) -> Infallible {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_request_to_a_dead_leader_moves_to_its_successor_and_is_stored_once() {
-    let mut cluster = TestCluster::start().await;
+    let mut cluster = TestCluster::start_for_failover().await;
     let edge = cluster.edge();
     let ann = edge.create_group("town", "ann").await;
     let hall = edge.create_channel("town", "hall", ann).await;

@@ -25,7 +25,7 @@ async fn a_store_of_another_cluster_halts_and_the_others_go_on() {
     let mut staging = TestCluster::prepare();
     staging.configs[1].peers.retain(|peer| peer.id.0 == 2);
     staging.configs[1].shards.replicas = 1;
-    let (mut cluster, ()) = tokio::join!(TestCluster::start(), staging.start_node(1));
+    let (mut cluster, ()) = tokio::join!(TestCluster::start_for_failover(), staging.start_node(1));
     let mut writer = Writer::new(&cluster).await;
     staging.ready().await;
     staging.kill(1).await;
@@ -50,7 +50,7 @@ async fn a_store_of_another_cluster_halts_and_the_others_go_on() {
 /// The recovered node has a new id and address, and is alone in its configuration: the old nodes cannot dial it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn old_nodes_halt_for_good_once_the_recovered_node_reaches_them() {
-    let mut cluster = TestCluster::start().await;
+    let mut cluster = TestCluster::start_for_failover().await;
     cluster.settled(META_SHARD).await;
     cluster.kill(0).await;
     let store = cluster.closed_store(0).await;

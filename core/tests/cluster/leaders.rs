@@ -11,8 +11,7 @@ use crate::support::{TestCluster, TestPeer, until, until_async};
 
 const SHARDS: usize = 6;
 
-/// Prefers the nodes of a region in which the second one is, and elects late: what is tested is that nothing moves by itself,
-/// and a busy machine is to lose no leader.
+/// Prefers the region of the second node.
 fn prefer_second(config: &mut CoreConfig) {
     let region = |name| Region::new(name).unwrap();
     config.leaders.prefer = vec![Preferred::Region(region("eu"))];
@@ -21,11 +20,6 @@ fn prefer_second(config: &mut CoreConfig) {
         .map(|(id, name)| (NodeId(id), region(name)))
         .collect();
     config.leaders.quiet_ms = 1_000;
-    elect_late(config);
-}
-
-fn elect_late(config: &mut CoreConfig) {
-    (config.timings.election_min_ms, config.timings.election_max_ms) = (2_000, 4_000);
 }
 
 async fn all_led_by(cluster: &TestCluster, place: usize) {
@@ -88,7 +82,7 @@ async fn leaders_go_to_the_preferred_node_stay_there_and_come_back_after_its_res
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn an_operator_moves_leaders_and_hears_why_one_stays() {
-    let mut cluster = TestCluster::start_with(elect_late).await;
+    let mut cluster = TestCluster::start().await;
     let admin = cluster.peer(PeerId::Admin);
     let shards: Vec<ShardId> = terms(&cluster, 0).into_keys().collect();
     assert_eq!(shards.len(), SHARDS);

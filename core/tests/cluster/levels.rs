@@ -8,14 +8,24 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{EdgeId, NodeId};
 use throng_protocol::model::Level;
 
-use crate::support::{TestCluster, TestPeer, app, group, until_async};
+use crate::support::{TestCluster, TestPeer, app, group, quick_failover, until_async};
 
 const EDGE: PeerId = PeerId::Edge(EdgeId(2));
 
 impl TestCluster {
     /// Three nodes that found their cluster at a level. After a restart they run with the default settings.
     pub async fn start_at(level: Level) -> Self {
-        crate::deletion::start(|settings| settings.initial_level = Some(level.number())).await
+        crate::deletion::start(Self::prepare(), |settings| {
+            settings.initial_level = Some(level.number())
+        })
+        .await
+    }
+
+    /// [`Self::start_at`] with [`quick_failover`].
+    pub async fn start_for_failover_at(level: Level) -> Self {
+        let mut cluster = Self::prepare();
+        cluster.configs.iter_mut().for_each(quick_failover);
+        crate::deletion::start(cluster, |settings| settings.initial_level = Some(level.number())).await
     }
 }
 
@@ -121,7 +131,7 @@ async fn upgrade_past_an_edge_of(versions: &[u16]) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_core_node_that_is_away_holds_the_level_back() {
-    let mut cluster = TestCluster::start_at(Level::FIRST).await;
+    let mut cluster = TestCluster::start_for_failover_at(Level::FIRST).await;
     let admin = cluster.peer(PeerId::Admin);
     cluster.kill(2).await;
     let third = PeerId::Core(NodeId(3));
@@ -158,7 +168,7 @@ async fn a_new_cluster_is_at_the_newest_level_once_it_is_ready() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn an_upgrade_gives_up_on_a_dead_node_which_catches_up_if_it_returns() {
-    let mut cluster = TestCluster::start_at(Level::SECOND).await;
+    let mut cluster = TestCluster::start_for_failover_at(Level::SECOND).await;
     let admin = cluster.peer(PeerId::Admin);
     admin
         .until("it starts as configured", |seen| all_at(seen, Level::SECOND))

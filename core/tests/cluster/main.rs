@@ -38,6 +38,7 @@ mod replicas;
 mod retention;
 mod shards;
 mod signals;
+mod slow_motion;
 mod stale;
 mod starting;
 mod support;

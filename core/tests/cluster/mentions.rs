@@ -133,7 +133,7 @@ async fn channels(edge: &TestPeer, by: UserNumber) -> [ChannelInfo; 2] {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn every_mention_is_found_once_although_the_leader_that_stored_it_is_lost() {
-    let mut cluster = TestCluster::start().await;
+    let mut cluster = TestCluster::start_for_failover().await;
     let edge = cluster.edge();
     let ann = edge.create_group("town", "ann").await;
     let bob = edge.join("bob").await;

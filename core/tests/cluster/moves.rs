@@ -22,7 +22,7 @@ fn move_node(cluster: &mut TestCluster, place: usize, address: SocketAddr) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_cluster_goes_on_when_all_its_nodes_have_other_addresses() {
-    let mut cluster = TestCluster::start().await;
+    let mut cluster = TestCluster::start_for_failover().await;
     let edge = cluster.edge();
     let ann = edge.create_group("town", "ann").await;
     let hall = edge.create_channel("town", "hall", ann).await;
@@ -58,7 +58,7 @@ async fn a_cluster_goes_on_when_all_its_nodes_have_other_addresses() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn nodes_that_run_find_one_that_has_moved() {
     // Only this level accepts the edges of the first release.
-    let mut cluster = TestCluster::start_at(Level::FIRST).await;
+    let mut cluster = TestCluster::start_for_failover_at(Level::FIRST).await;
     let ann = cluster.edge().create_group("town", "ann").await;
     let hall = cluster.edge().create_channel("town", "hall", ann).await;
     for (place, address) in free_addresses(3).into_iter().enumerate() {
@@ -92,7 +92,7 @@ async fn nodes_that_run_find_one_that_has_moved() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn the_data_of_a_cluster_of_other_nodes_is_refused() {
-    let mut cluster = TestCluster::start().await;
+    let mut cluster = TestCluster::start_for_failover().await;
     cluster.kill(0).await;
     let mut config = cluster.configs[0].clone();
     config.peers[2].id = NodeId(7);
@@ -107,7 +107,7 @@ async fn the_data_of_a_cluster_of_other_nodes_is_refused() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_node_starts_again_when_others_were_added_to_its_configuration() {
-    let mut cluster = TestCluster::start().await;
+    let mut cluster = TestCluster::start_for_failover().await;
     cluster.kill(0).await;
     let mut added = cluster.configs[0].peers[0].clone();
     (added.id, added.address) = (NodeId(4), free_addresses(1)[0].to_string());

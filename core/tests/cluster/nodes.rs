@@ -95,7 +95,7 @@ fn says(cluster: &TestCluster, place: usize, part: &str) -> bool {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_node_comes_and_another_goes_while_people_write() {
-    let mut cluster = TestCluster::start().await;
+    let mut cluster = TestCluster::start_for_failover().await;
     let mut writer = Writer::new(&cluster).await;
     writer.write(20).await;
     // Nobody has added it, so it waits, and harms nobody.
@@ -159,7 +159,7 @@ async fn a_node_comes_and_another_goes_while_people_write() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_node_that_its_own_map_lacks_goes_on_with_all_shards() {
-    let mut cluster = TestCluster::start().await;
+    let mut cluster = TestCluster::start_for_failover().await;
     let mut writer = Writer::new(&cluster).await;
     cluster.prepare_another();
     writer.know_all(&cluster);
@@ -237,7 +237,7 @@ async fn of_two_changes_at_once_one_is_made_and_the_other_told_why_not() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_new_node_takes_the_place_of_a_dead_one() {
-    let mut cluster = TestCluster::start().await;
+    let mut cluster = TestCluster::start_for_failover().await;
     let mut writer = Writer::new(&cluster).await;
     writer.write(20).await;
     cluster.kill(2).await;
@@ -272,7 +272,7 @@ async fn a_new_node_takes_the_place_of_a_dead_one() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_cancelled_replacement_returns_all_votes_to_the_old_node() {
-    let mut cluster = TestCluster::start().await;
+    let mut cluster = TestCluster::start_for_failover().await;
     let mut writer = Writer::new(&cluster).await;
     writer.write(3).await;
     cluster.prepare_another();
@@ -366,7 +366,7 @@ impl TestCluster {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn an_emptied_node_whose_configuration_names_nobody_begins_no_cluster_of_its_own() {
-    let mut cluster = TestCluster::start().await;
+    let mut cluster = TestCluster::start_for_failover().await;
     let mut writer = Writer::new(&cluster).await;
     writer.write(10).await;
     cluster.kill(0).await;

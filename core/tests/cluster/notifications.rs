@@ -76,7 +76,7 @@ async fn listed(edge: &TestPeer, number: UserNumber) -> (UserSettings, GroupDefa
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn settings_are_stored_after_the_upgrade_and_survive_their_leader() {
-    let mut cluster = TestCluster::start_at(Level::SECOND).await;
+    let mut cluster = TestCluster::start_for_failover_at(Level::SECOND).await;
     let (edge, admin) = (cluster.edge(), cluster.peer(PeerId::Admin));
     let ann = edge.create_group("town", "ann").await;
     let hall = edge.create_channel("town", "hall", ann).await.number;

@@ -6,10 +6,10 @@ use throng_protocol::cluster::{
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, NodeId, ShardId};
-use tokio::time::timeout;
+use tokio::time::{Duration, timeout};
 
 use crate::support::{
-    PATIENCE, TestCluster, app, channel, group, http, message_of, metric, until_async, user,
+    PATIENCE, TestCluster, app, channel, group, http, message_of, metric, quick_failover, until_async, user,
 };
 
 const LOST: ShardId = ShardId(101);
@@ -17,7 +17,7 @@ const SESSION: ShardId = ShardId(201);
 
 /// Five nodes. The two shards are on nodes 3 to 5, and the others on nodes 1 to 3.
 async fn divided() -> TestCluster {
-    let cluster = TestCluster::placed(5).await;
+    let cluster = TestCluster::placed_with(5, quick_failover).await;
     let map = cluster.ask_shards(None, false).await.unwrap().map;
     for info in &map.shards[1..] {
         let shard = info.id;
@@ -51,7 +51,7 @@ async fn until_down(cluster: &TestCluster, place: usize) {
     let back_ends = cluster.node(place).back_ends();
     let request = ShardRequest::Unread { groups: Vec::new() }.to(LOST);
     until_async("the node fails fast", async || {
-        let answer = timeout(PATIENCE / 30, back_ends.ask(&request)).await;
+        let answer = timeout(Duration::from_secs(1), back_ends.ask(&request)).await;
         matches!(answer, Ok(Err(Refusal::Code { code: Code::Unavailable, text })) if text.contains("is down"))
     })
     .await;

@@ -7,6 +7,7 @@ use throng_protocol::code::Code;
 use throng_protocol::limits::BODY_BYTES_MAX;
 use throng_protocol::model::KeptQualities;
 
+use crate::slow_motion::{self, slowed};
 use crate::support::{TestCluster, append, metric, until_async};
 
 /// Messages of the maximum size: twice the 4 MiB that a shard commits at once, so that half of them wait.
@@ -41,8 +42,9 @@ fn low(hall: &ChannelInfo, grant: &Grant, id: u64) -> Request {
     })
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[tokio::test]
 async fn messages_of_low_priority_are_refused_while_others_find_room() {
+    slow_motion::start();
     let mut cluster = TestCluster::start().await;
     let edge = cluster.edge();
     let ann = edge.create_group("town", "ann").await;
@@ -67,26 +69,36 @@ async fn messages_of_low_priority_are_refused_while_others_find_room() {
     let observed = cluster.node(leader).observe_address().unwrap();
     let proposals = || metric(observed, "throng_core_proposals_total");
     let before = proposals().await;
-    let flood = tokio::spawn({
-        let (edge, hall, grant) = (edge.clone(), hall.clone(), grant.clone());
-        async move {
-            let requests: Vec<Request> = (0..FLOOD).map(|n| large(&hall, &grant, 10 + n)).collect();
-            join_all(requests.iter().map(|request| edge.ask_node(leader, request))).await
-        }
-    });
-    until_async("the flood waits", async || proposals().await >= before + FLOOD).await;
-    let probes = [
+    let send = |requests: Vec<Request>| {
+        let edge = edge.clone();
+        tokio::spawn(
+            async move { join_all(requests.iter().map(|request| edge.ask_node(leader, request))).await },
+        )
+    };
+    let flood = (0..FLOOD).map(|n| large(&hall, &grant, 10 + n)).collect();
+    let probes = vec![
         low(&hall, &grant, 2),
         append(&hall, &grant, 3, "help"),
         low(&inn, &quiet, 4),
         append(&inn, &quiet, 5, "hello"),
     ];
+    let sending = async {
+        let flood = send(flood);
+        until_async("the flood waits", async || proposals().await >= before + FLOOD).await;
+        let probes = send(probes);
+        until_async("the probes wait", async || {
+            proposals().await >= before + FLOOD + 4
+        })
+        .await;
+        (flood, probes)
+    };
+    // All of them must arrive before the first proposal times out, after 3 s, and makes room.
+    let (flood, probes) = slowed(10, sending).await;
     let refusal = |answer| match answer {
         Some(Err(Refusal::Code { code, text })) => (code, text.contains("low-priority")),
         other => panic!("{other:?}"),
     };
-    let answers = join_all(probes.iter().map(|probe| edge.ask_node(leader, probe))).await;
-    let refusals: Vec<_> = answers.into_iter().map(refusal).collect();
+    let refusals: Vec<_> = probes.await.unwrap().into_iter().map(refusal).collect();
     assert_eq!(refusals[0], (Code::Overloaded, true));
     assert!(!refusals[1].1, "a normal message joins its group's backlog");
     // The other group's messages are proposed, and fail only for lack of a quorum.

@@ -128,7 +128,7 @@ async fn check_members(admin: &TestPeer, ann: UserNumber) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn push_is_controlled_after_the_upgrade_and_reports_missing_engines_and_leaders() {
-    let mut cluster = TestCluster::start_at(Level::SECOND).await;
+    let mut cluster = TestCluster::start_for_failover_at(Level::SECOND).await;
     let (edge, admin) = (cluster.edge(), cluster.peer(PeerId::Admin));
     let ann = edge.create_group("town", "ann").await;
     let shard = management_of(&edge.map().await, "town");

@@ -10,7 +10,7 @@ use crate::support::{TestCluster, until};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_node_without_a_quorum_is_not_ready_and_names_no_leader() {
-    let mut cluster = TestCluster::start().await;
+    let mut cluster = TestCluster::start_for_failover().await;
     cluster.kill(0).await;
     cluster.kill(1).await;
     let left = cluster.node(2);

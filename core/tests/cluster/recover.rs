@@ -47,7 +47,7 @@ async fn add_emptied(cluster: &mut TestCluster) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn the_last_node_goes_on_alone_and_takes_others_in_again() {
-    let mut cluster = TestCluster::start().await;
+    let mut cluster = TestCluster::start_for_failover().await;
     cluster.finish_upgrade().await;
     let mut writer = Writer::new(&cluster).await;
     writer.write(30).await;
@@ -145,7 +145,7 @@ async fn issue_numbers(cluster: &TestCluster, place: usize, name: &str) -> Vec<[
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn two_recoveries_of_one_state_issue_different_numbers_and_accept_no_older_grant() {
-    let mut cluster = TestCluster::start().await;
+    let mut cluster = TestCluster::start_for_failover().await;
     for shard in cluster.edge().map().await.shards {
         cluster.settled(shard.id).await;
     }

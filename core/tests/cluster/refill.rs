@@ -117,6 +117,11 @@ impl Town {
         }
     }
 
+    fn throttle(&mut self, bytes_per_second: u64) {
+        self.settings.storage.snapshot_bytes_per_second = bytes_per_second;
+        self.reload();
+    }
+
     /// Waits until the transfer of the channel's shard meets a condition.
     async fn transfer(&self, holds: impl Fn(&SnapshotProgress) -> bool) -> SnapshotProgress {
         let mut seen = None;
@@ -217,8 +222,7 @@ async fn a_refill_starts_over_after_its_sender_is_killed() {
         .await;
     town.cluster.kill(LEADER).await;
 
-    town.settings.storage.snapshot_bytes_per_second = 1 << 30;
-    town.reload();
+    town.throttle(1 << 30);
     town.cluster.closed_store(LEADER).await;
     assert_eq!(town.progress(EMPTIED).installed, 0, "a partial snapshot");
     // The emptied replica has no vote yet, so the shard needs the sender for a quorum.
@@ -286,12 +290,15 @@ async fn a_hold_delays_compaction_and_erasure_until_its_bound_or_the_end_of_eith
     town.transfer(|transfer| transfer.total_bytes > Some(5_000_000))
         .await;
 
+    // The transfer must outlast the next steps. At the lowest rate it would take 80 s.
+    town.throttle(64 * 1024);
     town.fill(1_000, 2).await;
     let held = town.applied();
     erase_during_hold(&admin, "bob", bob).await;
     erase_during_hold(&admin, "eve", eve).await;
     assert_eq!(town.edge.history(&inn).await, ["", ""]);
     town.purged(1, held).await;
+    town.throttle(256 * 1024);
     let before = town.transfer(|_| true).await.received_bytes;
     town.transfer(|transfer| transfer.received_bytes > before + 256 * 1024)
         .await;

@@ -1,5 +1,6 @@
 //! Shards that are placed on a subset of the nodes, moved and added while people write.
 
+use throng_core::CoreConfig;
 use throng_protocol::cluster::{
     Hindrance, NodesChange, NodesReply, NodesRequest, ShardsChange, ShardsReport,
 };
@@ -9,12 +10,18 @@ use throng_raft_store::{NodeStore, StoreOptions};
 
 use crate::emptied::{Writer, says};
 use crate::pools::assert_refused;
-use crate::support::{TestCluster, until, until_async};
+use crate::support::{TestCluster, quick_failover, until, until_async};
 
 impl TestCluster {
     /// A running cluster with three replicas of each shard.
     pub async fn placed(nodes: usize) -> Self {
+        Self::placed_with(nodes, |_| {}).await
+    }
+
+    /// [`Self::placed`] with changed settings.
+    pub async fn placed_with(nodes: usize, change: impl Fn(&mut CoreConfig)) -> Self {
         let mut cluster = Self::prepare_nodes(nodes);
+        cluster.configs.iter_mut().for_each(change);
         for place in 0..nodes {
             cluster.start_node(place).await;
         }
@@ -95,7 +102,7 @@ fn sides(report: &ShardsReport, shard: ShardId) -> (Vec<NodeId>, Vec<NodeId>) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_leading_replica_moves_away_and_back_and_a_learner_gets_a_meta_vote() {
-    let mut cluster = TestCluster::placed(4).await;
+    let mut cluster = TestCluster::placed_with(4, quick_failover).await;
     let mut writer = Writer::new(&cluster).await;
     writer.write(10).await;
     let shard = writer.hall.shard;
@@ -136,7 +143,7 @@ async fn a_leading_replica_moves_away_and_back_and_a_learner_gets_a_meta_vote() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_dead_node_is_replaced_by_one_that_learns_the_added_shards() {
-    let mut cluster = TestCluster::placed(4).await;
+    let mut cluster = TestCluster::placed_with(4, quick_failover).await;
     let mut writer = Writer::new(&cluster).await;
     writer.write(10).await;
     let report = cluster
@@ -224,7 +231,7 @@ async fn refused_changes_and_dry_runs_leave_the_map_alone() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn two_emptied_replicas_rejoin_nothing_until_a_data_directory_is_back() {
-    let mut cluster = TestCluster::placed(4).await;
+    let mut cluster = TestCluster::placed_with(4, quick_failover).await;
     let mut writer = Writer::new(&cluster).await;
     let (shard, report) = (writer.hall.shard, cluster.until_placed().await);
     // One of the two is a learner of the meta shard, which therefore keeps its quorum and could admit both.
@@ -265,7 +272,7 @@ async fn two_emptied_replicas_rejoin_nothing_until_a_data_directory_is_back() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_replacement_by_a_node_that_dies_is_cancelled_and_the_old_node_stays() {
-    let mut cluster = TestCluster::placed(4).await;
+    let mut cluster = TestCluster::placed_with(4, quick_failover).await;
     let old = sides(&cluster.until_placed().await, META_SHARD).1[0];
     cluster.prepare_another();
     cluster.start_node(4).await;

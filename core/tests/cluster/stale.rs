@@ -80,7 +80,7 @@ impl TestCluster {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_newer_node_that_meets_a_stale_majority_halts_and_keeps_its_data() {
-    let mut cluster = TestCluster::start().await;
+    let mut cluster = TestCluster::start_for_failover().await;
     let mut writer = Writer::new(&cluster).await;
     cluster.kill_all().await;
     for place in 0..3 {
@@ -128,7 +128,7 @@ async fn a_newer_node_that_meets_a_stale_majority_halts_and_keeps_its_data() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_lagging_node_that_served_with_a_stale_one_does_not_overwrite_the_newer_node() {
-    let mut cluster = TestCluster::start().await;
+    let mut cluster = TestCluster::start_for_failover().await;
     let mut writer = Writer::new(&cluster).await;
     cluster.kill_all().await;
     cluster.take_snapshot(0).await;
@@ -184,7 +184,7 @@ async fn a_follower_that_lacks_an_acknowledged_entry_is_stale_although_its_linea
 /// A reinstallation in which the last data directory is emptied only after the other nodes have started.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn lineages_that_empty_nodes_received_from_another_cluster_make_no_node_stale() {
-    let mut cluster = TestCluster::start().await;
+    let mut cluster = TestCluster::start_for_failover().await;
     cluster.write_on(&mut Writer::new(&cluster).await).await;
     cluster.kill_all().await;
     for place in [0, 1] {

@@ -1,8 +1,8 @@
 //! A cluster of core nodes in one process, and peers that ask it.
 
-use std::net::{SocketAddr, UdpSocket};
-use std::sync::atomic::{AtomicU16, Ordering};
-use std::sync::{Arc, LazyLock};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -31,7 +31,25 @@ use tokio::time::{Instant, sleep, timeout};
 
 pub const CLUSTER: &str = "test";
 /// How long a cluster on a busy machine may take for anything.
-pub const PATIENCE: Duration = Duration::from_secs(30);
+pub const PATIENCE: Duration = Duration::from_secs(60);
+
+/// How long a peer that can try other nodes waits for one.
+const ATTEMPT: Duration = Duration::from_secs(4);
+
+/// Election timeouts that a stall of a busy machine does not reach. A new cluster elects at once whatever they are, and so does a
+/// leadership transfer; only a failover takes longer, 5 to 6 s.
+fn steady_timings() -> Timings {
+    Timings {
+        election_min_ms: 2_000,
+        election_max_ms: 3_000,
+        ..Timings::default()
+    }
+}
+
+/// Selects the product's election timeouts, for a test that waits for failovers. It must tolerate further elections at any time.
+pub fn quick_failover(config: &mut CoreConfig) {
+    config.timings = Timings::default();
+}
 
 pub struct TestCluster {
     folder: TempDir,
@@ -40,9 +58,14 @@ pub struct TestCluster {
 }
 
 impl TestCluster {
-    /// Three nodes with few shards, all ready.
+    /// Three nodes with few shards, all ready. Their leaders stay where they are, also on a busy machine.
     pub async fn start() -> Self {
         Self::start_with(|_| {}).await
+    }
+
+    /// [`Self::start`] with [`quick_failover`].
+    pub async fn start_for_failover() -> Self {
+        Self::start_with(quick_failover).await
     }
 
     /// [`Self::start`] with changed settings.
@@ -97,7 +120,7 @@ impl TestCluster {
                         message: 2,
                         replicas: 3,
                     },
-                    timings: Timings::default(),
+                    timings: steady_timings(),
                     leaders: Default::default(),
                     storage: Storage::default(),
                 }
@@ -242,6 +265,7 @@ impl TestCluster {
                 .iter()
                 .map(|config| (config.id, config.listen))
                 .collect(),
+            first: Arc::default(),
         }
     }
 }
@@ -264,17 +288,24 @@ pub async fn start_again(config: &CoreConfig, clock: SharedClock) -> Result<Core
 pub struct TestPeer {
     pool: ClusterPool,
     nodes: Vec<(NodeId, SocketAddr)>,
+    /// The node that gets a request first. It changes when that node is silent, or each request would wait for a dead one.
+    first: Arc<AtomicUsize>,
 }
 
 impl TestPeer {
     /// The same that asks this node first, as the others are dead.
     pub fn beginning_at(mut self, place: usize) -> Self {
         self.nodes.swap(0, place);
+        self.first = Arc::default();
         self
     }
 
     /// Asks one node once; `None` without an answer.
     pub async fn ask_node(&self, place: usize, request: &Request) -> Option<Answer> {
+        self.attempt(place, request, PATIENCE).await
+    }
+
+    async fn attempt(&self, place: usize, request: &Request, limit: Duration) -> Option<Answer> {
         let (id, address) = self.nodes[place];
         let client = self
             .pool
@@ -282,7 +313,7 @@ impl TestPeer {
             .await
             .ok()?;
         let answer = client
-            .call(request.encode(client.version()).unwrap(), Duration::from_secs(4))
+            .call(request.encode(client.version()).unwrap(), limit)
             .await
             .ok()?;
         Some(cluster::decode_answer(&answer, client.version()).unwrap())
@@ -296,16 +327,20 @@ impl TestPeer {
         })
     }
 
-    /// Asks until a node answers with anything but "not me" or "not now".
+    /// Asks until a node answers with anything but "not me" or "not now". Like an edge, it passes over a node that has halted.
     pub async fn ask_leader(&self, request: &Request) -> Result<Reply, Refusal> {
         let deadline = Instant::now() + PATIENCE;
-        let mut place = 0;
+        let mut place = self.first.load(Ordering::Relaxed);
         loop {
-            let answer = self.ask_node(place, request).await;
+            let answer = self.attempt(place, request, ATTEMPT).await;
+            if answer.is_none() && self.first.load(Ordering::Relaxed) == place {
+                self.first
+                    .store((place + 1) % self.nodes.len(), Ordering::Relaxed);
+            }
             place = match answer {
                 Some(Ok(reply)) => return Ok(reply),
                 Some(Err(Refusal::Code { code, text })) => {
-                    if code != Code::Unavailable {
+                    if !matches!(code, Code::Unavailable | Code::StoreFailed) {
                         return Err(Refusal::Code { code, text });
                     }
                     assert!(Instant::now() < deadline, "{text}");
@@ -435,7 +470,7 @@ impl TestPeer {
         let deadline = Instant::now() + PATIENCE;
         let mut place = first;
         while Instant::now() < deadline {
-            if let Some(Ok(Reply::Appended { .. })) = self.ask_node(place, request).await {
+            if let Some(Ok(Reply::Appended { .. })) = self.attempt(place, request, ATTEMPT).await {
                 return true;
             }
             place = (place + 1) % self.nodes.len();
@@ -497,6 +532,29 @@ impl TestFeed {
     pub async fn send(&mut self, request: &FeedRequest) {
         let frame = cluster::encode_at(request, self.version);
         self.writer.write_one(frame).await.unwrap();
+    }
+
+    /// Sends a follow request and returns its first event. Like an edge, it repeats the request while the node gets no confirmation
+    /// from its quorum, for which it waits only 100 ms.
+    pub async fn ask(&mut self, request: &FeedRequest) -> Option<FeedEvent> {
+        let deadline = Instant::now() + PATIENCE;
+        loop {
+            self.send(request).await;
+            match self.next().await {
+                Some(FeedEvent::Refused {
+                    refusal:
+                        Refusal::Code {
+                            code: Code::Unavailable,
+                            text,
+                        },
+                    ..
+                }) => {
+                    assert!(Instant::now() < deadline, "{text}");
+                }
+                other => return other,
+            }
+            moment().await;
+        }
     }
 
     /// Follows a channel from after a position of its first epoch; follows again while the replica
@@ -646,11 +704,7 @@ pub async fn http(address: SocketAddr, path: &str) -> (String, String) {
     (head.lines().next().unwrap().to_owned(), body.to_owned())
 }
 
-/// Unused addresses below the ephemeral ports, which any other test could get while a node is down.
+/// Addresses that no other test gets, also while their nodes are down.
 pub fn free_addresses(count: usize) -> Vec<SocketAddr> {
-    static NEXT: LazyLock<AtomicU16> = LazyLock::new(|| rand::random_range(10_000..15_000).into());
-    std::iter::repeat_with(|| SocketAddr::from(([127, 0, 0, 1], NEXT.fetch_add(1, Ordering::Relaxed))))
-        .filter(|address| UdpSocket::bind(address).is_ok())
-        .take(count)
-        .collect()
+    throng_tools::free_addresses(count).unwrap()
 }

@@ -222,6 +222,7 @@ pub const ALLOWED_IN_TESTS: &[(&str, &[&str])] = &[
     ("throng-bench", &["throng-tools"]),
     ("throng-power", &["throng-tools"]),
     ("throng-transport", &["throng-tools"]),
+    ("throng-core", &["throng-tools"]),
     ("throng-server-api", &["throng-core", "throng-push"]),
     // Other languages load the library, and talk to a whole system.
     (

@@ -9,6 +9,10 @@ const ALLOWED: &[(&str, &str)] = &[
         "asks again, before a deadline, for what nodes do in their own time: elect, apply, answer",
     ),
     (
+        "core/tests/cluster/slow_motion.rs",
+        "paces the steps of a paused clock",
+    ),
+    (
         "core/api/src/patient.rs",
         "for how long a stream is waited for is what is tested; the clock is paused",
     ),
