@@ -68,6 +68,9 @@ pub struct UpArgs {
     /// Number of session shards of a new cluster (for tests, which start faster with few)
     #[arg(long, hide = true, default_value_t = 8, value_parser = clap::value_parser!(u8).range(1..=100))]
     pub session_shards: u8,
+    /// Shortest election timeout in milliseconds (for tests, which must keep their leaders on a busy machine)
+    #[arg(long, hide = true, value_parser = clap::value_parser!(u64).range(400..=40_000))]
+    pub election_min_ms: Option<u64>,
     /// Number of edges
     #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=100))]
     pub edges: u8,
@@ -550,6 +553,10 @@ fn plans(held: &LockedFolder, tls: &Path, args: &UpArgs, push: &Push) -> Result<
         file.settings.shards.replicas = nodes.len();
         file.settings.shards.message = layout.message_shards;
         file.settings.shards.session = layout.session_shards;
+        if let Some(min_ms) = args.election_min_ms {
+            let timings = &mut file.settings.timings;
+            (timings.election_min_ms, timings.election_max_ms) = (min_ms, min_ms * 3 / 2);
+        }
         plans.push(plan(held, &logs, "core", &name, &toml::to_string(&file))?);
     }
     for edge in &edges {
