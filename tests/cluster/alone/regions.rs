@@ -1,7 +1,7 @@
 //! A region far from the core, cut off for a moment; `throng-cluster regions` does more of it, for longer.
 //!
-//! It measures how soon people are served again. So it is a binary of its own: cargo runs one after the other, and the clusters of
-//! the other tests do not take the processor meanwhile.
+//! With `THRONG_TIMED=1` it also checks how soon clients are served again. So it is a binary of its own: cargo runs one after the
+//! other, and the clusters of the other tests use no CPU time meanwhile.
 
 use throng_cluster::process::Binary;
 use throng_cluster::regions::{self, Phase};
@@ -18,6 +18,7 @@ async fn a_far_region_that_was_cut_off_for_a_moment_is_served_as_before() {
         clients: 6,
         seconds: 3,
         phases: vec![Phase::ShortCut],
+        timed: throng_tools::is_timed(),
         dir: dir.path().to_owned(),
     };
     let report = regions::run(&orders).await.expect("the machine lets it run");

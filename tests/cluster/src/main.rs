@@ -301,6 +301,7 @@ fn of_regions(
     common: Common,
 ) -> Result<regions::Orders> {
     Ok(regions::Orders {
+        timed: true,
         binary: common.binary()?,
         seed: common.seed,
         clients,

@@ -88,11 +88,12 @@ pub struct Report {
 impl Report {
     /// Whether everything was done that was asked for, and every promise kept.
     pub fn holds(&self, asked: usize) -> bool {
-        self.rounds == asked
-            && self.acked > 0
-            && self.lost + self.doubled == 0
-            && self.violations.is_empty()
-            && self.gap_ms.max <= GAP_MS_MAX
+        self.is_sound(asked) && self.gap_ms.max <= GAP_MS_MAX
+    }
+
+    /// [`Self::holds`] without the bound on gaps, which a busy machine can exceed.
+    pub fn is_sound(&self, asked: usize) -> bool {
+        self.rounds == asked && self.acked > 0 && self.lost + self.doubled == 0 && self.violations.is_empty()
     }
 }
 

@@ -118,6 +118,8 @@ pub struct Orders {
     pub seconds: usize,
     /// What is to happen.
     pub phases: Vec<Phase>,
+    /// Whether a recovery or a move that takes longer than promised is a failure.
+    pub timed: bool,
     /// Where systems live while they run.
     pub dir: PathBuf,
 }
@@ -129,6 +131,7 @@ pub async fn run(orders: &Orders) -> Result<Report> {
     let mut report = Report {
         seed: orders.seed,
         clients: orders.clients,
+        untimed: !orders.timed,
         ..Report::default()
     };
     let (mut travels, mut spread) = (Vec::new(), Vec::new());

@@ -9,7 +9,7 @@ use throng_cluster::sdk::{connect, connect_with};
 use throng_cluster::system::blocking;
 
 use crate::by_hand::chat;
-use crate::{START, throng, up};
+use crate::{START, pause, throng, up};
 
 /// Runs a command whose arguments have no spaces. Returns its exit code, and stdout on success or else stderr.
 fn run(dir: &Path, line: &str) -> (i32, String) {
@@ -78,6 +78,7 @@ async fn keys_are_rotated_and_apps_deleted_and_a_restart_brings_neither_back() {
             Instant::now() < deadline,
             "the API key of a deleted app still works"
         );
+        pause();
     }
     expect(dir, "token --user ann", 3, "no token key");
 }

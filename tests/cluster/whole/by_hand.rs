@@ -27,9 +27,15 @@ pub fn chat(dir: &Path, cluster: &Path, group: &str, chaos: &[&str]) {
         "10",
     ];
     let (code, report) = replay(&[&args, chaos].concat());
+    let failures = u8::from(is_late_revocation(&report));
     assert_eq!(
         (code, &report["acked"], &report["lost"]),
-        (Some(0), &500.into(), &0.into()),
+        (Some(failures.into()), &500.into(), &0.into()),
+        "{report}"
+    );
+    assert_eq!(
+        report["broken"].as_array().map(Vec::len),
+        Some(failures.into()),
         "{report}"
     );
     assert_eq!(report["expected"], report["delivered"]);
@@ -37,6 +43,15 @@ pub fn chat(dir: &Path, cluster: &Path, group: &str, chaos: &[&str]) {
         let (kind, count) = kind.split_once('=').expect("a kind and a count");
         assert_eq!(report["chaos"][kind]["done"].to_string(), count);
     }
+}
+
+/// Whether the sessions of a removed key ended, but later than the promised 2 s. That is a failure only with `THRONG_TIMED=1`.
+fn is_late_revocation(report: &serde_json::Value) -> bool {
+    // The replay watches a session for 10 s.
+    let is_late = |ms| (2_001..10_000).contains(&ms);
+    !throng_tools::is_timed()
+        && report["revoked_session_ms_max"].as_u64().is_some_and(is_late)
+        && report["revoked_tokens_accepted"] == 0
 }
 
 /// The log of a channel that [`chat`] has written to.

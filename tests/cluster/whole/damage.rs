@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use throng_cluster::nodes::Nodes;
 
 use crate::by_hand::{chat, exported};
-use crate::throng;
+use crate::{pause, throng};
 
 /// How long a node may take to get its data back.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -45,13 +45,11 @@ fn ends_of_records(page: &[u8]) -> Vec<usize> {
 }
 
 /// Waits until a node has its data again, and with it no need of what was damaged.
-fn repaired(data: &Path, cluster: &str) {
+fn repaired(data: &Path) {
     let begun = Instant::now();
     while data.join("store.damaged").exists() {
         assert!(begun.elapsed() < PATIENCE, "the damaged store is still there");
-        throng()
-            .run(["ctl", "status", "--cluster", cluster])
-            .expect("it runs");
+        pause();
     }
 }
 
@@ -78,7 +76,6 @@ fn damage_a_record(data: &Path) {
 fn nodes_with_damaged_disks_get_their_data_from_the_others() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut nodes = Nodes::start(&throng(), dir.path(), 1, &[]).expect("the nodes serve");
-    let cluster = nodes.cluster().display().to_string();
     throng().finish_upgrade(&nodes.cluster()).expect("finished");
     chat(dir.path(), &nodes.cluster(), "town", &[]);
     let before = exported(&nodes.cluster(), "town");
@@ -97,7 +94,7 @@ fn nodes_with_damaged_disks_get_their_data_from_the_others() {
         "{said}"
     );
     nodes.start_core(2).expect("it starts with what the others have");
-    repaired(&second, &cluster);
+    repaired(&second);
 
     // Damaged while the node runs: whatever it reads next.
     let third = data(3);
@@ -114,7 +111,7 @@ fn nodes_with_damaged_disks_get_their_data_from_the_others() {
     let ended = nodes.cores[2].wait(PATIENCE).expect("it ends");
     assert!(!ended.success(), "{ended}");
     nodes.start_core(3).expect("it starts with what the others have");
-    repaired(&third, &cluster);
+    repaired(&third);
 
     // A node with a damaged record is needed until another one is back.
     let first = data(1);
@@ -127,7 +124,7 @@ fn nodes_with_damaged_disks_get_their_data_from_the_others() {
     let ended = nodes.cores[0].wait(PATIENCE).expect("it ends");
     assert!(!ended.success(), "{ended}");
     nodes.start_core(1).expect("it starts with what the others have");
-    repaired(&first, &cluster);
+    repaired(&first);
 
     nodes.cores[0].kill().expect("killed");
     assert_eq!(exported(&nodes.cluster(), "town"), before);
@@ -164,9 +161,7 @@ fn a_node_on_an_older_copy_of_its_store_resyncs_by_itself() {
     let begun = Instant::now();
     while data.join("store/restored").exists() || data.join("store.stale").exists() {
         assert!(begun.elapsed() < PATIENCE, "the stale store is still there");
-        throng()
-            .run(["ctl", "status", "--cluster", &cluster])
-            .expect("it runs");
+        pause();
     }
     nodes.cores[1].kill().expect("killed");
     assert_eq!(exported(&nodes.cluster(), "town"), before);

@@ -8,12 +8,12 @@ use throng_cluster::system::blocking;
 use throng_protocol::code::Code;
 
 use crate::profiles::{api, assert_refused, ctl, user};
-use crate::{START, throng};
+use crate::{START, steady, throng};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_open_chats_and_block_where_the_app_allows_it() {
     let dir = tempfile::tempdir().expect("a directory");
-    let at_version_2 = |example: String| example.replace("# initial_level = 2", "initial_level = 2");
+    let at_version_2 = |example| steady(example).replace("# initial_level = 2", "initial_level = 2");
     let nodes = blocking(|| Nodes::configured(&throng(), dir.path(), 2, &[], at_version_2));
     let nodes = nodes.expect("the nodes serve");
     let (cluster, binary) = (nodes.cluster(), throng());

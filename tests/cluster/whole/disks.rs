@@ -12,7 +12,7 @@ use throng_client::{
 use throng_cluster::disk::{self, Disk};
 use throng_cluster::nodes::Nodes;
 
-use crate::throng;
+use crate::{pause, throng};
 
 /// How long a disk is held: many times what a send takes, and longer than an election.
 const HELD: Duration = Duration::from_secs(5);
@@ -159,6 +159,7 @@ async fn a_node_whose_disk_is_full_says_so_and_the_others_go_on() {
             Instant::now() < deadline,
             "node 1 does not say that its disk is full"
         );
+        pause();
     }
 
     // With a second disk full no quorum is left: nothing is acked. With space again, everything is.

@@ -256,7 +256,7 @@ async fn an_erased_user_is_disconnected_and_in_no_backup_and_the_name_is_free() 
             tokio::task::yield_now().await;
         }
     };
-    timeout(Duration::from_secs(30), clean)
+    timeout(START, clean)
         .await
         .expect("a backup without the erased users");
 

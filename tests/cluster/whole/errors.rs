@@ -109,6 +109,7 @@ fn a_port_in_use_is_named() {
     let config = dir.path().join("core.toml");
     let text = example
         .replace("127.0.0.1:7101", &port)
+        .replace("127.0.0.1:7201", "127.0.0.1:0")
         .replace("127.0.0.1:7401", "127.0.0.1:0")
         .replace("throng-data", &data);
     std::fs::write(&config, text).expect("written");

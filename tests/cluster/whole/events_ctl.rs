@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use throng_cluster::process::Running;
 
 use crate::observed::processes;
-use crate::{START, metrics, throng, up};
+use crate::{START, metrics, pause, throng, up};
 
 const MESSAGES: &str = "/v1/groups/town/channels/hall/messages";
 
@@ -90,6 +90,7 @@ fn a_disabled_webhook_is_reported(dir: &Path) {
     };
     while !String::from_utf8_lossy(&summary()).contains("disabled") {
         assert!(Instant::now() < deadline, "the webhook stays healthy");
+        pause();
     }
     let (stdout, _) = ctl(dir, &["events", "status", "--json"], 1);
     let status: Value = serde_json::from_str(&stdout).expect("JSON");

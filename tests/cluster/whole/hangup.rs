@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use rustix::process::Signal;
 use serde_json::json;
@@ -12,7 +12,7 @@ use throng_cluster::sdk::connect;
 use throng_transport::dev_ca::DevCa;
 use throng_transport::tls::fingerprint;
 
-use crate::{START, throng, up};
+use crate::{START, pause, throng, up};
 
 /// The log of a node, from the place that was read last.
 struct Log {
@@ -46,6 +46,7 @@ impl Log {
                 "no line `{text}` in\n{}",
                 &log[self.read..]
             );
+            pause();
         }
     }
 }
@@ -95,7 +96,7 @@ fn the_cluster_file_follows_a_renewal(dir: &Path) {
     let (expected, deadline) = (json!([hash(), old]), Instant::now() + START);
     while listed() != expected {
         assert!(Instant::now() < deadline, "{} is not {expected}", listed());
-        std::thread::sleep(Duration::from_millis(50));
+        pause();
     }
 }
 

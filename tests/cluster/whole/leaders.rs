@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use throng_cluster::nodes::Nodes;
 
-use crate::throng;
+use crate::{pause, steady, throng};
 
 /// The half minute for which a cluster is to be quiet, and what a busy machine adds.
 const SETTLED: Duration = Duration::from_secs(180);
@@ -30,7 +30,7 @@ fn led(cluster: &Path) -> [usize; 3] {
 
 /// The example's configuration with more message shards, so that all nodes can lead equally many.
 fn of_15_shards(example: String) -> String {
-    example.replace("message = 3", "message = 8")
+    steady(example).replace("message = 3", "message = 8")
 }
 
 #[test]
@@ -41,6 +41,7 @@ fn leaders_are_spread_over_all_nodes() {
     let began = Instant::now();
     while leaders(&cluster, &[]).0 != Some(0) {
         assert!(began.elapsed() < SETTLED, "{:?}", leaders(&cluster, &[]));
+        pause();
     }
     let (code, said) = leaders(&cluster, &["move", "--all", "--to", "1"]);
     assert_eq!(code, Some(0), "{said}");
@@ -72,6 +73,7 @@ fn leaders_go_where_the_configuration_wants_them_and_operators_move_them() {
     let began = Instant::now();
     while led(&cluster) != [15, 0, 0] {
         assert!(began.elapsed() < SETTLED, "{:?}", led(&cluster));
+        pause();
     }
     let (code, said) = leaders(&cluster, &[]);
     assert_eq!(code, Some(0), "{said}");

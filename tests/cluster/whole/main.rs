@@ -84,12 +84,6 @@ use std::time::Duration;
 
 use throng_cluster::process::{Binary, Running};
 
-/// The longest test by far. Tests start in the order of their names, and this one is first so that the others run beside it.
-#[test]
-fn a_browser_runs_the_web_app_at_desktop_and_phone_width() {
-    web::test_the_app();
-}
-
 /// The binary that cargo built for these tests.
 fn throng() -> Binary {
     Binary::new(env!("CARGO_BIN_EXE_throng"))
@@ -101,20 +95,50 @@ const START: Duration = Duration::from_secs(90);
 /// How the line begins by which `throng up` says that it serves.
 const SERVES: &str = "Talk to it";
 
-/// `throng up` on a folder, serving. It has few session shards, to save CPU time.
+/// Waits between two polls for a state of which there is no notification. A loop without it takes a core from the system under test.
+fn pause() {
+    std::thread::sleep(Duration::from_millis(100));
+}
+
+/// An election timeout that a stall of a busy machine does not reach. A new cluster elects at once whatever it is, and so does a
+/// leadership transfer; only a failover takes longer, 5 to 6 s.
+const STEADY_ELECTION_MS: u64 = 2_000;
+
+/// An example configuration with [`STEADY_ELECTION_MS`].
+fn steady(example: String) -> String {
+    let (min, max) = (STEADY_ELECTION_MS, STEADY_ELECTION_MS * 3 / 2);
+    let changed = example
+        .replace(
+            "\nelection_min_ms = 400\n",
+            &format!("\nelection_min_ms = {min}\n"),
+        )
+        .replace(
+            "\nelection_max_ms = 600\n",
+            &format!("\nelection_max_ms = {max}\n"),
+        );
+    assert_eq!(changed != example, example.contains("[timings]"), "{example}");
+    changed
+}
+
+/// `throng up` on a folder, serving. A new cluster keeps its leaders, also on a busy machine. A restart needs elections, and so has
+/// the product's timeouts.
 fn up(dir: &Path, edges: u8) -> Running {
-    let dir = dir.display().to_string();
-    let mut up = throng()
-        .start([
-            "up",
-            "--dir",
-            &dir,
-            "--edges",
-            &edges.to_string(),
-            "--session-shards",
-            "2",
-        ])
-        .expect("up starts");
+    match dir.join("layout.json").exists() {
+        true => up_for_failover(dir, edges),
+        false => up_with(dir, edges, &[&format!("--election-min-ms={STEADY_ELECTION_MS}")]),
+    }
+}
+
+/// [`up`] with the product's election timeouts, for a test that waits for failovers.
+fn up_for_failover(dir: &Path, edges: u8) -> Running {
+    up_with(dir, edges, &[])
+}
+
+fn up_with(dir: &Path, edges: u8, flags: &[&str]) -> Running {
+    let (dir, edges) = (dir.display().to_string(), edges.to_string());
+    // Few session shards save CPU time.
+    let args = ["up", "--dir", &dir, "--edges", &edges, "--session-shards", "2"];
+    let mut up = throng().start(args.iter().chain(flags)).expect("up starts");
     up.wait_for_line(SERVES, START).expect("up serves");
     up
 }

@@ -9,7 +9,7 @@ use throng_cluster::status::Status;
 use throng_cluster::system::{CORES, Shape, System, blocking};
 use throng_protocol::ids::ShardId;
 
-use crate::{SERVES, START, throng};
+use crate::{SERVES, START, pause, throng};
 
 const SHAPE: Shape = Shape {
     edges: 1,
@@ -32,8 +32,20 @@ fn ctl(system: &System, args: &[&str]) -> (Option<i32>, String) {
     (output.status.code(), text.expect("text"))
 }
 
+/// The response of a running node, which on a busy machine may miss the timeout of one request.
+async fn observe(system: &System, id: usize, path: &str) -> (bool, String) {
+    let deadline = Instant::now() + START;
+    loop {
+        if let Some(response) = system.observe(id, path).await {
+            return response;
+        }
+        assert!(Instant::now() < deadline, "core node {id} does not respond");
+        blocking(pause);
+    }
+}
+
 async fn metric(system: &System, id: usize, name: &str) -> Option<u64> {
-    let (_, text) = system.observe(id, "/metrics").await?;
+    let (_, text) = observe(system, id, "/metrics").await;
     let value = text
         .lines()
         .find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
@@ -118,9 +130,9 @@ async fn a_stalled_replica_blocks_the_drain_of_another_node(system: &System) {
         metric(system, stalled, "throng_core_stalled_shards").await > Some(0)
     })
     .await;
-    let (is_ready, text) = system.readyz(stalled).await.expect("it answers");
+    let (is_ready, text) = observe(system, stalled, "/readyz").await;
     assert!(!is_ready && text.contains("does not advance"), "{text}");
-    assert!(system.is_ready(leader).await);
+    assert!(observe(system, leader, "/readyz").await.0);
     let drain = ["node", "drain", "--dry-run", &leader.to_string()];
     for (args, expected) in [(&["status"][..], 1), (&drain, 2)] {
         let (code, text) = ctl(system, args);

@@ -2,11 +2,12 @@
 
 use std::path::Path;
 use std::process::Output;
+use std::time::Duration;
 
 use throng_cluster::nodes::Nodes;
 use throng_cluster::operate;
 
-use crate::throng;
+use crate::{steady, throng};
 
 fn node(cluster: &Path, args: &[&str]) -> Output {
     let cluster = cluster.display().to_string();
@@ -24,14 +25,16 @@ async fn nodes_are_added_replaced_drained_and_removed_under_load() {
         dir: dir.path().to_owned(),
     };
     let report = operate::run(&orders).await.expect("the machine lets it run");
-    assert!(report.holds(orders.rounds), "{report:#?}");
+    assert!(report.is_sound(orders.rounds), "{report:#?}");
+    let [gap, bound] = [report.gap_ms.max, operate::GAP_MS_MAX].map(Duration::from_millis);
+    throng_tools::assert_timed("the longest gap in service", gap, bound);
     assert!(report.changes.len() >= 4, "{report:#?}");
 }
 
 #[test]
 fn a_wrong_step_is_refused_with_the_right_one_and_changes_nothing() {
     let dir = tempfile::tempdir().expect("a folder");
-    let at_first_level = |example: String| example.replace("# initial_level = 2", "initial_level = 1");
+    let at_first_level = |example| steady(example).replace("# initial_level = 2", "initial_level = 1");
     let nodes = Nodes::configured(&throng(), dir.path(), 1, &[], at_first_level).expect("the nodes serve");
     let cluster = nodes.cluster();
     let refused = |args: &[&str], words: &[&str]| {

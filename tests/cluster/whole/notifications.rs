@@ -18,7 +18,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{interval, timeout};
 
-use crate::throng;
+use crate::{steady, throng};
 
 /// How long an update may take on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -136,7 +136,8 @@ fn assert_refused<T: Debug>(result: Result<T, RequestError>, code: Code, text: &
 #[tokio::test(flavor = "multi_thread")]
 async fn settings_reach_live_lists_and_devices_follow_their_owners() {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut nodes = blocking(|| Nodes::start(&throng(), dir.path(), 2, &[])).expect("the nodes serve");
+    let mut nodes =
+        blocking(|| Nodes::configured(&throng(), dir.path(), 2, &[], steady)).expect("the nodes serve");
     let cluster = Cluster(nodes.cluster());
     cluster.ctl(&["api-key", "add", "test", "--save"]);
     let mut scenarios = JoinSet::new();

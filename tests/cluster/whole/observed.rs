@@ -8,6 +8,8 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
+use crate::{START, pause};
+
 /// A process of a system.
 #[derive(Debug, Clone)]
 pub struct Process {
@@ -41,8 +43,8 @@ impl Process {
 
     /// The status and text of a path; `None` if it does not answer.
     pub fn get(&self, path: &str) -> Option<(u16, String)> {
-        let mut stream = TcpStream::connect_timeout(&self.observe, Duration::from_secs(5)).ok()?;
-        stream.set_read_timeout(Some(Duration::from_secs(5))).ok()?;
+        let mut stream = TcpStream::connect_timeout(&self.observe, START).ok()?;
+        stream.set_read_timeout(Some(START)).ok()?;
         let request = format!("GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n");
         stream.write_all(request.as_bytes()).ok()?;
         let mut answer = String::new();
@@ -73,6 +75,7 @@ impl Process {
                     self.name
                 ),
             }
+            pause();
         }
     }
 
@@ -85,6 +88,7 @@ impl Process {
                 return;
             }
             assert!(Instant::now() < deadline, "{} says {answer:?}", self.name);
+            pause();
         }
     }
 
@@ -96,9 +100,12 @@ impl Process {
             if said.lines().filter(|line| line.contains(text)).count() >= count {
                 return;
             }
-            assert!(Instant::now() < deadline, "not {count} times {text:?}: {said}");
-            // Sets the pace.
-            let _ = self.get("/healthz");
+            assert!(
+                Instant::now() < deadline,
+                "{} has not logged {text:?} {count} times: {said}",
+                self.name
+            );
+            pause();
         }
     }
 }

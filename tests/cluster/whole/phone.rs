@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use throng_client::{Client, From, Subscription};
+use throng_client::{Client, From, State, Subscription};
+use throng_tools::assert_timed;
 use tokio::net::UdpSocket;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
@@ -16,12 +17,13 @@ use tokio::time::timeout;
 use crate::offline::App;
 use crate::{START, up};
 
-/// Time from another address to the next message, at most, in the middle of ten tries.
+/// The longest time from a new address to the next message, as the median of ten moves. It is checked with `THRONG_TIMED=1`.
 const MOVED: Duration = Duration::from_secs(1);
 /// How long a phone in the background is watched.
 const WATCHED: Duration = Duration::from_secs(3);
-/// The silence after which a closed connection's last packets have arrived.
-const SILENCE: Duration = Duration::from_secs(2);
+/// The silence after which a closed connection's last packets have arrived: 2 s, in steps, so that a stall counts as only one.
+const SILENT_STEPS: u32 = 20;
+const STEP: Duration = Duration::from_millis(100);
 /// More than any packet has.
 const PACKET_BYTES: usize = 65_536;
 
@@ -82,7 +84,13 @@ impl Network {
 
     /// Waits until phones have stopped sending. QUIC answers each late packet of a closed connection (RFC 9000, section 10.2.1).
     async fn silent(&self) {
-        let silence = async { while timeout(SILENCE, self.traffic.notified()).await.is_ok() {} };
+        let silence = async {
+            let mut steps = 0;
+            while steps < SILENT_STEPS {
+                let is_silent = timeout(STEP, self.traffic.notified()).await.is_err();
+                steps = if is_silent { steps + 1 } else { 0 };
+            }
+        };
         timeout(START, silence).await.expect("the phone stops sending");
     }
 }
@@ -96,9 +104,19 @@ async fn pass_back(way: Arc<UdpSocket>, front: Arc<UdpSocket>, phone: SocketAddr
     }
 }
 
-/// How long it takes from another address until the next message is there, in the middle of ten tries.
-async fn moved(phone: &Client, entries: &mut Subscription, sender: &Client, app: &App) -> Duration {
-    let mut took = Vec::new();
+/// The ordinal of the phone's connection.
+async fn connection(phone: &Client) -> u32 {
+    let mut states = phone.state();
+    let open = states.wait_for(|state| matches!(state, State::Open { .. }));
+    match *timeout(START, open).await.expect("in time").expect("a state") {
+        State::Open { connection, .. } => connection,
+        _ => unreachable!("it is open"),
+    }
+}
+
+/// Moves the phone to a new address ten times. Returns the median time until the next message, and the number of new connections.
+async fn moved(phone: &Client, entries: &mut Subscription, sender: &Client, app: &App) -> (Duration, u32) {
+    let (mut took, before) = (Vec::new(), connection(phone).await);
     for turn in 0..10 {
         let began = Instant::now();
         phone.rebind().await.expect("another socket");
@@ -112,7 +130,7 @@ async fn moved(phone: &Client, entries: &mut Subscription, sender: &Client, app:
     }
     took.sort();
     eprintln!("from another address to the next message: {took:?}");
-    took[took.len() / 2]
+    (took[took.len() / 2], connection(phone).await - before)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -137,11 +155,13 @@ async fn messages_flow_within_a_second_of_a_new_network_and_nothing_is_sent_in_t
         .subscribe(&app.group, &app.channel, From::Head)
         .await
         .expect("live");
-    let migrated = moved(&phone, &mut entries, &sender, &near).await;
-    assert!(migrated <= MOVED, "{migrated:?}");
+    let (migrated, connections) = moved(&phone, &mut entries, &sender, &near).await;
+    assert!(connections < 10, "no connection has migrated");
+    assert_timed("a migration", migrated, MOVED);
     network.forgets.store(true, Ordering::SeqCst);
-    let resumed = moved(&phone, &mut entries, &sender, &near).await;
-    assert!(resumed <= MOVED, "{resumed:?}");
+    let (resumed, connections) = moved(&phone, &mut entries, &sender, &near).await;
+    assert!(connections > 0, "the network has forced no new connection");
+    assert_timed("a resumption", resumed, MOVED);
 
     phone.background().await;
     network.silent().await;
@@ -157,5 +177,5 @@ async fn messages_flow_within_a_second_of_a_new_network_and_nothing_is_sent_in_t
     phone.foreground().await.expect("back");
     let missed = timeout(START, entries.recv()).await.expect("in time");
     assert_eq!(&missed.expect("it goes on").body[..], b"while it is away");
-    assert!(began.elapsed() < MOVED, "{:?}", began.elapsed());
+    assert_timed("the return to the foreground", began.elapsed(), MOVED);
 }

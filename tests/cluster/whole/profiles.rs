@@ -15,7 +15,7 @@ use throng_cluster::system::blocking;
 use throng_protocol::code::Code;
 use tokio::time::{interval, timeout};
 
-use crate::{policies, throng};
+use crate::{policies, steady, throng};
 
 /// How long a notice, or the end of an erasure, may take on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -71,7 +71,7 @@ async fn display_name(reader: &Client, of: &str) -> Option<String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn profiles_need_version_3_and_the_consent_of_the_app_and_notify_their_readers() {
     let dir = tempfile::tempdir().expect("a directory");
-    let at_version_2 = |example: String| example.replace("# initial_level = 2", "initial_level = 2");
+    let at_version_2 = |example| steady(example).replace("# initial_level = 2", "initial_level = 2");
     let nodes = blocking(|| Nodes::configured(&throng(), dir.path(), 2, &[], at_version_2));
     let nodes = nodes.expect("the nodes serve");
     let (cluster, binary) = (nodes.cluster(), throng());

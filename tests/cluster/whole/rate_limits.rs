@@ -9,7 +9,7 @@ use throng_cluster::sdk::connect;
 
 use crate::apps::{expect, json_of};
 use crate::back_end::BackEnd;
-use crate::{START, metrics, observed, throng, up};
+use crate::{START, metrics, observed, pause, throng, up};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_operator_limits_an_app_and_finds_the_refused_user() {
@@ -121,6 +121,7 @@ fn until(call: impl Fn() -> Value, applies: impl Fn(&Value) -> bool) -> Value {
             return answer;
         }
         assert!(began.elapsed() < START, "{answer}");
+        pause();
     }
 }
 

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::metrics;
 use crate::observed::{Process, processes};
-use crate::{START, throng, up};
+use crate::{START, pause, throng, up_for_failover};
 
 /// What is aimed at is three seconds; a busy machine may take many more. What hangs takes longer than this.
 const SECONDS: Duration = Duration::from_secs(30);
@@ -36,7 +36,7 @@ fn status(dir: &Path) -> (Option<i32>, String, Value) {
 #[test]
 fn a_system_without_a_quorum_says_so_everywhere_and_what_to_do() {
     let dir = tempfile::tempdir().expect("a folder");
-    let mut system = up(dir.path(), 1);
+    let mut system = up_for_failover(dir.path(), 1);
     let all = processes(dir.path());
     for process in &all {
         assert_eq!(process.await_ready(200, SECONDS), "ready\n");
@@ -123,7 +123,7 @@ fn says_why_it_waits(dir: &Path) {
 #[test]
 fn a_system_is_ready_without_one_of_its_nodes_and_says_when_it_has_none() {
     let dir = tempfile::tempdir().expect("a folder");
-    let mut system = up(dir.path(), 1);
+    let mut system = up_for_failover(dir.path(), 1);
     let mut others = processes(dir.path());
     for process in &others {
         process.await_ready(200, START);
@@ -135,6 +135,7 @@ fn a_system_is_ready_without_one_of_its_nodes_and_says_when_it_has_none() {
     let deadline = Instant::now() + START;
     while others.iter().filter_map(Process::leads).sum::<usize>() < SHARDS {
         assert!(Instant::now() < deadline, "{} is not replaced", stopped.name);
+        pause();
     }
     // Whatever they said during the elections: it does not last.
     for process in &others {
@@ -151,6 +152,7 @@ fn says_that_nothing_runs(dir: &Path) {
     for process in processes(dir) {
         while process.get("/healthz").is_some() {
             assert!(Instant::now() < deadline, "{} outlives `up`", process.name);
+            pause();
         }
     }
     let asked = Instant::now();

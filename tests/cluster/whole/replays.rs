@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::{throng, up};
+use crate::{throng, up, up_for_failover};
 
 const PATIENCE: Duration = Duration::from_secs(300);
 
@@ -133,7 +133,7 @@ fn kicked_members_are_fenced_in_every_channel_and_a_checker_outside_agrees() {
         dir.path().join("exports"),
     );
     std::fs::create_dir(&exports).expect("a folder");
-    let _up = up(&data, 2);
+    let _up = up_for_failover(&data, 2);
     let text = |path: &Path| path.display().to_string();
     let args = [
         &text(&trace),

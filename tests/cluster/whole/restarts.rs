@@ -8,7 +8,7 @@ use serde_json::Value;
 use throng_cluster::process::Running;
 
 use crate::replays::replay;
-use crate::{throng, up};
+use crate::{START, pause, throng, up};
 
 const PATIENCE: Duration = Duration::from_secs(300);
 
@@ -107,9 +107,14 @@ fn a_signal_drains_within_ten_seconds() {
     let mut system = up(dir.path(), 1);
     let began = std::time::Instant::now();
     system.signal(rustix::process::Signal::TERM).expect("signalled");
-    let status = system.wait(Duration::from_secs(20)).expect("it ends");
+    let status = system.wait(START).expect("it ends");
     assert!(status.success(), "{status}");
-    assert!(began.elapsed() < Duration::from_secs(10), "{:?}", began.elapsed());
+    throng_tools::assert_timed("the drain", began.elapsed(), Duration::from_secs(10));
+    // `up` kills a node that misses its share of the ten seconds, and such a node logs no end.
+    for node in ["edge-1", "core-1", "core-2", "core-3"] {
+        let log = std::fs::read_to_string(dir.path().join(format!("logs/{node}.log"))).expect("a log");
+        assert!(log.lines().any(|line| line.contains(" stopped")), "{node}: {log}");
+    }
 }
 
 /// Waits until a file has something in it: the record's first buffer, a good while into the replay.
@@ -121,6 +126,6 @@ fn wait_for_bytes(path: &Path) {
             "{} stays empty",
             path.display()
         );
-        std::thread::yield_now();
+        pause();
     }
 }

@@ -11,7 +11,7 @@ use throng_cluster::sdk::connect;
 use tokio::task::JoinSet;
 
 use crate::back_end::BackEnd;
-use crate::{throng, up};
+use crate::{pause, throng, up};
 
 /// As few as a channel may keep.
 const KEPT: u64 = 1_000;
@@ -54,6 +54,7 @@ async fn until_swept(client: &Client, group: &GroupId, channel: &ChannelId) -> S
             return page.oldest;
         }
         assert!(Instant::now() < deadline, "nothing is removed");
+        pause();
     }
 }
 

@@ -8,7 +8,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::observed::processes;
-use crate::{SERVES, START, throng};
+use crate::{SERVES, START, pause, throng};
 
 /// Five nodes vote in the meta shard, which leaves three that can hold a single vote.
 const NODES: u64 = 8;
@@ -44,6 +44,7 @@ impl Cluster<'_> {
                 return output;
             }
             assert!(Instant::now() < deadline, "{command}: {output:?}");
+            pause();
         }
     }
 

@@ -6,7 +6,7 @@ use std::time::Instant;
 use rustix::process::Signal;
 
 use crate::observed::processes;
-use crate::{START, up};
+use crate::{START, pause, up};
 
 /// What a core node's log says of how it handed its shards over: how many, of how many, and in how many offers.
 fn handed_over(dir: &Path, node: &str) -> Option<(usize, usize, usize)> {
@@ -61,6 +61,7 @@ fn a_node_that_stops_alone_hands_its_shards_over_first() {
             break line;
         }
         assert!(Instant::now() < deadline, "{} does not stop", leader.name);
+        pause();
     };
     assert!(
         led > 0 && handed == led,

@@ -9,7 +9,7 @@ use throng_cluster::sdk::devices;
 use throng_cluster::system::blocking;
 
 use crate::observed::processes;
-use crate::{throng, up};
+use crate::{pause, throng, up};
 
 /// How long something may take on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -40,6 +40,7 @@ fn await_edges(cluster: &Path, edges: usize) -> Value {
             return user;
         }
         assert!(Instant::now() < deadline, "{user}");
+        pause();
     }
 }
 
@@ -104,5 +105,6 @@ fn await_timed(edge: &crate::observed::Process, what: &str) {
             return;
         }
         assert!(Instant::now() < deadline, "no {what} is timed at {}", edge.name);
+        pause();
     }
 }

@@ -1,18 +1,24 @@
 //! The client for browsers: its own tests, and the page of `throng up` in a real browser.
+//!
+//! Browsers are sensitive to load. These tests start last, by their names, and run one browser at a time; the filter `web::` selects them.
 
 use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Command, Output};
 use std::sync::LazyLock;
 
+use parking_lot::Mutex;
 use throng_cluster::process::Running;
 
-use crate::{START, throng};
+use crate::{START, STEADY_ELECTION_MS, throng};
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/clients/web");
 
 /// Whether npm has put there what the scripts need, as the lock file says it.
 static PACKAGES: LazyLock<bool> = LazyLock::new(|| throng_tools::npm_packages(Path::new(FOLDER)));
+
+/// Held by a test while it has a browser.
+static BROWSER: Mutex<()> = Mutex::new(());
 
 /// Runs a script of the client, which fails as a test does.
 fn script(args: &[&str], environment: &[(&str, &str)]) {
@@ -40,9 +46,11 @@ fn in_a_browser_with(file: &str, test: &str, flags: &[&str], variables: &[(&str,
     if !*PACKAGES || !throng_tools::has("chromium") {
         return;
     }
+    let _browser = BROWSER.lock();
     let dir = tempfile::tempdir().expect("a folder");
     let mut command = Command::new(throng().path());
     command.args(["up", "--dir"]).arg(dir.path()).args(flags);
+    command.arg(format!("--election-min-ms={STEADY_ELECTION_MS}"));
     // Browsers are to meet an edge with several workers, also on a small machine.
     command.env("TOKIO_WORKER_THREADS", "2");
     let mut up = Running::start(&mut command).expect("up starts");
@@ -90,8 +98,8 @@ fn what_a_window_cannot_send_or_keep_is_not_lost() {
     in_a_browser("page", "what a window cannot send or keep is not lost");
 }
 
-/// Runs all tests of the web app. Their `#[test]` is in `main.rs`.
-pub fn test_the_app() {
+#[test]
+fn a_browser_runs_the_web_app_at_desktop_and_phone_width() {
     // Holding the port on one loopback address keeps it free on another, where the test's push service listens.
     let reserved = TcpListener::bind("127.0.0.1:0").expect("a port");
     let origin = format!(
@@ -142,6 +150,7 @@ fn a_browser_observes_a_replay() {
     if !*PACKAGES || !throng_tools::has("chromium") {
         return;
     }
+    let _browser = BROWSER.lock();
     let observers = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/clients/observers.txt"));
     // The others are tested with their languages.
     let in_browsers = |command: &&str| command.starts_with("node ");
@@ -169,6 +178,7 @@ fn an_observer_that_writes_something_else_is_named() {
 #[test]
 fn the_manual_and_the_examples_run_with_the_installed_client() {
     if *PACKAGES && throng_tools::has("chromium") {
+        let _browser = BROWSER.lock();
         let throng = throng();
         let binary = throng.path().to_str().expect("a path in UTF-8");
         script(&["scripts/test.mjs", "manual"], &[("THRONG", binary)]);

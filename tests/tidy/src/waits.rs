@@ -93,8 +93,8 @@ const ALLOWED: &[(&str, &str)] = &[
         "polls a health check before a deadline, as a load balancer does",
     ),
     (
-        "tests/cluster/whole/hangup.rs",
-        "polls `cluster.json` before a deadline, as a development server does",
+        "tests/cluster/whole/main.rs",
+        "paces the polls of files, commands and health checks, each before a deadline",
     ),
     (
         "tests/cluster/whole/monitoring.rs",

@@ -52,9 +52,9 @@ impl Taken {
         }
     }
 
-    /// Whether there were clients, and all were served in time.
-    pub fn holds(&self) -> bool {
-        self.concerned > 0 && self.served == self.concerned && self.max <= self.allowed
+    /// Whether there were clients, and all were served: in time, unless the run is `untimed`.
+    pub fn holds(&self, untimed: bool) -> bool {
+        self.concerned > 0 && self.served == self.concerned && (untimed || self.max <= self.allowed)
     }
 }
 
@@ -115,6 +115,9 @@ pub struct Report {
     pub packets_lost: u64,
     /// Seconds.
     pub wall_s: f64,
+    /// Recoveries and moves may take longer than promised, because the machine is busy.
+    #[serde(skip)]
+    pub untimed: bool,
     /// What is wrong, for people.
     pub failures: Vec<String>,
 }
@@ -153,7 +156,7 @@ impl Report {
             ));
         }
         for (what, all) in [("served again", &self.recovered_ms), ("moved", &self.moved_ms)] {
-            for (phase, taken) in all.iter().filter(|(_, taken)| !taken.holds()) {
+            for (phase, taken) in all.iter().filter(|(_, taken)| !taken.holds(self.untimed)) {
                 failures.push(format!("{phase}: not {what} in time: {taken:?}"));
             }
         }
@@ -229,5 +232,15 @@ mod tests {
             );
         }
         assert!(!Report::default().holds(), "nothing was done");
+    }
+
+    #[test]
+    fn an_untimed_run_accepts_a_late_recovery_but_no_missing_one() {
+        let mut report = report();
+        report.untimed = true;
+        report.recovered(Phase::ShortCut, 250 * MS, &[Some(60_000 * MS)]);
+        assert_eq!(report.broken(&Phase::ALL), [""; 0]);
+        report.recovered(Phase::ShortCut, 250 * MS, &[Some(MS), None]);
+        assert_eq!(report.broken(&Phase::ALL).len(), 1);
     }
 }

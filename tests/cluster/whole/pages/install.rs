@@ -13,7 +13,7 @@ use throng_cluster::process::Running;
 
 use super::page::{self, Example};
 use super::shown;
-use crate::{START, throng};
+use crate::{START, pause, throng};
 
 const CORE_UNIT: &str = include_str!("../../../../deploy/systemd/throng-core@.service");
 const EDGE_UNIT: &str = include_str!("../../../../deploy/systemd/throng-edge@.service");
@@ -145,6 +145,7 @@ fn the_install_guide_leads_to_unread_counts_and_survives_a_lost_machine() {
     let began = Instant::now();
     while !site.shell(&format!("{command} --dry-run")).status.success() {
         assert!(began.elapsed() < START, "the shards elect no leaders");
+        pause();
     }
     site.output(&replace.commands);
     assert!(site.output(command).ends_with("nothing was changed\n"));
