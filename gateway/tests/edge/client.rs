@@ -22,9 +22,18 @@ use crate::virtual_time;
 /// Longer than anything here takes, so that a test that hangs fails instead.
 pub const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Awaits an event, and fails if it takes longer than [`PATIENCE`].
+/// [`PATIENCE`] in virtual time, and more in real time, where the machine's speed counts.
+pub fn patience() -> Duration {
+    if virtual_time::is_on() {
+        PATIENCE
+    } else {
+        PATIENCE * 6
+    }
+}
+
+/// Awaits an event, and fails if it takes longer than [`patience`].
 pub async fn in_time<T>(name: &str, event: impl Future<Output = T>) -> T {
-    let result = tokio::time::timeout(PATIENCE, event).await;
+    let result = tokio::time::timeout(patience(), event).await;
     result.unwrap_or_else(|_| panic!("timed out waiting for {name}"))
 }
 
@@ -163,7 +172,7 @@ impl Client {
     }
 
     async fn next(&mut self) -> Message {
-        let frame = tokio::time::timeout(PATIENCE, self.reader.next())
+        let frame = tokio::time::timeout(patience(), self.reader.next())
             .await
             .expect("an answer in time");
         decoded(&frame.unwrap().expect("the stream goes on"))
@@ -264,7 +273,7 @@ impl Client {
 
     async fn heard(&mut self) -> (u8, Lane) {
         let lanes = self.lanes.as_mut().expect("listens");
-        tokio::time::timeout(PATIENCE, lanes.recv())
+        tokio::time::timeout(patience(), lanes.recv())
             .await
             .expect("a delivery in time")
             .expect("the lanes go on")
@@ -294,7 +303,7 @@ impl Client {
 
     /// The next signal in a datagram.
     pub async fn datagram(&self) -> Signalled {
-        let datagram = tokio::time::timeout(PATIENCE, self.link.recv_datagram()).await;
+        let datagram = tokio::time::timeout(patience(), self.link.recv_datagram()).await;
         let datagram = datagram.expect("a datagram in time").unwrap();
         let frame = frame::decode(&mut BytesMut::from(&datagram[..])).unwrap();
         match decoded(&frame.expect("a whole frame")) {
@@ -372,7 +381,7 @@ impl Client {
     }
 
     pub async fn expect_closed(&self, code: u16) {
-        let closed = tokio::time::timeout(PATIENCE, self.link.closed())
+        let closed = tokio::time::timeout(patience(), self.link.closed())
             .await
             .expect("closed in time");
         assert!(

@@ -12,7 +12,7 @@ use throng_protocol::message::{
 };
 use tokio::sync::oneshot;
 
-use crate::client::{Client, PATIENCE, in_time};
+use crate::client::{Client, in_time, patience};
 use crate::stand_in::{EPOCH, Edge, channel, group};
 
 const DONE: u64 = u64::MAX;
@@ -214,7 +214,7 @@ async fn catching_up_by_pages_stops_at_the_fence_also_when_the_page_knows_more_t
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(PATIENCE, pages)
+    tokio::time::timeout(patience(), pages)
         .await
         .expect("pages are read");
     edge.core.hush.send_replace(false);

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use throng_protocol::message::Message;
 use tokio::time::{Instant, timeout};
 
-use crate::client::{Client, PATIENCE};
+use crate::client::{Client, patience};
 use crate::stand_in::Edge;
 
 const CHANNEL: u64 = 7;
@@ -35,7 +35,7 @@ async fn each_message_is_timed_once_however_many_clients_and_workers_write_it() 
             client.take(CHANNEL, key - 1, key).await;
         }
     }
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + patience();
     loop {
         let metrics = edge.metrics().await;
         assert_eq!(
@@ -60,7 +60,7 @@ async fn messages_that_nobody_is_there_for_are_not_timed_when_somebody_comes() {
     ann.link.close(0, "");
     // The edge follows the channel for a while still.
     let mut bob = Client::open(&edge, "bob").await;
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + patience();
     while figure(&edge.metrics().await, "throng_gateway_subscriptions") > 0.0 {
         assert!(Instant::now() < deadline, "ann is still there");
     }
@@ -94,7 +94,7 @@ async fn an_edge_tells_its_region_and_the_way_to_each_core_node() {
     edge.ready().await;
     let _ann = Client::open(&edge, "ann").await;
     let mut place = edge.core.presence.place.subscribe();
-    let told = timeout(PATIENCE, place.wait_for(Option::is_some)).await;
+    let told = timeout(patience(), place.wait_for(Option::is_some)).await;
     let told = told.expect("it says where it is").unwrap().clone().unwrap();
     assert_eq!(told.region.map(String::from).as_deref(), Some("europe"));
     assert_eq!(told.address, Some(edge.addr.to_string()));
@@ -109,7 +109,7 @@ async fn an_edge_tells_its_region_and_the_way_to_each_core_node() {
     assert_eq!(figure(&metrics, &of("reached", 2)), 0.0);
     let round_trip = figure(&metrics, &of("round_trip_seconds", 1));
     assert!(
-        round_trip > 0.0 && round_trip < PATIENCE.as_secs_f64(),
+        round_trip > 0.0 && round_trip < patience().as_secs_f64(),
         "{round_trip}"
     );
     assert!(!metrics.contains(&of("round_trip_seconds", 2)));

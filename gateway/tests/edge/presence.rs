@@ -9,7 +9,7 @@ use throng_protocol::message::{Message, ReadOnline};
 use throng_protocol::model::OnlineState;
 use tokio::time::timeout;
 
-use crate::client::{Client, PATIENCE};
+use crate::client::{Client, patience};
 use crate::online::Presence;
 use crate::stand_in::{Edge, group};
 
@@ -22,7 +22,7 @@ pub fn numbers(edge: &Edge, names: &[&str]) -> BTreeSet<UserNumber> {
 pub async fn expect_online(edge: &Edge, names: &[&str]) {
     let expected = numbers(edge, names);
     let mut online = edge.core.presence.online.subscribe();
-    let told = timeout(PATIENCE, online.wait_for(|online| *online == expected)).await;
+    let told = timeout(patience(), online.wait_for(|online| *online == expected)).await;
     assert!(told.is_ok(), "{expected:?} are not what is online");
 }
 
@@ -80,7 +80,7 @@ async fn said_anew(lose: impl FnOnce(&Presence)) {
     expect_online(&edge, &["ann", "bob"]).await;
     lose(presence);
     let mut opened = presence.opened.subscribe();
-    let again = timeout(PATIENCE, opened.wait_for(|opened| *opened == 2)).await;
+    let again = timeout(patience(), opened.wait_for(|opened| *opened == 2)).await;
     assert!(again.is_ok(), "no other lane is opened");
     expect_online(&edge, &["ann", "bob"]).await;
     ann.signal(None, &["bob"], "still there?").await;

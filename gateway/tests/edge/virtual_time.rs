@@ -23,7 +23,7 @@ thread_local! {
 
 /// Switches the current runtime to virtual time, unless that has been done.
 pub fn start() {
-    if ORIGIN.get().is_some() {
+    if is_on() {
         return;
     }
     tokio::time::pause();
@@ -31,6 +31,11 @@ pub fn start() {
     let probe = UdpSocket::bind(("127.0.0.1", 0)).unwrap();
     probe.connect(probe.local_addr().unwrap()).unwrap();
     tokio::spawn(Ticker { probe }.run());
+}
+
+/// Whether this thread runs in virtual time.
+pub fn is_on() -> bool {
+    ORIGIN.get().is_some()
 }
 
 /// The wall clock in Unix milliseconds. In virtual time it keeps pace with the runtime's clock.

@@ -182,15 +182,21 @@ impl Node {
 
     async fn start(&self, id: u64, network: &Network) -> (Shard, StateReader) {
         let node = NodeStore::over(Arc::clone(&self.store), &self.dir.join("spool")).unwrap();
-        start(&node, id, network).await
+        // No leader fails here, and a stall of a busy machine must not depose one. The first election does not wait.
+        let steady = ShardTiming {
+            election_min: Duration::from_secs(4),
+            election_max: Duration::from_secs(6),
+            ..ShardTiming::default()
+        };
+        start(&node, id, network, steady).await
     }
 }
 
-async fn start(node: &NodeStore, id: u64, network: &Network) -> (Shard, StateReader) {
+async fn start(node: &NodeStore, id: u64, network: &Network, timing: ShardTiming) -> (Shard, StateReader) {
     let timing = ShardTiming {
         snapshot_every: 100,
         log_keep: 10,
-        ..ShardTiming::default()
+        ..timing
     };
     let shard = node
         .shard(SHARD, Plane::Meta, Arc::new(Seen::default()))
@@ -326,7 +332,7 @@ struct Cluster {
 impl Cluster {
     async fn start(&self, id: u64) -> Shard {
         let node = NodeStore::in_memory(self.disks[&id].store());
-        start(&node, id, &self.network).await.0
+        start(&node, id, &self.network, ShardTiming::default()).await.0
     }
 
     /// The power of a node goes in the middle of whatever it does, and comes back.

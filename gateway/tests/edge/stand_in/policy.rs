@@ -30,7 +30,7 @@ impl Limits {
         let version = self.policy.lock().0;
         let mut held = self.held.subscribe();
         let applied = held.wait_for(|held| *held == version);
-        let applied = tokio::time::timeout(crate::client::PATIENCE, applied).await;
+        let applied = tokio::time::timeout(crate::client::patience(), applied).await;
         assert!(applied.is_ok(), "the edge does not poll");
     }
 
@@ -38,7 +38,7 @@ impl Limits {
     pub async fn reported(&self) -> Vec<EdgeUsage> {
         let mut reported = self.reported.subscribe();
         let first = reported.wait_for(|rows| !rows.is_empty());
-        let first = tokio::time::timeout(crate::client::PATIENCE, first).await;
+        let first = tokio::time::timeout(crate::client::patience(), first).await;
         first.unwrap().unwrap().clone()
     }
 

@@ -217,8 +217,8 @@ fn peers_of_a_node_that_was_killed_and_came_back_hear_of_it_at_once() {
     let (ours, theirs) = (runtime(), runtime());
     let bind = |addr| ClusterEndpoint::bind(addr, &tls).unwrap();
 
-    let two = theirs.block_on(async { bind(local()) });
-    let addr = two.local_addr().unwrap();
+    let addr = throng_tools::free_addresses(1).unwrap()[0];
+    let two = theirs.block_on(async { bind(addr) });
     let accepting = theirs.spawn(async move {
         let connection = two.accept().await.unwrap().finish(PATIENCE).await.unwrap();
         (two, connection)
@@ -235,11 +235,9 @@ fn peers_of_a_node_that_was_killed_and_came_back_hear_of_it_at_once() {
     let _two = again.block_on(async { bind(addr) });
     let closed = ours.block_on(connection.closed());
     assert_eq!(closed, LinkClosed::Lost("the peer has restarted".to_owned()));
-    assert!(
-        started.elapsed() < CLUSTER_IDLE_TIMEOUT - Duration::from_secs(1),
-        "{:?}",
-        started.elapsed()
-    );
+    // The idle timeout would have given another reason.
+    let bound = CLUSTER_IDLE_TIMEOUT - Duration::from_secs(1);
+    throng_tools::assert_timed("the notice of the restart", started.elapsed(), bound);
 }
 
 /// What a foreign program would use: quinn and rustls directly.

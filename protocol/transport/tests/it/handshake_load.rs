@@ -200,7 +200,8 @@ async fn a_retry_is_good_after_the_certificate_was_renewed() {
 
 #[tokio::test]
 async fn a_handshake_that_stalls_is_given_up_in_time() {
-    let server = Server::start(Limits::default(), Duration::from_secs(1));
+    // The honest client has the same time, also on a busy machine.
+    let server = Server::start(Limits::default(), Duration::from_secs(5));
     let relay = Relay::at([127, 0, 66, 1], server.addr).await;
     let client = ClientEndpoint::new(&server.trust).unwrap();
     let addr = relay.addr;

@@ -2,7 +2,6 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Instant;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -10,6 +9,7 @@ use throng_transport::settings::CLUSTER_CONNECT_TIMEOUT;
 use throng_transport::{ClusterConnectError, ClusterEndpoint, ClusterPool, PoolError, serve_rpc};
 use tokio::net::UdpSocket;
 use tokio::task::JoinHandle;
+use tokio::time::{Instant, pause, resume};
 
 use crate::support::{CORE_1, CORE_2, PATIENCE, local, node, node_tls};
 
@@ -140,8 +140,10 @@ async fn a_failure_is_remembered_for_a_short_time_only() {
     let folder = tempfile::tempdir().unwrap();
     let pool = ClusterPool::new(node(folder.path(), CORE_1, "dev"));
     // A port that answers nothing, so that connecting takes its whole time.
-    let silent = std::net::UdpSocket::bind(local()).unwrap();
-    let addr = silent.local_addr().unwrap();
+    let addr = throng_tools::free_addresses(1).unwrap()[0];
+    let silent = std::net::UdpSocket::bind(addr).unwrap();
+    // The clock advances only while everything waits, so a stall does not outlast the memory of the failure.
+    pause();
     let failed = PoolError::Connect(ClusterConnectError::Timeout { addr });
     assert_eq!(pool.rpc(CORE_2, addr, 1).await.unwrap_err(), failed);
     let again = Instant::now();
@@ -152,6 +154,7 @@ async fn a_failure_is_remembered_for_a_short_time_only() {
         again.elapsed()
     );
 
+    resume();
     drop(silent);
     let two = Arc::new(ClusterEndpoint::bind(addr, &node_tls(folder.path(), CORE_2, "dev")).unwrap());
     let serving = serve(two.clone());
