@@ -2,7 +2,7 @@
 //!
 //! Time says nothing on a shared machine, instructions do. What rises by more than two in a hundred
 //! fails; whoever means it writes the new figure down, and the change shows it. The figures are those of
-//! one compiler, on x86-64 and in the development profile; others have their own.
+//! one compiler, on x86-64 and in the profile `ci`; others have their own.
 
 #![expect(clippy::unwrap_used, reason = "tests fail by panicking")]
 
@@ -30,11 +30,16 @@ const ROUNDS: [u64; 2] = [100, 600];
 /// How far a figure may rise.
 const RISE_MAX: f64 = 0.02;
 
-/// Whether the figures are of what this test was compiled by.
+/// The `opt-level` of the profile `ci`. `dev` has debug assertions too, so they do not identify it.
+const OPT_LEVEL: &str = "1";
+
+/// Whether this build has the compiler, architecture and profile of the stored figures.
 fn is_comparable(stored: &Stored) -> bool {
     let rustc = Command::new("rustc").arg("-V").output();
     let rustc = rustc.map(|output| String::from_utf8_lossy(&output.stdout).trim().to_owned());
-    cfg!(all(debug_assertions, target_arch = "x86_64")) && rustc.is_ok_and(|rustc| rustc == stored.rustc)
+    cfg!(target_arch = "x86_64")
+        && throng_tools::OPT_LEVEL == OPT_LEVEL
+        && rustc.is_ok_and(|rustc| rustc == stored.rustc)
 }
 
 /// Instructions of a whole run.
@@ -65,7 +70,10 @@ fn the_hot_kernels_take_no_more_instructions_than_written_down() {
     }
     let stored = stored();
     if !is_comparable(&stored) {
-        throng_tools::tell(&format!("the stored figures are of {}", stored.rustc));
+        throng_tools::tell(&format!(
+            "the stored figures are of {} on x86-64, with `--profile ci`",
+            stored.rustc
+        ));
         return;
     }
     let folder = tempfile::tempdir().unwrap();

@@ -238,6 +238,8 @@ fn any_step() -> impl Strategy<Value = Step> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(throng_tools::cases(256)))]
+
     #[test]
     fn counts_are_exact_unless_marked_and_converge_when_the_channel_is_calm(
         steps in prop::collection::vec(any_step(), 0..120),

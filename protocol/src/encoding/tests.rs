@@ -90,7 +90,7 @@ fn a_length_beyond_the_input_is_an_error() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::with_cases(2_000) })]
+    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::with_cases(throng_tools::cases(2_000)) })]
 
     #[test]
     fn damaged_input_decodes_as_in_postcard(text in ".{0,4}", number: u64, at: prop::sample::Index, byte: u8) {

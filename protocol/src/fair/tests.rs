@@ -156,6 +156,8 @@ fn the_reserve_admits_other_groups_other_apps_and_moderation_during_a_flood() {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(throng_tools::cases(256)))]
+
     #[test]
     fn backlogged_apps_are_served_equal_cost(costs in [vec(1..20usize, 30), vec(1..20usize, 30)]) {
         let mut harness = Harness::new(0, usize::MAX);

@@ -92,6 +92,8 @@ fn told(digest: &Digest) -> Vec<u64> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(throng_tools::cases(256)))]
+
     /// Whatever is recorded and whoever is away meanwhile: every mention is told, and none twice.
     #[test]
     fn every_mention_is_told_once(

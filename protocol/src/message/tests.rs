@@ -481,7 +481,7 @@ fn out_of_range_fields_are_refused_with_their_request() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(2_000))]
+    #![proptest_config(ProptestConfig::with_cases(throng_tools::cases(2_000)))]
     #[test]
     fn no_payload_makes_the_decoder_panic(kind: u8, payload in proptest::collection::vec(any::<u8>(), 0..256)) {
         let _ = Message::decode(&Frame { kind, payload: Bytes::from(payload) });

@@ -272,6 +272,8 @@ fn many_scopes_stay_in_bounded_memory_and_evict_no_other_app() {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(throng_tools::cases(256)))]
+
     #[test]
     fn a_saturated_bucket_admits_its_burst_and_its_rate(rate in 1u32..500, per_seconds in 1u32..4, burst in 2u32..50) {
         let policy = defaults(&[(Scope::Channel, Limit { per_seconds, ..Limit::per_second(rate, burst) })]);

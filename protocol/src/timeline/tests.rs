@@ -354,7 +354,7 @@ impl World {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 1_000, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: throng_tools::cases(1_000), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn what_is_held_becomes_what_the_log_says_whatever_came_in_which_order(

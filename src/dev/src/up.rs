@@ -414,6 +414,12 @@ impl System {
         for line in push.announcements() {
             let _ = writeln!(out, "{line}");
         }
+        if env!("THRONG_OPT_LEVEL") == "0" {
+            let _ = writeln!(
+                out,
+                "This build is unoptimised, and about five times slower than `cargo run --release -- up`."
+            );
+        }
         let _ = writeln!(
             out,
             "Ctrl-C drains and stops it; starting again on {dir} finds everything as it was."

@@ -56,6 +56,7 @@ const LEFT_OUT: &[(&str, &str)] = &[
         "python3 tests/python/conformance.py",
         "needs packages of its own; tests/cluster/whole/python.rs runs it with them",
     ),
+    ("tests/all", "runs these tests"),
     (
         "tests/events/run",
         "tests/cluster/whole/events.rs runs its checks",

@@ -148,8 +148,8 @@ pub fn holds_mistakes() -> bool {
     throng_planted::BUILT == Some("all")
 }
 
-/// Builds this program with the mistakes in it, in a target folder of its own, as `dev` or `release` like
-/// this one, and runs it with the same arguments.
+/// Builds this program with the mistakes in it, in a target folder of its own, and runs it with the same arguments.
+/// The profile is `release` if this is a release build, and otherwise `ci`, because `dev` is too slow to search many seeds.
 ///
 /// # Errors
 /// When cargo cannot be run or the build fails.
@@ -165,7 +165,7 @@ fn build() -> io::Result<PathBuf> {
         .join("../..")
         .canonicalize()?;
     let folder = root.join("target/planted");
-    let profile = if cfg!(debug_assertions) { "dev" } else { "release" };
+    let profile = if cfg!(debug_assertions) { "ci" } else { "release" };
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let status = Command::new(cargo)
         .args([
@@ -184,9 +184,8 @@ fn build() -> io::Result<PathBuf> {
     if !status.success() {
         return Err(io::Error::other("the build with mistakes failed"));
     }
-    let place = if profile == "dev" { "debug" } else { profile };
     Ok(folder
-        .join(place)
+        .join(profile)
         .join(format!("throng-sim{}", std::env::consts::EXE_SUFFIX)))
 }
 

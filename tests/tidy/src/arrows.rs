@@ -167,6 +167,19 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ),
     ("throng-planted", &[]),
     ("throng-tidy", &[]),
+    ("throng-budget", &["throng-tidy"]),
+    // Only for feature resolution: it has no code.
+    (
+        "throng-features",
+        &[
+            "throng-cli",
+            "throng-client",
+            "throng-cluster",
+            "throng-ffi",
+            "throng-s3-store",
+            "throng-transport",
+        ],
+    ),
     ("throng-tools", &[]),
     // Bare quinn is compared with under the settings that links have; the kernels of the fan-out are
     // counted alone.
@@ -217,7 +230,9 @@ pub const ALLOWED_IN_TESTS: &[(&str, &[&str])] = &[
     ("throng-cli", &["throng-protocol"]),
     ("throng-s3-store", &["throng-backup", "throng-transport"]),
     // A page that an edge makes of what it keeps is compared with the one that the shard reads.
-    ("throng-state", &["throng-pages"]),
+    ("throng-state", &["throng-pages", "throng-tools"]),
+    ("throng-protocol", &["throng-tools"]),
+    ("throng-fanout", &["throng-tools"]),
     ("throng-tidy", &["throng-tools"]),
     ("throng-bench", &["throng-tools"]),
     ("throng-power", &["throng-tools"]),
@@ -257,7 +272,8 @@ pub fn findings(packages: &[Manifest]) -> Vec<Finding> {
         };
         for dependency in &package.dependencies {
             let target = dependency.package.as_str();
-            let in_tests = dependency.kind == Kind::Dev
+            // Cargo has no optional dev-dependencies, so a feature for tests enables normal ones.
+            let in_tests = (dependency.kind == Kind::Dev || dependency.optional)
                 && ALLOWED_IN_TESTS
                     .iter()
                     .any(|(name, to)| *name == package.name && to.contains(&target));

@@ -44,7 +44,7 @@ const HOMES: &[(&str, &[&str])] = &[
     ("openraft-rt-tokio", &["throng-raft-store", "throng-core"]),
     ("heed", &["throng-raft-store"]),
     ("rusqlite", &["throng-client-sqlite"]),
-    ("uniffi", &["throng-ffi", "throng-bindgen"]),
+    ("uniffi", &["throng-ffi", "throng-bindgen", "throng-features"]),
     ("foyer", &["throng-gateway"]),
     ("jiff", &["throng-core", "throng-server-api"]),
     ("object_store", &["throng-backup"]),

@@ -24,6 +24,7 @@ pub mod purity;
 pub mod rust;
 pub mod source;
 pub mod spec;
+pub mod tiers;
 pub mod tree;
 pub mod waits;
 pub mod words;

@@ -10,7 +10,7 @@ use crate::Tree;
 pub enum Kind {
     /// `[dependencies]`, also for one target only.
     Normal,
-    /// `[dev-dependencies]`.
+    /// `[dev-dependencies]`, or an optional dependency of the feature `process-tests`.
     Dev,
     /// `[build-dependencies]`.
     Build,
@@ -25,6 +25,8 @@ pub struct Dependency {
     pub kind: Kind,
     /// Whether the line is `NAME.workspace = true`.
     pub from_workspace: bool,
+    /// Whether only a feature enables it.
+    pub optional: bool,
 }
 
 /// One package of the workspace.
@@ -107,6 +109,14 @@ fn package(
         .to_owned();
     let mut dependencies = Vec::new();
     collect(&document, names, &mut dependencies);
+    let for_tests = document
+        .get("features")
+        .and_then(|all| all.get("process-tests")?.as_array());
+    for dependency in &mut dependencies {
+        if for_tests.is_some_and(|list| list.contains(&format!("dep:{}", dependency.package).into())) {
+            dependency.kind = Kind::Dev;
+        }
+    }
     for target in document
         .get("target")
         .and_then(toml::Value::as_table)
@@ -146,6 +156,7 @@ fn collect(table: &toml::Table, names: &BTreeMap<String, String>, into: &mut Vec
                     .to_owned(),
                 kind,
                 from_workspace: value.get("workspace").and_then(toml::Value::as_bool) == Some(true),
+                optional: value.get("optional").and_then(toml::Value::as_bool) == Some(true),
             });
         }
     }

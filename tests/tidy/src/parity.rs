@@ -197,7 +197,7 @@ pub fn page(tree: &Tree) -> anyhow::Result<String> {
     let titles = SDKS.map(|sdk| sdk.title).join(" | ");
     let mut page = format!(
         "# SDK features\n\n\
-         <!-- Generated from {FEATURES} by `THRONG_WRITE_FEATURES=1 cargo test -p throng-tidy sdk`. -->\n\n\
+         <!-- Generated from {FEATURES} by `THRONG_WRITE_FEATURES=1 cargo test-package throng-tidy sdk`. -->\n\n\
          Every SDK has every method. One [scenario](../develop/sdk-scenario.md) tests them all against one cluster.\n\
          The [SPEC](../../protocol/SPEC.md) defines the frames.\n\n\
          | to | {titles} | frames |\n|---|---|---|---|---|---|---|\n"

@@ -3,7 +3,7 @@ use std::process::Command;
 
 use throng_tidy::{
     Finding, Tree, arrows, clauses, frozen, homes, layers, length, licences, links, lock, manifest,
-    manifests, map, metrics, parity, places, planted, purity, source, spec, tree, waits, words,
+    manifests, map, metrics, parity, places, planted, purity, source, spec, tiers, tree, waits, words,
 };
 
 #[test]
@@ -57,7 +57,7 @@ fn the_sdk_feature_table_is_current() {
     }
     assert!(
         files.text(parity::PAGE) == Some(&page),
-        "run THRONG_WRITE_FEATURES=1 cargo test -p throng-tidy sdk"
+        "run THRONG_WRITE_FEATURES=1 cargo test-package throng-tidy sdk"
     );
 }
 
@@ -150,6 +150,19 @@ fn licences_of_dependencies_are_on_the_list() {
     );
     let files = files();
     none(licences::findings(&metadata, files.text("deny.toml").expect("deny.toml exists")).unwrap());
+}
+
+#[test]
+fn every_test_target_has_a_tier() {
+    let metadata = command(
+        Command::new(env!("CARGO"))
+            .args(["metadata", "--format-version", "1", "--no-deps"])
+            .current_dir(tree::root()),
+    );
+    let files = files();
+    let table = files.text(tiers::TABLE).expect("the table of tiers exists");
+    none(tiers::findings(table, &metadata).unwrap());
+    none(tiers::never_run(table, &files, &packages()).unwrap());
 }
 
 #[test]

@@ -7,6 +7,7 @@
 
 mod npm;
 mod ports;
+mod profile;
 mod python;
 mod timed;
 
@@ -18,6 +19,7 @@ use std::thread;
 
 pub use npm::npm_packages;
 pub use ports::free_addresses;
+pub use profile::{OPT_LEVEL, cases};
 pub use python::python;
 pub use timed::{assert_timed, is_timed};
 

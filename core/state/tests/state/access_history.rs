@@ -105,7 +105,7 @@ fn any_change() -> impl Strategy<Value = Command> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(200))]
+    #![proptest_config(ProptestConfig::with_cases(throng_tools::cases(200)))]
 
     #[test]
     fn access_begins_at_the_last_command_before_which_the_member_had_none(

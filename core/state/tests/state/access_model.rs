@@ -360,7 +360,7 @@ impl World {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 500, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: throng_tools::cases(500), ..ProptestConfig::default() })]
 
     #[test]
     fn whoever_is_on_the_list_gets_in_and_nobody_else(

@@ -295,7 +295,7 @@ fn compare(shard: &MapView, model: &Model) -> Result<(), TestCaseError> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 400, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: throng_tools::cases(400), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn messages_become_what_a_model_works_out_from_their_first_step_on(

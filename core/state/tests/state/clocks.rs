@@ -188,7 +188,7 @@ struct Sent {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 300, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: throng_tools::cases(300), ..ProptestConfig::default() })]
 
     #[test]
     fn whatever_a_clock_does_and_for_how_long_messages_are_stored_once(steps in prop::collection::vec(step(), 1..80)) {

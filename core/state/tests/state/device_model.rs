@@ -152,7 +152,7 @@ fn recover(cluster: &mut Sessions) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 150, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: throng_tools::cases(150), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn a_token_never_has_two_owners_and_leaves_no_records(actions in prop::collection::vec(action(), 1..150)) {

@@ -293,6 +293,8 @@ fn a_recovery_revives_no_stale_copy_of_a_row() {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(throng_tools::cases(256)))]
+
     #[test]
     fn any_batch_boundaries_give_each_user_exactly_their_entries(ops in prop::collection::vec(op(), 0..100)) {
         check_delivery(&ops);

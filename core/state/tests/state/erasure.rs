@@ -358,7 +358,7 @@ fn action() -> impl Strategy<Value = Action> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 150, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: throng_tools::cases(150), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn no_record_has_the_name_and_unread_counts_equal_a_recount(

@@ -455,7 +455,7 @@ fn a_page_is_bounded_in_bytes_and_in_examined_events() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 32, rng_seed: proptest::test_runner::RngSeed::Fixed(60), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: throng_tools::cases(32), rng_seed: proptest::test_runner::RngSeed::Fixed(60), ..ProptestConfig::default() })]
 
     #[test]
     fn pages_of_any_size_and_filter_add_up_to_the_same_events(

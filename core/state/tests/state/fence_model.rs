@@ -411,7 +411,7 @@ impl World {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 300, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: throng_tools::cases(300), ..ProptestConfig::default() })]
 
     #[test]
     fn appends_feeds_and_pages_see_each_fence_at_its_place(

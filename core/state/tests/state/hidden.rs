@@ -114,6 +114,8 @@ fn the_oldest_blocks_are_let_go_of_and_those_being_hidden_are_not() {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(throng_tools::cases(256)))]
+
     #[test]
     fn hidden_messages_are_a_set_however_they_are_said_and_read(
         said in prop::collection::vec(prop::collection::vec(1_u64..5_000, 1..20), 1..12),

@@ -292,7 +292,7 @@ fn erasure_removes_an_inbox_and_late_references_do_not_restore_it() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(64))]
+    #![proptest_config(ProptestConfig::with_cases(throng_tools::cases(64)))]
 
     #[test]
     fn every_range_matches_a_move_to_front_list(

@@ -277,7 +277,7 @@ fn story() -> impl Strategy<Value = (u64, Option<u64>, Vec<Step>)> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(256))]
+    #![proptest_config(ProptestConfig::with_cases(throng_tools::cases(256)))]
 
     #[test]
     fn a_page_of_what_is_kept_is_the_one_that_the_shard_reads((messages, keep, steps) in story()) {

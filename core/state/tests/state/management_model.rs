@@ -489,7 +489,7 @@ fn is_refused(reply: &Reply, expected: Code) -> bool {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 300, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: throng_tools::cases(300), ..ProptestConfig::default() })]
 
     #[test]
     fn groups_members_channels_and_numbers_are_those_of_plain_maps(ops in prop::collection::vec(op(), 1..80)) {

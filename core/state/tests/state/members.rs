@@ -172,7 +172,7 @@ fn any_change() -> impl Strategy<Value = Command> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(48))]
+    #![proptest_config(ProptestConfig::with_cases(throng_tools::cases(48)))]
 
     #[test]
     fn a_channel_lists_exactly_the_members_with_access(

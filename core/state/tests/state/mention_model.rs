@@ -514,6 +514,8 @@ impl World {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(throng_tools::cases(256)))]
+
     #[test]
     fn mentions_are_what_a_list_of_everything_says(steps in proptest::collection::vec(step(), 1..120)) {
         let mut world = World::new();

@@ -185,7 +185,7 @@ fn honest() -> impl Strategy<Value = (Honest, i64)> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 300, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: throng_tools::cases(300), ..ProptestConfig::default() })]
 
     #[test]
     fn any_appends_are_judged_as_by_a_model_that_never_forgets(steps in prop::collection::vec(any_append(), 1..80)) {

@@ -161,7 +161,7 @@ impl Reader {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 200, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: throng_tools::cases(200), ..ProptestConfig::default() })]
 
     #[test]
     fn news_make_of_a_list_what_the_shard_would_say(

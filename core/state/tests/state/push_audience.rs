@@ -112,7 +112,7 @@ fn change() -> impl Strategy<Value = Command> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(48))]
+    #![proptest_config(ProptestConfig::with_cases(throng_tools::cases(48)))]
 
     #[test]
     fn pages_agree_with_grants_and_channel_lists(changes in prop::collection::vec(change(), 40)) {

@@ -223,6 +223,8 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(throng_tools::cases(256)))]
+
     #[test]
     fn what_is_held_of_originals_becomes_what_they_are(steps in steps()) {
         let mut shards = Shards::new();

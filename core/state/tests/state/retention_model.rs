@@ -301,7 +301,7 @@ fn is_expand(command: &Command) -> bool {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 600, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: throng_tools::cases(600), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn what_is_kept_and_what_is_gone_is_what_a_model_works_out(

@@ -293,7 +293,7 @@ impl Both {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 200, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: throng_tools::cases(200), ..ProptestConfig::default() })]
 
     #[test]
     fn what_is_unread_is_what_a_recount_finds(
@@ -319,7 +319,7 @@ proptest! {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 60, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: throng_tools::cases(60), ..ProptestConfig::default() })]
 
     #[test]
     fn what_was_written_before_counts_when_it_is_recorded(

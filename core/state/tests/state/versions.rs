@@ -224,7 +224,7 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 40, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: throng_tools::cases(40), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn versions_are_what_a_model_works_out_from_all_changes(

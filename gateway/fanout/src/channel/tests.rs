@@ -834,6 +834,8 @@ impl Model {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(throng_tools::cases(256)))]
+
     #[test]
     fn every_subscriber_gets_every_entry_behind_its_position_once_and_in_order(
         steps in proptest::collection::vec(step(), 1..120),

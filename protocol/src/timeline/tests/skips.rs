@@ -256,7 +256,7 @@ fn late_responses_do_not_restore_an_evicted_island_wrongly() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(48))]
+    #![proptest_config(ProptestConfig::with_cases(throng_tools::cases(48)))]
 
     #[test]
     fn no_message_that_counts_as_current_misses_a_skipped_change(

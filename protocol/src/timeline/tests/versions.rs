@@ -179,7 +179,7 @@ fn what_retention_has_removed_meanwhile_is_gone() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 200, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: throng_tools::cases(200), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn what_versions_make_current_is_as_the_log_says_and_what_they_leave_may_have_changed(

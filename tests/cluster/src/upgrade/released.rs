@@ -81,7 +81,11 @@ impl Released {
 
     /// With the cached binary, which is built first if it is missing.
     pub fn kept_or_built(release: Release) -> Result<Self> {
-        Self::with_profile(release, "throng", "dev", "debug")
+        // Up to level 3, `dev` was the optimised profile with debug assertions.
+        match release.level <= Level::THIRD {
+            true => Self::with_profile(release, "throng", "dev", "debug"),
+            false => Self::with_profile(release, "throng", "ci", "ci"),
+        }
     }
 
     /// The same with the release profile, as a baseline for speed.
@@ -128,7 +132,7 @@ pub fn python() -> Option<PathBuf> {
         return Some(python);
     }
     tell(format_args!(
-        "the Python client is left out: name an interpreter with --python, or run `cargo test --test cluster python` first"
+        "the Python client is left out: name an interpreter with --python, or run `cargo test-processes python` first"
     ));
     None
 }

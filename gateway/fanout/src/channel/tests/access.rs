@@ -468,7 +468,7 @@ impl World {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 2_000, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: throng_tools::cases(2_000), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn nothing_behind_a_loss_of_access_reaches_who_has_lost_it(

@@ -476,7 +476,7 @@ impl World {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 1_000, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: throng_tools::cases(1_000), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn nothing_behind_a_fence_reaches_an_older_grant_and_everything_before_it_does(

@@ -390,7 +390,7 @@ fn frames() -> impl Strategy<Value = Vec<(u64, usize)>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 512, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: throng_tools::cases(512), failure_persistence: None, ..ProptestConfig::default() })]
 
     /// Whatever the order of the streams, and whatever an edge wrongly sends after the end.
     #[test]

@@ -499,7 +499,7 @@ impl World {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 256, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: throng_tools::cases(256), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn every_entry_comes_once_in_order_and_every_send_is_answered_once(

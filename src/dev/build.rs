@@ -1,0 +1,7 @@
+//! Passes the profile's optimisation level to `up`, which points out an unoptimised build.
+
+fn main() {
+    println!("cargo:rerun-if-changed=build.rs");
+    let level = std::env::var("OPT_LEVEL").expect("Cargo sets it");
+    println!("cargo:rustc-env=THRONG_OPT_LEVEL={level}");
+}
