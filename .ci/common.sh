@@ -4,17 +4,24 @@
 # Tests whose toolchain is missing fail instead of skipping.
 export CI=true
 export CARGO_TERM_COLOR=never CARGO_TERM_PROGRESS_WHEN=never
-# Built once: without what the next build would save by, without lines for debuggers, and in few parts, as Cargo.toml explains.
-export CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false CARGO_PROFILE_DEV_CODEGEN_UNITS=4
+export RUSTC_WRAPPER=$PWD/tests/unoptimised-harnesses
 
 target=${CARGO_TARGET_DIR:-target}
+
+# For a build that is made once: incremental state and many codegen units only pay off in the next one.
+build_once() {
+    export CARGO_INCREMENTAL=0 CARGO_PROFILE_CI_CODEGEN_UNITS=4
+}
+
+# Builds the named programs, optimised, into $target/ci.
+build() {
+    cargo build --locked --profile ci --workspace "${@/#/--bin=}"
+}
 
 # Tests that take a minute or more each on two slow cores. .ci/run skips them, and `.ci/release long-tests` runs them.
 # shellcheck disable=SC2034
 long_tests=(
-    a_browser_runs_the_web_app_at_desktop_and_phone_width
     conformance::the_wrappers_of_the_rust_sdk_pass_a_sample
-    crashes::a_round_of_every_fault_loses_nothing_and_leaves_equal_logs
     gathered_backup::a_backup_during_a_replay_and_a_move
     kotlin::the_page_the_example_and_the_tests_of_the_library_run
     tokens::an_edge_takes_what_each_example_of_the_page_signs
@@ -23,6 +30,10 @@ long_tests=(
     web::the_sdk_keeps_order_drops_removed_messages_and_crosses_slow_links
     web::what_a_window_cannot_send_or_keep_is_not_lost
 )
+
+# Cargo's --all-targets omits the targets with `test = false`.
+# shellcheck disable=SC2034
+every_target=(--workspace --features throng/process-tests --lib --bins --examples --test '*')
 
 step() {
     local title=$1 from=$SECONDS
@@ -44,6 +55,7 @@ tools() {
     command -v make >/dev/null || missing+=(make)
     command -v valgrind >/dev/null || missing+=(valgrind)
     command -v git >/dev/null || missing+=(git)
+    command -v shellcheck >/dev/null || missing+=(shellcheck)
     command -v curl >/dev/null || missing+=(curl)
     command -v node >/dev/null || missing+=(nodejs)
     command -v go >/dev/null || missing+=(golang-go)
@@ -81,26 +93,27 @@ dependencies() {
 # Selects the build with the injected bugs, which has a target directory of its own. Call it in a subshell.
 with_bugs() {
     export THRONG_PLANTED=all CARGO_TARGET_DIR="$target/planted"
-    debug="$CARGO_TARGET_DIR/debug"
-    [ -e "$debug" ] || [ ! -e "$target/debug/deps" ] || dependencies "$target/debug" "$(realpath -m "$debug")"
+    build_once
+    programs="$CARGO_TARGET_DIR/ci"
+    [ -e "$programs" ] || [ ! -e "$target/ci/deps" ] || dependencies "$target/ci" "$(realpath -m "$programs")"
 }
 
 # The bugs that the simulation must find; the first argument selects a share of them, as in 2/4.
 bugs_simulation() (
     with_bugs
-    cargo build --locked --workspace --bin throng-sim
-    "$debug/throng-sim" --planted-all --seeds 2000 --part "$@"
+    build throng-sim
+    "$programs/throng-sim" --planted-all --seeds 2000 --part "$@"
 )
 
 bugs_processes() (
     with_bugs
     local scratch="$CARGO_TARGET_DIR/scratch"
     rm -rf "$scratch" && mkdir -p "$scratch"
-    cargo build --locked --workspace --bin throng --bin throng-cluster --bin throng-power
+    build throng throng-cluster throng-power
     unnoticed no_sync '"acked_lost":[1-9]|"unopenable":[1-9]' \
-        "$debug/throng-power" power-cut --points 2000 --json --dir "$scratch"
+        "$programs/throng-power" power-cut --points 2000 --json --dir "$scratch"
     unnoticed leader_restore '"lost":[1-9]|"divergent":[1-9]' \
-        "$debug/throng-cluster" crash --rounds 20 --fault held-disk --json --dir "$scratch"
+        "$programs/throng-cluster" crash --rounds 20 --fault held-disk --json --dir "$scratch"
     rm -rf "$scratch"
 )
 
@@ -109,26 +122,25 @@ bugs_wrong_disks() (
     with_bugs
     local scratch="$CARGO_TARGET_DIR/scratch"
     rm -rf "$scratch" && mkdir -p "$scratch"
-    cargo build --locked --workspace --bin throng --bin throng-cluster
+    build throng throng-cluster
     unnoticed stale_store_trusted 'has not resynced|"falsely_ready":[1-9]' \
-        "$debug/throng-cluster" crash --rounds 3 --fault stale-disk --json --dir "$scratch/stale"
+        "$programs/throng-cluster" crash --rounds 3 --fault stale-disk --json --dir "$scratch/stale"
     unnoticed foreign_store_trusted 'has not refused|has discarded|"falsely_ready":[1-9]' \
-        "$debug/throng-cluster" crash --rounds 2 --fault foreign-disk --json --dir "$scratch/foreign"
+        "$programs/throng-cluster" crash --rounds 2 --fault foreign-disk --json --dir "$scratch/foreign"
     rm -rf "$scratch"
 )
 
 bugs_refill() (
     with_bugs
-    local test=(cargo test --locked -p throng-core --test cluster refill::a_busy_shard)
+    local test=(cargo test-package throng-core --locked --profile ci --test cluster refill::a_busy_shard)
     "${test[@]}"
     unnoticed log_not_held 'a second snapshot' "${test[@]}"
 )
 
 bugs_tests() (
     with_bugs
-    # Always all of them together: one alone has other features of its dependencies, which are built again. Other tests than these
-    # take longer to compile than everything else here.
-    local tests=(cargo test --locked --lib --test state --test storage --test sdk -p throng-state -p throng-raft-store -p throng-client -p throng-fanout -p throng-protocol -p throng-gateway)
+    # Only these targets: the others take longer to compile than everything else here.
+    local tests=(cargo test --locked --profile ci --lib --test state --test storage --test sdk -p throng-features -p throng-state -p throng-raft-store -p throng-client -p throng-fanout -p throng-protocol -p throng-gateway)
     "${tests[@]}" --no-run
     local mistake package name
     while read -r mistake package name; do

@@ -13,15 +13,15 @@ targets+=(--bin throng-conformance)
 
 clients=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 target=$(cd "$clients" && cargo metadata --format-version 1 --no-deps | sed 's/.*"target_directory":"\([^"]*\)".*/\1/')
-(cd "$clients" && cargo build --locked --workspace "${targets[@]}")
-library=$target/debug/deps/libthrong_ffi.so
+(cd "$clients" && cargo build --locked --profile ci --workspace "${targets[@]}")
+library=$target/ci/deps/libthrong_ffi.so
 [ "$(uname)" != Darwin ] || library=${library%.so}.dylib
-bindgen=$target/debug/throng-bindgen
+bindgen=$target/ci/throng-bindgen
 
 # Only the report goes to stdout. Kotlin and Swift share their builds with the test `languages`.
 case $sdk in
 rust)
-    adapter=("$target/debug/throng-adapter")
+    adapter=("$target/ci/throng-adapter")
     ;;
 typescript | chromium)
     [ -d "$clients/web/node_modules" ] || npm --prefix "$clients/web" ci
@@ -49,4 +49,4 @@ swift)
     ;;
 esac >&2
 
-exec "$target/debug/throng-conformance" client "${@:2}" -- "${adapter[@]}"
+exec "$target/ci/throng-conformance" client "${@:2}" -- "${adapter[@]}"

@@ -42,7 +42,7 @@ fn target(addresses: Value) -> Value {
 
 fn cluster() -> system::Cluster {
     let throng = Path::new(PROGRAM).with_file_name("throng");
-    system::Cluster::start(Some(throng)).expect("`cargo build --workspace` has built throng")
+    system::Cluster::start(Some(throng)).expect("`tests/all` has built throng")
 }
 
 #[test]

@@ -27,13 +27,13 @@ def arguments() -> argparse.Namespace:
     target = Path(os.environ.get("CARGO_TARGET_DIR", TESTS.parent / "target"))
     parser = argparse.ArgumentParser(prog="tests/events/run", description=__doc__)
     parser.add_argument("--only", choices=CHECKS, help="default: all checks")
-    parser.add_argument("--binary", type=Path, default=target / "debug/throng", help="default: the debug build")
+    parser.add_argument("--binary", type=Path, default=target / "ci/throng", help="default: target/ci/throng")
     parser.add_argument("--core-nodes", type=int, choices=[1, 3, 5], default=1, help="default: 1")
     parser.add_argument("--seed", type=int, default=random.randrange(2**32), help="default: random")
     parser.add_argument("--json", action="store_true", help="print the result as one line of JSON")
     args = parser.parse_args()
     if not os.access(args.binary, os.X_OK):
-        parser.error(f"{args.binary} is not executable; run `cargo build --bin throng` or pass --binary")
+        parser.error(f"{args.binary} is not executable; run `cargo build --profile ci` or pass --binary")
     return args
 
 

@@ -26,13 +26,13 @@ def arguments() -> argparse.Namespace:
     target = Path(os.environ.get("CARGO_TARGET_DIR", HERE.parents[1] / "target"))
     parser = argparse.ArgumentParser(prog="tests/push/run", description=__doc__)
     parser.add_argument("shows", nargs="+", choices=["all", *SHOWS], metavar="SHOW", help=f"all, {', '.join(SHOWS)}")
-    parser.add_argument("--binary", type=Path, default=target / "debug/throng", help="default: the debug build")
+    parser.add_argument("--binary", type=Path, default=target / "ci/throng", help="default: target/ci/throng")
     parser.add_argument("--devices", type=positive, help="default: by show")
     parser.add_argument("--core-nodes", type=positive, help="default: by show")
     parser.add_argument("--seed", type=int, default=random.randrange(2**32), help="default: random")
     args = parser.parse_args()
     if not os.access(args.binary, os.X_OK):
-        parser.error(f"{args.binary} is not executable; run `cargo build --bin throng` or pass --binary")
+        parser.error(f"{args.binary} is not executable; run `cargo build --profile ci` or pass --binary")
     return args
 
 

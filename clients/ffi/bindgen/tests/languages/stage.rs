@@ -24,7 +24,7 @@ pub fn built(name: &str) -> PathBuf {
     let path = folders.find(|path| path.exists()).unwrap_or_default();
     assert!(
         path.exists(),
-        "{}: `cargo test --workspace` builds it",
+        "{}: `tests/all` builds it",
         path.display()
     );
     path

@@ -78,7 +78,7 @@ fn the_committed_bindings_are_those_of_the_library() {
         }
         assert!(
             fs::read(committed).expect("committed") == generated,
-            "{name} is stale; run `THRONG_WRITE_BINDINGS=1 cargo test --workspace --test languages bindings`"
+            "{name} is stale; run `THRONG_WRITE_BINDINGS=1 tests/all --test languages bindings`"
         );
     }
 }

@@ -24,7 +24,7 @@ class TestSystem {
     }
 
     private fun variable(name: String): String {
-        assumeTrue(name in System.getenv(), "$name is not set: `cargo test --workspace --test languages` runs these tests")
+        assumeTrue(name in System.getenv(), "$name is not set: `tests/all --test languages` runs these tests")
         return System.getenv(name)
     }
 }
