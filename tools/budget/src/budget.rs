@@ -1,0 +1,202 @@
+//! The budget file, and its comparison with measured figures.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+pub const FILE: &str = "build-budget.json";
+
+/// By how many percent a figure may exceed its budget, so that a small change needs no new budget.
+const FUNCTIONS_SLACK: usize = 3;
+const METADATA_SLACK: usize = 5;
+
+/// The smallest budget for metadata. Below it, the length of the checkout's path would matter.
+const METADATA_KIB_MIN: usize = 64;
+
+/// Figures by the name of a compilation unit or a command.
+pub type Counts = BTreeMap<String, usize>;
+
+/// The commands are `up` (`cargo run`), `quick` (`cargo test`) and `all` (`tests/all`).
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Budget {
+    /// Functions and metadata are only comparable with this compiler and target.
+    pub compiler: String,
+    optimised_in_dev: Vec<String>,
+    forbidden_in_quick_tier: Vec<String>,
+    /// The limit per command for the sum of its units' entries in `functions`.
+    total_functions: Counts,
+    dependencies: Counts,
+    executables: Counts,
+    functions: Counts,
+    metadata_kib: Counts,
+}
+
+/// A figure that was not measured is empty.
+#[derive(Debug, Default)]
+pub struct Measured {
+    pub optimised_in_dev: Vec<String>,
+    pub in_quick_tier: BTreeSet<String>,
+    /// Commands, each with a package that it compiles with other features than the workspace.
+    pub unshared: Vec<(String, String)>,
+    /// The compilation units of each command.
+    pub units: BTreeMap<String, BTreeSet<String>>,
+    pub dependencies: Counts,
+    pub executables: Counts,
+    pub functions: Counts,
+    pub metadata_kib: Counts,
+}
+
+impl Measured {
+    pub fn summary(&self) -> String {
+        let totals = self.totals(&self.functions);
+        let rows = [
+            ("third-party packages", &self.dependencies),
+            ("test executables", &self.executables),
+            ("functions", &totals),
+        ];
+        let rows = rows.into_iter().filter(|(_, counts)| !counts.is_empty());
+        let lines: Vec<_> = rows
+            .map(|(title, counts)| format!("{title}: {counts:?}"))
+            .collect();
+        lines.join("\n")
+    }
+
+    fn totals(&self, per_unit: &Counts) -> Counts {
+        let total = |units: &BTreeSet<String>| units.iter().filter_map(|unit| per_unit.get(unit)).sum();
+        let commands = self.units.iter();
+        commands
+            .map(|(command, units)| (command.clone(), total(units)))
+            .collect()
+    }
+}
+
+impl Budget {
+    pub fn record(&mut self, compiler: String, measured: &Measured) {
+        self.compiler = compiler;
+        self.dependencies.clone_from(&measured.dependencies);
+        self.executables.clone_from(&measured.executables);
+        self.functions.clone_from(&measured.functions);
+        self.metadata_kib.clone_from(&measured.metadata_kib);
+        for kib in self.metadata_kib.values_mut() {
+            *kib = METADATA_KIB_MIN.max(*kib);
+        }
+    }
+
+    /// One line for each figure that is over its budget.
+    pub fn findings(&self, measured: &Measured) -> Vec<String> {
+        let totals = measured.totals(&self.functions);
+        let mut found = Vec::new();
+        for (figure, counts, limits, slack) in [
+            ("dependencies", &measured.dependencies, &self.dependencies, 0),
+            ("executables", &measured.executables, &self.executables, 0),
+            ("functions", &measured.functions, &self.functions, FUNCTIONS_SLACK),
+            ("total_functions", &totals, &self.total_functions, 0),
+            (
+                "metadata_kib",
+                &measured.metadata_kib,
+                &self.metadata_kib,
+                METADATA_SLACK,
+            ),
+        ] {
+            for (name, &count) in counts {
+                match limits.get(name) {
+                    Some(limit) if count * 100 <= limit * (100 + slack) => {}
+                    Some(limit) => {
+                        found.push(format!("{figure} of `{name}`: {count}, with a budget of {limit}"))
+                    }
+                    None => found.push(format!("{figure} of `{name}`: {count}, without a budget")),
+                }
+            }
+        }
+        for name in &measured.optimised_in_dev {
+            if !self.optimised_in_dev.contains(name) {
+                found.push(format!(
+                    "the profile `dev` optimises {name}, which is not in optimised_in_dev"
+                ));
+            }
+        }
+        for name in &self.forbidden_in_quick_tier {
+            if measured.in_quick_tier.contains(name) {
+                found.push(format!(
+                    "`cargo test` compiles {name}; `cargo tree --invert {name}` shows why"
+                ));
+            }
+        }
+        found.extend(measured.unshared.iter().map(|(command, variant)| {
+            format!("`{command}` compiles its own {variant}; unify the features in tools/features/Cargo.toml")
+        }));
+        found
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const BUDGET: &str = r#"{"compiler": "", "optimised_in_dev": ["ring"], "forbidden_in_quick_tier": ["s3s"],
+        "total_functions": {"up": 1000}, "dependencies": {"up": 10}, "executables": {"quick": 2},
+        "functions": {"a lib": 1000}, "metadata_kib": {"a lib": 100}}"#;
+
+    fn one(name: &str, count: usize) -> Counts {
+        Counts::from([(name.to_owned(), count)])
+    }
+
+    fn at_the_limits() -> Measured {
+        Measured {
+            optimised_in_dev: vec!["ring".into()],
+            in_quick_tier: ["ring".into()].into(),
+            unshared: Vec::new(),
+            units: [("up".into(), ["a lib".into()].into())].into(),
+            dependencies: one("up", 10),
+            executables: one("quick", 2),
+            functions: one("a lib", 1030),
+            metadata_kib: one("a lib", 105),
+        }
+    }
+
+    #[test]
+    fn each_figure_fails_just_above_its_limit() {
+        type Change = fn(&mut Measured);
+        let budget: Budget = serde_json::from_str(BUDGET).unwrap();
+        assert_eq!(budget.findings(&at_the_limits()), Vec::<String>::new());
+        let cases: [(Change, &str); 8] = [
+            (|it| it.dependencies = one("up", 11), "dependencies of `up`: 11"),
+            (|it| it.executables = one("quick", 3), "executables of `quick`: 3"),
+            (
+                |it| it.functions = one("a lib", 1031),
+                "functions of `a lib`: 1031",
+            ),
+            (
+                |it| it.functions = one("b lib", 1),
+                "`b lib`: 1, without a budget",
+            ),
+            (
+                |it| it.metadata_kib = one("a lib", 106),
+                "metadata_kib of `a lib`: 106",
+            ),
+            (|it| it.optimised_in_dev.push("*".into()), "optimises *"),
+            (|it| it.in_quick_tier = ["s3s".into()].into(), "compiles s3s"),
+            (
+                |it| it.unshared.push(("cargo run".into(), "tokio".into())),
+                "its own tokio",
+            ),
+        ];
+        for (change, finding) in cases {
+            let mut measured = at_the_limits();
+            change(&mut measured);
+            let found = budget.findings(&measured);
+            assert!(matches!(&*found, [one] if one.contains(finding)), "{found:?}");
+        }
+    }
+
+    #[test]
+    fn recording_does_not_raise_the_totals() {
+        let mut budget: Budget = serde_json::from_str(BUDGET).unwrap();
+        budget.record(String::new(), &at_the_limits());
+        assert_eq!(
+            budget.findings(&at_the_limits()),
+            ["total_functions of `up`: 1030, with a budget of 1000"]
+        );
+    }
+}
