@@ -2,7 +2,9 @@
 use anyhow::{Context as _, bail};
 use serde::Deserialize;
 
-use crate::Finding;
+use crate::manifest::Manifest;
+use crate::rust::code;
+use crate::{Finding, Tree};
 
 /// The table of tiers.
 pub const TABLE: &str = "tests/tiers.txt";
@@ -63,11 +65,18 @@ pub fn rows(table: &str) -> anyhow::Result<Vec<Row>> {
 
 fn row(line: &str) -> anyhow::Result<Row> {
     let (tier, package, target) = match *line.split_whitespace().collect::<Vec<_>>() {
+        ["optimised", _, "bin", ..] => {
+            bail!("`tests/all` cannot select it: move its slow tests to a library")
+        }
         [tier, package, target] => (tier, package, target),
-        [tier @ "optimised", package, target, threads] if threads.parse::<u8>().is_ok() => {
+        [tier @ "optimised", package, target, threads]
+            if target != "lib" && threads.parse::<u8>().is_ok() =>
+        {
             (tier, package, target)
         }
-        _ => bail!("expected a tier, a package, a target and, for `optimised`, an optional thread count"),
+        _ => bail!(
+            "expected a tier, a package, a target and, for an optimised integration test, a thread count"
+        ),
     };
     let tier = match tier {
         "quick" => Tier::Quick,
@@ -132,41 +141,66 @@ pub fn findings(table: &str, metadata: &str) -> anyhow::Result<Vec<Finding>> {
     Ok(found)
 }
 
-/// Libraries and programs that contain unit tests, although no tier runs them.
+/// Unit tests, doc tests and test files that no tier runs, because a manifest has turned their target off.
 ///
 /// # Errors
 /// If the table is malformed.
-pub fn never_run(
-    table: &str,
-    tree: &crate::Tree,
-    packages: &[crate::manifest::Manifest],
-) -> anyhow::Result<Vec<Finding>> {
+pub fn never_run(table: &str, tree: &Tree, packages: &[Manifest]) -> anyhow::Result<Vec<Finding>> {
     let rows = rows(table)?;
     let mut found = Vec::new();
-    for file in tree.rust().filter(|file| file.text.contains("test]")) {
-        let owner = packages
-            .iter()
-            .filter(|package| {
-                file.path
-                    .starts_with(format!("{}/src/", package.folder()).trim_start_matches('/'))
-            })
-            .max_by_key(|package| package.folder().len());
-        let Some(owner) = owner else { continue };
-        let runs = |row: &Row| row.package == owner.name && matches!(&*row.target, "lib" | "bin");
-        if crate::rust::code(&file.text).contains("test]") && !rows.iter().any(runs) {
-            found.push(format!(
-                "{}: no tier runs the unit tests of `{}`; remove `test = false` from its manifest and add a row to {TABLE}",
-                file.path, owner.name
-            ));
+    for file in tree.rust() {
+        let inside = packages.iter().filter_map(|package| {
+            let path = file.path.strip_prefix(package.folder())?.trim_start_matches('/');
+            Some((package, path))
+        });
+        let Some((package, path)) = inside.min_by_key(|(_, path)| path.len()) else {
+            continue;
+        };
+        let is_off = |table: &str, key: &str| {
+            let value = package.document.get(table).and_then(|table| table.get(key));
+            value.and_then(toml::Value::as_bool) == Some(false)
+        };
+        let runs = |target: &str| {
+            rows.iter()
+                .any(|row| row.package == package.name && row.target == target)
+        };
+        let mut report =
+            |remedy: &str| found.push(format!("{}: no tier runs its tests; {remedy}", file.path));
+        if path.starts_with("src/") {
+            let is_run = runs("bin") || (runs("lib") && path != "src/main.rs");
+            if !is_run && code(&file.text).contains("test]") {
+                report("remove `test = false` from the manifest, and add a row to tests/tiers.txt");
+            }
+            if is_off("lib", "doctest") && has_doc_test(&file.text) {
+                report("remove `doctest = false` from the manifest");
+            }
+        } else if let Some(module) = path
+            .strip_prefix("tests/")
+            .and_then(|name| name.strip_suffix(".rs"))
+        {
+            let main = tree.text(&format!("{}/tests/main.rs", package.folder()));
+            let is_missing = main.is_some_and(|main| !main.contains(&format!("mod {module};")));
+            if is_missing && module != "main" && !module.contains('/') {
+                report("declare it in tests/main.rs");
+            }
         }
     }
     Ok(found)
 }
 
+/// Whether a doc comment has a code block that rustdoc compiles.
+fn has_doc_test(text: &str) -> bool {
+    let fences = text.lines().filter_map(|line| {
+        let comment = line.trim().strip_prefix("//")?.strip_prefix(['/', '!'])?;
+        comment.trim().strip_prefix("```")
+    });
+    let mut opening = fences.step_by(2);
+    opening.any(|tag| matches!(tag, "" | "rust" | "no_run" | "should_panic" | "compile_fail"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Tree;
     use crate::manifest::tests::one;
 
     const METADATA: &str = r#"{"workspace_default_members": ["a"], "packages": [
@@ -204,16 +238,39 @@ mod tests {
 
     #[test]
     fn a_malformed_row_is_an_error() {
-        for line in ["slow a lib", "quick a", "quick a lib 8", "optimised a slow many"] {
+        for line in [
+            "slow a lib",
+            "quick a",
+            "quick a lib 8",
+            "optimised a slow many",
+            "optimised a lib 8",
+            "optimised a bin",
+        ] {
             assert!(rows(line).is_err(), "{line}");
         }
     }
 
     #[test]
-    fn unit_tests_without_a_row_are_found() {
-        let tree = Tree::of(&[("somewhere/src/lib.rs", "#[tokio::test]\nasync fn one() {}")]);
-        let packages = [one("a", "")];
-        assert_eq!(never_run("quick a it", &tree, &packages).unwrap().len(), 1);
-        assert!(never_run("quick a lib", &tree, &packages).unwrap().is_empty());
+    fn tests_of_a_target_that_is_turned_off_are_found() {
+        let packages = [one("a", "[lib]\ndoctest = false")];
+        for (table, path, text, findings) in [
+            ("quick a lib", "src/lib.rs", "#[tokio::test]", 0),
+            ("quick a it", "src/lib.rs", "#[tokio::test]", 1),
+            ("quick a lib", "src/main.rs", "#[test]", 1),
+            (
+                "quick a lib",
+                "src/lib.rs",
+                "//! ```text\n//! a diagram\n//! ```",
+                0,
+            ),
+            ("quick a lib", "src/lib.rs", "/// ```\n/// run();\n/// ```", 1),
+            ("quick a it", "tests/known.rs", "#[test]", 0),
+            ("quick a it", "tests/forgotten.rs", "#[test]", 1),
+        ] {
+            let file = format!("somewhere/{path}");
+            let tree = Tree::of(&[(&file, text), ("somewhere/tests/main.rs", "mod known;")]);
+            let found = never_run(table, &tree, &packages).unwrap();
+            assert_eq!(found.len(), findings, "{path}: {text}");
+        }
     }
 }
