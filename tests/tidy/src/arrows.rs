@@ -233,6 +233,7 @@ pub const ALLOWED_IN_TESTS: &[(&str, &[&str])] = &[
     ("throng-state", &["throng-pages", "throng-tools"]),
     ("throng-protocol", &["throng-tools"]),
     ("throng-fanout", &["throng-tools"]),
+    ("throng-server", &["throng-tools"]),
     ("throng-tidy", &["throng-tools"]),
     ("throng-bench", &["throng-tools"]),
     ("throng-power", &["throng-tools"]),

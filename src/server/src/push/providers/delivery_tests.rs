@@ -55,6 +55,9 @@ async fn send(dir: &Path, keys: &str) -> Result<Vec<Verdict>, Failure> {
 
 #[tokio::test]
 async fn the_example_relay_reads_the_same_secret_files_as_a_node() {
+    if !throng_tools::has("python3") {
+        return;
+    }
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("secret");
     let mut relay = Command::new("python3")
