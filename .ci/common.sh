@@ -11,6 +11,8 @@ target=${CARGO_TARGET_DIR:-target}
 # For a build that is made once: incremental state and many codegen units only pay off in the next one.
 build_once() {
     export CARGO_INCREMENTAL=0 CARGO_PROFILE_CI_CODEGEN_UNITS=4
+    # For the other workspaces that a step builds, such as tools/flatc.
+    export CARGO_PROFILE_CI_INHERITS=dev
 }
 
 # Builds the named programs, optimised, into $target/ci.
@@ -31,9 +33,9 @@ long_tests=(
     web::what_a_window_cannot_send_or_keep_is_not_lost
 )
 
-# Cargo's --all-targets omits the targets with `test = false`.
+# For `cargo check` and clippy, whose --all-targets omits the targets with `test = false`. The profile `test` adds the unit tests.
 # shellcheck disable=SC2034
-every_target=(--workspace --features throng/process-tests --lib --bins --examples --test '*')
+every_target=(--profile test --workspace --features throng/process-tests --lib --bins --examples --test '*')
 
 step() {
     local title=$1 from=$SECONDS

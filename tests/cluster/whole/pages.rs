@@ -66,10 +66,6 @@ const LEFT_OUT: &[(&str, &str)] = &[
         "many minutes; `.ci/release push-providers` runs it",
     ),
     (
-        "target/debug/throng-cluster",
-        "many minutes; tests/cluster/whole/crashes.rs runs some rounds",
-    ),
-    (
         "target/planted/release/throng-cluster",
         "needs a build with mistakes in it; .ci/run makes and runs one",
     ),

@@ -1,4 +1,4 @@
-//! An adapter must stay small enough to be a model for others. With this test, `cargo test` also builds the Rust adapter.
+//! An adapter must stay small enough to be a model for others. With this test, `cargo test --workspace` also builds the Rust adapter.
 
 const LINES_MAX: usize = 300;
 

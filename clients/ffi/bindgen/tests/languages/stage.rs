@@ -22,11 +22,7 @@ pub fn built(name: &str) -> PathBuf {
     let test = std::env::current_exe().expect("this test has a path");
     let mut folders = test.ancestors().skip(1).take(2).map(|folder| folder.join(name));
     let path = folders.find(|path| path.exists()).unwrap_or_default();
-    assert!(
-        path.exists(),
-        "{}: `tests/all` builds it",
-        path.display()
-    );
+    assert!(path.exists(), "{}: `tests/all` builds it", path.display());
     path
 }
 
