@@ -196,7 +196,8 @@ mod tests {
     #[test]
     fn the_releases_are_those_that_contributing_lists() {
         let page = std::fs::read_to_string(repository().join("CONTRIBUTING.md")).unwrap();
-        let rows = page
+        let (_, section) = page.split_once("\n## Compatibility\n").unwrap();
+        let rows = section
             .lines()
             .filter(|line| line.starts_with("| ") && line.ends_with("` |"));
         let listed: Vec<Release> = rows
