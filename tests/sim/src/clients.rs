@@ -264,9 +264,7 @@ impl Driver {
                 });
             }
             Step::Drop(sub) => {
-                if let Some(following) = follows.remove(&sub) {
-                    following.abort();
-                }
+                follows.remove(&sub).inspect(|following| following.abort());
                 self.record(What::Dropped { sub });
             }
             Step::DropConnection => {

@@ -17,6 +17,9 @@ use throng_transport::cluster::{LaneReader, LaneWriter};
 
 use super::{ANSWER_TIMEOUT, Admin, PATIENCE, STATUS_TIMEOUT, Silence, surprise};
 
+/// A node's shard map, and the log end of each of its replicas.
+type StoredReplicas = (ShardsReport, BTreeMap<ShardId, LogEnd>);
+
 /// A copy of a core node's store, on its way here.
 #[derive(Debug)]
 pub struct BackupLane {
@@ -151,10 +154,7 @@ impl Admin {
     }
 
     /// A node's own map and the ends of its replicas' logs. It needs no quorum.
-    pub fn stored_replicas(
-        &self,
-        node: NodeId,
-    ) -> BoxFuture<'_, Result<(ShardsReport, BTreeMap<ShardId, LogEnd>), Silence>> {
+    pub fn stored_replicas(&self, node: NodeId) -> BoxFuture<'_, Result<StoredReplicas, Silence>> {
         Box::pin(async move {
             let (_, addr) = self
                 .nodes
