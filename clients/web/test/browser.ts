@@ -12,9 +12,16 @@ const BUILT = process.env['PAGE'];
 /** How long anything may take on a busy machine. */
 export const PATIENCE_MS = Number(process.env['PATIENCE_MS'] ?? 60_000);
 
+/** Software GPU emulation, spare renderers and the pages behind each window's toolbar take a third of a test's CPU time. */
+const CHROMIUM_FLAGS = [
+  '--no-sandbox',
+  '--disable-gpu',
+  '--disable-features=InitialWebUI,PreloadTopChromeWebUI,SpareRendererForSitePerProcess,WebUIOmniboxAimPopup,WebUIOmniboxFullPopup,WebUIOmniboxPopup',
+];
+
 export async function launch(name: 'chrome' | 'firefox' = 'chrome', flags: string[] = []): Promise<Browser> {
   const executablePath = name === 'chrome' ? '/usr/bin/chromium' : '/usr/bin/firefox-esr';
-  const args = name === 'chrome' ? ['--no-sandbox', ...flags] : flags;
+  const args = name === 'chrome' ? [...CHROMIUM_FLAGS, ...flags] : flags;
   return puppeteer.launch({ browser: name, executablePath, headless: true, args, timeout: 180_000, protocolTimeout: 600_000 });
 }
 
