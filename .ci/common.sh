@@ -10,7 +10,7 @@ target=${CARGO_TARGET_DIR:-target}
 
 # For a build that is made once: incremental state and many codegen units only pay off in the next one.
 build_once() {
-    export CARGO_INCREMENTAL=0 CARGO_PROFILE_CI_CODEGEN_UNITS=4
+    export CARGO_INCREMENTAL=0 CARGO_PROFILE_CI_CODEGEN_UNITS=1
     # For the other workspaces that a step builds, such as tools/flatc.
     export CARGO_PROFILE_CI_INHERITS=dev
 }
