@@ -48,8 +48,8 @@ step() {
 # The tools beside Rust that tests drive: a C++ compiler and cmake for the FlatBuffers compiler,
 # Python for the client written from the specification, valgrind for the counted instructions, curl
 # for the Server API, the languages in which docs/backend/tokens.md signs tokens, two browsers for the
-# TypeScript SDK, Java with Maven for the Kotlin library, and debootstrap for `swift_root`.
-packages() {
+# TypeScript SDK, Java with Maven for the Kotlin library, and Swift.
+tools() {
     local missing=()
     command -v cc >/dev/null || missing+=(gcc)
     command -v c++ >/dev/null || missing+=(g++)
@@ -74,13 +74,10 @@ packages() {
         apt-get update -qq
         DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}"
     fi
+    command -v swift >/dev/null || .ci/swift-root install
     cargo --version
     cmake --version | head -n 1
     python3 --version
-}
-
-swift_root() {
-    command -v swift >/dev/null || .ci/swift-root install
 }
 
 # The process tests keep many sockets open; the usual soft limit of 1024 is below their need.
