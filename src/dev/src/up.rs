@@ -417,7 +417,7 @@ impl System {
         if env!("THRONG_OPT_LEVEL") == "0" {
             let _ = writeln!(
                 out,
-                "This build is unoptimised, and about five times slower than `cargo run --release -- up`."
+                "This build is unoptimised, and about ten times slower than `cargo run --release -- up`."
             );
         }
         let _ = writeln!(
