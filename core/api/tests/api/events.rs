@@ -118,15 +118,15 @@ async fn the_stream_has_every_change_once_at_any_page_size() {
         messages
     );
     assert_eq!(read(&world, "oldest", "&group=other").await.0, [Value::Null; 0]);
-    let last = events.last().unwrap();
+    // On a fast disk, several changes share a millisecond, and those of different shards then have no order.
+    let last = management.last().unwrap();
+    let mut from_then = management.clone();
+    from_then.retain(|event| event["at_ms"] == last["at_ms"] && event["data"]["user"].is_string());
     for time in [
         last["at_ms"].to_string(),
         last["timestamp"].as_str().unwrap().to_owned(),
     ] {
-        assert_eq!(
-            read(&world, &time, "&types=member.*").await.0,
-            std::slice::from_ref(last)
-        );
+        assert_eq!(read(&world, &time, "&types=member.*").await.0, from_then);
     }
 }
 
