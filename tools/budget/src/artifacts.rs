@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result};
 use serde::Deserialize;
 use throng_tidy::tiers::{Row, Tier};
 
-use crate::budget::Measured;
+use crate::budget::{Counts, Measured};
 use crate::cargo;
 
 /// A `compiler-artifact` message of Cargo.
@@ -71,18 +71,17 @@ fn build(command: &str) -> Result<Vec<Artifact>> {
 }
 
 /// The size of each library's `.rmeta` file, which tracks the time of the compiler's front end.
-pub fn measure_metadata(profile: &str, measured: &mut Measured) -> Result<()> {
+pub fn measure_metadata(profile: &str) -> Result<Counts> {
+    let mut sizes = Counts::new();
     for artifact in build(&format!("test --no-run --workspace --profile {profile}"))? {
         if let Some((name, file)) = artifact.name().zip(artifact.file("rmeta")) {
             let bytes = file
                 .metadata()
                 .with_context(|| format!("reading {}", file.display()))?;
-            measured
-                .metadata_kib
-                .insert(name, usize::try_from(bytes.len().div_ceil(1024))?);
+            sizes.insert(name, usize::try_from(bytes.len().div_ceil(1024))?);
         }
     }
-    Ok(())
+    Ok(sizes)
 }
 
 /// The functions of each library, program and test harness in the profile `dev`, and their totals per command.

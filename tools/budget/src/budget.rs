@@ -30,6 +30,8 @@ pub struct Budget {
     executables: Counts,
     functions: Counts,
     metadata_kib: Counts,
+    /// The same in the profile `ci`. A crate's metadata depends on its optimisation level and on that of its dependencies.
+    optimised_metadata_kib: Counts,
 }
 
 /// A figure that was not measured is empty.
@@ -45,6 +47,7 @@ pub struct Measured {
     pub executables: Counts,
     pub functions: Counts,
     pub metadata_kib: Counts,
+    pub optimised_metadata_kib: Counts,
 }
 
 impl Measured {
@@ -72,14 +75,24 @@ impl Measured {
 }
 
 impl Budget {
+    /// Replaces the figures that were measured.
     pub fn record(&mut self, compiler: String, measured: &Measured) {
         self.compiler = compiler;
-        self.dependencies.clone_from(&measured.dependencies);
-        self.executables.clone_from(&measured.executables);
-        self.functions.clone_from(&measured.functions);
-        self.metadata_kib.clone_from(&measured.metadata_kib);
-        for kib in self.metadata_kib.values_mut() {
-            *kib = METADATA_KIB_MIN.max(*kib);
+        for (limits, counts, min) in [
+            (&mut self.dependencies, &measured.dependencies, 0),
+            (&mut self.executables, &measured.executables, 0),
+            (&mut self.functions, &measured.functions, 0),
+            (&mut self.metadata_kib, &measured.metadata_kib, METADATA_KIB_MIN),
+            (
+                &mut self.optimised_metadata_kib,
+                &measured.optimised_metadata_kib,
+                METADATA_KIB_MIN,
+            ),
+        ] {
+            if !counts.is_empty() {
+                limits.clone_from(counts);
+                limits.values_mut().for_each(|limit| *limit = min.max(*limit));
+            }
         }
     }
 
@@ -96,6 +109,12 @@ impl Budget {
                 "metadata_kib",
                 &measured.metadata_kib,
                 &self.metadata_kib,
+                METADATA_SLACK,
+            ),
+            (
+                "optimised_metadata_kib",
+                &measured.optimised_metadata_kib,
+                &self.optimised_metadata_kib,
                 METADATA_SLACK,
             ),
         ] {
@@ -136,7 +155,7 @@ mod tests {
 
     const BUDGET: &str = r#"{"compiler": "", "optimised_in_dev": ["ring"], "forbidden_in_quick_tier": ["s3s"],
         "total_functions": {"up": 1000}, "dependencies": {"up": 10}, "executables": {"quick": 2},
-        "functions": {"a lib": 1000}, "metadata_kib": {"a lib": 100}}"#;
+        "functions": {"a lib": 1000}, "metadata_kib": {"a lib": 100}, "optimised_metadata_kib": {"a lib": 200}}"#;
 
     fn one(name: &str, count: usize) -> Counts {
         Counts::from([(name.to_owned(), count)])
@@ -152,6 +171,7 @@ mod tests {
             executables: one("quick", 2),
             functions: one("a lib", 1030),
             metadata_kib: one("a lib", 105),
+            optimised_metadata_kib: one("a lib", 210),
         }
     }
 
@@ -160,7 +180,7 @@ mod tests {
         type Change = fn(&mut Measured);
         let budget: Budget = serde_json::from_str(BUDGET).unwrap();
         assert_eq!(budget.findings(&at_the_limits()), Vec::<String>::new());
-        let cases: [(Change, &str); 8] = [
+        let cases: [(Change, &str); 9] = [
             (|it| it.dependencies = one("up", 11), "dependencies of `up`: 11"),
             (|it| it.executables = one("quick", 3), "executables of `quick`: 3"),
             (
@@ -175,6 +195,10 @@ mod tests {
                 |it| it.metadata_kib = one("a lib", 106),
                 "metadata_kib of `a lib`: 106",
             ),
+            (
+                |it| it.optimised_metadata_kib = one("a lib", 211),
+                "optimised_metadata_kib of `a lib`: 211",
+            ),
             (|it| it.optimised_in_dev.push("*".into()), "optimises *"),
             (|it| it.in_quick_tier = ["s3s".into()].into(), "compiles s3s"),
             (
@@ -188,6 +212,20 @@ mod tests {
             let found = budget.findings(&measured);
             assert!(matches!(&*found, [one] if one.contains(finding)), "{found:?}");
         }
+    }
+
+    #[test]
+    fn recording_keeps_the_figures_of_the_other_profile() {
+        let mut budget: Budget = serde_json::from_str(BUDGET).unwrap();
+        let optimised = Measured {
+            optimised_metadata_kib: one("a lib", 300),
+            ..Measured::default()
+        };
+        budget.record(String::new(), &optimised);
+        assert_eq!(
+            [budget.metadata_kib, budget.optimised_metadata_kib],
+            [one("a lib", 100), one("a lib", 300)]
+        );
     }
 
     #[test]

@@ -25,7 +25,7 @@ struct Args {
     #[arg(long, value_name = "NAME")]
     profile: Option<String>,
     /// Record the measured figures; the totals of functions and the lists of packages are edited by hand
-    #[arg(long, conflicts_with = "profile")]
+    #[arg(long)]
     write: bool,
 }
 
@@ -38,7 +38,7 @@ fn main() -> ExitCode {
         Ok(findings) => {
             println!("{}", findings.join("\n"));
             println!(
-                "Remove the cause, or raise {FILE} with `cargo budget --write` and give the reason in the commit."
+                "Remove the cause, or raise {FILE} by adding `--write` to this command, and give the reason in the commit."
             );
             ExitCode::FAILURE
         }
@@ -70,9 +70,9 @@ fn run(args: &Args) -> Result<Vec<String>> {
             budget.compiler
         );
     } else if let Some(profile) = &args.profile {
-        artifacts::measure_metadata(profile, &mut measured)?;
+        measured.optimised_metadata_kib = artifacts::measure_metadata(profile)?;
     } else {
-        artifacts::measure_metadata("dev", &mut measured)?;
+        measured.metadata_kib = artifacts::measure_metadata("dev")?;
         artifacts::measure_functions(&rows, &mut measured)?;
     }
     if args.write {
