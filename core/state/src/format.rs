@@ -72,7 +72,7 @@ macro_rules! records {
 
 stored! {
     // Commands get a version at every level: the log store raises the format of the data directory by it before it appends.
-    command::Command: FIRST 10, SECOND 11, THIRD 12;
+    command::Command: FIRST 10, SECOND 11, THIRD 12, FOURTH 13;
     outbox::Delivery: FIRST 4;
 }
 
@@ -117,7 +117,7 @@ records! {
     RetainedRecord: FIRST 1;
     TailRecord: FIRST 4, SECOND 5;
     EntryRecord: FIRST 5, THIRD 6;
-    ChangedRecord: FIRST 1, SECOND 2, THIRD 3;
+    ChangedRecord: FIRST 1, SECOND 2, THIRD 3, FOURTH 4;
     BlockRecord: FIRST 1;
     ExpansionRecord: FIRST 1;
     Touched: FIRST 1;

@@ -17,16 +17,19 @@ use crate::model::Level;
 pub const FIRST_VERSION: u16 = 1;
 
 /// The version between two nodes of this build.
-pub const NEWEST_VERSION: u16 = 11;
+pub const NEWEST_VERSION: u16 = 12;
 
 /// The supported versions, newest first. Release `524a827` offers 10, 9 and 1.
-pub const VERSIONS: &[u16] = &[11, 10, 9, FIRST_VERSION];
+pub const VERSIONS: &[u16] = &[12, 11, 10, 9, FIRST_VERSION];
 
 /// The first version of nodes that support level 2.
 pub const SECOND_LEVEL_SINCE: u16 = 9;
 
 /// The first version of nodes that support level 3.
 const THIRD_LEVEL_SINCE: u16 = 11;
+
+/// The first version of nodes that support level 4.
+const FOURTH_LEVEL_SINCE: u16 = 12;
 
 /// The first version that encodes error codes by number.
 const CODES_SINCE: u16 = 9;
@@ -55,6 +58,7 @@ pub struct OlderNode;
 #[inline]
 pub fn level_of_wire(version: u16) -> Level {
     match version {
+        FOURTH_LEVEL_SINCE.. => Level::FOURTH,
         THIRD_LEVEL_SINCE.. => Level::THIRD,
         SECOND_LEVEL_SINCE.. => Level::SECOND,
         _ => Level::FIRST,
@@ -160,6 +164,10 @@ impl Request {
             | Self::Node(NodeRequest::DeliverBatch { .. } | NodeRequest::GrantLifetime) => {
                 Some(THIRD_LEVEL_SINCE)
             }
+            Self::Shard {
+                request: ShardRequest::Directory { .. },
+                ..
+            } => Some(FOURTH_LEVEL_SINCE),
             _ => None,
         }
     }
@@ -250,7 +258,10 @@ mod tests {
     #[test]
     fn a_level_admits_only_the_wire_versions_that_support_it() {
         let admitted: Vec<&[u16]> = Level::all().map(versions_at).collect();
-        assert_eq!(admitted, [&[11, 10, 9, 1][..], &[11, 10, 9], &[11]]);
+        assert_eq!(
+            admitted,
+            [&[12, 11, 10, 9, 1][..], &[12, 11, 10, 9], &[12, 11], &[12]]
+        );
         assert_eq!(
             (VERSIONS[0], level_of_wire(NEWEST_VERSION)),
             (NEWEST_VERSION, Level::NEWEST)

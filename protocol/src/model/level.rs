@@ -17,8 +17,10 @@ impl Level {
     pub const SECOND: Self = Self(2);
     /// Release `c1c21dc`.
     pub const THIRD: Self = Self(3);
+    /// Not released yet.
+    pub const FOURTH: Self = Self(4);
     /// The highest level that this build supports.
-    pub const NEWEST: Self = Self::THIRD;
+    pub const NEWEST: Self = Self::FOURTH;
 
     /// The level with this number, or `None` if this build does not support it.
     pub fn new(number: u16) -> Option<Self> {
@@ -227,6 +229,30 @@ impl Level {
     pub fn allows_reconfiguration(self) -> bool {
         self.0 >= Self::SECOND.0
     }
+
+    /// Whether direct messages notify like mentions by name, regardless of the settings for groups.
+    #[inline]
+    pub fn notifies_direct_chats(self) -> bool {
+        self.0 >= Self::FOURTH.0
+    }
+
+    /// Whether a bulk removal can end a group's status as large.
+    #[inline]
+    pub fn resets_large_groups(self) -> bool {
+        self.0 >= Self::FOURTH.0
+    }
+
+    /// Whether an erasure records an event for each message of another user that it changes.
+    #[inline]
+    pub fn records_scrubbed_messages(self) -> bool {
+        self.0 >= Self::FOURTH.0
+    }
+
+    /// Whether a mention that an edit restores does not notify again.
+    #[inline]
+    pub fn notifies_mentions_once(self) -> bool {
+        self.0 >= Self::FOURTH.0
+    }
 }
 
 impl fmt::Display for Level {
@@ -242,7 +268,7 @@ mod tests {
     #[test]
     fn an_unsupported_level_is_none() {
         let known: Vec<Level> = (0..=9).filter_map(Level::new).collect();
-        assert_eq!(known, [Level::FIRST, Level::SECOND, Level::THIRD]);
+        assert_eq!(known, [Level::FIRST, Level::SECOND, Level::THIRD, Level::FOURTH]);
         assert!(Level::all().eq(known));
     }
 }

@@ -118,7 +118,7 @@ async fn a_folder_names_the_level_of_an_entry_before_it_holds_it() {
     append(&mut shard.log, vec![normal(1, 2, newer())]).await.unwrap();
     assert_eq!(
         (node.level(), format().as_str()),
-        (Level::NEWEST, "throng-store 3\n")
+        (Level::NEWEST, "throng-store 4\n")
     );
 }
 

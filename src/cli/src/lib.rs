@@ -16,7 +16,7 @@ use throng_output::{log, tell, threads};
 use throng_server::{config, nodes};
 
 /// What `--version` says: the release, the newest wire that its nodes speak with each other, and the highest level it knows.
-const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (wire 11, level 3)");
+const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (wire 12, level 4)");
 
 /// Group chat without a member limit.
 ///

@@ -182,14 +182,14 @@ fn a_command_of_another_version_or_plane_stops_the_replica() {
     bytes[0] = 1;
     assert_eq!(
         stopped(Plane::Management, &bytes),
-        DecodeError::Version { found: 1, known: 12 }.to_string()
+        DecodeError::Version { found: 1, known: 13 }.to_string()
     );
     assert_eq!(stopped(Plane::Management, &[]), DecodeError::Empty.to_string());
 }
 
 #[test]
 fn a_command_is_never_in_the_encoding_of_a_level_that_lacks_it() {
-    for level in [Level::SECOND, Level::THIRD] {
+    for level in Level::all().skip(1) {
         let raise = Command::Raise {
             level: level.number(),
         };
