@@ -249,7 +249,7 @@ pub struct Preferences {
     pub group_default: Option<NotifyLevel>,
     /// The app's default.
     pub app_default: Option<NotifyLevel>,
-    /// Whether the group has ever had more than [`SMALL_GROUP_MEMBERS_MAX`] members.
+    /// Whether the group has had more than [`SMALL_GROUP_MEMBERS_MAX`] members since its last bulk removal.
     pub large_group: bool,
     /// The user's global level, an upper bound for all groups.
     pub global: Option<NotifySetting>,

@@ -57,7 +57,7 @@ impl Reader {
         };
         let recipient = self.recipient(query, user, number).await?;
 
-        let (policy, now_ms) = (page.policy.over(&self.policy), self.cluster.now_ms());
+        let (policy, now_ms) = (page.effective_policy(&self.policy), self.cluster.now_ms());
         let filter = Filter {
             policy: &policy,
             senders: &page.members,

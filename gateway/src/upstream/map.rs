@@ -120,6 +120,12 @@ impl Upstream {
         self.metrics.level.set(level.into());
     }
 
+    /// The cluster version as of the last refresh of the map.
+    pub fn level(&self) -> Level {
+        let number = u16::try_from(self.metrics.level.get()).ok();
+        number.and_then(Level::new).unwrap_or(Level::FIRST)
+    }
+
     pub(super) fn take_map(&self, map: ClusterMap) {
         if map.shards.is_empty() {
             return;

@@ -89,6 +89,17 @@ impl PushPolicy {
         }
     }
 
+    /// The part of an app's policy that a group inherits. In a direct chat nobody has a role, and every message is addressed to its recipient.
+    #[must_use]
+    pub fn inherited(&self, by_direct_chat: bool) -> Self {
+        let mut policy = self.clone();
+        if by_direct_chat {
+            policy.sender_roles = None;
+            (policy.wide_window_s, policy.ordinary_window_s) = (self.named_window_s, self.named_window_s);
+        }
+        policy
+    }
+
     /// The least time between the end of a round and the start of the next, in a group of this size.
     pub fn window_s(&self, kind: RoundKind, members: u64) -> u32 {
         let by_size = match members > SMALL_GROUP_MEMBERS_MAX {

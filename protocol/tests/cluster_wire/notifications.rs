@@ -65,6 +65,7 @@ pub fn defaults() -> GroupDefaults {
         large: true,
         level: Some(NotifyLevel::Mentions),
         channels: [(CHANNEL, NotifyLevel::All)].into(),
+        direct: true,
     }
 }
 

@@ -54,7 +54,7 @@ impl Reader {
         }
         let mut deliveries: Vec<Deliveries> = providers.iter().map(|_| Deliveries::default()).collect();
         if let Some(group) = &snapshot.group {
-            let policy = group.policy.over(&self.policy);
+            let policy = group.effective_policy(&self.policy);
             let mut composer = Composer::new(Sources {
                 key: &round.key,
                 selection: &round.selection,
@@ -121,7 +121,7 @@ impl Reader {
             app_default: self.app_default,
             now_ms: self.cluster.now_ms(),
         };
-        let decider = Decider::new(&round.selection, &group.policy.over(&self.policy), rules);
+        let decider = Decider::new(&round.selection, &group.effective_policy(&self.policy), rules);
         let users_per_yield = (DECISIONS_PER_YIELD / round.selection.messages().len().max(1)).max(1);
         let mut recipients = std::mem::take(&mut snapshot.recipients).into_iter().peekable();
         let mut notified = Vec::new();

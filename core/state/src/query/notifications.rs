@@ -1,6 +1,6 @@
 //! Queries of notification defaults on a management shard, and of users' settings on a session shard.
 
-use throng_protocol::cluster::NotifyReply;
+use throng_protocol::cluster::{GroupKind, NotifyReply};
 use throng_protocol::ids::{ChannelId, GroupRef, UserNumber};
 use throng_protocol::notify::{GroupDefaults, GroupSettings, SMALL_GROUP_MEMBERS_MAX, UserSettings};
 
@@ -19,11 +19,13 @@ pub fn group_defaults(view: &dyn View, of: GroupRef<'_>) -> Result<GroupDefaults
     let record = stored(view, of)?;
     let is_large =
         group.members > SMALL_GROUP_MEMBERS_MAX && level::read(view)?.stores_notification_settings();
+    let direct = group.kind == GroupKind::Direct && level::read(view)?.notifies_direct_chats();
     Ok(GroupDefaults {
         since: group.since,
         large: is_large || record.was_large,
         level: record.level,
         channels: record.channels,
+        direct,
     })
 }
 

@@ -16,8 +16,8 @@ const FORM: u8 = 3;
 /// The inputs that all rows share.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Basis {
-    /// The log index of the last `MarkAllRead`.
-    pub all_read: u64,
+    /// The log index of the last `MarkAllRead`. The highest bit is set if direct chats are exempt from `levels`.
+    pub revision: u64,
     pub titles: bool,
     /// With levels: the user's global setting and the app's default.
     pub levels: Option<(Option<NotifySetting>, Option<NotifyLevel>)>,
@@ -163,7 +163,7 @@ mod tests {
             pass: Some((LARGE, LARGE)),
             clean: LARGE,
             basis: Basis {
-                all_read: LARGE,
+                revision: LARGE,
                 titles: true,
                 levels: Some((Some(NotifySetting::until(level, u64::MAX)), Some(level))),
             },

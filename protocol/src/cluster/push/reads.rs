@@ -140,6 +140,13 @@ pub struct AudiencePage {
     pub next: Option<UserNumber>,
 }
 
+impl AudiencePage {
+    /// The group's policy over its app's.
+    pub fn effective_policy(&self, app: &PushPolicy) -> PushPolicy {
+        self.policy.over(&app.inherited(self.defaults.direct))
+    }
+}
+
 /// A member's rights.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AudienceMember {

@@ -23,6 +23,11 @@ pub fn cases(cases: &mut Cases) {
     cases.server("NT-5.11-M1/large-group-and-app-default", |t| {
         fallbacks(&Scene::new(&t.own_app()?)?)
     });
+    add(
+        cases,
+        "NT-5.11-M10/direct-chat-ignores-the-level-mentions",
+        direct_chat,
+    );
     add(cases, "NT-5.11-M2/quiet-hours-only-lower", quiet_level);
     cases.server("NT-5.11-M2/periods-follow-the-local-time", quiet_periods);
     add(cases, "NT-5.11-M4/reading-needs-access", |_, s| {
@@ -191,6 +196,23 @@ fn global_level(_: &Server, s: &Scene) -> Check {
         until_ms
     }))?;
     expect(s, table! { level: NAMED, rule: 7, until_ms })
+}
+
+fn direct_chat(t: &Server, s: &Scene) -> Check {
+    let chat = s.direct_chat()?;
+    let shows = |expected: Value| {
+        t.fields(
+            THIS,
+            &s.bob.ok(chat.at(frame!(ReadNotifications)))?.fields,
+            expected,
+        )
+    };
+    s.bob.ok(frame!(SetNotifications { level: NONE }))?;
+    shows(table! { level: NONE, rule: 7 })?;
+    s.bob.ok(frame!(SetNotifications { level: MENTIONS }))?;
+    shows(table! { level: ALL, rule: 0, global_level: 0 })?;
+    s.bob.ok(chat.at(set(MENTIONS)))?;
+    shows(table! { level: MENTIONS, rule: 6 })
 }
 
 fn fallbacks(s: &Scene) -> Check {
