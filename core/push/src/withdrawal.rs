@@ -18,10 +18,10 @@ use self::shown::Content;
 pub(crate) use self::shown::{Finding, Shown};
 use crate::limits::{
     SHOWN_AGE_MS_MAX, SHOWN_AGE_PER_INTERVAL, SHOWN_CHANNELS_PER_TICK, SHOWN_CHECKS_PER_TICK,
-    SHOWN_INTERVAL_MS_MAX, SHOWN_INTERVAL_MS_MIN, SHOWN_MAX,
+    SHOWN_INTERVAL_MS_MAX, SHOWN_INTERVAL_MS_MIN, SHOWN_MAX, WITHDRAWAL_RETRIES_MAX,
 };
 use crate::scheduler::ProviderId;
-use crate::{Notification, Push, Target};
+use crate::{Notification, Push, Target, Verdict};
 
 /// Identifies an entry. A newer push for the same target has another ticket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,6 +34,8 @@ pub(crate) struct Table {
     tickets: BTreeMap<(ProviderId, Target), Ticket>,
     /// The targets of each provider's withdrawals in flight.
     withdrawing: BTreeMap<ProviderId, BTreeSet<Target>>,
+    /// The number of pushes in flight for each target. Until one is accepted, the device still shows the target's entry.
+    sending: BTreeMap<(ProviderId, Target), usize>,
     serial: u64,
 }
 
@@ -41,19 +43,32 @@ pub(crate) struct Table {
 struct Entry {
     shown: Shown,
     sent_ms: u64,
-    /// `None` until the provider has accepted the push.
-    checked_ms: Option<u64>,
+    checked_ms: u64,
+    /// The withdrawals that have failed.
+    failures: u8,
 }
 
 impl Table {
-    /// Records pushes before they are sent, so that no later withdrawal overwrites them. Returns a ticket for each.
-    pub fn sending(&mut self, id: ProviderId, pushes: &[Push], now_ms: u64) -> Vec<Ticket> {
-        let mut last: Option<(&Arc<Notification>, Arc<Content>)> = None;
-        let mut tickets = Vec::with_capacity(pushes.len());
+    /// Records pushes before they are sent, so that no later withdrawal overwrites them. [`Self::sent`] must follow.
+    pub fn sending(&mut self, id: ProviderId, pushes: &[Push]) {
         for push in pushes {
+            *self.sending.entry((id, push.target.clone())).or_default() += 1;
+        }
+    }
+
+    /// Ends pushes in flight. Each accepted one replaces the entry of its target.
+    pub fn sent(&mut self, id: ProviderId, pushes: &[Push], verdicts: &[Verdict], now_ms: u64) {
+        let mut last: Option<(&Arc<Notification>, Arc<Content>)> = None;
+        for (at, push) in pushes.iter().enumerate() {
+            let key = (id, push.target.clone());
+            if let Some(count @ 2..) = self.sending.remove(&key) {
+                self.sending.insert(key, count - 1);
+            }
+            if verdicts.get(at) != Some(&Verdict::Accepted) {
+                continue;
+            }
             self.serial += 1;
             let ticket = Ticket(push.notification.kind, self.serial);
-            tickets.push(ticket);
             let content = match last.take() {
                 Some((same, content)) if Arc::ptr_eq(same, &push.notification) => Some(content),
                 _ => Content::of(&push.notification).map(Arc::new),
@@ -62,7 +77,6 @@ impl Table {
             self.insert(Shown::new(id, ticket, push, Arc::clone(&content)), now_ms);
             last = Some((&push.notification, content));
         }
-        tickets
     }
 
     fn insert(&mut self, shown: Shown, now_ms: u64) {
@@ -74,7 +88,8 @@ impl Table {
         let entry = Entry {
             shown,
             sent_ms: now_ms,
-            checked_ms: None,
+            checked_ms: now_ms,
+            failures: 0,
         };
         let entries = self.entries.entry(kind).or_default();
         entries.insert(serial, entry);
@@ -82,13 +97,6 @@ impl Table {
             && let Some((_, Entry { shown, .. })) = entries.pop_first()
         {
             self.tickets.remove(&(shown.provider, shown.target));
-        }
-    }
-
-    /// Starts the checks of a push that its provider has accepted.
-    pub fn accepted(&mut self, Ticket(kind, serial): Ticket) {
-        if let Some(entry) = self.entries.entry(kind).or_default().get_mut(&serial) {
-            entry.checked_ms = Some(entry.sent_ms);
         }
     }
 
@@ -121,17 +129,18 @@ impl Table {
                 break;
             } else if channels.len() < SHOWN_CHANNELS_PER_TICK || channels.contains(&channel) {
                 channels.insert(channel);
-                entry.checked_ms = Some(now_ms);
+                entry.checked_ms = now_ms;
                 checks.push(entry.shown.clone());
             }
         }
         checks
     }
 
-    /// Marks a withdrawal as in flight. Returns false if the entry is gone, as after a newer push.
+    /// Marks a withdrawal as in flight. Returns false if the entry is gone, or a newer push may be about to replace it.
     pub fn begin_withdrawal(&mut self, shown: &Shown) -> bool {
         let Ticket(kind, serial) = shown.ticket;
-        let is_current = self.entries.entry(kind).or_default().contains_key(&serial);
+        let is_current = self.entries.entry(kind).or_default().contains_key(&serial)
+            && !self.sending.contains_key(&(shown.provider, shown.target.clone()));
         if is_current {
             let targets = self.withdrawing.entry(shown.provider).or_default();
             targets.insert(shown.target.clone());
@@ -139,10 +148,16 @@ impl Table {
         is_current
     }
 
-    /// Ends a provider's withdrawals in flight. Those that were not `sent` are checked again.
-    pub fn end_withdrawals(&mut self, id: ProviderId, sent: &[Ticket]) {
+    /// Ends a provider's withdrawals in flight. Those without a final verdict are checked again.
+    pub fn end_withdrawals(&mut self, id: ProviderId, tickets: &[Ticket], verdicts: &[Verdict]) {
         self.withdrawing.remove(&id);
-        sent.iter().for_each(|ticket| self.forget(*ticket));
+        for (ticket, verdict) in tickets.iter().zip(verdicts) {
+            let entry = self.entries.entry(ticket.0).or_default().get_mut(&ticket.1);
+            match entry.filter(|_| matches!(verdict, Verdict::Retry | Verdict::Failed(_))) {
+                Some(entry) if entry.failures < WITHDRAWAL_RETRIES_MAX => entry.failures += 1,
+                _ => self.forget(*ticket),
+            }
+        }
     }
 
     /// Whether one of some pushes could overtake a withdrawal in flight, and then be overwritten by it.
@@ -155,9 +170,10 @@ impl Table {
 impl Entry {
     /// The time since the last check, in percent of the interval; `None` unless a check is due.
     fn lateness(&self, now_ms: u64) -> Option<u64> {
-        let checked_ms = self.checked_ms?;
+        let checked_ms = self.checked_ms;
         let interval_ms = checked_ms.saturating_sub(self.sent_ms) / SHOWN_AGE_PER_INTERVAL;
-        let interval_ms = interval_ms.clamp(SHOWN_INTERVAL_MS_MIN, SHOWN_INTERVAL_MS_MAX);
+        let backoff_ms = SHOWN_INTERVAL_MS_MIN << self.failures;
+        let interval_ms = interval_ms.min(SHOWN_INTERVAL_MS_MAX).max(backoff_ms);
         Some(100 * now_ms.saturating_sub(checked_ms) / interval_ms).filter(|percent| *percent >= 100)
     }
 }

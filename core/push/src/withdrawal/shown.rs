@@ -3,6 +3,7 @@
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
+use throng_protocol::cluster::erased_user;
 use throng_protocol::cluster::push::{Candidate, Exclusion, Recipient, Seen};
 use throng_protocol::device::Device;
 use throng_protocol::ids::UserId;
@@ -13,7 +14,7 @@ use crate::scheduler::ProviderId;
 use crate::text::withdrawal_text;
 use crate::{Notification, ProviderEntry, Push, PushedMessage, Target, Withdrawal};
 
-/// A push that was handed to a provider.
+/// A push that a provider has accepted.
 #[derive(Debug, Clone)]
 pub(crate) struct Shown {
     pub provider: ProviderId,
@@ -25,7 +26,7 @@ pub(crate) struct Shown {
     content: Arc<Content>,
 }
 
-/// A notification without any text, so that the table keeps none of a recalled message.
+/// A notification without its text and sender, so that the table keeps nothing of a recalled message or an erased sender.
 #[derive(Debug)]
 pub(super) struct Content {
     message: PushedMessage,
@@ -48,7 +49,8 @@ impl Content {
     pub fn of(notification: &Notification) -> Option<Self> {
         let message = notification.message.as_ref()?;
         let message = PushedMessage {
-            sender_name: message.sender.as_str().to_owned(),
+            sender: erased_user(),
+            sender_name: String::new(),
             content_type: String::new(),
             text: None,
             ..message.clone()
@@ -114,15 +116,21 @@ impl Shown {
                 registration: device.clone(),
                 registered_ms: *registered_ms,
                 badge: None,
-                notification: Arc::new(self.withdrawal(reason, &device.language)),
+                notification: Arc::new(self.withdrawal(reason, message, &device.language)),
             })),
         }
     }
 
-    fn withdrawal(&self, reason: Withdrawal, language: &str) -> Notification {
+    fn withdrawal(&self, reason: Withdrawal, current: Option<&Candidate>, language: &str) -> Notification {
         let Content { message, rest } = &*self.content;
+        let sender = current.map_or(&message.sender, |current| &current.sender);
+        let message = PushedMessage {
+            sender: sender.clone(),
+            sender_name: sender.to_string(),
+            ..message.clone()
+        };
         let mut notification = Notification {
-            message: Some(message.clone()),
+            message: Some(message),
             expires_ms: rest.expires_ms.saturating_add(SHOWN_AGE_MS_MAX),
             withdrawal: Some(reason),
             ..rest.clone()

@@ -20,9 +20,8 @@ fn push(kind: RoundKind, user: u64, channel: u64) -> Push {
 }
 
 fn accept(table: &mut Table, pushes: &[Push], now_ms: u64) {
-    for ticket in table.sending(0, pushes, now_ms) {
-        table.accepted(ticket);
-    }
+    table.sending(0, pushes);
+    table.sent(0, pushes, &vec![Verdict::Accepted; pushes.len()], now_ms);
 }
 
 fn due(table: &mut Table, kind: RoundKind, now_ms: u64) -> Vec<u64> {
@@ -33,7 +32,7 @@ fn due(table: &mut Table, kind: RoundKind, now_ms: u64) -> Vec<u64> {
 #[test]
 fn checks_start_with_the_acceptance_slow_down_and_end() {
     let (mut table, kind) = (Table::default(), RoundKind::Named);
-    table.sending(0, &[push(kind, 1, 1)], 0);
+    table.sending(0, &[push(kind, 1, 1)]);
     accept(&mut table, &[push(kind, 2, 1)], 0);
     assert!(table.due(kind, |_| false, SHOWN_INTERVAL_MS_MIN).is_empty());
     let mut seconds = Vec::new();
@@ -90,10 +89,31 @@ fn a_newer_push_cancels_a_withdrawal_or_waits_for_it() {
     let new = table.due(RoundKind::Wide, |_| true, 4_000).remove(0);
     assert!(table.begin_withdrawal(&new) && table.blocks(0, &pushes));
     assert!(!table.blocks(1, &pushes) && !table.blocks(0, &[push(RoundKind::Named, 2, 1)]));
-    table.end_withdrawals(0, &[]);
+    table.end_withdrawals(0, &[new.ticket], &[]);
     assert!(!table.blocks(0, &pushes) && table.begin_withdrawal(&new));
-    table.end_withdrawals(0, &[new.ticket]);
+    table.end_withdrawals(0, &[new.ticket], &[Verdict::Accepted]);
     assert!(!table.begin_withdrawal(&new) && table.tickets.is_empty());
+}
+
+#[test]
+fn a_notification_stays_known_until_a_later_push_or_its_withdrawal_is_accepted() {
+    let (mut table, kind) = (Table::default(), RoundKind::Named);
+    let (pushes, failed) = ([push(kind, 1, 1)], [Verdict::Failed(Failure::new("503"))]);
+    accept(&mut table, &pushes, 0);
+    let shown = table.due(kind, |_| true, 2_000).remove(0);
+    table.sending(0, &pushes);
+    assert!(!table.begin_withdrawal(&shown), "it could overwrite the push");
+    table.sent(0, &pushes, &failed, 2_000);
+    let mut attempts = Vec::new();
+    for second in 2..SHOWN_AGE_MS_MAX / 1_000 {
+        for shown in table.due(kind, |_| true, second * 1_000) {
+            assert!(table.begin_withdrawal(&shown));
+            table.end_withdrawals(0, &[shown.ticket], &failed);
+            attempts.push(second);
+        }
+    }
+    assert_eq!(attempts[..4], [4, 8, 16, 32]);
+    assert_eq!(attempts.len(), 1 + usize::from(WITHDRAWAL_RETRIES_MAX));
 }
 
 /// A service that withdraws for these reasons.
@@ -138,7 +158,8 @@ fn check(change: impl FnOnce(&mut Case)) -> Finding {
     notification.message.as_mut().unwrap().covers_more = case.covers_more;
     accept(&mut table, &[push.clone()], 0);
     let shown = table.due(RoundKind::Named, |_| true, 2_000).remove(0);
-    assert!(!format!("{table:?}").contains("secret"));
+    let sender = push.notification.message.as_ref().unwrap().sender.clone();
+    assert!(!format!("{table:?}").contains("secret") && shown.message().sender != sender);
     let entry = ProviderEntry {
         app: AppId::new("demo").unwrap(),
         name: "test".to_owned(),
@@ -150,7 +171,7 @@ fn check(change: impl FnOnce(&mut Case)) -> Finding {
         seq: Seq(42),
         index: 420,
         ts: Ts::from_millis(0),
-        sender: shown.message().sender.clone(),
+        sender,
         sender_number: UserNumber(1),
         content_type: String::new(),
         text: "secret".to_owned(),

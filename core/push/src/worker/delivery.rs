@@ -77,9 +77,9 @@ impl<'a> Delivery<'a> {
             let most = start + permits.count;
             let end = (start + 1..=most).rev().find(|end| self.starts_user(*end));
             let batch = &self.pushes[start..end.unwrap_or(most)];
-            let tickets = self.worker.remember(self.id, batch);
+            self.worker.remember(self.id, batch);
             let mut verdicts = self.worker.send(self.id, self.turn.key.kind, batch).await;
-            self.worker.keep_accepted(tickets, &verdicts);
+            self.worker.keep_accepted(self.id, batch, &verdicts);
             let removals = self.removals(batch, &verdicts);
             let failure = Verdict::failure(&verdicts).cloned();
             if failure.is_some() && start == self.done {

@@ -84,22 +84,23 @@ impl Worker {
         verdicts
     }
 
-    /// Sends the first of some pushes that belong to no round, if the provider has spare capacity. Returns their number.
-    pub(super) async fn send_extra(&self, id: ProviderId, pushes: &[Push]) -> usize {
+    /// Sends the first of some pushes that belong to no round, if the provider has spare capacity. Returns their verdicts.
+    pub(super) async fn send_extra(&self, id: ProviderId, pushes: &[Push]) -> Vec<Verdict> {
         let count = self
             .state
             .lock()
             .scheduler
             .spare_allowance(id, self.now_ms())
             .min(pushes.len());
-        if count > 0 {
-            let verdicts = self.send(id, RoundKind::Ordinary, &pushes[..count]).await;
-            let failure = Verdict::failure(&verdicts);
-            self.state
-                .lock()
-                .scheduler
-                .spare_answered(id, failure, self.now_ms());
+        if count == 0 {
+            return Vec::new();
         }
-        count
+        let verdicts = self.send(id, RoundKind::Ordinary, &pushes[..count]).await;
+        let failure = Verdict::failure(&verdicts);
+        self.state
+            .lock()
+            .scheduler
+            .spare_answered(id, failure, self.now_ms());
+        verdicts
     }
 }

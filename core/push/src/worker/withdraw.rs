@@ -50,21 +50,19 @@ impl Worker {
     }
 
     /// Records pushes that are about to be sent.
-    pub(super) fn remember(&self, id: ProviderId, pushes: &[Push]) -> Vec<Ticket> {
-        match self.withdraws(id) {
-            true => self.withdrawals.table.lock().sending(id, pushes, self.now_ms()),
-            false => Vec::new(),
+    pub(super) fn remember(&self, id: ProviderId, pushes: &[Push]) {
+        if self.withdraws(id) {
+            self.withdrawals.table.lock().sending(id, pushes);
         }
     }
 
     /// Keeps those of the remembered pushes that were accepted.
-    pub(super) fn keep_accepted(&self, tickets: Vec<Ticket>, verdicts: &[Verdict]) {
-        let mut table = self.withdrawals.table.lock();
-        for (ticket, verdict) in tickets.into_iter().zip(verdicts) {
-            match verdict {
-                Verdict::Accepted => table.accepted(ticket),
-                _ => table.forget(ticket),
-            }
+    pub(super) fn keep_accepted(&self, id: ProviderId, pushes: &[Push], verdicts: &[Verdict]) {
+        if self.withdraws(id) {
+            self.withdrawals
+                .table
+                .lock()
+                .sent(id, pushes, verdicts, self.now_ms());
         }
     }
 
@@ -157,10 +155,10 @@ impl Worker {
             if pushes.is_empty() {
                 continue;
             }
-            let sent = self.send_extra(id, &pushes).await;
-            table.lock().end_withdrawals(id, &tickets[..sent]);
+            let verdicts = self.send_extra(id, &pushes).await;
+            table.lock().end_withdrawals(id, &tickets, &verdicts);
             self.withdrawals.ended.send_replace(());
-            if sent < pushes.len() || read_at.elapsed() > PAGE_AGE_MAX {
+            if verdicts.len() < pushes.len() || read_at.elapsed() > PAGE_AGE_MAX {
                 break;
             }
         }
