@@ -14,7 +14,7 @@ use throng_protocol::push::{Grouping, MESSAGE_AGE_MS_MAX, PushPolicy, RoundKey};
 
 use crate::decide::Notice;
 use crate::select::Selection;
-use crate::text::{Values, render, templates_for};
+use crate::text::{Values, direct_title, is_blank, render, templates_for};
 use crate::{Notification, PushedMessage};
 
 /// The bytes of a collapse id. As base64url they are 32 characters, the limit of a Web Push topic.
@@ -103,11 +103,14 @@ impl Sources<'_> {
         let channel_title = self.group.channel_titles.get(at).and_then(Option::as_ref);
         let sender = name_or(self.names.get(&message.sender), message.sender.as_str());
         let direct = direct_users(&self.key.group).is_some();
-        let untitled = if direct { sender } else { self.key.group.as_str() };
+        let untitled = match direct {
+            true => direct_title(sender, message.sender.as_str()),
+            false => self.key.group.to_string(),
+        };
         let values = Values {
             sender,
             direct,
-            group: name_or(Some(&self.group.title), untitled),
+            group: name_or(Some(&self.group.title), &untitled),
             channel: name_or(channel_title, channel.name.as_str()),
             text: Some(message.text.as_str()).filter(|text| previews && !text.trim().is_empty()),
             mention: notice.mention,
@@ -148,5 +151,5 @@ impl Sources<'_> {
 }
 
 fn name_or<'a>(name: Option<&'a String>, id: &'a str) -> &'a str {
-    name.filter(|name| !name.is_empty()).map_or(id, String::as_str)
+    name.filter(|name| !is_blank(name)).map_or(id, String::as_str)
 }

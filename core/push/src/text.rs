@@ -179,6 +179,27 @@ fn substitute(template: Option<&str>, values: &Values<'_>) -> String {
     text
 }
 
+/// The title of a direct chat that has none. Users choose their display names, so one that could pass for `GROUP #CHANNEL` follows the user id.
+pub(crate) fn direct_title(name: &str, user: &str) -> String {
+    match name.contains(['#', '＃', '﹟', '♯', '⋕', '⌗']) {
+        true if name == user => format!("@{user}"),
+        true => format!("@{user} ({name})"),
+        false => name.to_owned(),
+    }
+}
+
+/// Whether a name shows nothing: it has only white space, controls, zero-width characters, fillers, variation selectors and tags.
+pub(crate) fn is_blank(name: &str) -> bool {
+    name.chars().all(|character| {
+        character.is_whitespace()
+            || is_control(character)
+            || matches!(character,
+                '\u{ad}' | '\u{34f}' | '\u{61c}' | '\u{115f}' | '\u{1160}' | '\u{17b4}' | '\u{17b5}' | '\u{180b}'..='\u{180f}'
+                | '\u{200b}'..='\u{200f}' | '\u{2060}'..='\u{206f}' | '\u{2800}' | '\u{3164}' | '\u{fe00}'..='\u{fe0f}' | '\u{feff}'
+                | '\u{ffa0}' | '\u{e0000}'..='\u{e0fff}')
+    })
+}
+
 /// Whether a character breaks or reorders a line: also line separators, and bidirectional embeddings, overrides and isolates.
 fn is_control(character: char) -> bool {
     character.is_control() || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')

@@ -156,3 +156,15 @@ fn a_direct_chat_shows_its_sender_once_and_no_channel() {
         assert_eq!(rendered, (group.to_owned(), body.to_owned()));
     }
 }
+
+#[test]
+fn a_display_name_neither_hides_the_sender_nor_imitates_a_channel() {
+    assert!(
+        ["", " \u{3000}", "\u{200b}\u{3164}", "\u{2800}\u{202e}"]
+            .into_iter()
+            .all(is_blank)
+    );
+    assert!(!["安", "\u{200b}.", "🌹"].into_iter().any(is_blank));
+    let titles = ["Eve", "town #hall", "town ＃hall"].map(|name| direct_title(name, "eve"));
+    assert_eq!(titles, ["Eve", "@eve (town #hall)", "@eve (town ＃hall)"]);
+}
