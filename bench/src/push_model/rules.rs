@@ -111,7 +111,11 @@ impl Round {
                 continue;
             }
             let (mut notifying, mut is_capped) = (Vec::new(), seqs.len() > KEPT_MAX);
-            for seq in seqs.iter().take(KEPT_MAX) {
+            for (position, seq) in seqs.iter().enumerate() {
+                // The bound limits the count, but never loses a push.
+                if position >= KEPT_MAX && !notifying.is_empty() {
+                    break;
+                }
                 let message = &world.channels[*channel].messages[seq];
                 match self.judge(world, (user, member), *channel, message) {
                     Outcome::Notifies { mention } => notifying.push((mention, message.ts, *channel, *seq)),

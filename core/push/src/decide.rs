@@ -6,6 +6,7 @@ use throng_protocol::ids::{ChannelNumber, GroupId, Seq, Ts, UserNumber};
 use throng_protocol::notify::{EffectiveLevel, GroupDefaults, NotifyLevel, Relevance};
 use throng_protocol::push::{Grouping, PushPolicy, RoundKind, Span};
 
+use crate::limits::SUBJECT_MESSAGES_MAX;
 use crate::select::{Selection, Subject, content_skip, is_expired};
 
 /// The result of a round for one user.
@@ -243,8 +244,11 @@ impl<'a> Decider<'a> {
         for (at, list) in self.selection.lists(subject) {
             let channel = &self.selection.channels()[at];
             let view = self.rules.view((at, channel.number), member, recipient);
-            let (first, mut capped) = (hits.len(), list.overflowed);
-            for index in &list.messages {
+            let (first, mut capped) = (hits.len(), list.has_overflowed());
+            for (position, index) in list.messages.iter().enumerate() {
+                if position >= SUBJECT_MESSAGES_MAX && hits.len() > first {
+                    break;
+                }
                 let message = &self.selection.messages()[*index];
                 let concern = Concern::of(message, member, view.as_ref());
                 let due = concern.due_in(message, channel.span);

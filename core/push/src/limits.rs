@@ -11,16 +11,13 @@ pub const PAGE_AGE_MAX: Duration = Duration::from_secs(3);
 /// The first page of a round uses the messages of its load if that began at most this long ago.
 pub const LOAD_AGE_MAX: Duration = Duration::from_millis(500);
 
-/// The most messages that a round keeps for one subject in one channel. A notification then says "99+ more".
+/// The most messages that a round counts for one subject in one channel. A notification then says "99+ more".
 pub const SUBJECT_MESSAGES_MAX: usize = 100;
 
-/// The size of a round's messages from which it keeps only the newest for each further subject and channel.
-pub const ROUND_BYTES_TARGET: usize = 4 * 1024 * 1024;
-
-/// The size of a round's messages from which it drops further ones: about 40,000 short messages that each mention another user.
+/// The size of a round's messages from which it is split: about 40,000 short messages that each mention another user.
 pub const ROUND_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// The most channels of a round. The messages of further ones are dropped.
+/// The most channels of a round. One with more is split.
 pub const ROUND_CHANNELS_MAX: usize = 1_000;
 
 /// The most channels in one request for messages.
@@ -139,6 +136,9 @@ pub const WINDOW_READS_MAX: usize = 20;
 
 /// The most notifications that a worker remembers for withdrawal, per kind of round: about 15 MB. The oldest are forgotten.
 pub const SHOWN_MAX: usize = 20_000;
+
+/// The most repeats of a failed withdrawal. Their interval doubles from 4 s, so they span over two hours.
+pub const WITHDRAWAL_RETRIES_MAX: u8 = 11;
 
 /// The time for which a notification can be withdrawn.
 pub const SHOWN_AGE_MS_MAX: u64 = 6 * 60 * 60 * 1_000;

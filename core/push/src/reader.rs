@@ -92,6 +92,13 @@ pub(crate) struct LoadedRound {
     names: BTreeMap<UserId, String>,
 }
 
+impl LoadedRound {
+    /// Whether it omits messages because of its bounds.
+    pub fn is_too_large(&self) -> bool {
+        self.selection.dropped() > 0
+    }
+}
+
 /// The source of a round's users.
 #[derive(Debug)]
 enum Source {

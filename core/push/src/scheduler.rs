@@ -316,6 +316,19 @@ impl Scheduler {
         })
     }
 
+    /// Moves half of a round that exceeds its bounds to the next one. Returns false if that is no longer possible.
+    pub(crate) fn halve(&mut self, turn: &Turn) -> bool {
+        let mut has_halved = false;
+        for id in turn
+            .providers
+            .iter()
+            .filter(|_| turn.work == Work::Walk(UserNumber(0)))
+        {
+            has_halved |= self.providers[*id].queue(turn.key.kind).halve(&turn.key);
+        }
+        has_halved
+    }
+
     /// Sets the window that follows a round. A round without messages has none.
     pub fn set_window(&mut self, turn: &Turn, window_ms: u64) {
         if let Work::Walk(_) = turn.work {

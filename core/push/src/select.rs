@@ -1,13 +1,16 @@
 //! Selects the messages of a round and indexes them by the users whom they may notify. Pure.
 
+mod coverage;
+
 use std::collections::BTreeMap;
 
 use throng_protocol::cluster::push::{Audience, AudienceMember, Candidate, ChannelMessages, Exclusion, Skip};
-use throng_protocol::ids::{ChannelId, ChannelNumber, Epoch, Seq, Ts, UserNumber};
+use throng_protocol::ids::{ChannelId, ChannelNumber, Epoch, Seq, Ts, UserId, UserNumber};
 use throng_protocol::model::EVERYONE;
 use throng_protocol::push::{MESSAGE_AGE_MS_MAX, PushPolicy, RoundKind, Span};
 
-use crate::limits::{ROUND_BYTES_MAX, ROUND_BYTES_TARGET, ROUND_CHANNELS_MAX, SUBJECT_MESSAGES_MAX};
+use self::coverage::Coverage;
+use crate::limits::{ROUND_BYTES_MAX, ROUND_CHANNELS_MAX, SUBJECT_MESSAGES_MAX};
 
 /// The users for whom a message is kept.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -95,10 +98,28 @@ impl SelectedChannel {
 /// The newest messages of one subject in one channel.
 #[derive(Debug, Default)]
 pub(crate) struct List {
-    /// Indexes into [`Selection::messages`].
+    /// Indexes into [`Selection::messages`]. Those after the first [`SUBJECT_MESSAGES_MAX`] are fallbacks, for users whom none of the
+    /// first notifies.
     pub messages: Vec<usize>,
-    /// Whether older ones were dropped.
-    pub overflowed: bool,
+    /// Present once there are more messages than are counted.
+    coverage: Option<Coverage>,
+}
+
+impl List {
+    /// Whether it has older messages that are not counted.
+    pub fn has_overflowed(&self) -> bool {
+        self.coverage.is_some()
+    }
+
+    /// Whether the next older message must be kept. `all` are the messages of the selection.
+    fn needs(&mut self, kind: RoundKind, message: &Candidate, all: &[Candidate]) -> bool {
+        let counted = self.messages.iter().map(|index| &all[*index]);
+        self.messages.len() < SUBJECT_MESSAGES_MAX
+            || self
+                .coverage
+                .get_or_insert_with(|| Coverage::of(kind, counted))
+                .add(kind, message)
+    }
 }
 
 /// The messages of a round.
@@ -164,19 +185,12 @@ impl Selection {
     }
 
     fn insert(&mut self, channel: usize, message: Candidate, subjects: Vec<Subject>) {
-        // Exact counts are given up first, so that every subject still gets its newest message.
-        let cap = match self.bytes < ROUND_BYTES_TARGET {
-            true => SUBJECT_MESSAGES_MAX,
-            false => 1,
-        };
         let (index, mut listed) = (self.messages.len(), 0);
         for subject in subjects {
             let list = self.lists.entry(subject).or_default().entry(channel).or_default();
-            if list.messages.len() < cap {
+            if list.needs(self.kind, &message, &self.messages) {
                 list.messages.push(index);
                 listed += 1;
-            } else {
-                list.overflowed = true;
             }
         }
         if listed > 0 {
@@ -232,19 +246,18 @@ impl Selection {
         self.messages.iter().all(|message| message.excluded.is_some())
     }
 
-    /// The number of messages that were lost to the bounds on a round's memory and channels.
+    /// The number of messages that exceed the bounds on a round's memory and channels.
     pub fn dropped(&self) -> u64 {
         self.dropped
     }
 
-    /// Whether older messages of a channel cannot change the selection.
-    pub(crate) fn is_full(&self, channel: ChannelNumber) -> bool {
-        let list = || {
-            self.lists
-                .get(&Subject::Ordinary)?
-                .get(self.channel_indexes.get(&channel)?)
-        };
-        list().is_some_and(|list| list.overflowed)
+    /// The only users whom older ordinary messages of a channel could still matter to; `None` if they could to anybody.
+    pub(crate) fn uncovered(&self, channel: ChannelNumber) -> Option<&[UserId]> {
+        let list = self
+            .lists
+            .get(&Subject::Ordinary)?
+            .get(self.channel_indexes.get(&channel)?)?;
+        list.coverage.as_ref()?.uncovered()
     }
 
     pub(crate) fn messages(&self) -> &[Candidate] {

@@ -364,6 +364,44 @@ fn the_count_is_a_lower_bound_only_if_dropped_messages_may_be_unread() {
 }
 
 #[test]
+fn the_bound_of_a_list_loses_no_push() {
+    type Change = fn(&mut Candidate);
+    let own: Change = |message| (message.sender, message.sender_number) = (user("ann"), ANN);
+    let by_name: Change = |message| *message = mentioning(message.seq.0, &[(ann(), message.seq.0)]);
+    let by_role: Change =
+        |message| *message = mentioning(message.seq.0, &[(role("moderator"), message.seq.0)]);
+    let for_others: Change = |message| message.targets = vec![UserNumber(9)];
+    let all = mentioning(1, &[(Audience::Everybody, 1)]);
+    for (kind, oldest, change) in [
+        (RoundKind::Ordinary, message(1), own),
+        (RoundKind::Ordinary, message(1), by_name),
+        (RoundKind::Ordinary, message(1), by_role),
+        (RoundKind::Wide, all, own),
+        (RoundKind::Named, mentioning(1, &[(ann(), 1)]), own),
+        (RoundKind::Named, mentioning(1, &[(ann(), 1)]), for_others),
+    ] {
+        let flood = (2..500).map(|seq| {
+            let mentions = Vec::from_iter(
+                oldest
+                    .mentions
+                    .iter()
+                    .map(|mention| (mention.audience.clone(), seq)),
+            );
+            let mut newer = mentioning(seq, &mentions);
+            change(&mut newer);
+            newer
+        });
+        let case = Case::of([oldest.clone()].into_iter().chain(flood));
+        let shown = Vec::from_iter(case.notices(kind).iter().map(|notice| notice.seq));
+        assert_eq!(
+            (shown, case.select(kind).messages().len()),
+            (vec![Seq(1)], 101),
+            "{kind:?}"
+        );
+    }
+}
+
+#[test]
 fn a_flood_of_mentions_displaces_no_other_users_mention() {
     let flood = |name: fn(u64) -> String, count: u64| {
         let others = (2..=count).map(|seq| Candidate {
@@ -372,8 +410,8 @@ fn a_flood_of_mentions_displaces_no_other_users_mention() {
         });
         Case::of([mentioning(1, &[(ann(), 1)])].into_iter().chain(others))
     };
-    // Together they exceed the memory of a round, but one message for each user fits.
-    let many = flood(|seq| format!("u{}", seq % 200), 20_000);
+    // Together they exceed the memory of a round, but the counted messages of each user fit.
+    let many = flood(|seq| format!("u{}", seq % 50), 20_000);
     assert_eq!(many.notices(RoundKind::Named).len(), 1);
 
     let bounded = flood(|seq| format!("u{seq}"), 20_000).select(RoundKind::Named);

@@ -107,7 +107,7 @@ async fn a_resumed_round_has_badges_only_if_its_audience_is_small() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn messages_beyond_the_bounds_of_a_round_are_counted_once() {
+async fn a_round_beyond_its_bounds_is_split_and_omits_nothing() {
     let channels = crate::limits::ROUND_CHANNELS_MAX as u64 + 3;
     let (engine, script) = start(Script {
         channels,
@@ -115,8 +115,14 @@ async fn messages_beyond_the_bounds_of_a_round_are_counted_once() {
         ..Script::of(1)
     })
     .await;
-    assert_eq!(pushed(&script).await, each_device(1, Some(0)));
-    assert_eq!(engine.counts().dropped, [("round_too_large", 3)].into());
+    pushed(&script).await;
+    let counted = script
+        .lock()
+        .accepted
+        .iter()
+        .map(|push| u64::from(push.notification.more) + 1)
+        .sum::<u64>();
+    assert_eq!((counted, engine.counts().dropped), (2 * channels, [].into()));
 }
 
 /// The progress of the first message for a user's first device.

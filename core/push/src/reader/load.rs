@@ -6,12 +6,12 @@ use throng_protocol::cluster::Refusal;
 use throng_protocol::cluster::push::{
     Audience, AudienceMember, AudiencePage, ChannelMessages, MemberSelection, MessageSelection,
 };
-use throng_protocol::ids::{ChannelNumber, GroupId, UserNumber};
+use throng_protocol::ids::{ChannelNumber, GroupId, UserId, UserNumber};
 use throng_protocol::notify::{NotifyLevel, UserSettings};
 use throng_protocol::push::{MESSAGE_AGE_MS_MAX, PAGE_USERS_MAX, RoundKey, RoundKind, Spans};
 use tokio::time::Instant;
 
-use super::requests::PendingMessages;
+use super::requests::{PendingMessages, RecipientsQuery};
 use super::{LoadedRound, Reader, Source};
 use crate::limits::RANGE_MESSAGES_MAX;
 use crate::select::{Filter, Selection, Subject};
@@ -23,6 +23,7 @@ impl Reader {
         let mut pending = ranges(key.kind, spans, now_ms);
         let mut selection = Selection::new(key.kind);
         let (mut window_s, mut default_all) = (0, BTreeSet::new());
+        let mut with_devices = BTreeSet::new();
         while !pending.is_empty() {
             let mut batch = Vec::new();
             for (number, found) in self.next_messages(&mut pending).await? {
@@ -43,7 +44,7 @@ impl Reader {
             let Some(group) = self.members(&key.group, channels, nobody).await? else {
                 return Ok(None);
             };
-            let policy = group.policy.over(&self.policy);
+            let policy = group.effective_policy(&self.policy);
             window_s = policy.window_s(key.kind, group.group_members);
             let senders = match policy.sender_roles {
                 Some(_) => self.senders(&key.group, &batch).await?,
@@ -60,14 +61,13 @@ impl Reader {
                 }
                 selection.offer((number, spans[&number]), found, &filter);
             }
-            pending.retain(|_, queue| {
-                queue.retain(|(number, _)| !selection.is_full(*number));
-                !queue.is_empty()
-            });
+            self.stop_at_full_channels(&mut pending, &selection, &mut with_devices)
+                .await?;
             tokio::task::yield_now().await;
         }
         let source = self.source(&selection, &default_all).await?;
-        if selection.is_empty() || matches!(&source, Source::Named(users) if users.is_empty()) {
+        let has_no_users = matches!(&source, Source::Named(users) if users.is_empty());
+        if selection.dropped() == 0 && (selection.is_empty() || has_no_users) {
             return Ok(None);
         }
         Ok(Some(LoadedRound {
@@ -80,6 +80,47 @@ impl Reader {
         }))
     }
 
+    /// Stops reading the channels whose older messages can notify nobody else. `with_devices` caches the users known to have a device.
+    async fn stop_at_full_channels(
+        &self,
+        pending: &mut PendingMessages,
+        selection: &Selection,
+        with_devices: &mut BTreeSet<UserId>,
+    ) -> Result<(), Refusal> {
+        let mut full = Vec::new();
+        for (channel, _) in pending.values().flatten() {
+            let Some(uncovered) = selection.uncovered(*channel) else {
+                continue;
+            };
+            // Without this, a bot that writes a whole backlog would make each turn read all of it.
+            if !uncovered.is_empty() && uncovered.iter().all(|user| !with_devices.contains(user)) {
+                let users = self.numbers(uncovered.to_vec()).await?;
+                let by_name = users.iter().map(|(number, user)| (user.clone(), *number));
+                for recipient in self
+                    .recipients(RecipientsQuery::default(), by_name.collect())
+                    .await?
+                {
+                    let user = users.iter().find(|(number, _)| *number == recipient.number);
+                    with_devices.extend(
+                        user.filter(|_| !recipient.devices.is_empty())
+                            .map(|(_, user)| user.clone()),
+                    );
+                }
+            }
+            full.extend(
+                uncovered
+                    .iter()
+                    .all(|user| !with_devices.contains(user))
+                    .then_some(*channel),
+            );
+        }
+        pending.retain(|_, queue| {
+            queue.retain(|(number, _)| !full.contains(number));
+            !queue.is_empty()
+        });
+        Ok(())
+    }
+
     /// The current window of a group's rounds; 0 for a deleted group.
     pub async fn window_ms(&self, key: &RoundKey) -> Result<u64, Refusal> {
         let group = self
@@ -87,8 +128,7 @@ impl Reader {
             .await?;
         let window_s = |group: AudiencePage| {
             group
-                .policy
-                .over(&self.policy)
+                .effective_policy(&self.policy)
                 .window_s(key.kind, group.group_members)
         };
         Ok(u64::from(group.map_or(0, window_s)) * 1_000)

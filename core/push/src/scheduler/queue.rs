@@ -6,6 +6,7 @@ use std::ops::Bound;
 use throng_protocol::cluster::push::{POLL_CHANNELS_MAX, ProviderStatus, RoundStage};
 use throng_protocol::ids::{ChannelNumber, Seq, UserNumber};
 use throng_protocol::push::{MESSAGE_AGE_MS_MAX, Round, RoundKey, Rounds, Span, Spans};
+use throng_protocol::sort;
 
 use super::health::backoff_ms;
 use super::{End, covers};
@@ -266,6 +267,42 @@ impl RoundQueue {
             let round = |spans| Some(Round { spans, after, due_ms });
             (rounds.running, rounds.waiting, *failures) = (round(live), round(down), 0);
         }
+    }
+
+    /// Moves half of the running round's channels to the waiting round, or the newer half of its only one. The longest spans stay, so
+    /// no channel starves. A round that has reached users stays whole.
+    pub fn halve(&mut self, key: &RoundKey) -> bool {
+        let Some(GroupRounds { rounds, .. }) = self.change(key).filter(|group| group.ahead.is_empty()) else {
+            return false;
+        };
+        let Some(running) = &mut rounds.running else {
+            return false;
+        };
+        let length = |span: &Span| span.through.0.saturating_sub(span.after.0);
+        let mut moved = Vec::from_iter(running.spans.clone());
+        match &mut moved[..] {
+            [(channel, newer)] if length(newer) > 1 => {
+                let through = Seq(newer.after.0 + length(newer) / 2);
+                running.spans.insert(*channel, Span { through, ..*newer });
+                newer.after = through;
+            }
+            [] | [_] => return false,
+            _ => {
+                sort::sort_by_key(&mut moved, |(_, span)| length(span));
+                moved.truncate(moved.len() / 2);
+                for (channel, _) in &moved {
+                    running.spans.remove(channel);
+                }
+            }
+        }
+        let waiting = rounds.waiting.get_or_insert_with(|| Round {
+            spans: Spans::new(),
+            ..*running
+        });
+        for (channel, span) in moved {
+            add_span(&mut waiting.spans, channel, span);
+        }
+        true
     }
 
     pub fn end(&mut self, key: &RoundKey, end: &End, accepted: u64, now_ms: u64) {

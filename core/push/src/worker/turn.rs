@@ -42,7 +42,8 @@ impl Worker {
         self.wake.notify_one();
     }
 
-    /// Reports the messages that a round has omitted. Each of its turns omits them, so only the last counts.
+    /// Reports the messages that a round has omitted. That happens only if it has outgrown its bounds after it reached users. Each of
+    /// its turns omits them, so only the last counts.
     fn count_omitted(&self, turn: &Turn, end: &End, omitted: u64) {
         if omitted > 0 && matches!((&turn.work, end), (Work::Walk(_), End::Finished)) {
             let (app, group) = (&turn.key.app, &turn.key.group);
@@ -57,6 +58,9 @@ impl Worker {
         let Some(mut round) = reader.load(&turn.key, &turn.spans).await? else {
             return Ok(End::Finished);
         };
+        if round.is_too_large() && self.state.lock().scheduler.halve(turn) {
+            return Ok(End::Yielded);
+        }
         self.state.lock().scheduler.set_window(turn, round.window_ms);
         let mut rechecked = Vec::new();
         let mut users = match &turn.work {
