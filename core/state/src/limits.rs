@@ -197,6 +197,12 @@ pub const RECOUNTED_LOGS_MAX: usize = 500;
 /// Most marks of users whom earlier versions of a message have mentioned. Past it everybody may be one.
 pub const MENTIONED_BEFORE_MAX: usize = 64;
 
+/// The directory records that one step of a search by number reads: a few milliseconds, during which the shard applies nothing.
+pub const DIRECTORY_SEARCH_RECORDS: usize = 10_000;
+
+/// The most removed mentions that a message remembers: twice as many as it can have. From then on, its edits notify nobody.
+pub const FORMER_MENTIONS_MAX: usize = 2 * throng_protocol::limits::MENTIONS_MAX;
+
 /// Most records that one command removes of what a group had, some 100 bytes each: ten million members are gone after 5,000 steps
 /// of some 20 ms, and a group of hundreds at once.
 pub const PURGED_SMALL_MAX: usize = 2_000;

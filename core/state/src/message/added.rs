@@ -1,12 +1,14 @@
-//! The entry that added each mention of a message, so that an edit notifies only the newly mentioned.
+//! The entry that added each mention of a message, so that a message notifies each audience once, however it is edited.
 
 use std::collections::BTreeMap;
 
+use throng_protocol::cluster::Whom;
 use throng_protocol::cluster::push::Audience;
 use throng_protocol::ids::Seq;
-use throng_protocol::model::EVERYONE;
+use throng_protocol::model::{EVERYONE, Level};
 
-use crate::record::{ChangedRecord, EntryRecord};
+use crate::limits::FORMER_MENTIONS_MAX;
+use crate::record::{ANYBODY, ChangedRecord, EntryRecord};
 
 /// The current mentions of the message at `seq`, each with the entry that added it.
 pub(crate) fn mentions(seq: Seq, message: &EntryRecord, changed: &ChangedRecord) -> BTreeMap<Audience, Seq> {
@@ -18,10 +20,50 @@ pub(crate) fn mentions(seq: Seq, message: &EntryRecord, changed: &ChangedRecord)
     audiences(message).zip(added).collect()
 }
 
-/// [`ChangedRecord::mentions_added`] of a message that had the mentions `before` until an edit.
-pub(super) fn after_edit(before: &BTreeMap<Audience, Seq>, edit: Seq, message: &EntryRecord) -> Vec<Seq> {
-    let added = |audience| before.get(&audience).copied().unwrap_or(edit);
-    audiences(message).map(added).collect()
+/// Records the entry `edit` of the message at `seq`, which had the mentions `before` until then.
+pub(super) fn note_edit(
+    level: Level,
+    (seq, message): (Seq, &EntryRecord),
+    (edit, before): (Seq, &BTreeMap<Audience, Seq>),
+    changed: &mut ChangedRecord,
+) {
+    let former = &mut changed.former_mentions;
+    let find = |former: &[(u64, Seq)], audience: &Audience| {
+        let mark = mark(audience);
+        former
+            .iter()
+            .find(|(known, _)| *known == mark)
+            .map(|(_, added)| *added)
+    };
+    let if_new = if former.len() < FORMER_MENTIONS_MAX {
+        edit
+    } else {
+        seq
+    };
+    let current = Vec::from_iter(audiences(message));
+    let added = |audience| before.get(audience).copied().or_else(|| find(former, audience));
+    changed.mentions_added = current
+        .iter()
+        .map(|audience| added(audience).unwrap_or(if_new))
+        .collect();
+    for (audience, added) in before.iter().filter(|_| level.notifies_mentions_once()) {
+        if former.len() < FORMER_MENTIONS_MAX
+            && !current.contains(audience)
+            && find(former, audience).is_none()
+        {
+            former.push((mark(audience), *added));
+        }
+    }
+}
+
+/// A hash instead of the name, so that an erasure need not rewrite the record.
+fn mark(audience: &Audience) -> u64 {
+    match audience {
+        Audience::Everybody => ANYBODY,
+        Audience::Role(role) => Whom::Named(&Whom::role(role.as_str())).mark(),
+        Audience::UserGroup(group) => Whom::Named(&Whom::user_group(group.as_str())).mark(),
+        Audience::User(user) => Whom::Named(user.as_str()).mark(),
+    }
 }
 
 /// A message's mentions in their stored order, including duplicates.

@@ -85,7 +85,8 @@ impl Writing<'_> {
         match dedupe::lookup(view, &sent_key, &self.fields, keys)? {
             Known::Repeat { seq, ts } => return Ok(Admitted::Repeat { log, seq, ts }),
             Known::Conflict { seq } => {
-                let text = format!("the key {} was used for entry {seq}", self.id);
+                let text =
+                    format!("the idempotency key was used for entry {seq}, by a request with other content");
                 return Err(Stop::refused(Code::IdempotencyConflict, text));
             }
             Known::No => {}

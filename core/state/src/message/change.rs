@@ -76,7 +76,12 @@ pub(super) fn change(at: &At<'_>, message: &ChangeMessage, effects: &mut Effects
     if let Some(before) = mentioned_before {
         changing.changed.mentions = seq;
         changing.changed.has_mentioned(before);
-        changing.changed.mentions_added = added::after_edit(&added_before, seq, &changing.entry);
+        added::note_edit(
+            at.level,
+            (target.seq, &changing.entry),
+            (seq, &added_before),
+            &mut changing.changed,
+        );
     }
     effects.put(keys::changed(channel, target.seq), &changing.changed);
     versions::note(channel, target.seq, seq, effects);
@@ -362,6 +367,7 @@ impl Changing<'_> {
             return Ok(());
         }
         self.changed.mentions_added.clear();
+        self.changed.former_mentions.clear();
         let qualities = self.entry.qualities.take();
         // What it quoted is told to nobody, and needed when the entry goes: another shard may then forget this channel.
         let quote = qualities.as_deref().and_then(KeptQualities::quote);

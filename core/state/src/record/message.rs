@@ -141,6 +141,9 @@ pub struct ChangedRecord {
     /// The mentions that the message had when it was recalled or deleted, so that lists can subtract them. They are marks, not names.
     #[serde(with = "Since::<3>")]
     pub removed_mentions: Mentioned,
+    /// The mentions that edits have removed, as marks, each with the entry that first added it. Restoring one does not notify again.
+    #[serde(with = "Since::<4>")]
+    pub former_mentions: Vec<(u64, Seq)>,
 }
 
 /// Stands for everybody among marks.
@@ -234,6 +237,7 @@ impl Default for ChangedRecord {
             mentions: Seq(0),
             mentioned_before: Vec::new(),
             mentions_added: Vec::new(),
+            former_mentions: Vec::new(),
             removed_mentions: Mentioned::default(),
         }
     }

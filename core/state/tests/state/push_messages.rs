@@ -234,6 +234,28 @@ fn an_edit_is_due_only_for_the_mentions_that_it_adds() {
 }
 
 #[test]
+fn a_message_notifies_each_audience_once_however_it_is_edited() {
+    let mut shard = shard(1);
+    shard.reply(&Command::Raise { level: 4 });
+    send(&mut shard, mentioning(true, &["mods"], &[2]));
+    let mut due = |mentions| kinds(&mut shard, |shard| edit(shard, 1, mentions));
+    for expected in [&[Named][..], &[]] {
+        assert_eq!(due(Mentions::default()), []);
+        assert_eq!(due(mentions(true, &["mods"], &[2])), []);
+        assert_eq!(due(mentions(false, &[], &[3])), expected);
+    }
+    // Beyond the bound of remembered mentions, no edit notifies.
+    for first in [100, 200] {
+        assert_eq!(
+            due(mentions(false, &[], &Vec::from_iter(first..first + 100))),
+            [Named]
+        );
+    }
+    assert_eq!(due(Mentions::default()), []);
+    assert_eq!(due(mentions(false, &[], &[299, 300])), []);
+}
+
+#[test]
 fn mentions_from_before_the_upgrade_count_as_the_messages_own() {
     let mut shard = message_shard(1);
     shard.reply(&Command::Raise { level: 2 });

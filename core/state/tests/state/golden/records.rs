@@ -361,6 +361,7 @@ fn of_messages() -> Vec<Sample> {
         mentions: Seq(299),
         mentioned_before: vec![300],
         mentions_added: vec![Seq(298), Seq(299)],
+        former_mentions: vec![(303, Seq(297))],
         removed_mentions: throng_protocol::cluster::Mentioned {
             as_of: 300,
             everybody: false,
