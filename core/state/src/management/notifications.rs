@@ -10,7 +10,7 @@ use super::{group, manage};
 use crate::command::SetNotifyDefault;
 use crate::effect::Effects;
 use crate::outcome::{Outcome, Stop};
-use crate::record::{ChannelRecord, GroupDefaultsRecord, read};
+use crate::record::{ChannelRecord, GroupDefaultsRecord, GroupRecord, read, read_present};
 use crate::{ApplyError, Reply, View, keys};
 
 /// Sets or removes a default.
@@ -84,6 +84,18 @@ pub(super) fn resize_group(
         [true, false] => update(view, of, effects, |record| record.was_large = true).map(drop),
         _ => Ok(()),
     }
+}
+
+/// Ends a group's status as large if it is small again. A bulk removal does this, because it typically undoes a raid.
+pub(super) fn reset_size(view: &dyn View, of: GroupRef<'_>, effects: &mut Effects) -> Outcome<()> {
+    let group: GroupRecord = read_present(view, &keys::group(of.app, of.group))?;
+    if effects.level().resets_large_groups()
+        && group.members <= SMALL_GROUP_MEMBERS_MAX
+        && update(view, of, effects, |record| record.was_large = false)?.is_some()
+    {
+        effects.affects(of.app, of.group, Affected::Details);
+    }
+    Ok(())
 }
 
 /// Removes the default of a channel that is being deleted.

@@ -5,7 +5,7 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::GroupRef;
 
 use super::fence::Target;
-use super::{group, kick, membership};
+use super::{group, kick, membership, notifications};
 use crate::command::RemoveMembers;
 use crate::effect::Effects;
 use crate::erasure::Batch;
@@ -37,6 +37,7 @@ pub(super) fn remove(view: &dyn View, command: &RemoveMembers, effects: &mut Eff
             last = (version, sent);
         }
     }
+    batch.run(|view, effects| notifications::reset_size(view, GroupRef { app, group }, effects))?;
     let (version, sent) = last;
     Ok(Reply::Removed {
         removed,

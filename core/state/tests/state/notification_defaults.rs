@@ -12,6 +12,7 @@ use throng_state::erasure::{Step, Subject, Task};
 use throng_state::testing::MapView;
 use throng_state::{Command, Reply, Verdict, keys, query};
 
+use crate::removals::remove;
 use crate::support::*;
 
 /// A group `g` of its creator 1 and further members up to `members`, with the channels `hall` and the private `vault`.
@@ -189,6 +190,19 @@ fn a_group_stays_large_however_it_grows_and_shrinks() {
             "{shrink:?}"
         );
         assert!(!notifies(&mut shard, &join("g", 502)) && defaults(&shard).large);
+    }
+}
+
+#[test]
+fn a_bulk_removal_down_to_500_members_ends_the_status_from_level_4() {
+    for (level, is_reset) in [(3, false), (4, true)] {
+        let mut shard = town(level, 500);
+        shard.reply(&join_all("g", &[501, 502]));
+        assert!(!notifies(&mut shard, &remove(&[501], None)) && defaults(&shard).large);
+        assert_eq!(notifies(&mut shard, &remove(&[502], None)), is_reset);
+        assert_eq!(defaults(&shard).large, !is_reset);
+        assert_eq!(notifies(&mut shard, &join("g", 503)), is_reset);
+        assert!(defaults(&shard).large);
     }
 }
 

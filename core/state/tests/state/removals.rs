@@ -18,7 +18,7 @@ use crate::support::*;
 /// The records that kicks in one group may have pending.
 const QUOTA: u64 = OUTBOX_GROUP_MAX - OUTBOX_GROUP_RESERVE;
 
-fn remove(numbers: &[u64], joined_after_ms: Option<u64>) -> Command {
+pub fn remove(numbers: &[u64], joined_after_ms: Option<u64>) -> Command {
     let member = |number: &u64| (user(*number), UserNumber(*number));
     Command::Management(ManagementCommand::Remove(RemoveMembers {
         app: app(),
