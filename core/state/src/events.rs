@@ -76,6 +76,11 @@ fn record(at: &At<'_>, plane: Plane, command: &RecordEvents, effects: &mut Effec
     let captured = match (&command.cause, plane) {
         (Cause::Management(cause), _) => management::of_command(at.view, cause, effects.as_slice())?,
         (Cause::Erase(step), Plane::Management) => management::of_erasure(at.view, step, effects.as_slice())?,
+        (Cause::Erase(_), _) if at.level.records_scrubbed_messages() => {
+            let mut captured = new_entries(at.view, effects.as_slice())?;
+            add_scrubbed(at.view, effects.as_slice(), &mut captured)?;
+            captured
+        }
         _ => new_entries(at.view, effects.as_slice())?,
     };
     let mut streams: BTreeMap<Stream, Vec<EventReference>> = BTreeMap::new();
@@ -124,6 +129,46 @@ fn new_entries(view: &dyn View, effects: &[Effect]) -> Result<Captured, ApplyErr
         }
     }
     Ok(captured)
+}
+
+/// Adds the messages whose extensions, mentions or targets an erasure step has rewritten. Unlike a sender, these have no
+/// user number by which a consumer could do that itself.
+fn add_scrubbed(view: &dyn View, effects: &[Effect], captured: &mut Captured) -> Result<(), ApplyError> {
+    let names = |entry: &EntryRecord| {
+        let said = entry.qualities.as_deref().map(|kept| &kept.said);
+        said.map_or(Vec::new(), |said| {
+            [&said.targets[..], &said.mentions.users[..]].concat()
+        })
+    };
+    for effect in effects {
+        let (kind, (channel, seq)) = match effect {
+            Effect::Delete { key } if let Some(place) = keys::expansion_place(key) => {
+                (EventType::MessageExpanded, place)
+            }
+            Effect::Put { key, value } if let Some(place) = keys::entry_place(key) => {
+                let after = EntryRecord::decode(key, value)?;
+                let before =
+                    read::<EntryRecord>(view, key)?.filter(|before| before.kind == EntryKind::Message);
+                if before.is_none_or(|before| names(&before) == names(&after)) {
+                    continue;
+                }
+                (EventType::MessageEdited, place)
+            }
+            _ => continue,
+        };
+        let reference = EventReference::Scrubbed { kind, channel, seq };
+        // A message that the step deletes has that event alone.
+        let is_covered = captured.iter().any(|(_, known)| match known {
+            EventReference::Message {
+                channel: of, target, ..
+            } => (*of, *target) == (channel, seq),
+            known => *known == reference,
+        });
+        if let Some(log) = read::<LogRecord>(view, &keys::log(channel))?.filter(|_| !is_covered) {
+            captured.push((Stream::of(&log.info.app), reference));
+        }
+    }
+    Ok(())
 }
 
 /// Keeps the names of an app's channels that are being deleted, if the app has references here. Events may be off by now.

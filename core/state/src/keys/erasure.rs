@@ -93,3 +93,10 @@ pub(crate) fn entry_place(key: &[u8]) -> Option<(ChannelNumber, Seq)> {
     let channel = key.strip_prefix(&[ENTRY])?.first_chunk().copied()?;
     Some((ChannelNumber(u64::from_be_bytes(channel)), entry_seq(key)?))
 }
+
+/// The message of a key of [`expansion`](super::expansion); `None` for any other key.
+pub(crate) fn expansion_place(key: &[u8]) -> Option<(ChannelNumber, Seq)> {
+    let (channel, rest) = key.strip_prefix(&[EXPANSION])?.split_first_chunk()?;
+    let seq = Seq(u64::from_be_bytes(*rest.first_chunk()?));
+    Some((ChannelNumber(u64::from_be_bytes(*channel)), seq))
+}

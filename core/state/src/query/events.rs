@@ -193,7 +193,11 @@ impl PageReader<'_> {
                 seq,
                 target,
             } if selects(kind, None) => {
-                let event = self.message(*kind, *channel, *seq, *target)?;
+                let event = self.message(*kind, *channel, Some(*seq), *target)?;
+                event.map(|event| (*kind, EventSubject::Message(Box::new(event))))
+            }
+            EventReference::Scrubbed { kind, channel, seq } if selects(kind, None) => {
+                let event = self.message(*kind, *channel, None, *seq)?;
                 event.map(|event| (*kind, EventSubject::Message(Box::new(event))))
             }
             EventReference::Members {
@@ -236,11 +240,12 @@ impl PageReader<'_> {
         })
     }
 
+    /// The event of the entry `cause`, or of a change to the message `target` that has no entry.
     fn message(
         &self,
         kind: EventType,
         number: ChannelNumber,
-        seq: Seq,
+        cause: Option<Seq>,
         target: Seq,
     ) -> Result<Option<MessageEvent>, ApplyError> {
         let names = match read::<LogRecord>(self.view, &keys::log(number))? {
@@ -254,6 +259,7 @@ impl PageReader<'_> {
         else {
             return Ok(None);
         };
+        let seq = cause.unwrap_or(target);
         let target = if target == Seq(0) { seq } else { target };
         let mut event = MessageEvent {
             group,
@@ -265,23 +271,31 @@ impl PageReader<'_> {
             message: None,
         };
         if self.query.with_messages {
-            self.add_content(number, &mut event)?;
+            self.add_content(number, cause.is_some(), &mut event)?;
         }
         Ok(Some(event))
     }
 
     /// Adds the author and the message to the event at `page.next`, as far as the log still has them.
-    fn add_content(&self, channel: ChannelNumber, event: &mut MessageEvent) -> Result<(), ApplyError> {
+    fn add_content(
+        &self,
+        channel: ChannelNumber,
+        has_entry: bool,
+        event: &mut MessageEvent,
+    ) -> Result<(), ApplyError> {
         let tail = read::<TailRecord>(self.view, &keys::tail(channel))?;
         let entry = |seq| match &tail {
             Some(tail) if seq >= tail.oldest => read::<EntryRecord>(self.view, &keys::entry(channel, seq)),
             _ => Ok(None),
         };
         // A recovery can restart a deleted log, and the seq then belongs to another entry.
-        let Some(cause) = entry(event.seq)?.filter(|cause| cause.index == self.page.next.index) else {
+        let index = self.page.next.index;
+        let Some(cause) =
+            entry(event.seq)?.filter(|cause| cause.index == index || (!has_entry && cause.index < index))
+        else {
             return Ok(());
         };
-        if cause.sender_number != UserNumber(0) {
+        if has_entry && cause.sender_number != UserNumber(0) {
             event.by = Some((
                 self.unless_erased(cause.sender.clone(), cause.sender_number)?,
                 cause.sender_number,

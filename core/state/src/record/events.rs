@@ -55,6 +55,15 @@ pub enum EventReference {
     Erased(UserNumber),
     /// No event: when it is trimmed, no earlier reference needs the [`ClosedLogRecord`]s of these channels.
     Closed(Vec<ChannelNumber>),
+    /// A message that an erasure has changed in place, without a log entry. From cluster version 4.
+    Scrubbed {
+        /// The type.
+        kind: EventType,
+        /// The channel.
+        channel: ChannelNumber,
+        /// The message.
+        seq: Seq,
+    },
 }
 
 /// Management and message: the low watermark of a stream; absent until an event is trimmed.

@@ -9,7 +9,7 @@ use throng_protocol::cluster::events::{
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelNumber, ClientMessageId, Epoch, Position, Seq, UserNumber};
-use throng_protocol::model::{AccessChange, Change, Hole, Permissions};
+use throng_protocol::model::{AccessChange, Change, Hole, KeptQualities, Permissions, Qualities};
 use throng_protocol::placement::Plane;
 use throng_state::command::{ChangeMessage, EventsCommand, ManagementCommand, MessageCommand, RemoveMembers};
 use throng_state::erasure::{Step, Subject, Task};
@@ -337,6 +337,64 @@ fn an_erasure_has_events_and_removes_the_name_from_earlier_ones() {
         "message.deleted c2 2 of 1",
     ];
     assert_eq!(caused(&mut shard, &erase(Task::Scrub)), deleted);
+}
+
+#[test]
+fn an_erasure_has_an_event_for_each_message_of_others_that_it_rewrites() {
+    for (level, expected) in [
+        (3, &["message.deleted c1 7 of 5"][..]),
+        (
+            4,
+            &[
+                "message.deleted c1 7 of 5",
+                "message.edited c1 1 of 1",
+                "message.edited c1 2 of 2",
+                "message.expanded c1 3 of 3",
+            ],
+        ),
+    ] {
+        let mut shard = message_shard(1);
+        shard.reply(&Command::Raise { level });
+        let mut said = [(); 3].map(|()| Qualities::default());
+        (said[0].mentions.users, said[1].targets) = (vec![user(2)], vec![user(2)]);
+        for (id, said) in (1..).zip(said) {
+            let target_numbers = said.targets.iter().map(|_| UserNumber(2)).collect();
+            let mut message = message(1, id, "theirs");
+            message.qualities = Some(Box::new(KeptQualities {
+                target_numbers,
+                ..said.into()
+            }));
+            shard.reply(&append(&message));
+        }
+        let react = |id, target| {
+            let set = vec![(format!("like/{}", user(2)), "1".to_owned())];
+            let mut command = change(
+                id,
+                target,
+                Change::Expand {
+                    set,
+                    remove: Vec::new(),
+                },
+            );
+            if let Command::Message(MessageCommand::Change(change)) = &mut command {
+                (change.claims.user, change.claims.number) = (user(2), UserNumber(2));
+            }
+            command
+        };
+        for command in [
+            react(4, 3),
+            append(&message(2, 5, "mine")),
+            react(6, 5),
+            erase(Task::Mark),
+        ] {
+            shard.reply(&command);
+        }
+        assert_eq!(caused(&mut shard, &erase(Task::Scrub)), expected);
+        for event in messages(&shard, START) {
+            let shown = format!("{:?}", event.message.expect("the current message"));
+            assert!(event.by.is_none() && !shown.contains(user(2).as_str()), "{shown}");
+        }
+    }
 }
 
 #[test]

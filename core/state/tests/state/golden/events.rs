@@ -157,11 +157,20 @@ pub fn records() -> Vec<Sample> {
         last_error: Some(error()),
         pending_since_ms: Some(NOW),
     };
+    let (_, scrubbed) = of(EventRecord {
+        at_ms: NOW,
+        references: vec![EventReference::Scrubbed {
+            kind: EventType::MessageExpanded,
+            channel: ChannelNumber(70_000),
+            seq: Seq(300),
+        }],
+    });
     vec![
         of(EventRecord {
             at_ms: NOW,
             references,
         }),
+        ("EventRecord scrubbed".to_owned(), scrubbed),
         of(EventsTrimmedRecord {
             index: 300,
             at_ms: NOW,
