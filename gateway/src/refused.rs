@@ -5,7 +5,7 @@ use std::time::Duration;
 use throng_protocol::cluster::Reply;
 use throng_protocol::code::Code;
 use throng_protocol::message::{self, RequestId};
-use throng_protocol::rate_limit::Limited;
+use throng_protocol::rate_limit::{Kind, Limited};
 
 /// Why a request is not carried out.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -109,6 +109,12 @@ impl Refused {
                 self.code,
                 Code::NotMember | Code::Forbidden | Code::Muted | Code::GroupLimit
             )
+    }
+
+    /// Whether it is of a rate limit from which a permission exempts: slow mode, or the limit on changes for a moderator's removal.
+    pub fn may_be_exempt(&self) -> bool {
+        let limited = self.limited.as_ref();
+        limited.is_some_and(|limited| matches!(limited.kind, Kind::SlowMode | Kind::Change))
     }
 
     /// Nobody could carry it out in time; the client may try again.

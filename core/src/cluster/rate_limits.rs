@@ -134,6 +134,7 @@ impl RateLimits {
         };
         if let Some(policy) = self.policies.get(demand.app) {
             let mut charges = demand.charges(&policy);
+            charges.retain(|charge| !(demand.has_user_paid && is_personal(charge)));
             if demand.is_expected_to_fail {
                 (charges, ticket.deferred) = charges.into_iter().partition(is_personal);
             }

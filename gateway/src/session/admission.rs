@@ -91,7 +91,9 @@ impl Requests {
             claims.is_none_or(|claims| claims.permissions.has(needed))
         });
         let bypass = || (self.member.retries.lock()).bypass(admitted.fingerprint(), limits.now_ms());
-        if may_moderate || (self.may_be_retry(request) && bypass()) {
+        // The cached grant may predate a promotion.
+        let may_be_exempt = limited.kind == Kind::SlowMode || moderation(request).is_some();
+        if may_moderate || ((may_be_exempt || self.may_be_retry(request)) && bypass()) {
             return Ok(());
         }
         limits.count(

@@ -17,7 +17,7 @@ use super::member::Member;
 use crate::channels::Channel;
 use crate::clock::Clock;
 use crate::directory::{Granted, KnownChannel};
-use crate::limits::{ATTEMPT_AHEAD_MS, ELECTION_WAIT};
+use crate::limits::{ATTEMPT_AHEAD_MS, ELECTION_WAIT, SOON};
 use crate::refused::Refused;
 use crate::shared::Shared;
 use crate::upstream::{Deadline, PageAsk};
@@ -228,6 +228,16 @@ impl Requests {
     ) -> Result<(), Refused> {
         if refused.stale {
             return self.renew(granted, group, by).await;
+        }
+        let (who, directory) = (&self.member.who, &self.shared.directory);
+        if refused.may_be_exempt() && !granted.fresh && !directory.is_down(&who.app, group) {
+            let permissions = |granted: &Granted| granted.grant.read().ok().map(|claims| claims.permissions);
+            if let Ok(fresh) = directory.fresh_grant(who, group, by.at_most(SOON)).await
+                && permissions(&fresh) != permissions(granted)
+            {
+                *granted = fresh;
+                return Ok(());
+            }
         }
         if !refused.is_of_grant() || granted.fresh || planted!("old_grant_is_final") {
             return Err(refused);

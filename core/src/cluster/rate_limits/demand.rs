@@ -15,6 +15,8 @@ pub(crate) struct Demand<'a> {
     pub channel: Option<ChannelNumber>,
     /// `None` for the app itself.
     pub user: Option<(UserNumber, &'a UserId)>,
+    /// The version of its grant; 0 without one.
+    pub grant_version: u64,
     /// Whether it also counts as [`Kind::MassMention`].
     pub is_mass_mention: bool,
     /// Whether the channel's slow mode applies.
@@ -22,6 +24,8 @@ pub(crate) struct Demand<'a> {
     /// Whether the current state would refuse it. Then only its user's limits are checked: it holds no shared token even briefly,
     /// and its refusal reveals no private channel.
     pub is_expected_to_fail: bool,
+    /// Whether its user has paid for it already, in an attempt that was refused under an outdated grant.
+    pub has_user_paid: bool,
 }
 
 impl<'a> Demand<'a> {
@@ -34,9 +38,11 @@ impl<'a> Demand<'a> {
             group,
             channel: None,
             user: None,
+            grant_version: 0,
             is_mass_mention: false,
             obeys_slow_mode: false,
             is_expected_to_fail: false,
+            has_user_paid: false,
         }
     }
 
@@ -45,6 +51,7 @@ impl<'a> Demand<'a> {
         Self {
             channel,
             user: (claims.number != UserNumber(0)).then_some((claims.number, &claims.user)),
+            grant_version: claims.version,
             ..Self::new(&claims.app, Some(&claims.group), kind)
         }
     }

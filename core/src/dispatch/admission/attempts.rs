@@ -1,4 +1,4 @@
-//! The rate-limited messages and changes that are in flight or have an unknown outcome, by idempotency key.
+//! The rate-limited messages and changes that are in flight, have an unknown outcome or were just refused, by idempotency key.
 //!
 //! The applied state cannot recognize their retries yet. Without this table, slow mode would refuse the retry of the very message
 //! that started its interval.
@@ -24,13 +24,15 @@ enum State {
     Running(Option<CancellationToken>),
     /// Charged, with an unknown outcome.
     Unresolved,
+    /// Refused and charged to its user, under a grant of this version.
+    Refused(u64),
 }
 
 #[derive(Debug, Default)]
 struct Table {
     /// The running attempts are bounded by the proposals that a shard accepts.
     states: BTreeMap<Key, State>,
-    /// The keys that became unresolved, oldest first.
+    /// The keys that became unresolved or refused, oldest first.
     unresolved: VecDeque<Key>,
 }
 
@@ -44,6 +46,10 @@ pub(super) struct Attempt<'a> {
     key: Key,
     /// Whether the key is charged and its outcome is open. If that holds when the attempt is dropped, the next one inherits it.
     pub is_paid: bool,
+    /// The version of the grant under which the previous attempt was refused and charged to its user.
+    pub was_refused_under: Option<u64>,
+    /// The same for this attempt, for the next one.
+    pub is_refused_under: Option<u64>,
 }
 
 impl Attempts {
@@ -74,11 +80,16 @@ impl Attempts {
         if let Some(State::Running(ended)) = table.states.get_mut(key) {
             return Err(ended.get_or_insert_default().clone());
         }
-        let unresolved = table.states.insert(key.clone(), State::Running(None));
+        let previous = table.states.insert(key.clone(), State::Running(None));
         Ok(Attempt {
             attempts: self,
             key: key.clone(),
-            is_paid: unresolved.is_some(),
+            is_paid: matches!(previous, Some(State::Unresolved)),
+            was_refused_under: match previous {
+                Some(State::Refused(version)) => Some(version),
+                _ => None,
+            },
+            is_refused_under: None,
         })
     }
 }
@@ -89,16 +100,21 @@ impl Drop for Attempt<'_> {
         if let Some(State::Running(Some(ended))) = table.states.remove(&self.key) {
             ended.cancel();
         }
-        if !self.is_paid {
-            return;
-        }
+        let state = match self.is_refused_under {
+            _ if self.is_paid => State::Unresolved,
+            Some(version) => State::Refused(version),
+            None => return,
+        };
         if table.unresolved.len() >= UNRESOLVED_ATTEMPTS_MAX
             && let Some(oldest) = table.unresolved.pop_front()
-            && matches!(table.states.get(&oldest), Some(State::Unresolved))
+            && matches!(
+                table.states.get(&oldest),
+                Some(State::Unresolved | State::Refused(_))
+            )
         {
             table.states.remove(&oldest);
         }
-        table.states.insert(self.key.clone(), State::Unresolved);
+        table.states.insert(self.key.clone(), state);
         table.unresolved.push_back(self.key.clone());
     }
 }

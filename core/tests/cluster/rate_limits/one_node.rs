@@ -197,13 +197,16 @@ async fn a_failed_message_costs_only_its_sender(town: Town<'_>) {
         assert!(log_length(&town) < before + 20, "{code:?} costs no proposal");
     }
 
-    let mute = FenceRequest::Mute {
-        user: user(&town.eve.name),
-        number: town.eve.number,
-        until_ms: now_ms() + 3_600_000,
-        by: None,
-    }
-    .of(&app(), &group(town.name));
+    let mute_until = |until_ms| {
+        FenceRequest::Mute {
+            user: user(&town.eve.name),
+            number: town.eve.number,
+            until_ms,
+            by: None,
+        }
+        .of(&app(), &group(town.name))
+    };
+    let mute = mute_until(now_ms() + 3_600_000);
     while !matches!(town.admin.ask(&mute).await.unwrap(), Reply::Fenced { pending, .. } if pending.is_empty())
     {
     }
@@ -220,8 +223,20 @@ async fn a_failed_message_costs_only_its_sender(town: Town<'_>) {
     assert_eq!(town.edge.ask(&muted()).await, Err(Code::Muted));
     assert_eq!(town.limit(town.message(&town.bob)).await, None);
     // The channel's bucket is empty now, which a refused sender does not learn.
-    assert_eq!(town.edge.ask(&muted()).await, Err(Code::Muted));
+    let key = new_key();
+    let last = |grant| append(&town.hall, grant, key, "hello");
+    assert_eq!(town.edge.ask(&last(&grant)).await, Err(Code::Muted));
     assert_eq!(town.limit(muted()).await, Some((Scope::User, Kind::Message)));
+
+    // The repeat under a fresh grant has paid for the user's bucket.
+    town.admin.ask(&mute_until(0)).await.unwrap();
+    let fresh = town
+        .edge
+        .grant(town.name, &town.eve.name, town.eve.number)
+        .await
+        .unwrap();
+    town.remove(town.channel()).await;
+    assert_eq!(town.limit(last(&fresh)).await, None);
 }
 
 async fn changes_are_limited_but_moderation_is_not(town: Town<'_>) {

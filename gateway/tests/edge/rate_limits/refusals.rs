@@ -96,6 +96,28 @@ async fn a_refusal_reaches_the_client_and_stops_only_its_own_scope() {
 }
 
 #[tokio::test]
+async fn a_promotion_ends_slow_mode_despite_the_cached_grant_and_refusal() {
+    let edge = Edge::start().await;
+    let mut bob = Client::open(&edge, "bob").await;
+    let slow = || lasting(Subject::Member(ChannelNumber(1), UserNumber(1)), Kind::SlowMode);
+    edge.core.limits.refuse_next(slow());
+    assert!(is_limited(&ask(&mut bob, new_message(&edge, 1)).await));
+    edge.core.make_moderator("bob");
+    // The shard's verdict on the cached grant.
+    edge.core.limits.refuse_next(slow());
+    let client_message_id = ClientMessageId(2);
+    let answer = ask(
+        &mut bob,
+        message::Send {
+            client_message_id,
+            ..new_message(&edge, 1)
+        },
+    )
+    .await;
+    assert!(matches!(answer, Message::Ack(_)), "{answer:?}");
+}
+
+#[tokio::test]
 async fn a_cached_refusal_expires() {
     let edge = Edge::start().await;
     let mut ann = Client::open(&edge, "ann").await;
