@@ -26,6 +26,7 @@ long_tests=(
     conformance::the_wrappers_of_the_rust_sdk_pass_a_sample
     gathered_backup::a_backup_during_a_replay_and_a_move
     kotlin::the_page_the_example_and_the_tests_of_the_library_run
+    row_requests::an_idle_edge_replays_no_updates
     tokens::an_edge_takes_what_each_example_of_the_page_signs
     web::the_client_for_browsers_takes_every_vector_goes_on_and_is_small
     web::the_manual_and_the_examples_run_with_the_installed_client

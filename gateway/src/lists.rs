@@ -28,7 +28,6 @@ use parking_lot::Mutex;
 use throng_protocol::cluster::{Counted, Membership, UserReads, group_mark};
 use throng_protocol::ids::{AppId, ChannelNumber, SessionId, ShardId};
 use throng_protocol::placement::PlacementKey;
-use tokio::sync::Notify;
 use tokio::time::Duration;
 
 use app_defaults::AppDefaults;
@@ -62,9 +61,6 @@ pub(crate) struct Lists {
     /// By the marks of groups.
     groups: Mutex<HashMap<u64, Followed>>,
     turns: Arc<watch::AllTurns>,
-    began: Notify,
-    /// Starts the polls of the management shards.
-    first_list: Notify,
     /// Counts the polls of shards that found a change.
     polls: AtomicU64,
 }
@@ -77,8 +73,6 @@ impl Lists {
             upstream,
             groups: Mutex::default(),
             turns: Arc::new(watch::AllTurns::new(budget)),
-            began: Notify::new(),
-            first_list: Notify::new(),
             polls: AtomicU64::new(0),
         }
     }
@@ -166,7 +160,6 @@ impl Lists {
             // A channel that was created or opened to the user in between is neither in `groups` nor in any later poll.
             watch.note(Cause::Resync);
         }
-        self.began.notify_one();
         Unconfirmed {
             lists: self,
             session,

@@ -18,17 +18,8 @@ use crate::presence::Presence;
 use crate::upstream::Deadline;
 
 impl Lists {
-    /// Notifies a session of changes from now on, with or without those of titles and levels. Call it before its groups are read.
-    pub fn follow_management(&self, watch: &Watch, details: bool) {
-        if details {
-            watch.want_details();
-        }
-        self.first_list.notify_one();
-    }
-
-    /// Polls from the edge's first live list on, until dropped. A shard without a leader delays no other.
+    /// Polls until dropped, even without a live list, like the message shards. A shard without a leader delays no other.
     pub async fn poll_management(&self, presence: &Presence) {
-        self.first_list.notified().await;
         // The set of management shards never changes.
         let shards = loop {
             match self

@@ -32,14 +32,12 @@ struct Cursor {
 }
 
 impl Lists {
-    /// Polls while any list is live. All polls start together, so that a session's frames share packets.
+    /// Polls until dropped, even without a live list: the first one would otherwise get all changes since the last poll as updates. All
+    /// polls start together, so that a session's frames share packets.
     pub(super) async fn poll_news(&self) {
         let (mut idle, mut known) = (Vec::new(), BTreeSet::new());
         let mut polls = FuturesUnordered::new();
         loop {
-            if polls.is_empty() && self.groups.lock().is_empty() {
-                self.began.notified().await;
-            }
             let now = Instant::now();
             // Shards come and go with the map.
             if let Ok(shards) = self.upstream.shards_of(Plane::Message, Deadline::start()).await {

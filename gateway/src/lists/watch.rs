@@ -224,7 +224,7 @@ impl Watch {
         self.changed.notify_one();
     }
 
-    pub(super) fn want_details(&self) {
+    pub fn want_details(&self) {
         self.state.lock().details = true;
     }
 

@@ -73,9 +73,9 @@ impl Requests {
         }
         let is_live = watch.is_wanted();
         if is_general && is_live {
-            self.shared
-                .lists
-                .follow_management(watch, read.titles || read.levels);
+            if read.titles || read.levels {
+                watch.want_details();
+            }
         }
         let _held = match is_live {
             true => Some(watch.hold().await),

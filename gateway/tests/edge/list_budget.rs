@@ -6,7 +6,7 @@ use bytes::Bytes;
 use throng_protocol::code::Code;
 use throng_protocol::message::{Message, ReadList};
 
-use crate::client::Client;
+use crate::client::{Client, PATIENCE};
 use crate::metrics::figure;
 use crate::stand_in::Edge;
 
@@ -72,4 +72,12 @@ async fn a_list_request_above_the_budget_is_refused_with_a_time_to_retry() {
     ] {
         assert_eq!(figure(&metrics, name), count, "{name}");
     }
+}
+
+#[tokio::test]
+async fn an_edge_without_live_lists_keeps_its_place_in_the_updates() {
+    let edge = Edge::start().await;
+    let mut since = edge.core.polled_since.subscribe();
+    let advanced = tokio::time::timeout(PATIENCE, since.wait_for(|since| *since > 0));
+    assert!(advanced.await.is_ok());
 }

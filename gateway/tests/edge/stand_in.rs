@@ -181,6 +181,8 @@ pub struct State {
     pub rounds: Rounds,
     pub limits: policy::Limits,
     pub lists: Mutex<lists::Lists>,
+    /// The log index after which the last poll for list updates began.
+    pub polled_since: watch::Sender<u64>,
     pub notifications: notifications::Settings,
 }
 

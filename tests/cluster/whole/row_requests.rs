@@ -57,7 +57,9 @@ struct Device {
     reader: FrameReader,
     writer: FrameWriter,
     requests: u64,
+    /// Without `ListNews`.
     bytes: usize,
+    news_bytes: usize,
     /// The `ListRead`s and `ListChanged`s so far.
     notices: Vec<Message>,
     _link: (Arc<dyn Link>, ClientEndpoint),
@@ -75,6 +77,7 @@ impl Device {
             writer: FrameWriter::new(send),
             requests: 0,
             bytes: 0,
+            news_bytes: 0,
             notices: Vec::new(),
             _link: (link, endpoint),
         };
@@ -98,6 +101,9 @@ impl Device {
         let frame = timeout(PATIENCE, self.reader.next()).await.expect("in time");
         let frame: Frame = frame.expect("readable").expect("an open stream");
         let message = Message::decode(&frame).expect("valid").expect("known");
+        if let Message::ListNews(_) = message {
+            self.news_bytes += frame::HEADER_BYTES_MAX + frame.payload.len();
+        }
         if matches!(message, Message::Service(_) | Message::ListNews(_)) {
             return None;
         }
@@ -355,4 +361,56 @@ async fn list_requests_stay_small_for_a_user_in_a_thousand_groups() {
     a_row_request_omits_closed_and_missing_channels_alike(folder, &hall).await;
     a_read_mark_and_a_draft_cost_under_500_bytes(folder, ann, &hall).await;
     a_list_above_the_group_limit_is_truncated(ann).await;
+}
+
+/// Goes live at the second edge and follows for five polls. Returns the last version and the bytes in both directions.
+async fn go_live(folder: &Path, read: ReadList) -> (Bytes, usize) {
+    let mut device = Device::connect(folder, "ann", 1).await;
+    device.bytes = 0;
+    let mut version = device.list(read.clone()).await.version;
+    while timeout(Duration::from_secs(5), device.receive()).await.is_ok() {
+        if !std::mem::take(&mut device.notices).is_empty() {
+            version = device
+                .list(ReadList {
+                    version,
+                    ..read.clone()
+                })
+                .await
+                .version;
+        }
+    }
+    (version, device.bytes + device.news_bytes)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_idle_edge_replays_no_updates_of_a_thousand_unchanged_chats() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let folder = folder.path();
+    let _system = up(folder, 2);
+    let ann = &connect(&throng(), folder, "ann", 0).await.expect("connected");
+    let create = |number| async move {
+        let (group, hall) = name(&format!("g{number}"), "hall");
+        ann.create_group(&group).await.expect("created");
+        ann.create_channel(&group, &hall).await.expect("created");
+        ann.send(&group, &hall, "first").await.expect("stored");
+    };
+    stream::iter(0..LIST_GROUPS_MAX)
+        .for_each_concurrent(32, create)
+        .await;
+    let mut version = ann.ask(general(&Bytes::new())).await.expect("listed").version;
+    // The scenario: nothing changes for a while, and the second edge has no client.
+    tokio::time::sleep(Duration::from_secs(20)).await;
+    for step in ["going live", "reconnecting"] {
+        let (next, bytes) = go_live(
+            folder,
+            ReadList {
+                live: true,
+                ..general(&version)
+            },
+        )
+        .await;
+        println!("{step}: {bytes} bytes");
+        assert!(bytes < 2_000, "{step}: {bytes} bytes");
+        version = next;
+    }
 }

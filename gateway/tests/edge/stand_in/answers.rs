@@ -227,10 +227,13 @@ impl State {
                 ))
             }
             ShardRequest::Unread { groups } => self.count_unread(groups),
-            ShardRequest::News { .. } => Ok(Reply::News {
-                index: 1,
-                groups: Some(Vec::new()),
-            }),
+            ShardRequest::News { since } => {
+                self.polled_since.send_replace(since);
+                Ok(Reply::News {
+                    index: 1,
+                    groups: Some(Vec::new()),
+                })
+            }
             ShardRequest::GroupNews { .. } => Ok(Reply::GroupNews {
                 index: 1,
                 groups: None,
@@ -240,6 +243,7 @@ impl State {
             | ShardRequest::Listed { .. }
             | ShardRequest::Deletion { .. }
             | ShardRequest::Blocks(_)
+            | ShardRequest::Directory { .. }
             | ShardRequest::Inbox(_)
             | ShardRequest::Inventory(_) => Ok(Reply::Done),
             ShardRequest::GroupChanges { .. } => Ok(Reply::GroupChanges {
