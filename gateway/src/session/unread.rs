@@ -17,7 +17,7 @@ use super::memberships::Detail;
 use super::requests::{Answer, Requests, carry_out};
 use crate::directory::Granted;
 use crate::limits::ELECTION_WAIT;
-use crate::lists::Cause;
+use crate::lists::{Cause, Outage};
 use crate::refused::Refused;
 use crate::upstream::{Deadline, PageAsk};
 
@@ -33,6 +33,9 @@ impl Requests {
         let (mut granted, info) = self.readable(&mark.group, &mark.channel, by).await?;
         self.is_place(&info, mark.read.position, &mut granted, by).await?;
         let who = &self.member.who;
+        if mark.back && !self.shared.directory.is_down(&who.app, &mark.group) {
+            Box::pin(self.refuse_history_mark(&mark, by)).await?;
+        }
         let map = self.shared.upstream.map_by(by).await?;
         let Some(shard) = map.shard_of(PlacementKey::Session(&who.app, &who.user)) else {
             let text = "the cluster has no session shards, which store read positions";
@@ -68,6 +71,36 @@ impl Requests {
         Ok(Message::from(ReadUpTo { request, read }).into())
     }
 
+    /// Refuses to mark messages as unread if they all precede the user's access, since none of them would count (UN-5.9-M9).
+    async fn refuse_history_mark(&self, mark: &MarkRead, by: Deadline) -> Result<(), Refused> {
+        let named = [(mark.group.clone(), [mark.channel.clone()].into())].into();
+        let groups = self
+            .named_memberships(&named, false, &mut Outage::new(false), by)
+            .await?
+            .groups;
+        let reads = self.reads(&groups, by).await?;
+        let has_unread = async |since_access: bool| {
+            let mut asks = group_asks(&groups, &reads, None);
+            let of_groups = asks.iter_mut().flat_map(|(_, groups)| groups);
+            for ask in of_groups.flat_map(|group| &mut group.channels) {
+                (ask.position, ask.again, ask.all) = (Some(mark.read.position), true, 0);
+                ask.since_ms = if since_access { ask.since_ms } else { 0 };
+            }
+            let counts = self.counts(asks, by).await?.channels;
+            let mut counts = counts.values();
+            Ok::<_, Refused>(
+                counts.any(|counted| matches!(counted, Counted::Unread(unread) if unread.count > 0)),
+            )
+        };
+        let current = reads.channels.first().and_then(|channel| channel.read);
+        let is_outdated = current.is_some_and(|current| mark.read.generation < current.generation);
+        if is_outdated || has_unread(true).await? || !has_unread(false).await? {
+            return Ok(());
+        }
+        let text = "these messages are from before the user joined or got access, so they cannot be marked as unread";
+        Err(Refused::new(Code::TargetUnknown, text))
+    }
+
     /// Refuses a place that a log does not have.
     pub(super) async fn is_place(
         &self,
@@ -81,7 +114,7 @@ impl Requests {
             return Ok(());
         }
         let text = format!(
-            "the log ends at {} of epoch {}: the read position is beyond it",
+            "the log ends at {} of epoch {}: the position is beyond it",
             end.head, end.epoch
         );
         Err(Refused::new(Code::TargetUnknown, text))

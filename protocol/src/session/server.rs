@@ -22,8 +22,10 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 
+use crate::cluster::KeepChange;
 use crate::code::Code;
 use crate::frame::{Frame, FrameError};
+use crate::ids::{Position, Seq};
 use crate::limits::{
     AUTHENTICATE_TIMEOUT_MS, FRAME_TIMEOUT_MS, IDLE_TIMEOUT_MS, REQUESTS_IN_FLIGHT_MAX, RESUME_POSITIONS_MAX,
     SUBSCRIPTIONS_MAX,
@@ -402,7 +404,15 @@ impl ServerSession {
         }
     }
 
-    fn handle_message(&mut self, now_ms: u64, message: Message) {
+    fn handle_message(&mut self, now_ms: u64, mut message: Message) {
+        // For a client from before `capabilities`, seq 0 always unhides (LI-5.10-M45).
+        if let Message::KeepChannel(keep) = &mut message
+            && let KeepChange::Hide(up_to) = &mut keep.change
+            && up_to.seq == Seq(0)
+            && !self.sends_capabilities
+        {
+            *up_to = Position::default();
+        }
         match message {
             Message::Hello(hello) => self.handle_hello(now_ms, &hello),
             Message::Authenticate(Authenticate {

@@ -8,7 +8,7 @@ use futures_util::future::try_join_all;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
-use throng_client::{ChannelId, ChannelList, Client, Epoch, Position, ReadUpTo, RequestError, Seq};
+use throng_client::{ChannelId, ChannelList, Client, Code, Epoch, Position, ReadUpTo, RequestError, Seq};
 use tokio::time::Instant;
 
 use super::position::{Mark, ReadPosition};
@@ -232,11 +232,13 @@ impl Reader {
             };
             marks.iter().map(of_device)
         });
-        try_join_all(reports)
+        let are_accepted = try_join_all(reports)
             .await
             .map_err(|error| Error::refused("cannot report a read position", &self.name, &error))?;
+        let mut are_accepted = are_accepted.into_iter();
         let read = marks.into_iter().map(|(channel, marks)| {
-            let marks: Vec<Mark> = marks.into_iter().map(|(_, mark)| mark).collect();
+            let accepted = marks.into_iter().filter(|_| are_accepted.next() == Some(true));
+            let marks: Vec<Mark> = accepted.map(|(_, mark)| mark).collect();
             (channel.clone(), self.standing.positions[channel].after(&marks))
         });
         let read: Vec<(ChannelId, ReadPosition)> = read.collect();
@@ -305,13 +307,14 @@ fn absences(random: &mut StdRng, messages: usize) -> Vec<(usize, usize)> {
     indices.chunks_exact(2).map(|pair| (pair[0], pair[1])).collect()
 }
 
+/// Returns false if the cluster refuses to mark only messages from before the reader's access as unread.
 async fn report(
     context: &Context,
     client: Option<&Client>,
     channel: &ChannelId,
     mark: Mark,
-) -> Result<(), RequestError> {
-    let Some(client) = client else { return Ok(()) };
+) -> Result<bool, RequestError> {
+    let Some(client) = client else { return Ok(true) };
     let position = Position {
         epoch: Epoch(mark.position.epoch),
         seq: Seq(mark.position.seq),
@@ -320,11 +323,14 @@ async fn report(
         position,
         generation: mark.position.generation,
     };
-    match mark.back {
+    let result = match mark.back {
         true => client.mark_unread(&context.group, channel, read).await,
         false => client.mark_read(&context.group, channel, read).await,
+    };
+    match result {
+        Err(error) if mark.back && error.code == Some(Code::TargetUnknown) => Ok(false),
+        result => result.map(|_| true),
     }
-    .map(drop)
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ const CASES: &[(&str, Body)] = &[
     ("LI-5.10-M1/version-yields-every-changed-row", changed_rows),
     ("LI-5.10-M1/last-message-is-the-newest-visible-one", last_message),
     ("LI-5.10-M1/new-channel-inherits-no-settings", successor),
+    ("LI-5.10-M45/seq-0-hides-only-an-empty-channel", seq_zero),
     ("LI-5.10-M2/all-names-the-remaining-groups", remaining_groups),
     ("LI-5.10-M4/marks-nothing-newer-than-the-version", mark_all_read),
     ("LI-5.10-M14/overrides-back-and-keeps-the-generation", overrides_back),
@@ -100,6 +101,25 @@ fn rows_equal_unread(t: &Server, s: &Scene) -> Check {
         }
     }
     t.equal(THIS, "rows", list.replica.rows.len(), rooms.len())
+}
+
+fn seq_zero(t: &Server, s: &Scene) -> Check {
+    let older = t.login_with(frame!(Authenticate {
+        token: t.token(&s.bob.user),
+        device: "older"
+    }))?;
+    let epoch = s.unread(&s.room)?.u64("epoch");
+    let leaves = |session: &Session, position: Value, hidden: bool| {
+        session.accepted(THIS, s.room.at(hide_channel(&position)))?;
+        t.fields(THIS, &s.list()?.row(&s.room), table! { hidden })
+    };
+    leaves(&s.bob, table! { epoch }, true)?;
+    leaves(&older, table! { epoch }, false)?;
+    leaves(&older, table! { epoch }, false)?;
+    leaves(&s.bob, table! { epoch }, true)?;
+    leaves(&s.bob, table! { epoch: 0 }, false)?;
+    leaves(&older, s.post()?.fields, true)?;
+    leaves(&s.bob, table! { epoch }, false)
 }
 
 fn changed_rows(t: &Server, s: &Scene) -> Check {

@@ -54,6 +54,7 @@ const CASES: &[(&str, Body)] = &[
     ("UN-5.9-M2/higher-position-wins-on-every-device", higher_wins),
     ("UN-5.9-M3/back-starts-the-next-generation", back),
     ("UN-5.9-M3/earlier-generation-changes-nothing", earlier_generation),
+    ("UN-5.9-M9/history-alone-cannot-be-marked-as-unread", history_mark),
     ("UN-5.9-M6/totals-sum-the-channels-that-are-not-hidden", sums),
     ("UN-5.9-M7/position-pin-and-draft-survive-leaving", rejoin),
     ("UN-5.9-M8/continuous-access-keeps-the-count", continuous_access),
@@ -195,6 +196,19 @@ fn earlier_generation(t: &Server, s: &Scene) -> Check {
         t.fields(THIS, &read, table! { seq: 1, generation: 1 })?;
     }
     s.expect_unread(&s.room, table! { unread: 1, read_seq: 1, generation: 1 })
+}
+
+fn history_mark(t: &Server, s: &Scene) -> Check {
+    let back = s.room.at(mark_read(&s.post()?.with("seq", 0)).with("back", true));
+    let eve = t.user("eve")?;
+    s.admitting(|| eve.ok(s.room.at(frame!(Join))))?;
+    eve.rejected(THIS, back.clone(), "target_unknown")?;
+    s.post()?;
+    t.fields(
+        THIS,
+        &eve.accepted(THIS, back)?.fields,
+        table! { seq: 0, generation: 1 },
+    )
 }
 
 fn sums(t: &Server, s: &Scene) -> Check {

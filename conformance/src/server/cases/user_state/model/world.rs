@@ -262,12 +262,23 @@ impl Channel {
     fn mark(&mut self, s: &Scene, behind: u64, back: bool) -> Check {
         let log = &mut self.log;
         let seq = log.head.saturating_sub(behind);
-        let read = s.bob.ok(self.room.at(frame!(MarkRead {
+        let request = self.room.at(frame!(MarkRead {
             epoch: log.epoch,
             seq,
             generation: log.generation,
             back
-        })))?;
+        }));
+        let counts = |it: &&Message| it.seq > seq && !(it.own || it.uncounted || it.gone || it.hidden);
+        if back
+            && log
+                .messages
+                .iter()
+                .rfind(counts)
+                .is_some_and(|it| it.seq <= log.admitted_at)
+        {
+            return s.bob.rejected("UN-5.9-M9", request, "target_unknown").map(drop);
+        }
+        let read = s.bob.ok(request)?;
         log.read = if back { seq } else { seq.max(log.read) };
         log.reported = if back { seq } else { seq.max(log.reported) };
         log.generation += u64::from(back);
