@@ -25,6 +25,7 @@ use crate::rate_limits::{self, RateLimit};
 use crate::requests::{Answer, Request};
 use crate::state::{self, SessionState};
 use crate::types::Place;
+use crate::types::named;
 use crate::unsent::Unsent;
 
 /// The application's source of access tokens.
@@ -212,7 +213,7 @@ impl Client {
 
     /// Like `chat`. Without `allow_skip`, the view receives every entry of a hot channel.
     pub fn chat_with(&self, group: String, channel: String, allow_skip: bool) -> Result<Chat, Failure> {
-        let (group, channel) = (GroupId::new(&group)?, ChannelId::new(&channel)?);
+        let (group, channel) = (named("group", &group)?, named("channel", &channel)?);
         let _inside = runtime()?.enter();
         let options = SubscribeOptions::interactive().allow_skip(allow_skip);
         let chat = self.session.client.chat_with(&group, &channel, options)?;
@@ -226,7 +227,7 @@ impl Client {
 
     /// Records the read position of a channel for all devices. Returns immediately.
     pub fn has_read(&self, group: String, channel: String, place: Place) -> Result<(), Failure> {
-        let (group, channel) = (GroupId::new(&group)?, ChannelId::new(&channel)?);
+        let (group, channel) = (named("group", &group)?, named("channel", &channel)?);
         let listed = self
             .session
             .newest_list
@@ -247,7 +248,7 @@ impl Client {
 
     /// Marks a channel as processed up to a position, where the next run resumes.
     pub fn has_done(&self, group: String, channel: String, place: Place) -> Result<(), Failure> {
-        let (group, channel) = (GroupId::new(&group)?, ChannelId::new(&channel)?);
+        let (group, channel) = (named("group", &group)?, named("channel", &channel)?);
         Ok(self.session.client.has_done(&group, &channel, place.into())?)
     }
 
@@ -291,18 +292,18 @@ impl Client {
 
 impl Client {
     fn start_with(config: Config, trust: Trust, tokens: Arc<dyn Tokens>) -> Result<Self, Failure> {
-        let invalid = |error: NameError| Failure::Wrong {
-            detail: error.to_string(),
+        let invalid = |argument: &str, error: NameError| Failure::Wrong {
+            detail: format!("{argument}: {error}"),
         };
-        let device = DeviceId::new(&config.device).map_err(invalid)?;
-        let user = config.user.as_deref().map(UserId::new);
+        let device = DeviceId::try_from(config.device.as_str()).map_err(|error| invalid("device", error))?;
+        let user = config.user.as_deref().map(UserId::try_from);
         let mut settings = ClientConfig::new(config.edges, trust, token_source(&tokens), device.clone());
         settings.requests_max = REQUESTS_MAX;
         if let Some(server_name) = config.server_name {
             settings.server_name = server_name;
         }
         if let Some(file) = config.store.as_deref().map(Path::new) {
-            let Some(user) = user.clone().transpose().map_err(invalid)? else {
+            let Some(user) = user.clone().transpose().map_err(|error| invalid("user", error))? else {
                 let detail = "`store` requires `user`".to_owned();
                 return Err(Failure::Wrong { detail });
             };
@@ -335,7 +336,7 @@ impl Client {
         from: From,
         allow_skip: bool,
     ) -> Result<Entries, Failure> {
-        let (group, channel) = (GroupId::new(group)?, ChannelId::new(channel)?);
+        let (group, channel) = (named("group", group)?, named("channel", channel)?);
         let (client, options) = (
             &self.session.client,
             SubscribeOptions::default().allow_skip(allow_skip),

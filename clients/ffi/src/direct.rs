@@ -4,16 +4,17 @@ use throng_client::{Client, UserId};
 
 use crate::command::Reply;
 use crate::execute::{Outcome, done};
+use crate::types::named;
 use crate::types::texts;
 
 pub(crate) async fn open(client: &Client, user: &str) -> Outcome {
-    let (group, channel) = client.open_direct(&UserId::new(user)?).await?;
+    let (group, channel) = client.open_direct(&named("user", user)?).await?;
     let names = vec![group.as_str().to_owned(), channel.as_str().to_owned()];
     Ok(Reply::Names { names })
 }
 
 pub(crate) async fn set_block(client: &Client, user: &str, blocked: bool) -> Outcome {
-    let user = UserId::new(user)?;
+    let user = named("user", user)?;
     done(match blocked {
         true => client.block(&user).await,
         false => client.unblock(&user).await,

@@ -12,6 +12,7 @@ use crate::command::{Anchor, ChannelCommand, Command, GroupCommand, MessageComma
 use crate::failure::Failure;
 use crate::log::{EntryPage, Reaction, sorted};
 use crate::notifications::{self, QuietHours};
+use crate::types::named;
 use crate::types::{Ack, convert, parse, texts};
 use crate::{devices, direct, members, presence, push};
 
@@ -21,9 +22,9 @@ pub(crate) type Outcome = Result<Reply, Failure>;
 pub(crate) async fn execute(session: &Session, command: Command) -> Outcome {
     let client = &session.client;
     let key =
-        |group: &str, channel: &str| Ok::<_, NameError>((GroupId::new(group)?, ChannelId::new(channel)?));
+        |group: &str, channel: &str| Ok::<_, Failure>((named("group", group)?, named("channel", channel)?));
     match command {
-        Command::InGroup { group, command } => in_group(client, &GroupId::new(&group)?, command).await,
+        Command::InGroup { group, command } => in_group(client, &named("group", &group)?, command).await,
         Command::InChannel {
             group,
             channel,
@@ -70,7 +71,7 @@ pub(crate) async fn execute(session: &Session, command: Command) -> Outcome {
         Command::Devices => Ok(Reply::FoundDevices {
             devices: convert(client.devices().await?),
         }),
-        Command::RemoveDevice { name } => done(client.remove_device(&DeviceId::new(&name)?).await),
+        Command::RemoveDevice { name } => done(client.remove_device(&named("name", &name)?).await),
         Command::SetActive { active } => {
             client.set_active(active);
             Ok(Reply::Done)
@@ -95,12 +96,12 @@ async fn in_group(client: &Client, group: &GroupId, command: GroupCommand) -> Ou
         C::ReadRights => Ok(Reply::FoundRights {
             rights: client.rights(group).await?.into(),
         }),
-        C::Kick { user } => fenced(client.kick(group, &UserId::new(&user)?).await?),
+        C::Kick { user } => fenced(client.kick(group, &named("user", &user)?).await?),
         C::Mute { user, duration_ms } => {
             let span = Duration::from_millis(duration_ms);
-            fenced(client.mute(group, &UserId::new(&user)?, span).await?)
+            fenced(client.mute(group, &named("user", &user)?, span).await?)
         }
-        C::Unmute { user } => fenced(client.unmute(group, &UserId::new(&user)?).await?),
+        C::Unmute { user } => fenced(client.unmute(group, &named("user", &user)?).await?),
         C::SendSignal {
             channel,
             content_type,
@@ -108,8 +109,8 @@ async fn in_group(client: &Client, group: &GroupId, command: GroupCommand) -> Ou
             users,
             low_priority: low,
         } => {
-            let channel = channel.as_deref().map(ChannelId::new).transpose()?;
-            let users = parse(&users, UserId::new)?;
+            let channel = channel.map(|name| named("channel", &name)).transpose()?;
+            let users = parse("users", &users)?;
             let signal = Signal {
                 content_type,
                 body: body.into(),

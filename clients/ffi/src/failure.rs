@@ -70,9 +70,11 @@ impl Failure {
     }
 }
 
-impl From<NameError> for Failure {
-    fn from(error: NameError) -> Self {
-        RequestError::from(error).into()
+impl Failure {
+    pub(crate) fn invalid_name(argument: &str, error: &NameError) -> Self {
+        let mut error = RequestError::from(error.clone());
+        error.text = format!("{argument}: {}", error.text);
+        error.into()
     }
 }
 

@@ -8,6 +8,8 @@ use throng_client::{
 };
 
 use crate::command::Reply;
+use crate::failure::Failure;
+use crate::types::named;
 use crate::types::{Place, parse, texts};
 
 /// A message to send.
@@ -41,19 +43,19 @@ pub struct Outgoing {
 }
 
 impl Outgoing {
-    pub(crate) fn build(self) -> Result<OutgoingMessage, NameError> {
+    pub(crate) fn build(self) -> Result<OutgoingMessage, Failure> {
         let mut draft = throng_client::Draft::from(self.body);
         draft.expansion = sorted(self.expansion);
         if let Some(Quote { channel, place }) = self.quote {
             draft = match channel {
-                Some(channel) => draft.quoting_in(ChannelId::new(&channel)?, place.into()),
+                Some(channel) => draft.quoting_in(named("channel", &channel)?, place.into()),
                 None => draft.quoting(place.into()),
             };
         }
         draft = draft
             .of_type(self.content_type)
             .mentioning(self.mentions.parse()?);
-        let mut message = OutgoingMessage::from(draft.only_for(parse(&self.targets, UserId::new)?));
+        let mut message = OutgoingMessage::from(draft.only_for(parse("targets", &self.targets)?));
         if self.uncounted {
             message = message.uncounted();
         }
@@ -103,12 +105,12 @@ pub struct Mentions {
 }
 
 impl Mentions {
-    pub(crate) fn parse(&self) -> Result<throng_client::Mentions, NameError> {
+    pub(crate) fn parse(&self) -> Result<throng_client::Mentions, Failure> {
         Ok(throng_client::Mentions {
             all: self.all,
-            roles: parse(&self.roles, RoleId::new)?,
-            user_groups: parse(&self.user_groups, UserGroupId::new)?,
-            users: parse(&self.users, UserId::new)?,
+            roles: parse("roles", &self.roles)?,
+            user_groups: parse("user_groups", &self.user_groups)?,
+            users: parse("users", &self.users)?,
             ..Default::default()
         })
     }

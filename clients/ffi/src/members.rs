@@ -4,6 +4,7 @@ use throng_client::{ChannelId, Client, GroupId, HeadingUpdate, MemberQuery, Prof
 
 use crate::command::Reply;
 use crate::execute::Outcome;
+use crate::types::named;
 use crate::types::{convert, parse, texts};
 
 /// A member of a group.
@@ -77,7 +78,7 @@ pub(crate) async fn page(
     cursor: Option<String>,
     limit: u32,
 ) -> Outcome {
-    let channel = channel.as_deref().map(ChannelId::new).transpose()?;
+    let channel = channel.map(|name| named("channel", &name)).transpose()?;
     let query = MemberQuery::default().limit(limit);
     let query = channel.into_iter().fold(query, MemberQuery::channel);
     let query = cursor.into_iter().fold(query, MemberQuery::cursor);
@@ -91,13 +92,13 @@ pub(crate) async fn page(
 }
 
 pub(crate) async fn find(client: &Client, group: &GroupId, users: &[String]) -> Outcome {
-    let members = convert(client.find_members(group, &parse(users, UserId::new)?).await?);
+    let members = convert(client.find_members(group, &parse("users", users)?).await?);
     Ok(Reply::NamedMembers { members })
 }
 
 /// Returns the profiles in the order of `users`.
 pub(crate) async fn profiles(client: &Client, users: &[String]) -> Outcome {
-    let users = parse(users, UserId::new)?;
+    let users = parse("users", users)?;
     let mut found = client.profiles(&users).await?;
     let profiles = users
         .iter()

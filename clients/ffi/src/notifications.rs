@@ -7,6 +7,7 @@ use throng_client::{ChannelId, Client, GroupId, NotifyLevel, NotifyScope};
 use crate::command::Reply;
 use crate::execute::{Outcome, done};
 use crate::failure::Failure;
+use crate::types::named;
 
 /// A command for the notification settings of a scope. The reply is `Done` unless another is named.
 #[derive(Debug, Clone, uniffi::Enum)]
@@ -128,8 +129,8 @@ pub(crate) async fn execute(
     channel: Option<String>,
     command: NotifyCommand,
 ) -> Outcome {
-    let group = group.as_deref().map(GroupId::new).transpose()?;
-    let channel = channel.as_deref().map(ChannelId::new).transpose()?;
+    let group = group.map(|name| named("group", &name)).transpose()?;
+    let channel = channel.map(|name| named("channel", &name)).transpose()?;
     let no_group = || Failure::invalid("group: is required for a default or a channel");
     let scope = match (&group, &channel) {
         (None, None) => NotifyScope::Global,

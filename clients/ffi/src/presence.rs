@@ -51,6 +51,6 @@ impl From<throng_client::OnlineState> for OnlineState {
 }
 
 pub(crate) async fn online(client: &Client, group: &GroupId, users: &[String]) -> Outcome {
-    let states = convert(client.online(group, &parse(users, UserId::new)?).await?);
+    let states = convert(client.online(group, &parse("users", users)?).await?);
     Ok(Reply::FoundOnline { states })
 }

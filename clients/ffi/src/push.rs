@@ -5,6 +5,7 @@ use throng_client::{ChannelId, Client, GroupId, PushedMessage};
 use crate::command::Reply;
 use crate::execute::Outcome;
 use crate::types::Place;
+use crate::types::named;
 
 /// The message of a shown notification.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
@@ -21,7 +22,7 @@ pub struct ShownMessage {
 pub(crate) async fn review(client: &Client, shown: Vec<ShownMessage>) -> Outcome {
     let mut messages = Vec::new();
     for one in shown {
-        let (group, channel) = (GroupId::new(&one.group)?, ChannelId::new(&one.channel)?);
+        let (group, channel) = (named("group", &one.group)?, named("channel", &one.channel)?);
         messages.push(PushedMessage::new(group, channel, one.place.into()));
     }
     let review = client.review_notifications(&messages).await?;

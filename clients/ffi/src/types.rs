@@ -4,6 +4,7 @@ use std::collections::HashMap;
 
 use throng_client::{Epoch, NameError, Position, ReadUpTo, Seq};
 
+use crate::failure::Failure;
 use crate::log::LogEntry;
 
 /// The position of an entry in a channel's log.
@@ -139,8 +140,19 @@ pub(crate) fn convert<A, B: From<A>>(all: Vec<A>) -> Vec<B> {
     all.into_iter().map(B::from).collect()
 }
 
-pub(crate) fn parse<T>(names: &[String], new: fn(&str) -> Result<T, NameError>) -> Result<Vec<T>, NameError> {
-    names.iter().map(|name| new(name)).collect()
+/// Parses a name. The error names the caller's argument.
+pub(crate) fn named<T: for<'a> TryFrom<&'a str, Error = NameError>>(
+    argument: &str,
+    name: &str,
+) -> Result<T, Failure> {
+    T::try_from(name).map_err(|error| Failure::invalid_name(argument, &error))
+}
+
+pub(crate) fn parse<T: for<'a> TryFrom<&'a str, Error = NameError>>(
+    argument: &str,
+    names: &[String],
+) -> Result<Vec<T>, Failure> {
+    names.iter().map(|name| named(argument, name)).collect()
 }
 
 pub(crate) fn texts<T>(names: &[T], text: fn(&T) -> &str) -> Vec<String> {

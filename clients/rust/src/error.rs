@@ -135,7 +135,7 @@ impl From<CommandError> for RequestError {
                 return Self::refused(Code::MessageTooLarge, text);
             }
             CommandError::Change(change) => return Self::refused(change.code(), change.to_string()),
-            CommandError::MessageTooLarge(_) => Code::MessageTooLarge,
+            CommandError::MessageTooLarge(_) | CommandError::DraftTooLarge(_) => Code::MessageTooLarge,
             CommandError::Qualities(_)
             | CommandError::Cursor(_)
             | CommandError::Signal { .. }

@@ -137,6 +137,15 @@ impl Client {
         for edge in &config.edges {
             edge.parse::<Address>()?;
         }
+        if config.server_name.is_empty() || config.server_name.contains([' ', '/']) {
+            let last = format!("server_name: {:?} is not a host name", config.server_name);
+            let edges = config.edges.join(", ");
+            return Err(ConnectError::Unreachable {
+                edges,
+                seconds: 0,
+                last,
+            });
+        }
         let endpoint = match &config.endpoint {
             Some(endpoint) => endpoint.clone(),
             None => {

@@ -39,20 +39,22 @@ pub fn remove(
     removed.map(drop).map_err(failed)
 }
 
-/// All of them, in the order in which they were given.
+/// All messages, oldest first. Unreadable ones are logged and deleted, since they can never be sent.
 pub fn all(connection: &Connection) -> Result<Vec<UnsentMessage>, StoreError> {
     let mut all = connection
-        .prepare("SELECT frame FROM sends ORDER BY place")
+        .prepare("SELECT place, frame FROM sends ORDER BY place")
         .map_err(failed)?;
+    let rows = all.query_map([], |row| Ok((row.get::<_, i64>(0)?, row.get::<_, Vec<u8>>(1)?)));
+    let rows: Vec<_> = rows.and_then(Iterator::collect).map_err(failed)?;
     let mut sends = Vec::new();
-    for frame in all
-        .query_map([], |row| row.get::<_, Vec<u8>>(0))
-        .map_err(failed)?
-    {
-        match UnsentMessage::decode(&frame.map_err(failed)?) {
+    for (place, frame) in rows {
+        match UnsentMessage::decode(&frame) {
             Ok(send) => sends.push(send),
-            // It must not keep the others from being sent.
-            Err(error) => tracing::warn!(%error, "skipping an unreadable message in the local store"),
+            Err(error) => {
+                tracing::warn!(%error, "dropping an unreadable message from the local store");
+                let sql = "DELETE FROM sends WHERE place = ?1 AND frame = ?2";
+                connection.execute(sql, params![place, frame]).map_err(failed)?;
+            }
         }
     }
     Ok(sends)

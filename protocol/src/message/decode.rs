@@ -6,7 +6,7 @@ use crate::code::Code;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// The payload does not verify as the table of its type.
-    #[error("the payload of frame type {kind} failed verification")]
+    #[error("the payload of {} failed verification", name(*kind))]
     Malformed {
         /// The frame type.
         kind: u8,
@@ -18,7 +18,8 @@ pub enum DecodeError {
         kind: u8,
     },
     /// A field is missing or outside its range.
-    #[error("frame type {kind}, field {field}: {reason}")]
+    // The response to a request needs no frame name, which means nothing to the caller of an SDK.
+    #[error("{}`{field}`: {reason}", if *request == 0 { format!("{}: ", name(*kind)) } else { String::new() })]
     Field {
         /// The frame type.
         kind: u8,
@@ -31,6 +32,10 @@ pub enum DecodeError {
         /// The code to report.
         code: Code,
     },
+}
+
+fn name(kind: u8) -> &'static str {
+    super::Message::kind_name(kind).unwrap_or("an unknown frame")
 }
 
 impl DecodeError {

@@ -100,22 +100,22 @@ impl Change {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ChangeError {
     /// The body is over the limit.
-    #[error("{0} bytes are over the limit of {BODY_BYTES_MAX}")]
+    #[error("a body of {0} bytes is over the limit of {BODY_BYTES_MAX}")]
     BodyTooLarge(usize),
     /// Too few or too many keys.
-    #[error("{0} keys are not in 1 to {EXPANSION_KEYS_PER_CHANGE_MAX}")]
+    #[error("a request sets or removes 1 to {EXPANSION_KEYS_PER_CHANGE_MAX} extension keys, not {0}")]
     KeyCount(usize),
     /// A key is outside its limits.
-    #[error("a key has 1 to {EXPANSION_KEY_BYTES_MAX} bytes and no control character")]
+    #[error("an extension key has 1 to {EXPANSION_KEY_BYTES_MAX} bytes and no control character")]
     Key,
     /// A value is outside its limits.
-    #[error("a value of {0} bytes is over the limit of {EXPANSION_VALUE_BYTES_MAX}")]
+    #[error("an extension value or reaction of {0} bytes is over the limit of {EXPANSION_VALUE_BYTES_MAX}")]
     Value(usize),
     /// Too many are mentioned.
     #[error("{0} mentions are over the limit of {MENTIONS_MAX}")]
     Mentions(usize),
     /// A key would get two values, or be set and removed.
-    #[error("a key is named twice")]
+    #[error("an extension key is named twice")]
     KeyTwice,
 }
 

@@ -33,6 +33,10 @@ impl Driver {
             let send = StoredSend::from(message.clone());
             let request = message.request.clone();
             let taken = self.machine.send_request(0, request, message.first_attempt_ms);
+            // It can never be sent, so it is reported once.
+            if message.request.check().is_err() {
+                self.forget_send(&message);
+            }
             self.await_answer(taken, Reply::Send { message, reply });
             pending.push(PendingSend {
                 group: send.group,

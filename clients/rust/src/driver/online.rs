@@ -8,6 +8,7 @@ use futures_util::future::{BoxFuture, FutureExt};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use throng_protocol::code::{Class, Code};
 use throng_protocol::frame::Frame;
+use throng_protocol::limits::{FRAME_BYTES_MAX, TOKEN_BYTES_MAX};
 use throng_protocol::session::client::DisconnectReason;
 use throng_protocol::session::{STREAM_BULK, STREAM_LIVE, STREAM_VOLATILE};
 use throng_transport::{FrameReadError, FrameReader, FrameWriter, Link, LinkClosed, RecvHalf};
@@ -15,7 +16,11 @@ use throng_transport::{FrameReadError, FrameReader, FrameWriter, Link, LinkClose
 use super::race::Finish;
 use super::token::Token;
 use super::{Control, Driver, Leave};
+use crate::config::TokenError;
 use crate::error::CloseReason;
+
+/// A longer token would not fit into its frame.
+const TOKEN_SENT_BYTES_MAX: usize = FRAME_BYTES_MAX / 2;
 
 /// Frames taken from one stream before others have their turn.
 const FRAMES_PER_TURN: usize = 64;
@@ -204,7 +209,14 @@ impl Driver {
         if !self.machine.wants_token() {
             return None;
         }
-        match self.token.take()? {
+        // A token that is merely over the limit gets the edge's refusal.
+        let token = self.token.take()?.and_then(|token| match token.len() {
+            ..=TOKEN_SENT_BYTES_MAX => Ok(token),
+            bytes => Err(TokenError(format!(
+                "the token has {bytes} bytes, at most {TOKEN_BYTES_MAX} are allowed"
+            ))),
+        });
+        match token {
             Ok(token) => {
                 self.machine.authenticate(token);
                 None

@@ -35,6 +35,8 @@ pub(crate) struct Noted {
     /// The generation that a mark as unread of this client begins. It came before `read`.
     marked: Option<u32>,
     read: Option<ReadUpTo>,
+    /// The position of the last call.
+    latest: Option<ReadUpTo>,
     /// The user has left the channel.
     pub(crate) left: bool,
     /// The caller does not track generations: that of `read` is only a lower bound.
@@ -45,6 +47,7 @@ impl Noted {
     /// The user has read up to a position.
     pub(crate) fn read(&mut self, read: ReadUpTo) {
         self.read = Some(self.read.map_or(read, |noted| later(noted, read)));
+        self.latest = Some(read);
     }
 
     /// The user marks messages as unread, which supersedes the positions before.
@@ -81,6 +84,8 @@ struct Place {
     rechecked: ReadUpTo,
     /// Such a call has repeated the position that is in flight, whose answer may be older than the call.
     repeats_sent: bool,
+    /// The position of the last call. It is reported if a higher one, which has superseded it, is refused.
+    latest: Option<ReadUpTo>,
 }
 
 impl Place {
@@ -119,6 +124,7 @@ impl Place {
             generation: generation.max(self.holds.generation.saturating_add(1)),
         };
         (self.waiting, self.called, self.answered) = (None, None, Position::default());
+        self.latest = None;
     }
 
     /// A report is answered, with what holds.
@@ -196,6 +202,7 @@ impl Reports {
             Some(read) => place.read(read),
             None => {}
         }
+        place.latest = noted.latest.or(place.latest);
         place.left |= noted.left;
         let due = match noted.left {
             true => Instant::now(),
@@ -247,7 +254,14 @@ impl Reports {
         if let Some(holds) = holds {
             place.answer(read, holds);
             place.waiting = place.waiting.filter(|waiting| *waiting != read);
-            if is_repeated && place.waiting.is_none() {
+            let is_refused = holds == ReadUpTo::default();
+            if let Some(latest) = place
+                .latest
+                .take_if(|latest| is_refused && latest.position < read.position)
+            {
+                place.answered = place.holds.position;
+                place.read(latest);
+            } else if is_repeated && place.waiting.is_none() {
                 place.read_in_any_generation(read);
             }
         }
@@ -396,6 +410,21 @@ mod tests {
         assert_eq!(place.waiting, None);
         place.read(read(0, 11));
         assert_eq!(place.waiting, Some(read(1, 11)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_refused_position_does_not_swallow_the_next_call() {
+        let (mut reports, mut calls) = (Reports::default(), Noted::default());
+        calls.read(read(0, u64::MAX));
+        calls.read(read(0, 7));
+        reports.take(channel(1), calls);
+        assert_eq!(
+            exchange(&mut reports, ReadUpTo::default()),
+            Some(read(0, u64::MAX))
+        );
+        tokio::time::advance(REPORT_INTERVAL).await;
+        assert_eq!(exchange(&mut reports, read(0, 7)), Some(read(0, 7)));
+        assert_eq!(reports.at(), None);
     }
 
     #[tokio::test(start_paused = true)]

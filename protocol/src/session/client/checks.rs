@@ -1,12 +1,14 @@
 //! Client-side validation: a request over a protocol limit fails before it is sent.
 
 use super::CommandError;
+use crate::cluster::KeepChange;
 use crate::limits::{
-    BODY_BYTES_MAX, CHANNEL_PROFILES_MAX, CONTENT_TYPE_BYTES_MAX, FRAME_BYTES_MAX, MEMBERS_CURSOR_BYTES_MAX,
-    MEMBERS_MAX, MENTIONS_CURSOR_BYTES_MAX, ONLINE_USERS_MAX, PROFILES_MAX, SIGNAL_BODY_BYTES_MAX,
-    TARGETS_MAX,
+    BODY_BYTES_MAX, CHANNEL_PROFILES_MAX, CONTENT_TYPE_BYTES_MAX, DRAFT_BYTES_MAX, FRAME_BYTES_MAX,
+    HIDDEN_SEQS_MAX, INBOX_CURSOR_BYTES_MAX, LIST_NAMED_MAX, LIST_NEWS_SHARDS_MAX, LIST_VERSION_BYTES_MAX,
+    MEMBERS_CURSOR_BYTES_MAX, MEMBERS_MAX, MENTIONS_CURSOR_BYTES_MAX, ONLINE_USERS_MAX, PAGE_ENTRIES_MAX,
+    PROFILES_MAX, SIGNAL_BODY_BYTES_MAX, TARGETS_MAX, TEXT_BYTES_MAX,
 };
-use crate::message::{Request, Send, SetNotifications, SetQuietHours, Signal};
+use crate::message::{KeepChannel, Request, Send, SetNotifications, SetQuietHours, Signal};
 use crate::model::{Qualities, check_expansion};
 use crate::push::PUSH_TEXT_BYTES_MAX;
 
@@ -53,6 +55,25 @@ pub(super) fn checked(mut request: Request) -> Result<Request, CommandError> {
         Request::Hide(hide) => {
             crate::sort::sort_by(&mut hide.seqs, Ord::cmp);
             hide.seqs.dedup();
+            at_most("seqs", hide.seqs.len(), HIDDEN_SEQS_MAX)?;
+        }
+        // Unchecked, these could exceed a frame, which ends the connection and with it all other calls.
+        Request::ReadMessages(read) => at_most("seqs", read.seqs.len(), PAGE_ENTRIES_MAX as usize)?,
+        Request::ReadExpansion(read) => at_most("after", read.after.len(), TEXT_BYTES_MAX)?,
+        Request::ReadInbox(read) => at_most("cursor", read.cursor.len(), INBOX_CURSOR_BYTES_MAX)?,
+        Request::ReadList(read) => {
+            at_most("version", read.version.len(), LIST_VERSION_BYTES_MAX)?;
+            at_most("only", read.only.len(), LIST_NAMED_MAX)?;
+        }
+        Request::MarkAllRead(mark) => {
+            at_most("version", mark.version.len(), LIST_VERSION_BYTES_MAX)?;
+            at_most("news", mark.news.len(), LIST_NEWS_SHARDS_MAX)?;
+        }
+        Request::KeepChannel(KeepChannel {
+            change: KeepChange::Draft(draft),
+            ..
+        }) if draft.len() > DRAFT_BYTES_MAX => {
+            return Err(CommandError::DraftTooLarge(draft.len()));
         }
         _ => {}
     }

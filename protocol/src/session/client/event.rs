@@ -271,6 +271,9 @@ pub enum CommandError {
     /// Body, expansion and what else the message says do not fit into a frame together.
     #[error("a message of {0} bytes in all does not fit into a frame of 196608")]
     MessageTooLarge(usize),
+    /// A draft is over [`DRAFT_BYTES_MAX`](crate::limits::DRAFT_BYTES_MAX).
+    #[error("a draft of {0} bytes is over the limit of 4096")]
+    DraftTooLarge(usize),
     /// The change is outside the limits.
     #[error(transparent)]
     Change(ChangeError),
