@@ -176,7 +176,9 @@ fn is_for_users(request: &Request) -> bool {
             | ShardRequest::GroupChanges { .. }
             | ShardRequest::Pages { .. } => true,
             ShardRequest::Inbox(request) => !matches!(**request, InboxRequest::Store { .. }),
-            ShardRequest::Groups { .. } | ShardRequest::Listed { .. } => false,
+            ShardRequest::Groups { .. } | ShardRequest::Directory { .. } | ShardRequest::Listed { .. } => {
+                false
+            }
             ShardRequest::Deletion { .. } | ShardRequest::Inventory(_) => false,
         },
         Request::User(request) => {
@@ -296,6 +298,12 @@ async fn by_shard(ctx: &Context, shard: ShardId, request: ShardRequest) -> Answe
             };
             memberships::of_shard(ctx, shard, wanted).await
         }
+        ShardRequest::Directory {
+            app,
+            after,
+            limit,
+            number,
+        } => user_numbers::directory(ctx, shard, &app, after.as_ref(), limit, number).await,
         ShardRequest::Blocks(query) => capped::blocks(ctx, shard, &query).await,
         ShardRequest::Read { reads } => unread::mark_read(ctx, shard, reads).await,
         ShardRequest::Presence { users } => online::states(ctx, shard, &users).await,

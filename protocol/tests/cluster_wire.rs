@@ -77,8 +77,9 @@ fn every_message_matches_its_golden_bytes() {
         let golden = fs::read_to_string(path(version)).unwrap();
         if version != NEWEST_VERSION {
             // A released version lacks the samples that were added later. A new kind of request must not be encodable for it at all.
-            let is_released =
-                |name: &String| before.contains_key(name) || golden.contains(&format!("{name}: "));
+            let is_released = |name: &String| {
+                before.contains_key(name) || golden.lines().any(|line| line.starts_with(&format!("{name}: ")))
+            };
             let unreleased: Vec<_> = requests.iter().filter(|name| !is_released(name)).collect();
             assert!(
                 unreleased.is_empty(),

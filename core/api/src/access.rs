@@ -11,7 +11,7 @@ use throng_protocol::ids::{ChannelId, GroupId, RoleId, UserGroupId, UserId, User
 use crate::Api;
 use crate::answers::Fenced;
 use crate::caller::Caller;
-use crate::deciding::{Deciding, ask, change_by, numbered, page, unlike};
+use crate::deciding::{Deciding, ask, change_by, is_listed, numbered, page, unlike};
 use crate::error::ApiError;
 #[cfg(test)]
 use crate::error::ErrorBody;
@@ -215,10 +215,19 @@ pub async fn put_out(
     Parameters(deciding): Parameters<Deciding>,
 ) -> Result<Json<Fenced>, ApiError> {
     let number = known_number(&api, &caller.app, &group, &user).await?;
+    let question = |after| AccessQuestion::Listed {
+        channel: channel.clone(),
+        after,
+        limit: 1,
+    };
+    let existed = is_listed(&api, &caller, &group, question, number).await?;
     let wanted = AccessChange::PutOut {
         channel,
         user,
         number,
     };
-    change_by(&api, caller, group, &deciding, wanted).await
+    Ok(change_by(&api, caller, group, &deciding, wanted)
+        .await?
+        .0
+        .of_deletion(existed))
 }

@@ -1,5 +1,6 @@
 //! Response types and helpers shared by several endpoints.
 
+use axum::Json;
 use serde::Serialize;
 use throng_protocol::cluster::{GroupRequest, Reply, Request};
 use throng_protocol::ids::{AppId, ChannelId, GroupId, ShardId, UserId};
@@ -20,6 +21,19 @@ pub struct Fenced {
     pub pending: Vec<String>,
     /// The number of further pending channels that are not listed.
     pub more: u32,
+    /// Only for the deletion of a group, channel, role, user group, or entry of a user group or access list: whether it existed when
+    /// the request arrived. `false` means a mistyped name, or a retry.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schema(nullable = false))]
+    pub existed: Option<bool>,
+}
+
+impl Fenced {
+    /// The response to a deletion.
+    pub fn of_deletion(self, existed: bool) -> Json<Self> {
+        let existed = Some(existed);
+        Json(Self { existed, ..self })
+    }
 }
 
 /// Executes a request that may create a fence, such as a kick or a mute.
@@ -34,6 +48,7 @@ pub async fn fenced(api: &Api, request: Request) -> Result<Fenced, ApiError> {
             done: pending.is_empty() && more == 0,
             pending: pending.iter().map(ChannelId::to_string).collect(),
             more,
+            existed: None,
         }),
         other => Err(unexpected(&other)),
     }

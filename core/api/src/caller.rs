@@ -3,8 +3,9 @@
 use std::time::Instant;
 
 use axum::extract::FromRequestParts;
-use axum::http::header;
 use axum::http::request::Parts;
+use axum::http::{HeaderMap, header};
+use futures_util::future::BoxFuture;
 use throng_protocol::cluster::{ApiKey, MetaRequest, Reply, Request};
 use throng_protocol::ids::AppId;
 
@@ -23,23 +24,40 @@ impl FromRequestParts<Api> for Caller {
     type Rejection = ApiError;
 
     async fn from_request_parts(parts: &mut Parts, api: &Api) -> Result<Self, ApiError> {
-        let key = presented(parts)?;
-        let known = api.keys.get(key.app(), Instant::now());
-        let is_known = known.as_ref().is_some_and(|keys| key.is_among(keys));
-        // An app that is not known and a key that is not its own get the same answer.
-        if !is_known && !key.is_among(&confirmed(api, key.app(), known.is_some()).await?) {
-            return Err(ApiError::unauthorized("the API key is unknown or revoked"));
-        }
-        call_limit::admit(api, key.app(), parts).await?;
+        let key = Credential::of(&parts.headers)?;
+        key.check(api).await?;
+        let app = key.0.app().clone();
+        call_limit::admit(api, &app, parts).await?;
         api.parameters.check(parts)?;
-        Ok(Self {
-            app: key.app().clone(),
+        Ok(Self { app })
+    }
+}
+
+/// The API key of a request. A request that waits checks it again afterwards.
+pub struct Credential(Key);
+
+impl Credential {
+    pub fn of(headers: &HeaderMap) -> Result<Self, ApiError> {
+        presented(headers).map(Self)
+    }
+
+    /// Fails unless the key is valid now.
+    pub fn check<'a>(&'a self, api: &'a Api) -> BoxFuture<'a, Result<(), ApiError>> {
+        Box::pin(async move {
+            let Self(key) = self;
+            let known = api.keys.get(key.app(), Instant::now());
+            let is_known = known.as_ref().is_some_and(|keys| key.is_among(keys));
+            // An app that is not known and a key that is not its own get the same answer.
+            if !is_known && !key.is_among(&confirmed(api, key.app(), known.is_some()).await?) {
+                return Err(ApiError::unauthorized("the API key is unknown or revoked"));
+            }
+            Ok(())
         })
     }
 }
 
-fn presented(parts: &Parts) -> Result<Key, ApiError> {
-    let header = input::header(&parts.headers, header::AUTHORIZATION)?;
+fn presented(headers: &HeaderMap) -> Result<Key, ApiError> {
+    let header = input::header(headers, header::AUTHORIZATION)?;
     let header =
         header.ok_or_else(|| ApiError::unauthorized("missing header `Authorization: Bearer KEY`"))?;
     let text = header.to_str().ok().and_then(|text| {

@@ -246,7 +246,7 @@ pub async fn delete_channel(
     // By number, because the name may already belong to a new channel.
     let target = Target::Channel(number);
     remove_deleted(&api, &caller.app, RuleChange::Remove { target, kind: None }).await?;
-    Ok(deleted)
+    Ok(deleted.0.of_deletion(number != ChannelNumber(0)))
 }
 
 /// The default channel of a group.

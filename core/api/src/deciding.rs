@@ -6,6 +6,7 @@ use serde::Deserialize;
 use throng_protocol::cluster::{
     AccessAnswer, AccessChange, AccessQuestion, FenceRequest, GroupRequest, MEMBERS_PAGE_MAX, Reply,
 };
+use throng_protocol::code::Class;
 use throng_protocol::ids::{AppId, GroupId, UserId, UserNumber};
 
 use crate::answers::{Fenced, fenced};
@@ -75,6 +76,23 @@ pub async fn ask(
     match api.ask(request).await? {
         Reply::Access(answer) => Ok(answer),
         other => Err(unexpected(&other)),
+    }
+}
+
+/// Whether a user is on the list whose page after a number `question` reads. For an unknown list, the change itself gives the error.
+pub async fn is_listed(
+    api: &Api,
+    caller: &Caller,
+    group: &GroupId,
+    question: impl FnOnce(UserNumber) -> AccessQuestion,
+    number: UserNumber,
+) -> Result<bool, ApiError> {
+    let question = question(UserNumber(number.0.saturating_sub(1)));
+    match ask(api, caller.clone(), group.clone(), question).await {
+        Ok(AccessAnswer::Members { members, .. }) => Ok(members.iter().any(|member| member.number == number)),
+        Ok(other) => Err(unlike(other)),
+        Err(error) if error.code().class() == Class::Fatal => Ok(false),
+        Err(error) => Err(error),
     }
 }
 

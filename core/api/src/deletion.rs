@@ -4,7 +4,7 @@ use axum::Json;
 use axum::extract::State;
 use futures_util::future::try_join_all;
 use serde::Serialize;
-use throng_protocol::cluster::{MetaRequest, Reply, Request, ShardRequest};
+use throng_protocol::cluster::{Reply, ShardRequest};
 use throng_protocol::ids::{AppId, GroupId, ShardId};
 use throng_protocol::placement::{PlacementKey, Plane};
 
@@ -37,10 +37,7 @@ pub async fn get_deletion(
     caller: Caller,
     Names(group): Names<GroupId>,
 ) -> Result<Json<Deletion>, ApiError> {
-    let map = match api.ask(Request::Meta(MetaRequest::Map)).await? {
-        Reply::Map(map) => map,
-        other => return Err(unexpected(&other)),
-    };
+    let map = api.map().await?;
     let of_plane = |plane| map.shards.iter().filter(move |shard| shard.plane == plane);
     let ask = |shard, forgotten| progress(&api, &caller.app, &group, shard, forgotten);
     // Message shards come last: a deletion that has left the management shard by then has reached them.

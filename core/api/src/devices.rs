@@ -6,6 +6,7 @@ use axum::Json;
 use axum::extract::State;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::{DeviceOperation, DeviceReply, DeviceRequest, Reply, Request};
 use throng_protocol::device::{self, ListedDevice, PushKeys};
@@ -13,11 +14,12 @@ use throng_protocol::ids::{DeviceId, UserId};
 use tokio::time::sleep;
 
 use crate::caller::Caller;
+use crate::directory::UsersAfter;
 use crate::error::ApiError;
 #[cfg(test)]
 use crate::error::ErrorBody;
-use crate::input::{Names, SecretInput};
-use crate::limits::SIGN_OUT_WAIT_MAX;
+use crate::input::{Names, Parameters, SecretInput};
+use crate::limits::{LOOKUPS_AT_ONCE, SIGN_OUT_WAIT_MAX};
 use crate::people::{existing_number, number};
 use crate::{Api, now_ms, unexpected};
 
@@ -190,6 +192,63 @@ pub async fn register_device(
     };
     let registered = change(&api, request).await;
     registered.map_err(|error| error.within("keys", "p256dh"))
+}
+
+/// The devices of a page of users.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+pub struct AppDevices {
+    /// Those of the page's users who have a device, by name.
+    users: Vec<UserDevices>,
+    /// The `after` of the next page, which may be empty; null on the last page.
+    next: Option<String>,
+}
+
+/// A user and the user's devices.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+struct UserDevices {
+    /// The user.
+    user: String,
+    /// At most 20, sorted by name.
+    devices: Vec<Device>,
+}
+
+/// List the devices of all users
+///
+/// For an audit, as after the leak of a token key. A page covers up to `limit` users, whether or not they have devices.
+#[cfg_attr(test, utoipa::path(
+    get,
+    path = "/v1/devices",
+    tag = "devices",
+    params(UsersAfter),
+    responses((status = OK, description = "A page of users with their devices", body = AppDevices)),
+))]
+pub async fn list_app_devices(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Parameters(paging): Parameters<UsersAfter>,
+) -> Result<Json<AppDevices>, ApiError> {
+    let (page, next) = paging.read(&api, &app).await?;
+    let (api, app) = (&api, &app);
+    let lists = stream::iter(page).map(|(user, number)| async move {
+        let (name, app, operation) = (user.to_string(), app.clone(), DeviceOperation::List);
+        let Json(Devices { devices, .. }) = list(
+            api,
+            DeviceRequest {
+                app,
+                user,
+                number,
+                operation,
+            },
+        )
+        .await?;
+        Ok::<_, ApiError>(UserDevices { user: name, devices })
+    });
+    let mut users: Vec<UserDevices> = lists.buffered(LOOKUPS_AT_ONCE).try_collect().await?;
+    users.retain(|user| !user.devices.is_empty());
+    let next = next.map(|user| user.to_string());
+    Ok(Json(AppDevices { users, next }))
 }
 
 /// Remove a device of a user

@@ -4,7 +4,10 @@ use axum::Json;
 use axum::extract::State;
 use futures_util::future::{try_join, try_join_all};
 use serde::{Deserialize, Serialize};
-use throng_protocol::cluster::{BlocksQuery, MEMBERS_PAGE_MAX, MetaRequest, Reply, ShardRequest, UserPair};
+use throng_protocol::cluster::{
+    BlocksQuery, GroupKind, GroupRequest, MEMBERS_PAGE_MAX, Reply, ShardRequest, UserPair, direct_channel,
+};
+use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, UserId, UserNumber};
 use throng_protocol::placement::Plane;
 
@@ -92,6 +95,43 @@ pub async fn put_direct_chat(
     }
 }
 
+/// Find a direct chat
+///
+/// Creates neither the chat nor a user. The order of the users does not matter.
+#[cfg_attr(test, utoipa::path(
+    get,
+    path = "/v1/direct/{user}/{other}",
+    tag = "direct chats",
+    params(
+        ("user" = String, Path, description = "One user"),
+        ("other" = String, Path, description = "The other user"),
+    ),
+    responses(
+        (status = OK, description = "The chat", body = DirectChat),
+        (status = NOT_FOUND, description = "The users have no chat", body = ErrorBody),
+    ),
+))]
+pub async fn get_direct_chat(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names(users): Names<(UserId, UserId)>,
+) -> Result<Json<DirectChat>, ApiError> {
+    let pair = resolve(&api, &app, users, false).await?;
+    let group = pair.group();
+    match api.ask(GroupRequest::Info.of(&app, &group)).await {
+        Ok(Reply::Group(info)) if info.kind == GroupKind::Direct => Ok(Json(DirectChat {
+            group: group.to_string(),
+            channel: direct_channel().to_string(),
+            created: false,
+        })),
+        Err(error) if error.code() != Code::GroupUnknown => Err(error),
+        _ => {
+            let text = format!("{} and {} have no direct chat", pair.user.0, pair.other.0);
+            Err(ApiError::new(Code::GroupUnknown, text))
+        }
+    }
+}
+
 /// Block a user
 ///
 /// The blocked user can neither open the direct chat of the two nor write in it. Neither the users nor the chat need exist yet. Idempotent.
@@ -166,10 +206,7 @@ pub async fn list_blocks(
         number: number_or_nobody(&api, &app, &user).await?,
         app,
     };
-    let shards: Vec<_> = match api.ask(MetaRequest::Map.into()).await? {
-        Reply::Map(map) => map.shard_ids(Plane::Management).collect(),
-        other => return Err(unexpected(&other)),
-    };
+    let shards: Vec<_> = api.map().await?.shard_ids(Plane::Management).collect();
     let read = |shard| api.ask(ShardRequest::Blocks(query.clone()).to(shard));
     let mut found = Vec::new();
     for reply in try_join_all(shards.into_iter().map(read)).await? {

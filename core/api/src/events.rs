@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
-use axum::http::StatusCode;
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::events::EVENTS_PAGE_MAX;
@@ -24,7 +24,7 @@ pub use json::Event;
 pub(crate) use json::parse_id;
 pub use reader::{Batch, ReadError, Reader};
 
-use crate::caller::Caller;
+use crate::caller::{Caller, Credential};
 #[cfg(test)]
 use crate::error::ErrorBody;
 use crate::error::{ApiError, ErrorDetail};
@@ -101,6 +101,7 @@ async fn list_events(
     State(api): State<Api>,
     Caller { app }: Caller,
     Parameters(query): Parameters<EventsQuery>,
+    headers: HeaderMap,
 ) -> Result<Response, ApiError> {
     let types = query
         .types
@@ -130,7 +131,11 @@ async fn list_events(
         }
         Ok(Some(batch))
     };
-    match read.await {
+    let read = read.await;
+    if !wait.is_zero() {
+        Credential::of(&headers)?.check(&api).await?;
+    }
+    match read {
         Ok(Some(batch)) => Ok(Json(Events {
             next: batch.cursor.to_string(),
             events: batch.events,

@@ -3,7 +3,7 @@
 //! To a member, an inaccessible channel is indistinguishable from a nonexistent one: the error text, the
 //! status and the work done are the same.
 
-use throng_protocol::cluster::{ChannelInfo, GroupRequest, MetaRequest, Reply, Request};
+use throng_protocol::cluster::{ChannelInfo, GroupRequest, Reply, Request};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelId, ChannelNumber, GroupId, UserId};
 use throng_protocol::placement::PlacementKey;
@@ -44,10 +44,7 @@ pub async fn written(
         Err(error) if error.code() == Code::ChannelUnknown && member.is_some() => error,
         found => return found,
     };
-    let map = match api.ask(Request::Meta(MetaRequest::Map)).await? {
-        Reply::Map(map) => map,
-        other => return Err(unexpected(&other)),
-    };
+    let map = api.map().await?;
     let shard = map.shard_of(PlacementKey::Channel(app, group, channel));
     Ok(ChannelInfo {
         app: app.clone(),

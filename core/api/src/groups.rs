@@ -6,7 +6,7 @@ use futures_util::future::try_join_all;
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::{
     AccessChange, CAPPED_CHANNELS_MAX, CappedRequest, FenceRequest, GROUPS_PAGE_MAX, GroupInfo, GroupKind,
-    GroupLimits, GroupRequest, MetaRequest, Reply, Request, RuleChange, ShardRequest,
+    GroupLimits, GroupRequest, Reply, RuleChange, ShardRequest,
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{GroupId, UserId};
@@ -324,20 +324,22 @@ pub async fn delete_group(
 ) -> Result<Json<Fenced>, ApiError> {
     let asked = api.ask(GroupRequest::Info.of(&caller.app, &group));
     let since = match asked.await {
-        Ok(Reply::Group(info)) => info.since,
+        Ok(Reply::Group(info)) => Some(info.since),
         Ok(other) => return Err(unexpected(&other)),
-        // It was deleted before, or never was; no group began at this version.
-        Err(error) if error.code() == Code::GroupUnknown => 0,
+        Err(error) if error.code() == Code::GroupUnknown => None,
         Err(error) => return Err(error),
     };
     let request = FenceRequest::ChangeAccess {
-        change: AccessChange::DeleteGroup { since },
+        // No group began at version 0.
+        change: AccessChange::DeleteGroup {
+            since: since.unwrap_or(0),
+        },
         by: None,
     }
     .of(&caller.app, &group);
     // First, because afterwards the name may already belong to a new group.
     remove_deleted(&api, &caller.app, RuleChange::RemoveGroup(group)).await?;
-    Ok(Json(fenced(&api, request).await?))
+    Ok(fenced(&api, request).await?.of_deletion(since.is_some()))
 }
 
 impl Groups {
@@ -370,10 +372,7 @@ pub async fn list_groups(
     Parameters(Paging { after, limit }): Parameters<Paging>,
 ) -> Result<Json<Groups>, ApiError> {
     let limit = input::limit(limit, GROUPS_PAGE_MAX, GROUPS_PAGE_MAX)?;
-    let shards = match api.ask(Request::Meta(MetaRequest::Map)).await? {
-        Reply::Map(map) => map.shards,
-        other => return Err(unexpected(&other)),
-    };
+    let shards = api.map().await?.shards;
     let shards = shards.iter().filter(|shard| shard.plane == Plane::Management);
     let page = |shard: &ShardInfo| {
         api.ask(

@@ -14,6 +14,7 @@ use throng_protocol::ids::UserId;
 
 use crate::Api;
 use crate::body::Text;
+use crate::caller::Credential;
 use crate::error::ApiError;
 use crate::objects::Strict;
 
@@ -51,7 +52,11 @@ impl<T: DeserializeOwned + Send> FromRequestParts<Api> for Parameters<T> {
                     .body_text()
                     .replace("Failed to deserialize query string: ", "")
                     .replace("invalid digit found in string", expected)
-                    .replace("cannot parse integer from empty string", expected);
+                    .replace("cannot parse integer from empty string", expected)
+                    .replace(
+                        "number too large to fit in target type",
+                        "the number is too large",
+                    );
                 Err(ApiError::invalid(format!("the parameters: {why}")))
             }
         }
@@ -65,8 +70,11 @@ pub struct Input<T>(pub T);
 impl<T: DeserializeOwned + Send> FromRequest<Api> for Input<T> {
     type Rejection = ApiError;
 
-    async fn from_request(request: Request, _: &Api) -> Result<Self, ApiError> {
-        Ok(Self(object(Text::of(request).await?.read()?, describe)?))
+    async fn from_request(request: Request, api: &Api) -> Result<Self, ApiError> {
+        Ok(Self(object(
+            authorized_body(request, api).await?.read()?,
+            describe,
+        )?))
     }
 }
 
@@ -76,9 +84,20 @@ pub struct SecretInput<T>(pub T);
 impl<T: DeserializeOwned + Send> FromRequest<Api> for SecretInput<T> {
     type Rejection = ApiError;
 
-    async fn from_request(request: Request, _: &Api) -> Result<Self, ApiError> {
-        Ok(Self(object(Text::of(request).await?.read()?, describe_redacted)?))
+    async fn from_request(request: Request, api: &Api) -> Result<Self, ApiError> {
+        Ok(Self(object(
+            authorized_body(request, api).await?.read()?,
+            describe_redacted,
+        )?))
     }
+}
+
+/// Reads a body, and checks the API key again: a slow upload can outlast its revocation.
+async fn authorized_body(request: Request, api: &Api) -> Result<Text, ApiError> {
+    let key = Credential::of(request.headers())?;
+    let body = Text::of(request).await?;
+    key.check(api).await?;
+    Ok(body)
 }
 
 /// Formats a parser's message about the field at a path.
@@ -90,6 +109,39 @@ fn describe(path: &str, message: &str) -> String {
         "." | "?" => message.to_owned(),
         path => format!("`{path}`: {message}"),
     }
+}
+
+/// Replaces the names of Rust types in a message of serde. Its two parts may quote the input, so only their fixed positions are rewritten.
+fn in_json_terms(message: &str) -> String {
+    let Some((found, rest)) = message.rsplit_once(", expected ") else {
+        return message.to_owned();
+    };
+    let (expected, position) = rest.split_at(rest.rfind(" at line ").unwrap_or(rest.len()));
+    let expected = match expected {
+        "u8" => "an integer from 0 to 255",
+        "u16" => "an integer from 0 to 65535",
+        "u32" => "an integer from 0 to 4294967295",
+        "u64" | "usize" => "a non-negative integer",
+        "a sequence" => "an array",
+        "a map" => "an object",
+        other if other.starts_with("struct ") => "an object",
+        other => other,
+    };
+    let terms = [
+        ("type: sequence", "type: array"),
+        ("type: map", "type: object"),
+        ("type: floating point", "type: number"),
+    ];
+    let mut terms = terms.into_iter();
+    let found = match terms.find(|(rust, _)| {
+        found
+            .strip_prefix("invalid ")
+            .is_some_and(|rest| rest.starts_with(rust))
+    }) {
+        Some((rust, json)) => found.replacen(rust, json, 1),
+        None => found.replacen("unknown variant `", "unknown value `", 1),
+    };
+    format!("{found}, expected {expected}{position}")
 }
 
 /// serde quotes the input only in messages of the form `PROBLEM "VALUE", expected …`, and in the path of an unknown field.
@@ -120,8 +172,12 @@ fn object<T: DeserializeOwned>(text: &str, describe: Describe) -> Result<T, ApiE
     }
     let invalid = |why: &dyn fmt::Display| ApiError::invalid(format!("the body: {why}"));
     let mut parser = serde_json::Deserializer::from_str(text);
-    let object = serde_path_to_error::deserialize(Strict(&mut parser))
-        .map_err(|error| invalid(&describe(&error.path().to_string(), &error.inner().to_string())))?;
+    let object = serde_path_to_error::deserialize(Strict(&mut parser)).map_err(|error| {
+        invalid(&describe(
+            &error.path().to_string(),
+            &in_json_terms(&error.inner().to_string()),
+        ))
+    })?;
     parser.end().map_err(|error| invalid(&error))?;
     Ok(object)
 }
@@ -133,8 +189,8 @@ pub struct Spoken<T>(pub T);
 impl<T: DeserializeOwned + Default + Send> FromRequest<Api> for Spoken<T> {
     type Rejection = ApiError;
 
-    async fn from_request(request: Request, _: &Api) -> Result<Self, ApiError> {
-        match Text::of(request).await?.read()? {
+    async fn from_request(request: Request, api: &Api) -> Result<Self, ApiError> {
+        match authorized_body(request, api).await?.read()? {
             "" | "null" => Ok(Self(T::default())),
             given => Ok(Self(object(given, describe)?)),
         }

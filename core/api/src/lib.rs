@@ -25,6 +25,7 @@ mod deletion;
 mod delivery;
 mod devices;
 mod direct;
+mod directory;
 mod erasure;
 mod error;
 pub mod events;
@@ -54,6 +55,7 @@ mod profiles;
 pub mod push;
 mod qualities;
 mod rate_limits;
+mod reading;
 mod removals;
 mod retention;
 mod roles;
@@ -73,9 +75,10 @@ use std::sync::Arc;
 use axum::http::Uri;
 use axum::{Router, middleware};
 use futures_util::future::BoxFuture;
-use throng_protocol::cluster::{Answer, Refusal, Reply, Request};
+use throng_protocol::cluster::{Answer, MetaRequest, Refusal, Reply, Request};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, GroupId, ShardId};
+use throng_protocol::placement::ClusterMap;
 
 pub use key::Key;
 pub use limits::UNIX_MS_MIN;
@@ -120,6 +123,13 @@ struct Api {
 impl Api {
     async fn ask(&self, request: Request) -> Result<Reply, ApiError> {
         Ok(self.cluster.ask(request).await?)
+    }
+
+    async fn map(&self) -> Result<ClusterMap, ApiError> {
+        match self.ask(MetaRequest::Map.into()).await? {
+            Reply::Map(map) => Ok(map),
+            other => Err(unexpected(&other)),
+        }
     }
 }
 

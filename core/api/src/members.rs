@@ -41,6 +41,8 @@ pub struct Joined {
 pub struct Member {
     /// The user.
     user: String,
+    /// The user number, which identifies the user in events even after an erasure.
+    user_number: u64,
     /// The version of the group at which the membership began.
     since: u64,
     /// When the membership began, in Unix milliseconds; null if it began with the group's creation or before cluster version 2.
@@ -55,6 +57,7 @@ impl Member {
     pub fn at(now_ms: u64, info: MemberInfo) -> Self {
         Self {
             user: info.user.to_string(),
+            user_number: info.number.0,
             since: info.since,
             joined_at_ms: (info.joined_at_ms != 0).then_some(info.joined_at_ms),
             muted_until_ms: (info.muted_until > now_ms).then_some(info.muted_until),

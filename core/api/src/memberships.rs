@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::extract::State;
 use futures_util::future::try_join_all;
-use throng_protocol::cluster::{GROUPS_PAGE_MAX, Memberships, MetaRequest, Reply, Request, ShardRequest};
+use throng_protocol::cluster::{GROUPS_PAGE_MAX, Memberships, Reply, ShardRequest};
 use throng_protocol::ids::{AppId, GroupId, UserId, UserNumber};
 use throng_protocol::placement::{Plane, ShardInfo};
 
@@ -54,10 +54,7 @@ pub async fn memberships(
     limit: u32,
     open: bool,
 ) -> Result<Memberships, ApiError> {
-    let shards = match api.ask(Request::Meta(MetaRequest::Map)).await? {
-        Reply::Map(map) => map.shards,
-        other => return Err(unexpected(&other)),
-    };
+    let shards = api.map().await?.shards;
     let shards = shards.iter().filter(|shard| shard.plane == Plane::Management);
     let page = |shard: &ShardInfo| {
         let request = ShardRequest::Memberships {

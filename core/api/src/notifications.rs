@@ -46,6 +46,12 @@ pub async fn app_default(api: &Api, app: &AppId) -> Result<Option<NotifyLevel>, 
     }
 }
 
+/// Whether a group notifies as a direct chat.
+pub async fn is_direct(api: &Api, app: &AppId, group: &GroupId) -> Result<bool, ApiError> {
+    let scope = Scope::new(app.clone(), group.clone(), None);
+    Ok(scope.resolve(api, None).await?.defaults.direct)
+}
+
 async fn execute(api: &Api, request: NotifyRequest) -> Result<NotifyReply, ApiError> {
     match api.ask(Request::Notify(request)).await? {
         Reply::Notify(reply) => Ok(*reply),

@@ -4,6 +4,8 @@
 
 #[cfg(test)]
 mod generate;
+#[cfg(test)]
+mod refine;
 
 use std::collections::HashMap;
 

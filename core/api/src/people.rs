@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use futures_util::future::try_join_all;
 use throng_protocol::cluster::push::{PushReply, PushRequest};
-use throng_protocol::cluster::{By, Grant, GroupRequest, MetaRequest, Reply, Request, UserRequest};
+use throng_protocol::cluster::{By, Grant, GroupRequest, Reply, Request, UserRequest};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, GroupId, ShardId, UserId, UserNumber};
 use throng_protocol::placement::PlacementKey;
@@ -44,10 +44,7 @@ pub async fn existing_users(
     app: &AppId,
     users: Vec<UserId>,
 ) -> Result<Vec<(UserId, UserNumber)>, ApiError> {
-    let map = match api.ask(Request::Meta(MetaRequest::Map)).await? {
-        Reply::Map(map) => map,
-        other => return Err(unexpected(&other)),
-    };
+    let map = api.map().await?;
     let mut by_shard = BTreeMap::<ShardId, Vec<UserId>>::new();
     for user in users {
         if let Some(shard) = map.shard_of(PlacementKey::Directory(app, &user)) {

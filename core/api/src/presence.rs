@@ -7,7 +7,7 @@ use axum::extract::State;
 use futures_util::future::join_all;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde::{Deserialize, Serialize};
-use throng_protocol::cluster::{GroupRequest, MetaRequest, Reply, Request, ShardRequest};
+use throng_protocol::cluster::{GroupRequest, Reply, ShardRequest};
 use throng_protocol::ids::{GroupId, ShardId, UserId, UserNumber};
 use throng_protocol::limits::ONLINE_USERS_MAX;
 use tokio::time::timeout;
@@ -129,10 +129,7 @@ pub async fn query_presence(
     let lookups =
         stream::iter(users.clone()).map(|user| async move { number_or_nobody(api, app, &user).await });
     let numbers: Vec<UserNumber> = lookups.buffered(LOOKUPS_AT_ONCE).try_collect().await?;
-    let map = match api.ask(Request::Meta(MetaRequest::Map)).await? {
-        Reply::Map(map) => map,
-        other => return Err(unexpected(&other)),
-    };
+    let map = api.map().await?;
     let named = || users.iter().zip(numbers.iter().copied());
     let shards = map.session_shards(app, named().filter(|(_, number)| *number != nobody));
     let queries = shards

@@ -8,10 +8,10 @@ use futures_util::future::try_join_all;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::{
-    MetaRequest, ProfileReply, ProfileRequest, Reply, Request, UserProfile, UserProfileUpdate,
+    ProfileReply, ProfileRequest, Reply, Request, UserProfile, UserProfileUpdate,
 };
 use throng_protocol::code::Code;
-use throng_protocol::ids::{AppId, UserId};
+use throng_protocol::ids::{AppId, UserId, UserNumber};
 
 use crate::caller::Caller;
 use crate::error::ApiError;
@@ -19,6 +19,7 @@ use crate::error::ApiError;
 use crate::error::ErrorBody;
 use crate::input::{Input, Names, clearable};
 use crate::limits::{LOOKUPS_AT_ONCE, PROFILE_BATCH_MAX};
+use crate::people::{existing_number, existing_users};
 use crate::{Api, unexpected};
 
 /// A user's profile. A field that is not set is empty.
@@ -27,6 +28,8 @@ use crate::{Api, unexpected};
 pub struct Profile {
     /// The user.
     user: String,
+    /// The user number, which identifies the user in events even after an erasure.
+    user_number: u64,
     /// The name to show in place of the user id.
     display_name: String,
     /// The URL of a picture.
@@ -36,9 +39,10 @@ pub struct Profile {
 }
 
 impl Profile {
-    fn new(user: &UserId, profile: UserProfile) -> Self {
+    fn new(user: &UserId, number: UserNumber, profile: UserProfile) -> Self {
         Self {
             user: user.to_string(),
+            user_number: number.0,
             display_name: profile.display_name,
             avatar_url: profile.avatar_url,
             data: profile.data,
@@ -234,10 +238,7 @@ pub async fn execute(api: &Api, request: ProfileRequest) -> Result<ProfileReply,
 
 /// The profiles of those users who exist, in the given order.
 async fn read(api: &Api, app: &AppId, users: Vec<UserId>) -> Result<Vec<Profile>, ApiError> {
-    let map = match api.ask(Request::Meta(MetaRequest::Map)).await? {
-        Reply::Map(map) => map,
-        other => return Err(unexpected(&other)),
-    };
+    let map = api.map().await?;
     let requests = ProfileRequest::users(&map, app, users.clone());
     let mut found = BTreeMap::new();
     for reply in try_join_all(requests.into_iter().map(|request| execute(api, request))).await? {
@@ -246,7 +247,11 @@ async fn read(api: &Api, app: &AppId, users: Vec<UserId>) -> Result<Vec<Profile>
             other => return Err(unexpected(&Reply::Profile(other))),
         }
     }
-    let profile = |user: &UserId| Some(Profile::new(user, found.remove(user)?));
+    let numbers = existing_users(api, app, users.clone()).await?;
+    let profile = |user: &UserId| {
+        let (_, number) = numbers.iter().find(|(name, _)| name == user)?;
+        Some(Profile::new(user, *number, found.remove(user)?))
+    };
     Ok(users.iter().filter_map(profile).collect())
 }
 
@@ -258,7 +263,11 @@ async fn write(api: &Api, app: &AppId, user: UserId, update: UserProfileUpdate) 
         update,
     };
     match execute(api, request).await? {
-        ProfileReply::User(profile) => Ok(Profile::new(&user, profile)),
+        ProfileReply::User(profile) => Ok(Profile::new(
+            &user,
+            existing_number(api, app, &user).await?,
+            profile,
+        )),
         other => Err(unexpected(&Reply::Profile(other))),
     }
 }

@@ -140,8 +140,12 @@ pub async fn remove_role(
     caller: Caller,
     Names((group, role)): Names<(GroupId, RoleId)>,
 ) -> Result<Json<Fenced>, ApiError> {
+    let existed = match api.ask(GroupRequest::Roles.of(&caller.app, &group)).await? {
+        Reply::Roles(roles) => role.as_str() == EVERYONE || roles.iter().any(|known| known.role == role),
+        other => return Err(unexpected(&other)),
+    };
     let request = FenceRequest::RemoveRole { role }.of(&caller.app, &group);
-    Ok(Json(fenced(&api, request).await?))
+    Ok(fenced(&api, request).await?.of_deletion(existed))
 }
 
 /// List the roles of a group

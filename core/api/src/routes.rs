@@ -11,9 +11,10 @@ use futures_util::future::BoxFuture;
 
 use crate::openapi::Operation;
 use crate::{
-    Api, access, badges, changes, channels, deletion, delivery, devices, direct, erasure, events, groups,
-    headings, list_updates, members, memberships, mentions, messages, notifications, openapi, presence,
-    profiles, push, rate_limits, removals, retention, roles, settings, signals, user_groups, users, webhooks,
+    Api, access, badges, changes, channels, deletion, delivery, devices, direct, directory, erasure, events,
+    groups, headings, list_updates, members, memberships, mentions, messages, notifications, openapi,
+    presence, profiles, push, rate_limits, reading, removals, retention, roles, settings, signals,
+    user_groups, users, webhooks,
 };
 
 /// Declares a list of handlers.
@@ -157,13 +158,18 @@ const MESSAGES: Routes = routes![
     mentions::list_mentions,
 ];
 
-/// The endpoints of a user's tokens, erasure, groups, unread counts, direct chats and blocks.
+/// The endpoints of users, and their tokens, erasure, groups, unread counts, read positions, direct chats and blocks.
 const USERS: Routes = routes![
+    directory::list_users,
+    directory::get_user,
+    directory::get_user_by_number,
     users::make_token,
     erasure::erase_user,
     erasure::get_erasure,
     memberships::list_memberships,
     badges::count_unread,
+    reading::mark_read,
+    direct::get_direct_chat,
     direct::put_direct_chat,
     direct::list_blocks,
     direct::block_user,
@@ -199,6 +205,7 @@ const RATE_LIMITS: Routes = routes![
 
 /// The endpoints of devices and sign-out.
 const DEVICES: Routes = routes![
+    devices::list_app_devices,
     devices::list_devices,
     devices::register_device,
     devices::remove_device,

@@ -4,9 +4,7 @@ use axum::Json;
 use axum::extract::State;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
-use throng_protocol::cluster::{
-    ChannelInfo, GroupRequest, MetaRequest, Reply, Request, ShardRequest, Signal, SignalContent,
-};
+use throng_protocol::cluster::{ChannelInfo, GroupRequest, Reply, ShardRequest, Signal, SignalContent};
 use throng_protocol::code::{Class, Code};
 use throng_protocol::ids::{AppId, ChannelId, GroupId, ShardId, UserId, UserNumber};
 use throng_protocol::placement::Plane;
@@ -222,10 +220,7 @@ async fn places(
         Reply::MembersAmong { members, .. } => members,
         other => return Err(unexpected(&other)),
     };
-    let map = match api.ask(Request::Meta(MetaRequest::Map)).await? {
-        Reply::Map(map) => map,
-        other => return Err(unexpected(&other)),
-    };
+    let map = api.map().await?;
     let shards = map.session_shards(app, named.iter().zip(users.iter().copied()));
     let place = |shard, users| SignalTarget {
         shard,

@@ -9,7 +9,7 @@ use throng_protocol::ids::{GroupId, UserGroupId, UserId, UserNumber};
 use crate::Api;
 use crate::answers::Fenced;
 use crate::caller::Caller;
-use crate::deciding::{ask, change, numbered, page, unlike};
+use crate::deciding::{ask, change, is_listed, numbered, page, unlike};
 use crate::error::ApiError;
 #[cfg(test)]
 use crate::error::ErrorBody;
@@ -121,7 +121,12 @@ pub async fn remove_user_group(
     caller: Caller,
     Names((group, user_group)): Names<(GroupId, UserGroupId)>,
 ) -> Result<Json<Fenced>, ApiError> {
-    change(&api, caller, group, AccessChange::RemoveUserGroup { user_group }).await
+    let existed = match ask(&api, caller.clone(), group.clone(), AccessQuestion::UserGroups).await? {
+        AccessAnswer::UserGroups(all) => all.iter().any(|known| known.user_group == user_group),
+        other => return Err(unlike(other)),
+    };
+    let removed = change(&api, caller, group, AccessChange::RemoveUserGroup { user_group }).await?;
+    Ok(removed.0.of_deletion(existed))
 }
 
 /// List the members of a user group
@@ -204,10 +209,16 @@ pub async fn take_out(
     Names((group, user_group, user)): Names<(GroupId, UserGroupId, UserId)>,
 ) -> Result<Json<Fenced>, ApiError> {
     let number = known_number(&api, &caller.app, &group, &user).await?;
+    let question = |after| AccessQuestion::UserGroup {
+        user_group: user_group.clone(),
+        after,
+        limit: 1,
+    };
+    let existed = is_listed(&api, &caller, &group, question, number).await?;
     let wanted = AccessChange::TakeOut {
         user_group,
         user,
         number,
     };
-    change(&api, caller, group, wanted).await
+    Ok(change(&api, caller, group, wanted).await?.0.of_deletion(existed))
 }

@@ -102,7 +102,7 @@ async fn sent(ctx: &Context, of: ShardChannel, id: ClientMessageId, grant: &Gran
     let unknown = || {
         refused(
             Code::SendUnknown,
-            format!("no message is stored under idempotency key {id}"),
+            "no message is stored under this idempotency key",
         )
     };
     sent.map(appended).ok_or_else(unknown)

@@ -214,7 +214,7 @@ pub(super) fn channel_unknown(channel: ChannelNumber) -> Refusal {
 }
 
 pub(super) fn wrong_epoch(channel: ChannelNumber) -> Refusal {
-    let text = format!("the log of channel {channel} has a different epoch");
+    let text = format!("the log of the channel with the number {channel} has a different epoch");
     refused(Code::TargetUnknown, text)
 }
 

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use throng_protocol::cluster::{NodeRequest, Refusal, Reply, Request, UserRequest};
+use throng_protocol::cluster::{Answer, MEMBERS_PAGE_MAX, NodeRequest, Refusal, Reply, Request, UserRequest};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ShardId, UserId, UserNumber};
-use throng_protocol::placement::{META_SHARD, PlacementKey};
+use throng_protocol::placement::{META_SHARD, PlacementKey, Plane};
 use throng_state::command::{Command, ManagementCommand};
 use throng_state::{Reply as StateReply, query};
 
@@ -35,6 +35,24 @@ pub(super) async fn user(ctx: &Context, app: AppId, user: UserId) -> Result<User
         StateReply::User(number) => Ok(number),
         other => Err(unexpected(&other)),
     }
+}
+
+/// A page of a shard's users, or a step in the search for one number.
+pub(super) async fn directory(
+    ctx: &Context,
+    shard: ShardId,
+    app: &AppId,
+    after: Option<&UserId>,
+    limit: u32,
+    number: Option<UserNumber>,
+) -> Answer {
+    let replica = ctx.cluster.replica_of(shard, Plane::Management)?;
+    replica.linearize().await?;
+    let query::DirectoryPage { users, next } = replica.read(|view| match number {
+        Some(number) => query::find_user(view, app, after, number),
+        None => query::users(view, app, after, limit.min(MEMBERS_PAGE_MAX) as usize),
+    })?;
+    Ok(Reply::Directory { users, next })
 }
 
 /// The numbers of users of any shards, in their order, with one request per shard. Older clusters take one per user.

@@ -4,6 +4,7 @@
 mod access;
 mod deletion;
 mod devices;
+mod directory;
 mod erasure;
 mod events;
 mod feed;
@@ -50,6 +51,7 @@ pub use access::{
 };
 pub use deletion::{deleted_channels, forgetting, is_deleting, issued_channels, kept_channels};
 pub use devices::{DeviceState, all_devices, claimed_tokens, device, devices, signed_out_ms};
+pub use directory::{DirectoryPage, find_user, users};
 pub use erasure::{erasure_jobs, erasure_notices, erasure_status};
 pub use events::{event_apps, events, oldest_event, webhooks};
 pub use feed::{FeedPosition, FeedStep, feed_step, fence_table, fence_table_since};

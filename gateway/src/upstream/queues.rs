@@ -165,6 +165,7 @@ fn shard_flow(request: &ShardRequest) -> Option<Flow> {
         ShardRequest::Blocks(query) => Some(Flow::app(&query.app)),
         ShardRequest::Memberships { app, .. }
         | ShardRequest::Groups { app, .. }
+        | ShardRequest::Directory { app, .. }
         | ShardRequest::Deletion { app, .. } => Some(Flow::app(app)),
         ShardRequest::Read { .. }
         | ShardRequest::Presence { .. }

@@ -323,6 +323,13 @@ pub enum Reply {
     Blocks(Vec<(UserNumber, crate::ids::UserId)>),
     /// The reply to a request about events.
     Events(Box<super::events::EventsReply>),
+    /// A page of a shard's user directory.
+    Directory {
+        /// The users, by name.
+        users: Vec<(crate::ids::UserId, UserNumber)>,
+        /// The `after` of the next page, if there may be one.
+        next: Option<crate::ids::UserId>,
+    },
 }
 
 /// Most channels that [`Reply::Fenced`] names: enough for a person to read, and bounded.

@@ -592,6 +592,17 @@ pub enum ShardRequest {
     Inbox(Box<super::inbox::InboxRequest>),
     /// Reads a user's blocks.
     Blocks(super::BlocksQuery),
+    /// A linearizable read of a management shard's part of an app's user directory. Answer: `Directory`. Not from edges.
+    Directory {
+        /// The app.
+        app: AppId,
+        /// The page starts after this name.
+        after: Option<UserId>,
+        /// The most users.
+        limit: u32,
+        /// Only the user with this number. The shard then ignores `limit`, and reads a long stretch.
+        number: Option<UserNumber>,
+    },
 }
 
 impl ShardRequest {

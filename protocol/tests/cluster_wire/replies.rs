@@ -36,6 +36,10 @@ pub fn add(samples: &mut Samples) {
         vec![Reply::Profile(ProfileReply::Heading(Heading::default()))],
         vec![Reply::Inventory(InventoryReply::Deleted(None))],
         vec![Reply::Limits(LimitsReply::Changed)],
+        vec![Reply::Directory {
+            users: vec![(user(), NUMBER)],
+            next: Some(user()),
+        }],
         vec![Reply::Notify(Box::new(NotifyReply::AppDefaults {
             index: 1,
             levels: Vec::new(),

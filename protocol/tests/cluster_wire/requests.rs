@@ -505,6 +505,12 @@ fn shard_reads() -> Vec<ShardRequest> {
             questions: vec![page],
         },
         super::capped::read_blocks(),
+        ShardRequest::Directory {
+            app: app(),
+            after: Some(user()),
+            limit: 10,
+            number: Some(NUMBER),
+        },
         ShardRequest::Inventory(InventoryRequest::Issued),
         ShardRequest::Inbox(Box::new(super::inbox::read())),
         ShardRequest::Deletion {

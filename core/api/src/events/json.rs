@@ -40,7 +40,7 @@ fn type_schema() -> Object {
     let description = "The type. Only webhooks receive `stream.gap`. Later releases may add types.";
     ObjectBuilder::new()
         .schema_type(Type::String)
-        .enum_values(Some(names))
+        .examples(names)
         .description(Some(description))
         .build()
 }
@@ -60,7 +60,6 @@ enum EventData {
 /// The data of `message.*`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
 struct MessageEventData {
     /// The group.
     group: String,
@@ -71,9 +70,9 @@ struct MessageEventData {
     place: String,
     /// The epoch of the channel's log.
     epoch: u32,
-    /// The seq of the entry that caused the event: the message itself, or the change.
+    /// The seq of the entry that caused the event: the message itself, or the change. For a change by an erasure, that of the message.
     seq: u64,
-    /// The author of that entry; null for the app, or if the entry is gone.
+    /// The author of that entry; null for the app and an erasure, or if the entry is gone.
     by: Option<String>,
     /// The author's user number.
     by_number: Option<u64>,
@@ -84,7 +83,6 @@ struct MessageEventData {
 /// The data of `member.*`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
 struct MemberEventData {
     /// The group.
     group: String,
@@ -103,7 +101,6 @@ struct MemberEventData {
 /// The data of `group.*` and `channel.*`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
 struct GroupEventData {
     /// The group.
     group: String,
@@ -118,7 +115,6 @@ struct GroupEventData {
 /// The data of `user.erased`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
 struct UserEventData {
     /// The user number that earlier events have shown. The name is erased.
     user_number: u64,
@@ -127,7 +123,6 @@ struct UserEventData {
 /// The data of `stream.gap`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
 struct GapEventData {
     /// The cause.
     reason: GapReason,

@@ -7,7 +7,7 @@ use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
 use utoipa::openapi::{ContentBuilder, OpenApi as Document, PathItem, Ref, RefOr, ResponseBuilder};
 use utoipa::{Modify, OpenApi, PartialSchema as _, ToSchema as _};
 
-use super::{DOCUMENT, STALE};
+use super::{DOCUMENT, STALE, refine};
 use crate::error::{ErrorBody, ErrorDetail};
 use crate::{call_limit, routes, webhooks};
 
@@ -15,7 +15,7 @@ use crate::{call_limit, routes, webhooks};
 #[openapi(
     info(
         title = "throng Server API",
-        description = "The HTTP API for app back ends. Authenticate with `Authorization: Bearer KEY`; create keys with `throng ctl api-key`. Errors carry the codes of the protocol specification. Names of users, groups and channels have 1 to 64 bytes and no control characters.",
+        description = "The HTTP API for app back ends. Authenticate with `Authorization: Bearer KEY`; create keys with `throng ctl api-key`. Errors carry the codes of the protocol specification. Names of users, groups and channels have 1 to 64 bytes and no control characters. Length limits count bytes of UTF-8. Unknown fields of a request are refused. Ignore unknown fields and values of a response: later releases add some.",
     ),
     security(("key" = [])),
     modifiers(&WithKey),
@@ -92,16 +92,11 @@ fn generated() -> String {
         webhooks::Payload::name().into_owned(),
         webhooks::Payload::schema(),
     );
-    let webhooks = webhook_request();
-    serde_json::to_string_pretty(&WithWebhooks { document, webhooks }).unwrap() + "\n"
-}
-
-/// utoipa lacks the `webhooks` section of OpenAPI 3.1.
-#[derive(serde::Serialize)]
-struct WithWebhooks {
-    #[serde(flatten)]
-    document: Document,
-    webhooks: Value,
+    let mut document = serde_json::to_value(document).unwrap();
+    // utoipa lacks this section of OpenAPI 3.1.
+    document["webhooks"] = webhook_request();
+    refine::apply(&mut document);
+    serde_json::to_string_pretty(&document).unwrap() + "\n"
 }
 
 fn operations(item: &mut PathItem) -> impl Iterator<Item = (Method, &mut Operation)> {

@@ -15,6 +15,7 @@ use crate::error::ApiError;
 #[cfg(test)]
 use crate::error::ErrorBody;
 use crate::input::{Input, Names};
+use crate::notifications::is_direct;
 
 /// A push policy and its effect.
 #[derive(Debug, Serialize)]
@@ -156,8 +157,10 @@ async fn view(
     group: Option<GroupId>,
     set: Option<push::PushPolicy>,
 ) -> Result<Json<PushPolicyView>, ApiError> {
-    let inherited = match group {
-        Some(_) => stored(api, app.clone(), None, None).await?,
+    let inherited = match &group {
+        Some(group) => stored(api, app.clone(), None, None)
+            .await?
+            .inherited(is_direct(api, &app, group).await?),
         None => push::PushPolicy::default(),
     };
     let own = stored(api, app, group, set).await?;

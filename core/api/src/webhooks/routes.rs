@@ -110,6 +110,8 @@ struct Webhooks {
 struct DeletedWebhook {
     /// Its name.
     name: String,
+    /// Whether it existed when the request arrived. `false` means a mistyped name, or a retry.
+    existed: bool,
 }
 
 /// A webhook to create or update.
@@ -250,11 +252,15 @@ async fn get_webhook(webhook: Addressed) -> Status {
     responses((status = OK, description = "The webhook does not exist any more", body = DeletedWebhook)),
 ))]
 async fn delete_webhook(webhook: Addressed) -> Result<Json<DeletedWebhook>, ApiError> {
+    let existed = !webhook.reader.webhooks(Some(&webhook.name)).await?.is_empty();
     webhook
         .reader
         .change_webhook(&webhook.name, WebhookChange::Delete)
         .await?;
-    Ok(Json(DeletedWebhook { name: webhook.name }))
+    Ok(Json(DeletedWebhook {
+        name: webhook.name,
+        existed,
+    }))
 }
 
 /// Pause a webhook

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use axum::body::Body;
 use axum::http::{Request as HttpRequest, StatusCode};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::support::World;
 
@@ -190,6 +190,36 @@ async fn the_document_is_sound_and_its_names_stay() {
     }
     for reference in references(&document) {
         assert!(document.pointer(&reference[1..]).is_some(), "{reference}");
+    }
+    // A generated client must survive later additions, and omit optional inputs instead of sending null.
+    let responses = operations
+        .iter()
+        .map(|one| &one.says["responses"])
+        .chain([&document["webhooks"]]);
+    let (mut open, mut seen) = (Vec::from_iter(responses.flat_map(references)), BTreeSet::new());
+    while let Some(reference) = open.pop() {
+        let schema = document.pointer(&reference[1..]).unwrap();
+        let is_fixed = ["AllowedDelivery", "Join", "NotificationLevel", "Weekday"]
+            .iter()
+            .any(|name| reference.ends_with(&format!("/{name}")));
+        let text = schema.to_string();
+        assert!(
+            is_fixed || !(text.contains(r#""enum":"#) || text.contains(r#""additionalProperties":false"#)),
+            "{reference}"
+        );
+        open.extend(
+            references(schema)
+                .into_iter()
+                .filter(|inner| seen.insert(inner.clone())),
+        );
+    }
+    for Operation { says, path, .. } in &operations {
+        assert!(
+            !json!([says["requestBody"], says["parameters"]])
+                .to_string()
+                .contains(r#""null""#),
+            "{path}"
+        );
     }
     assert!(document["components"]["securitySchemes"]["key"].is_object());
     world.node.stop().await;

@@ -1,11 +1,12 @@
 //! `GET /v1/events`: content, paging, long polls, missing shards and bad cursors.
 
-use axum::http::StatusCode;
+use axum::body::Body;
+use axum::http::{Request, StatusCode};
 use serde_json::{Value, json};
 use throng_protocol::cluster::Request;
 use throng_protocol::cluster::events::{EventPosition, EventQuery, EventStart, EventsReply, EventsRequest};
 use throng_protocol::ids::ShardId;
-use throng_server_api::Cluster as _;
+use throng_server_api::{Cluster as _, Key};
 
 use crate::support::World;
 
@@ -128,6 +129,39 @@ async fn the_stream_has_every_change_once_at_any_page_size() {
     ] {
         assert_eq!(read(&world, &time, "&types=member.*").await.0, from_then);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_that_is_revoked_during_a_long_poll_or_an_upload_gets_nothing() {
+    let world = recording().await;
+    let (key, (_, now)) = (&world.keys[0], read(&world, "now", "").await);
+    let (next, path) = (
+        Key::random(key.app().clone(), "next"),
+        format!("/v1/events?since={now}&wait=30"),
+    );
+    world.add_key(&next).await;
+    let (is_reading, reads) = tokio::sync::oneshot::channel();
+    let (revoked, is_revoked) = tokio::sync::oneshot::channel();
+    let body = futures_util::stream::once(async {
+        is_reading.send(()).unwrap();
+        is_revoked.await.map(|()| r#"{"creator": "eve"}"#)
+    });
+    let upload = Request::put("/v1/groups/late").header("authorization", format!("Bearer {}", key.reveal()));
+    let revoke = async {
+        reads.await.unwrap();
+        world.remove_key(key).await;
+        world.until_taken(key, false).await;
+        revoked.send(()).unwrap();
+        world
+            .with_key(&next, "PUT", "/v1/groups/town", json!({"creator": "ann"}))
+            .await
+    };
+    let (poll, upload, _) = tokio::join!(
+        world.with_key(key, "GET", &path, Value::Null),
+        world.raw(upload.body(Body::from_stream(body)).unwrap()),
+        revoke
+    );
+    assert_eq!([poll.0, upload.0], [StatusCode::UNAUTHORIZED; 2]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -21,5 +21,6 @@ mod push_options;
 mod rate_limits;
 mod removals;
 mod support;
+mod users;
 mod webhooks;
 mod wrong_values;

@@ -39,6 +39,7 @@ fn path(operation: &Operation, wrong: &str, value: &str) -> String {
         "{name}" => "hook",
         "{user_group}" => "staff",
         "{message}" => "1-1",
+        "{number}" => "1",
         other => other,
     };
     let path = operation
@@ -85,19 +86,62 @@ fn valid_body(operation: &Operation) -> Value {
     }
 }
 
-/// The paths of all fields of a schema, nested ones included.
-fn fields(document: &Value, schema: &Value) -> Vec<Vec<String>> {
+/// The paths and schemas of all fields of a schema, nested ones included.
+fn fields<'a>(document: &'a Value, schema: &'a Value) -> Vec<(Vec<String>, &'a Value)> {
     if let Some(reference) = schema["$ref"].as_str() {
         return fields(document, document.pointer(&reference[1..]).unwrap());
     }
     let alternatives = schema["oneOf"].as_array().into_iter().flatten();
     let mut found: Vec<_> = alternatives.flat_map(|one| fields(document, one)).collect();
     for (name, inner) in schema["properties"].as_object().into_iter().flatten() {
-        let nested = [Vec::new()].into_iter().chain(fields(document, inner));
-        found.extend(nested.map(|rest| [vec![name.clone()], rest].concat()));
+        let nested = [(Vec::new(), inner)].into_iter().chain(fields(document, inner));
+        found.extend(nested.map(|(rest, schema)| ([vec![name.clone()], rest].concat(), schema)));
     }
     found
 }
+
+/// Whether a schema clearly admits a value. Objects, and texts with a pattern or from a set that only prose describes, are not judged.
+fn admits(schema: &Value, value: &Value) -> bool {
+    let within = |size: f64, min: &str, max: &str| {
+        schema[min].as_f64().is_none_or(|min| min <= size)
+            && schema[max].as_f64().is_none_or(|max| size <= max)
+    };
+    let is = |kind: &str| schema["type"] == kind || schema["type"][0] == kind;
+    match value {
+        Value::Null => schema["type"][1] == "null",
+        Value::Bool(_) => is("boolean"),
+        Value::Number(number) => {
+            let of_format = if schema["format"] == "int32" {
+                i32::MAX.into()
+            } else {
+                i64::MAX
+            };
+            is("integer")
+                && number
+                    .as_i64()
+                    .is_some_and(|number| number <= of_format && within(number as f64, "minimum", "maximum"))
+        }
+        Value::String(text) => {
+            let is_plain = schema["pattern"]
+                .as_str()
+                .is_none_or(|pattern| pattern.starts_with("^[^") && !text.contains(char::is_control));
+            let is_free = is_plain
+                && schema["description"]
+                    .as_str()
+                    .is_none_or(|text| !text.contains('`') || schema["maxLength"].is_u64());
+            is("string") && is_free && within(text.len() as f64, "minLength", "maxLength")
+        }
+        Value::Array(items) => {
+            is("array")
+                && within(items.len() as f64, "minItems", "maxItems")
+                && items.iter().all(|item| admits(&schema["items"], item))
+        }
+        Value::Object(_) => false,
+    }
+}
+
+/// Fields whose valid values depend on other fields, on the time or on a registry, so that a schema cannot state them.
+const DEPENDENT: [&str; 0] = [];
 
 /// Values of every type, in and out of range. No field accepts a fraction.
 fn values() -> Vec<Value> {
@@ -158,7 +202,7 @@ async fn a_wrong_value_in_a_body_is_reported_with_its_path() {
     operations.sort_by_key(|operation| last.iter().position(|id| *id == operation.id()));
     for operation in operations {
         let schema = &operation.says["requestBody"]["content"]["application/json"]["schema"];
-        for field in fields(&document, schema) {
+        for (field, schema) in fields(&document, schema) {
             // All routes of rate limits share one schema, and so do all kinds but slow mode.
             let valid = match (operation.id(), field[0].as_str()) {
                 ("update_channel_rate_limits", "message") => json!({"message": {"rate": 1}}),
@@ -184,7 +228,14 @@ async fn a_wrong_value_in_a_body_is_reported_with_its_path() {
                     value.is_array() && field.iter().rev().nth(1).is_some_and(|name| name == "mentions");
                 let name = field[..field.len() - usize::from(is_in_mentions)].join(".");
                 let is_named = |text: &str| text.contains(&format!("`{name}")) || text.starts_with(&name);
-                if !complaint(&answer).map_or(!value.is_f64(), is_named) {
+                let is_unforeseen =
+                    admits(schema, &value) && !DEPENDENT.contains(&field[field.len() - 1].as_str());
+                let is_clear = |text: &str| {
+                    let has_rust = ["u8", "u16", "u32", "u64", "sequence", "map", "struct", "variant"]
+                        .map(|term| text.contains(&format!(" {term}")));
+                    is_named(text) && !has_rust.contains(&true) && !is_unforeseen
+                };
+                if !complaint(&answer).map_or(!value.is_f64(), is_clear) {
                     let (id, value, answer) = (operation.id(), value.to_string(), answer.1.to_string());
                     unnamed.push(format!("{id}: {name} = {value:.40}: {answer:.200}"));
                 }
@@ -245,7 +296,10 @@ async fn only_an_empty_array_stands_for_an_object() {
     let mut swept = 0;
     for operation in operations(&document) {
         let schema = &operation.says["requestBody"]["content"]["application/json"]["schema"];
-        for field in fields(&document, schema).iter().filter(|field| field.len() > 1) {
+        for (field, _) in fields(&document, schema)
+            .iter()
+            .filter(|(field, _)| field.len() > 1)
+        {
             let parent = &field[..field.len() - 1];
             for array in [json!([true]), json!(["bob"]), json!([null, "1-1"])] {
                 let mut body = valid_body(&operation);

@@ -14,6 +14,23 @@ pub fn user(app: &AppId, user: &UserId) -> Key {
     Parts::new(USER).name(app.as_str()).name(user.as_str()).done()
 }
 
+/// The users of an app with a greater name, as a range.
+pub fn users_after(app: &AppId, after: Option<&UserId>) -> (Bytes, Bytes) {
+    let start = Parts::new(USER).name(app.as_str());
+    // No name begins with a byte of this value: it is not UTF-8.
+    let end = Bytes::from([&start.0[..], &[0xff]].concat());
+    let after = after.map(|after| Bytes::from([&user(app, after)[..], &[0]].concat()));
+    (after.unwrap_or_else(|| start.bytes()), end)
+}
+
+/// The name of a key of [`user`]; `None` for any other key.
+pub fn user_name(key: &[u8]) -> Option<&str> {
+    match key {
+        [USER, parts @ .., 0] => std::str::from_utf8(parts.rsplit(|byte| *byte == 0).next()?).ok(),
+        _ => None,
+    }
+}
+
 /// A group.
 pub fn group(app: &AppId, group: &GroupId) -> Key {
     Parts::of_group(GROUP, app, group).done()

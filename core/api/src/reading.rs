@@ -1,0 +1,116 @@
+//! The endpoint that sets a member's read position.
+
+use axum::Json;
+use axum::extract::State;
+use serde::{Deserialize, Serialize};
+use throng_protocol::cluster::{Anchor, ChannelRequest, Direction, ReadUpTo, Reply, ShardRequest, UserRead};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{ChannelId, GroupId, Position, Seq, UserId};
+use throng_protocol::placement::PlacementKey;
+
+use crate::caller::Caller;
+use crate::changes::{place, position};
+use crate::error::ApiError;
+#[cfg(test)]
+use crate::error::ErrorBody;
+use crate::input::{Names, Spoken};
+use crate::people::{grant, known_number};
+use crate::{Api, found, unexpected};
+
+/// The end of the messages that a member has read.
+#[derive(Debug, Default, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct NewReadPosition {
+    /// The id of the last message that was read; by default the channel's last entry.
+    #[cfg_attr(test, schema(example = "1-42"))]
+    place: Option<String>,
+}
+
+/// A member's read position.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+pub struct ReadPosition {
+    /// The id of the last entry that was read; its seq is 0 if there is none.
+    place: String,
+}
+
+/// Mark a channel as read for a member
+///
+/// Takes effect on all of the member's devices. The position only advances, so a retry with `place` is harmless.
+#[cfg_attr(test, utoipa::path(
+    put,
+    path = "/v1/users/{user}/groups/{group}/channels/{channel}/read",
+    tag = "users",
+    params(
+        ("user" = String, Path, description = "The member"),
+        ("group" = String, Path, description = "The group"),
+        ("channel" = String, Path, description = "The channel"),
+    ),
+    request_body = Option<NewReadPosition>,
+    responses(
+        (status = OK, description = "The position after the change", body = ReadPosition),
+        (status = NOT_FOUND, description = "No such group, member or message, or no such channel for the member", body = ErrorBody),
+    ),
+))]
+pub async fn mark_read(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names((user, group, channel)): Names<(UserId, GroupId, ChannelId)>,
+    Spoken(new): Spoken<NewReadPosition>,
+) -> Result<Json<ReadPosition>, ApiError> {
+    let wanted = new.place.map(|text| position("place", &text)).transpose()?;
+    let number = known_number(&api, &app, &group, &user).await?;
+    let newest = ChannelRequest::Page {
+        anchor: Anchor::Seq(Seq(u64::MAX)),
+        direction: Direction::Before,
+        limit: 1,
+        grant: Some(grant(&api, &app, &group, &user).await?),
+        fences: false,
+    };
+    let info = found::found(&api, app.clone(), group.clone(), channel.clone()).await?;
+    let end = match found::ask(&api, &info, newest.of(info.shard, info.number)).await? {
+        Reply::Page(page) => Position {
+            epoch: page.epoch,
+            seq: page.head,
+        },
+        other => return Err(unexpected(&other)),
+    };
+    let position = wanted.unwrap_or(end);
+    if position.epoch != end.epoch || position.seq > end.seq {
+        let text = format!(
+            "`place`: the channel has no such entry; it ends at {}",
+            place(end.epoch, end.seq)
+        );
+        return Err(ApiError::new(Code::TargetUnknown, text));
+    }
+    let map = api.map().await?;
+    let shard = map.shard_of(PlacementKey::Session(&app, &user));
+    let no_shard = || {
+        ApiError::new(
+            Code::Forbidden,
+            "the cluster has no session shards, which store read positions",
+        )
+    };
+    let shard = shard.ok_or_else(no_shard)?.id;
+    // A generation that was never issued counts as the current one.
+    let read = ReadUpTo {
+        position,
+        generation: u32::MAX,
+    };
+    let reads = vec![UserRead {
+        app,
+        user,
+        number,
+        channel: info.number,
+        read,
+        back: false,
+        name: Some((group, channel)),
+    }];
+    match api.ask(ShardRequest::Read { reads }.to(shard)).await? {
+        Reply::Read(stored) if let [ReadUpTo { position, .. }] = stored[..] => Ok(Json(ReadPosition {
+            place: place(position.epoch, position.seq),
+        })),
+        other => Err(unexpected(&other)),
+    }
+}
