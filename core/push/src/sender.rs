@@ -4,6 +4,7 @@
 mod call;
 mod exchange;
 mod history;
+mod limited;
 mod origin;
 mod session;
 #[cfg(test)]
@@ -23,6 +24,7 @@ use tokio::sync::Semaphore;
 
 use self::call::Call;
 use self::history::History;
+use self::limited::LimitedUsers;
 pub use self::origin::LISTED_ORIGINS_MAX;
 use self::origin::Origin;
 use self::session::{Failures, Sessions};
@@ -48,6 +50,7 @@ struct Service {
     sessions: Sessions,
     uploads: Uploads,
     history: Mutex<History>,
+    limited: Mutex<LimitedUsers>,
     /// A pause stops all calls that have started before it.
     pauses: Failures,
 }
@@ -101,6 +104,7 @@ impl Service {
             sessions: Sessions::default(),
             uploads: Uploads::default(),
             history: Mutex::default(),
+            limited: Mutex::default(),
             pauses: Failures::default(),
         })
     }

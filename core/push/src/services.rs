@@ -149,6 +149,9 @@ pub enum Outcome {
     /// The service is unavailable, or the response is not the service's. One such request among successful ones stops nothing, unless
     /// it has `Retry-After`.
     Unavailable(String),
+    /// A temporary refusal that may concern only the request's devices. They are retried later, and the provider pauses only if
+    /// several users are refused and none is accepted. The sender adds `Retry-After`.
+    Limited(Failure),
     /// The provider must wait: it is rate limited, or its credentials or settings are wrong. The sender adds `Retry-After`.
     Pause(Failure),
 }

@@ -47,6 +47,8 @@ struct Tally {
     /// A user counts once, so that one with many bad devices does not look like an outage.
     unavailable: BTreeSet<UserNumber>,
     last_failure: Option<Failure>,
+    /// The users of limited requests.
+    limited: BTreeSet<UserNumber>,
 }
 
 impl<'a> Call<'a> {
@@ -83,12 +85,21 @@ impl<'a> Call<'a> {
             let is_repeat = self.service.history.lock().failed(&tally.unavailable);
             is_repeat || tally.unavailable.len() <= tally.answered
         };
+        let pause_max = match self.transcript {
+            None => self
+                .service
+                .limited
+                .lock()
+                .refused(&tally.limited, tally.has_accepted),
+            Some(_) => Some(Duration::MAX),
+        };
         for (indices, result) in finished {
             let all = |verdict: Verdict| vec![verdict; indices.len()];
             let of_request = match result {
                 Ok(verdicts) => verdicts,
                 Err(Stop::Rejected(reason)) => all(Verdict::Rejected(reason)),
                 Err(Stop::Split(verdict)) => all(verdict),
+                Err(Stop::Limited(failure)) => all(self.limited(failure, pause_max)),
                 Err(Stop::Unavailable(_)) if works => all(Verdict::Retry),
                 Err(Stop::Unavailable(failure) | Stop::Failed(failure)) => all(Verdict::Failed(failure)),
             };
@@ -97,6 +108,18 @@ impl<'a> Call<'a> {
             }
         }
         verdicts
+    }
+
+    /// The verdict of a limited request, given the upper bound of the provider's pause if there is one.
+    fn limited(&self, mut failure: Failure, pause_max: Option<Duration>) -> Verdict {
+        let Some(pause_max) = pause_max else {
+            return Verdict::Retry;
+        };
+        failure.retry_after = failure.retry_after.map(|delay| delay.min(pause_max));
+        if self.transcript.is_none() {
+            self.service.pauses.record(failure.clone());
+        }
+        Verdict::Failed(failure)
     }
 
     /// Fails if no further request may start.
@@ -144,6 +167,7 @@ impl<'a> Call<'a> {
     async fn send(&self, pushes: &[Push], indices: Vec<usize>) -> Finished {
         let pushes: Vec<&Push> = indices.iter().map(|index| &pushes[*index]).collect();
         let result = Exchange::run(self, &pushes).await;
+        let users = || pushes.iter().map(|push| push.target.number);
         let mut tally = self.tally.lock();
         match &result {
             Ok(verdicts)
@@ -154,14 +178,15 @@ impl<'a> Call<'a> {
                 tally.answered += 1;
                 if verdicts.contains(&Verdict::Accepted) {
                     tally.has_accepted = true;
-                    let users = pushes.iter().map(|push| push.target.number);
-                    self.service.history.lock().succeeded(users);
+                    self.service.history.lock().succeeded(users());
+                    self.service.limited.lock().succeeded(users());
                 }
             }
             Err(Stop::Unavailable(failure)) => {
                 tally.unavailable.insert(pushes[0].target.number);
                 tally.last_failure = Some(failure.clone());
             }
+            Err(Stop::Limited(_)) => tally.limited.extend(users()),
             _ => {}
         }
         (indices, result)

@@ -27,6 +27,8 @@ pub(super) enum Stop {
     Split(Verdict),
     /// It has failed, because of the service or of one of its devices.
     Unavailable(Failure),
+    /// See [`Outcome::Limited`].
+    Limited(Failure),
     /// The provider must wait.
     Failed(Failure),
 }
@@ -144,6 +146,7 @@ impl<'a> Exchange<'a> {
                 return Err(call.pause(failure(Failure::new(reason))));
             }
             Outcome::Pause(pause) => return Err(call.pause(failure(pause))),
+            Outcome::Limited(limit) => return Err(Stop::Limited(failure(limit))),
             Outcome::Unavailable(reason) => return Err(unavailable(&reason)),
             Outcome::Verdicts(_) | Outcome::Uploaded(_) => {
                 return Err(unavailable("the response does not match the request"));

@@ -1,5 +1,6 @@
 //! A sender against the tests' own listeners on loopback.
 
+mod limited;
 mod poison;
 mod servers;
 mod split;

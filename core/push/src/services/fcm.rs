@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use self::account::Account;
 use super::content::{PAYLOAD_KEY, fit, payload, ttl_s};
 use super::post::Post;
-use super::reply::{self, only, pause, verdict};
+use super::reply::{self, device_or_service_failed, only, pause, verdict};
 use super::{
     AccessToken, Adapter, Context, Login, Outcome, Request, Response, Service, SettingError, Settings,
 };
@@ -163,13 +163,19 @@ impl Adapter for Fcm {
                 "{answer}; enable the Firebase Cloud Messaging API in {project}, and allow the service account to \
                  use it"
             )),
-            (429, _) if is_about_device(error) => verdict(Verdict::Retry),
-            (429, _) => Outcome::Pause(Failure {
-                reason: format!("{answer}; lower rate, or raise the quota of {project}"),
-                retry_after: Some(QUOTA_PAUSE),
-            }),
+            (429, _) if is_quota_of(error, "device") => verdict(Verdict::Retry),
+            (429, _) => {
+                let failure = Failure {
+                    reason: format!("{answer}; lower rate, or raise the quota of {project}"),
+                    retry_after: Some(QUOTA_PAUSE),
+                };
+                match is_quota_of(error, "project") {
+                    true => Outcome::Pause(failure),
+                    false => Outcome::Limited(failure),
+                }
+            }
             (400, _) if !code.is_empty() => verdict(Verdict::Rejected(answer)),
-            (500.., _) => Outcome::Unavailable(answer),
+            (500.., _) => device_or_service_failed(answer, response),
             _ => Outcome::Unavailable(format!("{answer}; check url, proxy and the project {project}")),
         }
     }
@@ -206,12 +212,12 @@ fn is_about_address(error: &Value) -> bool {
         || mentions(&error["message"], "not a valid fcm registration token")
 }
 
-/// Whether the exceeded quota is that of one device. It has no error code of its own.
-fn is_about_device(error: &Value) -> bool {
+/// Whether the exceeded quota is described as that of a `device` or the `project`. Both have the same error code.
+fn is_quota_of(error: &Value, owner: &str) -> bool {
     let mut violations =
         details(error, "google.rpc.QuotaFailure").flat_map(|detail| items(&detail["violations"]));
-    violations.any(|violation| mentions(&violation["description"], "device"))
-        || mentions(&error["message"], "device")
+    violations.any(|violation| mentions(&violation["description"], owner))
+        || mentions(&error["message"], owner)
 }
 
 #[cfg(test)]

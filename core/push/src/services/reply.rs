@@ -24,6 +24,14 @@ pub(super) fn pause(reason: String) -> Outcome {
     Outcome::Pause(Failure::new(reason))
 }
 
+/// The outcome of a failure that may be one device's. The sender would pause for the `Retry-After` of [`Outcome::Unavailable`].
+pub(super) fn device_or_service_failed(reason: String, response: &Response) -> Outcome {
+    match response.headers().contains_key(http::header::RETRY_AFTER) {
+        true => Outcome::Limited(Failure::new(reason)),
+        false => Outcome::Unavailable(reason),
+    }
+}
+
 /// The body as JSON, or else null.
 pub(super) fn json(response: &Response) -> Value {
     serde_json::from_slice(response.body()).unwrap_or_default()

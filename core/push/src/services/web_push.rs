@@ -10,7 +10,7 @@ use super::content::{fit, payload, ttl_s};
 use super::jwt::Signer;
 use super::keys::EcKey;
 use super::post::Post;
-use super::reply::{self, only, verdict};
+use super::reply::{self, device_or_service_failed, only, verdict};
 use super::{
     AccessToken, Adapter, Context, Login, Outcome, Request, Response, Service, SettingError, Settings,
 };
@@ -120,9 +120,10 @@ impl Adapter for WebPush {
         let is_html = response.body().trim_ascii_start().starts_with(b"<");
         let rejected = |remedy: &str| verdict(Verdict::Rejected(format!("{answer}{remedy}")));
         match response.status().as_u16() {
-            200 if is_html || !body["error"].is_null() => Outcome::Unavailable(format!(
-                "{answer} with a web page or an error; check origins and proxy"
-            )),
+            200 if is_html || !body["error"].is_null() => device_or_service_failed(
+                format!("{answer} with a web page or an error; check origins and proxy"),
+                response,
+            ),
             200..=299 => verdict(Verdict::Accepted),
             // A reverse proxy answers like this for all endpoints while its push server is missing.
             404 if is_html => verdict(Verdict::Suspect(format!(
@@ -136,7 +137,9 @@ impl Adapter for WebPush {
             ),
             // Microsoft's limit per subscription, and ntfy's answer while a topic has no subscriber.
             406 | 507 => verdict(Verdict::Retry),
-            407 | 408 | 429 | 500.. => Outcome::Unavailable(answer),
+            // RFC 8030 §8.4 defines it for one subscription, but services also limit a sender with it.
+            429 => Outcome::Limited(Failure::new(answer)),
+            407 | 408 | 500.. => device_or_service_failed(answer, response),
             _ => rejected(""),
         }
     }

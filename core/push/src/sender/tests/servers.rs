@@ -218,6 +218,7 @@ impl Adapter for Minimal {
             400 => Outcome::Verdicts(vec![Verdict::Rejected(body); pushes.len()]),
             401 => Outcome::Renew(body),
             403 => Outcome::Reconnect(body),
+            406 => Outcome::Limited(Failure::new(body)),
             429 => Outcome::Pause(Failure {
                 reason: body,
                 retry_after: Some(Duration::from_secs(60)),

@@ -225,7 +225,7 @@ fn each_error_code_has_its_outcome() {
         (400, "INVALID_ARGUMENT", "rejected: 400 INVALID_ARGUMENT"),
         (403, "SENDER_ID_MISMATCH", "suspect: another project than chat-1"),
         (401, "THIRD_PARTY_AUTH_ERROR", "rejected: APNs"),
-        (429, "QUOTA_EXCEEDED", "pause: Some(60s)"),
+        (429, "QUOTA_EXCEEDED", "limited: Some(60s)"),
         (500, "INTERNAL", "unavailable: 500 INTERNAL"),
         (503, "UNAVAILABLE", "unavailable: 503 UNAVAILABLE"),
         (418, "SOMETHING_NEW", "unavailable: 418 SOMETHING_NEW"),

@@ -60,6 +60,7 @@ pub fn assert_outcome(adapter: &dyn Adapter, push: &Push, response: &Response, e
         Outcome::Renew(reason) => ("renew", reason),
         Outcome::Reconnect(reason) => ("reconnect", reason),
         Outcome::Unavailable(reason) => ("unavailable", reason),
+        Outcome::Limited(failure) => ("limited", format!("{} {:?}", failure.reason, failure.retry_after)),
         Outcome::Pause(failure) => ("pause", format!("{} {:?}", failure.reason, failure.retry_after)),
     };
     let (expected_kind, words) = expected.split_once(": ").unwrap_or((expected, ""));

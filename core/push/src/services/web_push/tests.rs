@@ -173,10 +173,20 @@ fn each_response_has_its_outcome() {
             "rejected",
         ),
         (&[406, 507], "", "retry"),
-        (&[407, 408, 429, 500, 502, 503, 599], HTML, "unavailable"),
+        (&[429], "", "limited"),
+        (&[407, 408, 500, 502, 503, 599], HTML, "unavailable"),
     ] {
         for status in statuses {
             assert_outcome(&web_push, &push, &response(*status, body), expected);
         }
+    }
+}
+
+#[test]
+fn the_retry_after_of_one_endpoint_is_not_the_origins() {
+    for status in [200, 408, 429, 500, 503] {
+        let mut response = response(status, HTML);
+        response.headers_mut().insert("retry-after", 30.into());
+        assert_outcome(&web_push(), &push(ENDPOINT), &response, "limited");
     }
 }
