@@ -370,11 +370,13 @@ impl Scheduler {
         }
     }
 
-    /// Whether a walk keeps failing at one user while its provider accepts other pushes, including some of the current batch.
-    pub(crate) fn is_stuck(&self, id: ProviderId, turn: &Turn, accepted: usize) -> bool {
-        let provider = &self.providers[id];
+    /// Whether a walk keeps failing at one user while its provider accepts other pushes. `successes` counts the node's batches with
+    /// an accepted push, including the current one.
+    pub(crate) fn is_stuck(&mut self, id: ProviderId, turn: &Turn, successes: u64) -> bool {
         matches!(turn.work, Work::Walk(_))
-            && provider.rounds[turn.key.kind as usize].is_stuck(&turn.key, provider.sent + accepted as u64)
+            && self.providers[id]
+                .queue(turn.key.kind)
+                .is_stuck(&turn.key, successes)
     }
 
     /// Records that a provider is done with a round's users through `after`.
@@ -468,7 +470,7 @@ impl Scheduler {
                         since_ms.is_some_and(|since_ms| since_ms + SHARD_OUTAGE_MS <= now_ms)
                     });
                 }
-                queue.end(&turn.key, end, provider.sent, now_ms);
+                queue.end(&turn.key, end, now_ms);
             }
             Work::Recheck { .. } => provider.rechecks.end(),
         }

@@ -12,6 +12,8 @@ pub(super) struct Outcomes {
     is_failing: bool,
     /// The rejections since the last accepted push.
     rejections: u64,
+    /// The number of batches with an accepted push.
+    pub successes: u64,
     last_reason: String,
     logged_at: Option<Instant>,
     pub suspects: Suspects,
@@ -46,7 +48,7 @@ impl Outcomes {
             }
         }
         if verdicts.contains(&Verdict::Accepted) {
-            self.rejections = 0;
+            (self.rejections, self.successes) = (0, self.successes + 1);
         }
     }
 

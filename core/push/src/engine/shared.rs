@@ -173,6 +173,11 @@ impl Shared {
         verdicts
     }
 
+    /// The number of batches of all workers in which the provider has accepted a push.
+    pub fn successes(&self, id: ProviderId) -> u64 {
+        self.outcomes[id].lock().successes
+    }
+
     /// The number of leading pushes whose tokens the provider has called invalid, while it fails for that reason.
     pub fn refused(&self, id: ProviderId, pushes: &[Push]) -> usize {
         let app = &self.providers[id].app;

@@ -31,8 +31,8 @@ struct GroupRounds {
     seen_ms: u64,
     /// Consecutive turns that have failed without progress.
     failures: u32,
-    /// The pushes that the provider had accepted at the end of the last turn.
-    accepted: u64,
+    /// The provider's successes on this node at the round's last failure.
+    successes: u64,
     read_error: Option<String>,
     /// The pushes beyond the running round's position that are done: at most those of the batches that have partly failed.
     ahead: BTreeSet<Target>,
@@ -239,10 +239,12 @@ impl RoundQueue {
         }
     }
 
-    /// Whether a round keeps failing, although the provider's count of accepted pushes has grown since its last turn.
-    pub fn is_stuck(&self, key: &RoundKey, accepted: u64) -> bool {
-        let group = self.groups.get(key);
-        group.is_some_and(|group| group.failures >= STUCK_FAILURES && group.accepted < accepted)
+    /// Records the provider's successes at a failure. Returns whether the round keeps failing although they have grown since the last.
+    pub fn is_stuck(&mut self, key: &RoundKey, successes: u64) -> bool {
+        self.groups.get_mut(key).is_some_and(|group| {
+            let before = std::mem::replace(&mut group.successes, successes);
+            group.failures >= STUCK_FAILURES && before < successes
+        })
     }
 
     /// Avoids head-of-line blocking within a group: the spans of shards that are down move to the waiting round, and all others to the
@@ -305,13 +307,12 @@ impl RoundQueue {
         true
     }
 
-    pub fn end(&mut self, key: &RoundKey, end: &End, accepted: u64, now_ms: u64) {
+    pub fn end(&mut self, key: &RoundKey, end: &End, now_ms: u64) {
         let group = match end {
             End::Finished => self.change(key),
             _ => self.groups.get_mut(key),
         };
         let Some(group) = group else { return };
-        group.accepted = accepted;
         (group.failures, group.read_error) = match end {
             End::Finished | End::Yielded => (0, None),
             End::ReadFailed(error) => (group.failures.saturating_add(1), Some(error.clone())),

@@ -131,16 +131,13 @@ impl<'a> Delivery<'a> {
 
     /// Leaves the first user of a batch to a re-check if their tokens cause the failure, which would block the group's later rounds.
     fn pass_stuck_user(&self, batch: &[Push], verdicts: &mut [Verdict]) {
-        let accepted = verdicts
-            .iter()
-            .filter(|verdict| **verdict == Verdict::Accepted)
-            .count();
+        let successes = self.worker.shared.successes(self.id);
         if !self
             .worker
             .state
             .lock()
             .scheduler
-            .is_stuck(self.id, self.turn, accepted)
+            .is_stuck(self.id, self.turn, successes)
         {
             return;
         }

@@ -307,12 +307,15 @@ async fn a_token_that_always_fails_blocks_its_round_only_while_no_other_push_is_
     .await;
     sleep(Duration::from_secs(100)).await;
     assert!(status(&engine).running == 1 && status(&engine).error.is_some());
-    script.lock().is_edited = true;
+    // Another worker of the node sends a push.
+    let mut other = crate::fixtures::push("token", "town", "hello");
+    other.target.number.0 = 9;
+    engine.shared.send(0, &[other]).await;
     sleep(Duration::from_secs(40)).await;
     assert_eq!((status(&engine).running, status(&engine).rechecks), (0, 2));
     script.lock().broken_users.clear();
     sleep(Duration::from_secs(75)).await;
-    assert_eq!(users(&script).await, [1, 1, 3, 3, 1, 1, 2, 2]);
+    assert_eq!(users(&script).await, [1, 1, 3, 3, 9, 2, 2]);
 }
 
 #[tokio::test(start_paused = true)]
