@@ -5,16 +5,17 @@ use std::sync::Arc;
 use throng_http::{Allowlist, OriginPattern, Reach, Refusal};
 use throng_protocol::device::Device;
 
-/// The push services of Chrome, Safari, Edge and Firefox.
-const BROWSERS: [&str; 4] = [
+/// The push services of Chrome, Chromium's other release channels, Safari, Edge and Firefox.
+const BROWSERS: [&str; 5] = [
     "https://fcm.googleapis.com",
+    "https://jmt17.google.com",
     "https://*.push.apple.com",
     "https://*.notify.windows.com",
     "https://*.push.services.mozilla.com",
 ];
 
 /// The most origins that the operator may list for one provider. Each has its own queue in the scheduler.
-pub const LISTED_ORIGINS_MAX: usize = 32 - BROWSERS.len();
+pub const LISTED_ORIGINS_MAX: usize = 28;
 
 /// One pattern of a provider's allowlist.
 pub(super) struct Origin {

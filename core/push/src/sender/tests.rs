@@ -342,10 +342,14 @@ fn each_endpoint_has_at_most_one_sender_and_browsers_get_no_silent_push() {
     let senders = web_push(&[
         "https://web.push.apple.com",
         "https://*.example.com",
-        "https://fcm.googleapis.com",
+        "https://jmt17.google.com",
     ]);
-    assert_eq!(senders.len(), 6);
+    assert_eq!(senders.len(), 7);
     for (endpoint, expected) in [
+        (
+            "https://jmt17.google.com/a",
+            Some(("https://jmt17.google.com", false)),
+        ),
         (
             "https://fcm.googleapis.com/a",
             Some(("https://fcm.googleapis.com", false)),

@@ -30,8 +30,8 @@ pub(super) const SERVICE: Service = Service {
 /// Half of the 24 hours that RFC 8292 allows, which leaves room for clock skew.
 const JWT_LIFETIME_S: u64 = 12 * 3_600;
 
-/// Chrome's service, which treats a topic as a collapse key: it allows four per device, and throttles them.
-const HOST_WITHOUT_TOPICS: &str = "fcm.googleapis.com";
+/// The hosts of Chromium's service, which treats a topic as a collapse key: it allows four per device, and throttles them.
+const HOSTS_WITHOUT_TOPICS: [&str; 2] = ["fcm.googleapis.com", "jmt17.google.com"];
 
 #[derive(Debug)]
 struct WebPush {
@@ -103,7 +103,7 @@ impl Adapter for WebPush {
             // Microsoft's service refuses 0.
             .header("ttl", &ttl_s(push, context.now_ms).max(1).to_string())
             .header("urgency", urgency);
-        if url.host_str() != Some(HOST_WITHOUT_TOPICS) {
+        if !HOSTS_WITHOUT_TOPICS.contains(&url.host_str().unwrap_or_default()) {
             post = post.header("topic", &push.target.collapse_id);
         }
         let body = encrypt(plaintext.as_bytes(), keys, context.random)?;

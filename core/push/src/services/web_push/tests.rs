@@ -97,11 +97,16 @@ fn a_request_is_signed_and_encrypted() {
 
 #[test]
 fn chrome_gets_no_topic_and_no_service_a_ttl_of_zero() {
-    let mut push = push("https://fcm.googleapis.com/wp/Zm9v");
-    Arc::make_mut(&mut push.notification).expires_ms = NOW_MS;
-    let request = request(&push).unwrap();
-    assert_eq!(request.http.headers().get("topic"), None);
-    assert_eq!(request.http.headers()["ttl"], "1");
+    for endpoint in [
+        "https://fcm.googleapis.com/wp/Zm9v",
+        "https://jmt17.google.com/fcm/send/Zm9v",
+    ] {
+        let mut push = push(endpoint);
+        Arc::make_mut(&mut push.notification).expires_ms = NOW_MS;
+        let request = request(&push).unwrap();
+        assert_eq!(request.http.headers().get("topic"), None);
+        assert_eq!(request.http.headers()["ttl"], "1");
+    }
 }
 
 #[test]
