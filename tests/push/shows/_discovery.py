@@ -30,6 +30,8 @@ class Discovery:
 
     def _violations(self, value: object, schema: Json, path: str) -> Iterator[str]:
         schema = self._schemas.get(schema.get("$ref", ""), schema)
+        if schema["type"] == "any":
+            return
         if type(value) is not TYPES[schema["type"]]:
             yield f"{path} is not of the type {schema['type']}"
         elif isinstance(value, dict):

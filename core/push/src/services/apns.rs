@@ -150,24 +150,12 @@ impl Adapter for Apns {
             .secret(token)
             .credential("authorization", "bearer ", context.access_token)
             .header("apns-topic", &self.topic);
-        if push.notification.withdrawal == Some(Withdrawal::Read) {
-            // APNs stores one push per offline device, so a stored withdrawal could displace an unread alert.
-            return post
-                .header("apns-push-type", "background")
-                .header("apns-priority", "5")
-                .header("apns-expiration", "0")
-                .json(json!({"aps": {"content-available": 1}, PAYLOAD_KEY: payload(push)}).to_string());
-        }
         let body = fit(push, PAYLOAD_BYTES_MAX, |title, body| {
-            json!({"aps": alert(push, title, body), PAYLOAD_KEY: payload(push)}).to_string()
+            json!({"aps": aps(push, title, body), PAYLOAD_KEY: payload(push)}).to_string()
         })?;
-        post.header("apns-push-type", "alert")
-            .header("apns-priority", "10")
-            .header(
-                "apns-expiration",
-                &(push.notification.expires_ms / 1_000).to_string(),
-            )
-            .header("apns-collapse-id", &push.target.collapse_id)
+        headers(push)
+            .iter()
+            .fold(post, |post, (name, value)| post.header(name, value))
             .json(body)
     }
 
@@ -226,8 +214,30 @@ impl Adapter for Apns {
     }
 }
 
-/// The `aps` dictionary of a visible notification.
-fn alert(push: &Push, title: &str, body: &str) -> Value {
+/// The headers that control the delivery of a push.
+pub(super) fn headers(push: &Push) -> Vec<(&'static str, String)> {
+    let is_background = push.notification.withdrawal == Some(Withdrawal::Read);
+    let (kind, priority, expires_s) = match is_background {
+        // APNs stores one push per offline device, so a stored withdrawal could displace an unread alert.
+        true => ("background", 5, 0),
+        false => ("alert", 10, push.notification.expires_ms / 1_000),
+    };
+    let mut headers = vec![
+        ("apns-push-type", kind.to_owned()),
+        ("apns-priority", priority.to_string()),
+        ("apns-expiration", expires_s.to_string()),
+    ];
+    if !is_background {
+        headers.push(("apns-collapse-id", push.target.collapse_id.to_string()));
+    }
+    headers
+}
+
+/// The `aps` dictionary: a visible notification, or a background wake-up after a read.
+pub(super) fn aps(push: &Push, title: &str, body: &str) -> Value {
+    if push.notification.withdrawal == Some(Withdrawal::Read) {
+        return json!({"content-available": 1});
+    }
     // `mutable-content` lets an app's notification service extension rewrite it.
     let mut aps = json!({"alert": {"title": title, "body": body}, "mutable-content": 1});
     match push.notification.withdrawal {

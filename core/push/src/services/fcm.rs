@@ -11,7 +11,7 @@ use super::content::{PAYLOAD_KEY, fit, payload, ttl_s};
 use super::post::Post;
 use super::reply::{self, device_or_service_failed, only, pause, verdict};
 use super::{
-    AccessToken, Adapter, Context, Login, Outcome, Request, Response, Service, SettingError, Settings,
+    AccessToken, Adapter, Context, Login, Outcome, Request, Response, Service, SettingError, Settings, apns,
 };
 use crate::{Failure, Push, Verdict, Withdrawal};
 
@@ -39,7 +39,7 @@ const QUOTA_PAUSE: Duration = Duration::from_secs(60);
 struct Fcm {
     url: String,
     account: Account,
-    /// Whether the app shows the notifications, instead of the system.
+    /// Whether an Android app shows the notifications, instead of the system.
     data_messages: bool,
     channel_id: Option<String>,
 }
@@ -65,7 +65,8 @@ impl Fcm {
         })
     }
 
-    /// A message without its address. It has no collapse key, since FCM allows four per device and throttles them.
+    /// A message without its address. It has no Android collapse key, so that a data message escapes FCM's throttle on collapsible
+    /// messages. A notification message is always collapsible.
     fn message(&self, push: &Push, title: &str, body: &str, now_ms: u64) -> Value {
         let withdrawal = push.notification.withdrawal;
         let is_data = self.data_messages || withdrawal == Some(Withdrawal::Read);
@@ -85,6 +86,11 @@ impl Fcm {
             payload["title"] = title.into();
             payload["body"] = body.into();
         }
+        // The token may be an iOS app's, which cannot show a data message itself.
+        message["apns"] = json!({
+            "headers": Value::from_iter(apns::headers(push)),
+            "payload": {"aps": apns::aps(push, title, body)},
+        });
         message["data"] = json!({PAYLOAD_KEY: payload.to_string()});
         message
     }

@@ -25,9 +25,10 @@ fn fcm(messages: &str) -> Fcm {
     Fcm::new(&settings, &key_file().to_string()).unwrap()
 }
 
-/// The message, with its payload parsed.
+/// The message for Android, with its payload parsed.
 fn message(request: &Request) -> Value {
     let mut message = body(request)["message"].take();
+    message.as_object_mut().unwrap().remove("apns");
     message["data"]["throng"] = serde_json::from_str(message["data"]["throng"].as_str().unwrap()).unwrap();
     message
 }
@@ -166,6 +167,30 @@ fn only_a_removal_in_a_notification_message_is_shown() {
             false => json!({"priority": "NORMAL", "ttl": "3600s"}),
         };
         assert_eq!(message["android"], expected);
+    }
+}
+
+#[test]
+fn an_ios_app_gets_an_alert_in_both_modes_and_wakes_up_after_a_read() {
+    let mut push = push(TOKEN, "Town", "Ann: hi");
+    push.badge = Some(3);
+    let expires_s = (NOW_MS / 1_000 + 3_600).to_string();
+    let alert = json!({
+        "headers": {"apns-push-type": "alert", "apns-priority": "10", "apns-expiration": expires_s, "apns-collapse-id": ID},
+        "payload": {"aps": {
+            "alert": {"title": "Town", "body": "Ann: hi"}, "sound": "default", "badge": 3, "thread-id": "town", "mutable-content": 1,
+        }},
+    });
+    let background = json!({
+        "headers": {"apns-push-type": "background", "apns-priority": "5", "apns-expiration": "0"},
+        "payload": {"aps": {"content-available": 1}},
+    });
+    for messages in ["notification", "data"] {
+        let apns = |push: &Push| {
+            body(&fcm(messages).request(&[push], &context("ya29")).unwrap())["message"]["apns"].take()
+        };
+        assert_eq!(apns(&push), alert);
+        assert_eq!(apns(&withdrawn(push.clone(), Withdrawal::Read)), background);
     }
 }
 
