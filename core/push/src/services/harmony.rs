@@ -14,7 +14,7 @@ pub(super) const SERVICE: Service = Service {
     name: "harmony",
     key_setting: "key_file",
     required: &[],
-    optional: &["client_id", "category"],
+    optional: &["client_id", "category", "environment"],
     rate: 6_000,
     badges: false,
     build,
@@ -23,6 +23,9 @@ pub(super) const SERVICE: Service = Service {
 const JWT_LIFETIME_S: u64 = 3_600;
 const JWT_RENEWAL_S: u64 = 2_700;
 const BADGE_MAX: u64 = 99;
+
+/// The most tokens of a test message.
+const SANDBOX_TOKENS_MAX: usize = 10;
 
 /// The `actionType` that opens the app.
 const OPEN_APP: u8 = 0;
@@ -34,6 +37,7 @@ struct Harmony {
     key_id: String,
     sub_account: String,
     category: String,
+    is_sandbox: bool,
 }
 
 fn build(settings: &Settings, file: &str) -> Result<Box<dyn Adapter>, SettingError> {
@@ -65,6 +69,7 @@ fn build(settings: &Settings, file: &str) -> Result<Box<dyn Adapter>, SettingErr
         key_id: field("key_id")?.to_owned(),
         sub_account: field("sub_account")?.to_owned(),
         category: settings.optional("category").unwrap_or("IM").to_ascii_uppercase(),
+        is_sandbox: vendor::is_sandbox(settings)?,
     }))
 }
 
@@ -81,9 +86,13 @@ impl Harmony {
             if let Some(badge) = batch.push.badge {
                 notification["badge"] = json!({"setNum": badge.min(BADGE_MAX)});
             }
+            let mut options = json!({"ttl": batch.ttl_s(1, TTL_MAX_S)});
+            if self.is_sandbox {
+                options["testMessage"] = true.into();
+            }
             json!({
                 "payload": {"notification": notification},
-                "pushOptions": {"ttl": batch.ttl_s(1, TTL_MAX_S)},
+                "pushOptions": options,
                 "target": {"token": []},
             })
         })?;
@@ -95,6 +104,14 @@ impl Harmony {
 impl Vendor for Harmony {
     const NAME: &'static str = "HarmonyOS";
     const CREDENTIALS: &'static str = "key_file and the clock";
+
+    fn tokens_max(&self) -> usize {
+        if self.is_sandbox {
+            SANDBOX_TOKENS_MAX
+        } else {
+            vendor::TOKENS_MAX
+        }
+    }
 
     fn withdraws(&self, reason: Withdrawal) -> bool {
         reason == Withdrawal::Removed || self.revoke_url.is_some()

@@ -20,6 +20,7 @@ pub(super) const SERVICE: Service = Service {
 const API: &str = "https://server-api-push.meizu.com";
 const TITLE: Limit = Limit::Utf16(32);
 const BODY: Limit = Limit::Utf16(100);
+const TOKENS_MAX: usize = 100;
 const HOUR_S: u64 = 3_600;
 const TTL_MAX_S: u64 = 72 * HOUR_S;
 
@@ -49,8 +50,11 @@ fn build(settings: &Settings, file: &str) -> Result<Box<dyn Adapter>, SettingErr
 
 impl Vendor for Meizu {
     const NAME: &'static str = "Meizu";
-    const TOKENS_MAX: usize = 100;
     const CREDENTIALS: &'static str = "app_id and secret_file";
+
+    fn tokens_max(&self) -> usize {
+        TOKENS_MAX
+    }
 
     fn request(&self, batch: &Batch<'_>) -> Result<Request, String> {
         let notification = &batch.push.notification;

@@ -157,9 +157,9 @@ fn meaning(code: i64) -> Meaning {
         -2 | 13 | 55 => Meaning::Throttled,
         33 => Meaning::QUOTA,
         -1 => Meaning::INTERNAL,
-        54 => {
-            Meaning::Refused("the message does not match a template; check template_id and template_params")
-        }
+        54 => Meaning::Misconfigured(
+            "the message does not match a template; check template_id and template_params",
+        ),
         40 => Meaning::REQUEST,
         41 => Meaning::SomeRefused,
         _ => Meaning::Unknown,

@@ -26,14 +26,20 @@ use crate::{Failure, Push, Verdict, Withdrawal};
 /// The longest token that is sent. The vendors' tokens have 23 to about 150 characters.
 const TOKEN_BYTES_MAX: usize = 256;
 
+/// The most tokens in one request, at most vendors.
+pub(super) const TOKENS_MAX: usize = 1_000;
+
 /// The protocol of one vendor.
 pub(super) trait Vendor: Send + Sync + 'static {
     /// The name in messages.
     const NAME: &'static str;
-    /// The most tokens in one request.
-    const TOKENS_MAX: usize = 1_000;
     /// The settings to check if the vendor refuses the credentials.
     const CREDENTIALS: &'static str;
+
+    /// The most tokens in one request.
+    fn tokens_max(&self) -> usize {
+        TOKENS_MAX
+    }
 
     /// A replacement can hide a removed message, but would be noise after a read one.
     fn withdraws(&self, reason: Withdrawal) -> bool {
@@ -133,6 +139,18 @@ pub(super) fn id<'a>(settings: &'a Settings, key: &'static str) -> Result<&'a st
     }
 }
 
+/// Whether `environment` selects the vendor's test messages.
+pub(super) fn is_sandbox(settings: &Settings) -> Result<bool, SettingError> {
+    match settings.optional("environment") {
+        None | Some("production") => Ok(false),
+        Some("sandbox") => Ok(true),
+        Some(_) => Err(SettingError::new(
+            "environment",
+            "must be production, or sandbox (test messages)",
+        )),
+    }
+}
+
 pub(super) fn is_id(text: &str) -> bool {
     text.bytes()
         .all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
@@ -172,7 +190,7 @@ impl<V: Vendor> fmt::Debug for Batching<V> {
 
 impl<V: Vendor> Adapter for Batching<V> {
     fn request_size(&self) -> usize {
-        V::TOKENS_MAX
+        self.0.tokens_max()
     }
 
     fn withdraws(&self, reason: Withdrawal) -> bool {

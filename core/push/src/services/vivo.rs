@@ -12,7 +12,7 @@ pub(super) const SERVICE: Service = Service {
     name: "vivo",
     key_setting: "secret_file",
     required: &["app_id", "app_key"],
-    optional: &["category"],
+    optional: &["category", "environment"],
     rate: 3_000,
     badges: false,
     build,
@@ -39,12 +39,16 @@ const SOUND_AND_VIBRATION: u8 = 4;
 /// The `skipType` that opens the app.
 const OPEN_APP: u8 = 1;
 
+/// The `pushMode` that reaches registered test devices, also before the app is published.
+const TEST_PUSH: u8 = 1;
+
 struct Vivo {
     base_url: String,
     app_id: u32,
     app_key: String,
     secret: String,
     category: String,
+    is_sandbox: bool,
 }
 
 fn build(settings: &Settings, file: &str) -> Result<Box<dyn Adapter>, SettingError> {
@@ -55,6 +59,7 @@ fn build(settings: &Settings, file: &str) -> Result<Box<dyn Adapter>, SettingErr
         app_key: settings.required("app_key")?.to_owned(),
         secret: vendor::secret(file)?,
         category: settings.optional("category").unwrap_or("IM").to_ascii_uppercase(),
+        is_sandbox: vendor::is_sandbox(settings)?,
     }))
 }
 
@@ -77,6 +82,11 @@ impl Vivo {
 impl Vendor for Vivo {
     const NAME: &'static str = "vivo";
     const CREDENTIALS: &'static str = "app_id, app_key, secret_file and the clock";
+
+    /// Test devices are few, so they need no lists.
+    fn tokens_max(&self) -> usize {
+        if self.is_sandbox { 1 } else { vendor::TOKENS_MAX }
+    }
 
     fn login(&self, context: &Context<'_>) -> Result<Login, String> {
         let Self {
@@ -113,6 +123,9 @@ impl Vendor for Vivo {
         filled.map_err(|_| "the system's random number generator has failed")?;
         body["requestId"] = hex(&request_id).into();
         body["appId"] = self.app_id.into();
+        if self.is_sandbox {
+            body["pushMode"] = TEST_PUSH.into();
+        }
         let post = batch.post(&format!("{}/{path}", self.base_url));
         post.credential("authToken", "", batch.context.access_token)
             .json(body.to_string())
@@ -150,6 +163,9 @@ fn meaning(code: i64) -> Meaning {
         10_000 => Meaning::Expired,
         10_094 | 10_205 | 10_206 => Meaning::Unauthorized,
         10_096 | 10_097 => Meaning::Misconfigured("the category is invalid; check category"),
+        10_045 => Meaning::Misconfigured(
+            "the app is not approved yet; publish it, or set environment to sandbox and register test devices",
+        ),
         10_072 => Meaning::Throttled,
         10_070 | 10_073 | 10_252 => Meaning::QUOTA,
         10_071 => Meaning::Closed("marketing is allowed only from 7:00 to 23:00 in China; check category"),
@@ -163,7 +179,9 @@ fn user_meaning(status: i64) -> Meaning {
         // The token does not exist, or the app was uninstalled or has unsubscribed.
         1 | 2 => Meaning::Invalid,
         3 => Meaning::Refused("the device has been offline for weeks"),
-        4 => Meaning::Refused("the app is not approved yet, and this is not a test device"),
+        4 => Meaning::Refused(
+            "this is not a test device; register it in the vendor's console, or check environment",
+        ),
         _ => Meaning::Unknown,
     }
 }

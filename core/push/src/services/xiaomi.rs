@@ -107,6 +107,7 @@ fn meaning(code: i64) -> Meaning {
         10_004 | 10_014 | 10_026 => {
             Meaning::Misconfigured("the app or this IP address is blocked; see the vendor's console")
         }
+        27_001 => Meaning::Misconfigured("the channel is unknown or not approved; check channel_id"),
         10_022..=10_024 | 10_027 | 10_028 | 200_002 => Meaning::Throttled,
         200_001 => Meaning::QUOTA,
         10_001..=10_003 | 10_009..=10_011 => Meaning::INTERNAL,

@@ -79,7 +79,7 @@ settings! {
         team_id: Option<Literal> = None => Restart, commented(r#""DEF123GHIJ""#);
         /// For `apns`: the app's bundle id.
         topic: Option<Literal> = None => Restart, commented(r#""com.example.chat""#);
-        /// For `apns`: `production` or `sandbox`.
+        /// For `apns`: `production` or `sandbox`. For `vivo` and `harmony`, it is optional, and `sandbox` sends test messages.
         environment: Option<Literal> = None => Restart, commented(r#""production""#);
         /// For `fcm`: `notification` messages, which Android shows, or `data` messages, which the app shows. Unset: `notification`.
         messages: Option<Literal> = None => Restart, commented(r#""data""#);
