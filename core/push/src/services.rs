@@ -142,6 +142,8 @@ pub enum Outcome {
     Split(Verdict),
     /// The service has stored the content under this id. The next request for it gets the id as [`Context::content_id`].
     Uploaded(String),
+    /// The service stores no more content until midnight in China. Until then, the sender makes one request for each device.
+    UploadsExhausted,
     /// The access token has expired, with this reason. The request is repeated once with a new one.
     Renew(String),
     /// The connection is unusable, with this reason. The request is repeated once on a new one.
@@ -160,6 +162,11 @@ pub enum Outcome {
 pub trait Adapter: fmt::Debug + Send + Sync + 'static {
     /// The most devices in one request. The pushes of a request have the same notification, collapse id and badge.
     fn request_size(&self) -> usize {
+        1
+    }
+
+    /// The fewest devices that are worth an upload of their content. Fewer get one request each.
+    fn upload_devices_min(&self) -> usize {
         1
     }
 

@@ -82,8 +82,8 @@ class Vivo(Vendor):
         return f"1{int(digits, 16) % 10**22:022}"
 
     def fewest_requests(self, devices: int) -> int:
-        # A list needs a saved message first.
-        return super().fewest_requests(devices) + (devices > 1)
+        # A list needs a saved message first. Those have a daily quota, which throng does not spend on small audiences.
+        return devices if devices < 50 else super().fewest_requests(devices) + 1
 
     def respond(self, request: Request) -> Response:
         body = f.json_body(request)

@@ -13,7 +13,7 @@ use throng_protocol::ids::UserNumber;
 use tokio::time::timeout;
 
 use self::split::Refused;
-use super::exchange::{Exchange, Stop};
+use super::exchange::{Exchange, Stop, now_ms};
 use super::uploads::has_same_content;
 use super::{REQUESTS_MAX, Sender, Service};
 use crate::{Failure, Push, Transcript, Verdict};
@@ -65,7 +65,7 @@ impl<'a> Call<'a> {
 
     pub async fn run(self, pushes: &[Push]) -> Vec<Verdict> {
         let limit = QUEUE_TIMEOUT + self.sender.timeout * CALL_TIMEOUTS;
-        let groups = group(pushes, self.service.adapter.request_size());
+        let groups = self.requests(pushes);
         let mut finished = Vec::new();
         let requests = async {
             let refused = self.send_all(pushes, groups, &mut finished).await;
@@ -99,6 +99,7 @@ impl<'a> Call<'a> {
                 Ok(verdicts) => verdicts,
                 Err(Stop::Rejected(reason)) => all(Verdict::Rejected(reason)),
                 Err(Stop::Split(verdict)) => all(verdict),
+                Err(Stop::UploadsExhausted) => all(Verdict::Retry),
                 Err(Stop::Limited(failure)) => all(self.limited(failure, pause_max)),
                 Err(Stop::Unavailable(_)) if works => all(Verdict::Retry),
                 Err(Stop::Unavailable(failure) | Stop::Failed(failure)) => all(Verdict::Failed(failure)),
@@ -148,20 +149,40 @@ impl<'a> Call<'a> {
     async fn send_all(
         &self,
         pushes: &[Push],
-        groups: Vec<Vec<usize>>,
+        mut groups: Vec<Vec<usize>>,
         finished: &mut Vec<Finished>,
     ) -> Vec<Refused> {
-        let mut results = stream::iter(groups)
-            .map(|indices| self.send(pushes, indices))
-            .buffer_unordered(REQUESTS_MAX);
         let mut refused = Vec::new();
-        while let Some(result) = results.next().await {
-            match result {
-                (indices, Err(Stop::Split(verdict))) => refused.push((indices, verdict)),
-                result => finished.push(result),
+        // A second pass has only single devices, so it is the last.
+        while !groups.is_empty() {
+            let mut results = stream::iter(std::mem::take(&mut groups))
+                .map(|indices| self.send(pushes, indices))
+                .buffer_unordered(REQUESTS_MAX);
+            while let Some(result) = results.next().await {
+                match result {
+                    (indices, Err(Stop::Split(verdict))) => refused.push((indices, verdict)),
+                    (indices, Err(Stop::UploadsExhausted)) if indices.len() > 1 => {
+                        groups.extend(singles(&indices))
+                    }
+                    result => finished.push(result),
+                }
             }
         }
         refused
+    }
+
+    /// The indices of the pushes of each request. Devices get a request each if their content is not worth an upload, or cannot get one.
+    fn requests(&self, pushes: &[Push]) -> Vec<Vec<usize>> {
+        let Service { adapter, uploads, .. } = &*self.service;
+        let (is_exhausted, mut requests) = (uploads.is_exhausted(now_ms()), Vec::new());
+        for indices in group(pushes, adapter.request_size()) {
+            let avoids_upload = is_exhausted || indices.len() < adapter.upload_devices_min();
+            match avoids_upload && uploads.get(&pushes[indices[0]]).is_none() {
+                true => requests.extend(singles(&indices)),
+                false => requests.push(indices),
+            }
+        }
+        requests
     }
 
     async fn send(&self, pushes: &[Push], indices: Vec<usize>) -> Finished {
@@ -193,7 +214,11 @@ impl<'a> Call<'a> {
     }
 }
 
-/// The indices of the pushes of each request, in the order of their first pushes.
+fn singles(indices: &[usize]) -> impl Iterator<Item = Vec<usize>> {
+    indices.iter().map(|index| vec![*index])
+}
+
+/// The indices of the pushes that can share a request, in the order of their first pushes.
 fn group(pushes: &[Push], size: usize) -> Vec<Vec<usize>> {
     let mut groups: Vec<Vec<usize>> = Vec::new();
     for (index, push) in pushes.iter().enumerate() {

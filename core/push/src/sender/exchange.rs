@@ -25,6 +25,8 @@ pub(super) enum Stop {
     Rejected(String),
     /// See [`Outcome::Split`].
     Split(Verdict),
+    /// See [`Outcome::UploadsExhausted`].
+    UploadsExhausted,
     /// It has failed, because of the service or of one of its devices.
     Unavailable(Failure),
     /// See [`Outcome::Limited`].
@@ -132,6 +134,10 @@ impl<'a> Exchange<'a> {
             Outcome::Uploaded(id) if !replace(&mut self.has_uploaded, true) => {
                 service.uploads.insert(pushes[0], id);
             }
+            Outcome::UploadsExhausted => {
+                service.uploads.set_exhausted(now_ms);
+                return Err(Stop::UploadsExhausted);
+            }
             Outcome::Renew(reason) if self.expired.is_none() => {
                 self.expired = Some((Arc::clone(&token), secrets.reason(&reason)));
             }
@@ -233,7 +239,7 @@ fn complete_verdicts(verdicts: Vec<Verdict>, response: &Response, secrets: &Secr
     verdicts.into_iter().map(complete_one).collect()
 }
 
-fn now_ms() -> u64 {
+pub(super) fn now_ms() -> u64 {
     let elapsed = SystemTime::now().duration_since(UNIX_EPOCH);
     elapsed.unwrap_or_default().as_millis() as u64
 }

@@ -272,6 +272,48 @@ async fn equal_pushes_share_requests_and_one_upload() {
 }
 
 #[tokio::test]
+async fn vivo_gets_single_pushes_for_small_audiences_and_after_its_upload_quota() {
+    let server = Server::http1(|seen, _| {
+        let code = if seen.path.ends_with("saveListPayload") {
+            10_252
+        } else {
+            0
+        };
+        ready(reply(
+            "200",
+            &format!(r#"{{"result": {code}, "authToken": "access"}}"#),
+        ))
+    });
+    let server = server.await;
+    let vivo = built_in(
+        "vivo",
+        &[("app_id", "1"), ("app_key", "key")],
+        "secret",
+        &server,
+        TIMEOUT,
+    );
+    let uploads = || server.bodies("/message/saveListPayload").len();
+    let today = || crate::scheduler::day_of(exchange::now_ms());
+    let first_day = today();
+    for (devices, expected) in [(49, 0), (50, 1), (50, 1)] {
+        assert_eq!(send(&vivo, devices).await, vec![Verdict::Accepted; devices]);
+        // The quota starts again at midnight.
+        assert!(
+            uploads() == expected || today() != first_day,
+            "{} uploads",
+            uploads()
+        );
+    }
+    assert_eq!(server.bodies("/message/send").len(), 149);
+    assert!(
+        !vivo
+            .service()
+            .uploads
+            .is_exhausted(exchange::now_ms() + 86_400_000)
+    );
+}
+
+#[tokio::test]
 async fn a_transcript_and_a_reason_have_no_secrets() {
     let server = Server::http1(|seen, _| {
         ready(match seen.path.as_str() {

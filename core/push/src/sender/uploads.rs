@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::Push;
+use crate::scheduler::day_of;
 
 /// The most cached ids. The oldest is evicted.
 const UPLOADS_MAX: usize = 256;
@@ -15,18 +16,30 @@ const UPLOADS_MAX: usize = 256;
 const UPLOAD_AGE_MAX: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
-pub(super) struct Uploads(Mutex<VecDeque<(Push, String, Instant)>>);
+pub(super) struct Uploads {
+    ids: Mutex<VecDeque<(Push, String, Instant)>>,
+    /// The last day on which the service has run out of uploads.
+    exhausted_day: Mutex<Option<u64>>,
+}
 
 impl Uploads {
+    pub fn set_exhausted(&self, now_ms: u64) {
+        *self.exhausted_day.lock() = Some(day_of(now_ms));
+    }
+
+    pub fn is_exhausted(&self, now_ms: u64) -> bool {
+        *self.exhausted_day.lock() == Some(day_of(now_ms))
+    }
+
     pub fn get(&self, push: &Push) -> Option<String> {
-        let mut uploads = self.0.lock();
+        let mut uploads = self.ids.lock();
         uploads.retain(|(.., at)| at.elapsed() < UPLOAD_AGE_MAX);
         let found = uploads.iter().rfind(|(known, ..)| has_same_content(known, push));
         found.map(|(_, id, _)| id.clone())
     }
 
     pub fn insert(&self, push: &Push, id: String) {
-        let mut uploads = self.0.lock();
+        let mut uploads = self.ids.lock();
         if uploads.len() == UPLOADS_MAX {
             uploads.pop_front();
         }

@@ -33,6 +33,8 @@ pub(super) const TOKENS_MAX: usize = 1_000;
 pub(super) trait Vendor: Send + Sync + 'static {
     /// The name in messages.
     const NAME: &'static str;
+    /// See [`Adapter::upload_devices_min`].
+    const UPLOAD_DEVICES_MIN: usize = 1;
     /// The settings to check if the vendor refuses the credentials.
     const CREDENTIALS: &'static str;
 
@@ -191,6 +193,10 @@ impl<V: Vendor> fmt::Debug for Batching<V> {
 impl<V: Vendor> Adapter for Batching<V> {
     fn request_size(&self) -> usize {
         self.0.tokens_max()
+    }
+
+    fn upload_devices_min(&self) -> usize {
+        V::UPLOAD_DEVICES_MIN
     }
 
     fn withdraws(&self, reason: Withdrawal) -> bool {

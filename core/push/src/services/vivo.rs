@@ -1,4 +1,4 @@
-//! vivo's push service. One token takes one request; for more, the content is uploaded once and then sent to lists of tokens.
+//! vivo's push service. A small audience takes one request per token; for a large one, the content is uploaded once and then sent to lists of tokens.
 
 use md5::{Digest, Md5};
 use serde_json::{Value, json};
@@ -42,6 +42,9 @@ const OPEN_APP: u8 = 1;
 /// The `pushMode` that reaches registered test devices, also before the app is published.
 const TEST_PUSH: u8 = 1;
 
+/// The code for too many uploads in a day.
+const UPLOAD_QUOTA: i64 = 10_252;
+
 struct Vivo {
     base_url: String,
     app_id: u32,
@@ -81,6 +84,8 @@ impl Vivo {
 
 impl Vendor for Vivo {
     const NAME: &'static str = "vivo";
+    /// Uploads have their own daily quota, which the many messages of small groups would use up.
+    const UPLOAD_DEVICES_MIN: usize = 50;
     const CREDENTIALS: &'static str = "app_id, app_key, secret_file and the clock";
 
     /// Test devices are few, so they need no lists.
@@ -133,6 +138,9 @@ impl Vendor for Vivo {
 
     fn answer(body: &Value, batch: &Batch<'_>) -> Option<Answer> {
         let code = number(&body["result"])?;
+        if code == UPLOAD_QUOTA && batch.tokens.len() > 1 {
+            return Some(Answer::new(code, Meaning::UploadsExhausted));
+        }
         if code == 0 && batch.tokens.len() > 1 && batch.context.content_id.is_none() {
             let task_id = body["taskId"].as_str().map(str::to_owned);
             let task_id = task_id.or_else(|| Some(body["taskId"].as_u64()?.to_string()))?;
@@ -167,7 +175,7 @@ fn meaning(code: i64) -> Meaning {
             "the app is not approved yet; publish it, or set environment to sandbox and register test devices",
         ),
         10_072 => Meaning::Throttled,
-        10_070 | 10_073 | 10_252 => Meaning::QUOTA,
+        10_070 | 10_073 | UPLOAD_QUOTA => Meaning::QUOTA,
         10_071 => Meaning::Closed("marketing is allowed only from 7:00 to 23:00 in China; check category"),
         10_085 | 10_104 => Meaning::CONTENT,
         _ => Meaning::Unknown,

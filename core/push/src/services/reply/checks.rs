@@ -57,6 +57,7 @@ pub fn assert_outcome(adapter: &dyn Adapter, push: &Push, response: &Response, e
         },
         Outcome::Split(verdict) => ("split", verdict.name().to_owned()),
         Outcome::Uploaded(id) => ("uploaded", id),
+        Outcome::UploadsExhausted => ("uploads exhausted", String::new()),
         Outcome::Renew(reason) => ("renew", reason),
         Outcome::Reconnect(reason) => ("reconnect", reason),
         Outcome::Unavailable(reason) => ("unavailable", reason),
