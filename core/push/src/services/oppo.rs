@@ -12,7 +12,13 @@ pub(super) const SERVICE: Service = Service {
     name: "oppo",
     key_setting: "secret_file",
     required: &["app_key"],
-    optional: &["category", "channel_id", "template_id", "template_params"],
+    optional: &[
+        "category",
+        "channel_id",
+        "notify_level",
+        "template_id",
+        "template_params",
+    ],
     rate: 5_000,
     badges: false,
     build,
@@ -29,9 +35,10 @@ const TTL_MAX_S: u64 = 3 * 86_400;
 const SHORT_TEXT: u8 = 1;
 const LONG_TEXT: u8 = 2;
 
-// Values of `notify_level`. A higher one needs a further permission.
+// Values of `notify_level`.
 const SHADE_ONLY: u8 = 1;
 const SHADE_AND_LOCK_SCREEN: u8 = 2;
+const BANNER_AND_SOUND: u8 = 16;
 
 /// The `click_action_type` that opens the app.
 const OPEN_APP: u8 = 0;
@@ -45,16 +52,27 @@ struct Oppo {
     master_secret: String,
     category: String,
     channel_id: Option<String>,
+    notify_level: u8,
     template: Option<Template>,
 }
 
 fn build(settings: &Settings, file: &str) -> Result<Box<dyn Adapter>, SettingError> {
+    let notify_level = match settings.optional("notify_level").map(str::parse) {
+        None => SHADE_AND_LOCK_SCREEN,
+        Some(Ok(level @ (SHADE_ONLY | SHADE_AND_LOCK_SCREEN | BANNER_AND_SOUND))) => level,
+        Some(_) => {
+            let problem =
+                "must be 1 (the shade), 2 (also the lock screen) or 16 (also a banner, sound and vibration)";
+            return Err(SettingError::new("notify_level", problem));
+        }
+    };
     Ok(vendor::adapter(Oppo {
         base_url: format!("{}/server/v1", settings.base_url(API)),
         app_key: settings.required("app_key")?.to_owned(),
         master_secret: vendor::secret(file)?,
         category: settings.optional("category").unwrap_or("IM").to_ascii_uppercase(),
         channel_id: settings.optional("channel_id").map(str::to_owned),
+        notify_level,
         template: Template::new(settings)?,
     }))
 }
@@ -73,7 +91,7 @@ impl Oppo {
             "off_line_ttl": batch.ttl_s(1, TTL_MAX_S),
             "notify_id": notify_id(push),
             "category": self.category,
-            "notify_level": if batch.is_withdrawal() { SHADE_ONLY } else { SHADE_AND_LOCK_SCREEN },
+            "notify_level": if batch.is_withdrawal() { SHADE_ONLY } else { self.notify_level },
         });
         if let Some(channel_id) = &self.channel_id {
             notification["channel_id"] = json!(channel_id);
@@ -153,7 +171,9 @@ fn meaning(code: i64) -> Meaning {
         20..=30 => Meaning::Misconfigured(
             "the app may not use this API from this IP address; see the vendor's console",
         ),
-        67 => Meaning::Misconfigured("the category is not approved; check category and channel_id"),
+        67 => Meaning::Misconfigured(
+            "the category is not approved; check category, channel_id and notify_level",
+        ),
         -2 | 13 | 55 => Meaning::Throttled,
         33 => Meaning::QUOTA,
         -1 => Meaning::INTERNAL,

@@ -99,6 +99,8 @@ settings! {
         category: Option<Literal> = None => Restart, commented(r#""IM""#);
         /// For `fcm`, `huawei`, `xiaomi` and `oppo`: the Android notification channel.
         channel_id: Option<Literal> = None => Restart, commented(r#""messages""#);
+        /// For `oppo`: 1 (the shade), 2 (also the lock screen) or 16 (also a banner and sound, with OPPO's permission). Unset: 2.
+        notify_level: Option<Literal> = None => Restart, commented(16);
         /// For `xiaomi` and `oppo`: the id of an approved message template.
         template_id: Option<Literal> = None => Restart, commented(r#""P10001""#);
         /// For `xiaomi` and `oppo`: the parameters of that template, with the placeholders `{title}`, `{body}`, `{sender}`, `{text}`,
@@ -121,7 +123,7 @@ impl ProviderSettings {
     }
 
     /// The keys whose values go to an adapter as they are.
-    pub fn literals(&self) -> [(&'static str, &Option<Literal>); 13] {
+    pub fn literals(&self) -> [(&'static str, &Option<Literal>); 14] {
         [
             ("key_id", &self.key_id),
             ("team_id", &self.team_id),
@@ -135,6 +137,7 @@ impl ProviderSettings {
             ("package", &self.package),
             ("category", &self.category),
             ("channel_id", &self.channel_id),
+            ("notify_level", &self.notify_level),
             ("template_id", &self.template_id),
         ]
     }
