@@ -69,7 +69,7 @@ impl Post {
         let body = form_urlencoded::Serializer::new(String::new())
             .extend_pairs(fields)
             .finish();
-        self.body("application/x-www-form-urlencoded", body)
+        self.body("application/x-www-form-urlencoded; charset=UTF-8", body)
     }
 
     /// Finishes with any body.
