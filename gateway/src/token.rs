@@ -8,7 +8,7 @@
 
 mod read;
 
-use jsonwebtoken::{Algorithm, DecodingKey, crypto};
+use ring::hmac;
 use throng_protocol::cluster::{AppKey, TokenAlgorithm};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, UserId};
@@ -78,7 +78,7 @@ impl Token<'_> {
     pub fn verify(&self, key: &AppKey) -> Result<(), Refused> {
         let of = format!("key {} of app {}", brief(&key.kid), self.app);
         let (name, algorithm) = match key.algorithm {
-            TokenAlgorithm::Hs256 => ("HS256", Algorithm::HS256),
+            TokenAlgorithm::Hs256 => ("HS256", hmac::HMAC_SHA256),
             other => {
                 return Err(invalid(format!(
                     "{of} is for {other:?}, which this edge does not support"
@@ -91,13 +91,12 @@ impl Token<'_> {
                 "the token's alg is {alg}, but {of} requires {name}: sign with that algorithm"
             )));
         }
-        let secret = DecodingKey::from_secret(&key.material);
-        match crypto::verify(self.signature, self.signed.as_bytes(), &secret, algorithm) {
-            Ok(true) => Ok(()),
-            _ => Err(invalid(format!(
+        let secret = hmac::Key::new(algorithm, &key.material);
+        hmac::verify(&secret, self.signed.as_bytes(), &self.signature).map_err(|_| {
+            invalid(format!(
                 "the signature does not match {of}: the token was signed with another secret or modified"
-            ))),
-        }
+            ))
+        })
     }
 
     /// Judges the times by the edge's clock, which is told along: whoever reads the text compares it with the back end's.

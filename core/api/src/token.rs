@@ -1,11 +1,20 @@
 //! Signs the JWTs that clients authenticate with (SPEC.md, 3).
 
-use jsonwebtoken::{Algorithm, EncodingKey, Header};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use ring::hmac;
 use serde::Serialize;
 use throng_protocol::cluster::AppKey;
 use throng_protocol::ids::{AppId, UserId};
 
 pub use crate::limits::TOKEN_SECONDS_MAX;
+
+#[derive(Serialize)]
+struct Header<'a> {
+    typ: &'a str,
+    alg: &'a str,
+    kid: &'a str,
+}
 
 #[derive(Serialize)]
 struct Claims<'a> {
@@ -24,9 +33,19 @@ pub fn sign(key: &AppKey, app: &AppId, user: &UserId, iat: u64, exp: u64) -> Res
         exp,
     };
     let header = Header {
-        kid: Some(key.kid.clone()),
-        ..Header::new(Algorithm::HS256)
+        typ: "JWT",
+        alg: "HS256",
+        kid: &key.kid,
     };
-    let signed = jsonwebtoken::encode(&header, &claims, &EncodingKey::from_secret(&key.material));
-    signed.map_err(|error| error.to_string())
+    let signed = format!("{}.{}", encode(&header)?, encode(&claims)?);
+    let signature = hmac::sign(
+        &hmac::Key::new(hmac::HMAC_SHA256, &key.material),
+        signed.as_bytes(),
+    );
+    Ok(format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature)))
+}
+
+fn encode(part: &impl Serialize) -> Result<String, String> {
+    let json = serde_json::to_vec(part).map_err(|error| error.to_string())?;
+    Ok(URL_SAFE_NO_PAD.encode(json))
 }

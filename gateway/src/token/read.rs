@@ -20,8 +20,8 @@ use crate::refused::Refused;
 pub(crate) struct Token<'a> {
     /// Header and claims as they are signed.
     pub signed: &'a str,
-    /// The signature, in base64.
-    pub signature: &'a str,
+    /// The decoded signature. Decoding is strict, so it has only one spelling.
+    pub signature: Vec<u8>,
     /// The algorithm it names.
     pub alg: String,
     /// The key it names.
@@ -76,7 +76,7 @@ impl<'a> Token<'a> {
         let (header, claims) = signed.split_once('.').unwrap_or((signed, ""));
         let header: Header = object("header", header)?;
         let claims: Claims = object("claims", claims)?;
-        decoded("signature", signature)?;
+        let signature = decoded("signature", signature)?;
         if let Some(crit) = &header.crit {
             return Err(invalid(format!(
                 "the token's header has crit {}, but edges support no extensions: sign without crit",

@@ -1,7 +1,6 @@
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
-use jsonwebtoken::{EncodingKey, Header};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -25,26 +24,35 @@ const GOOD: Payload = Payload {
     exp: NOW_S + 3_600,
 };
 
-fn signed(algorithm: Algorithm, kid: Option<&str>, payload: &impl Serialize, secret: &[u8]) -> String {
-    let mut header = Header::new(algorithm);
-    header.kid = kid.map(str::to_owned);
-    jsonwebtoken::encode(&header, payload, &EncodingKey::from_secret(secret)).unwrap()
+/// An algorithm and its `alg`.
+type Algorithm = (&'static str, &'static hmac::Algorithm);
+
+static HS256: Algorithm = ("HS256", &hmac::HMAC_SHA256);
+static HS384: Algorithm = ("HS384", &hmac::HMAC_SHA384);
+
+fn signed((alg, algorithm): Algorithm, kid: Option<&str>, payload: &impl Serialize, secret: &[u8]) -> String {
+    let mut header = json!({"typ": "JWT", "alg": alg});
+    if let Some(kid) = kid {
+        header["kid"] = kid.into();
+    }
+    let claims = serde_json::to_string(payload).unwrap();
+    encoded(&header.to_string(), &claims, &hmac::Key::new(*algorithm, secret))
 }
 
 fn token(payload: &Payload) -> String {
-    signed(Algorithm::HS256, Some("1"), payload, SECRET)
+    signed(HS256, Some("1"), payload, SECRET)
 }
 
 /// A token of any header and claims, signed with the app's secret.
 fn written(header: &str, claims: &str) -> String {
+    encoded(header, claims, &hmac::Key::new(hmac::HMAC_SHA256, SECRET))
+}
+
+fn encoded(header: &str, claims: &str, key: &hmac::Key) -> String {
     let [header, claims] = [header, claims].map(|part| URL_SAFE_NO_PAD.encode(part));
     let signed = format!("{header}.{claims}");
-    let signature = crypto::sign(
-        signed.as_bytes(),
-        &EncodingKey::from_secret(SECRET),
-        Algorithm::HS256,
-    );
-    format!("{signed}.{}", signature.unwrap())
+    let signature = URL_SAFE_NO_PAD.encode(hmac::sign(key, signed.as_bytes()));
+    format!("{signed}.{signature}")
 }
 
 const HEADER: &str = r#"{"alg":"HS256","kid":"1"}"#;
@@ -97,14 +105,15 @@ fn a_good_token_names_app_user_and_expiry() {
 #[test]
 fn a_wrong_signature_another_algorithm_or_none_is_refused() {
     assert_refused(
-        &signed(Algorithm::HS256, Some("1"), &GOOD, b"another secret"),
+        &signed(HS256, Some("1"), &GOOD, b"another secret"),
         Code::TokenInvalid,
     );
-    assert_refused(
-        &signed(Algorithm::HS384, Some("1"), &GOOD, SECRET),
-        Code::TokenInvalid,
-    );
-    assert_refused(&signed(Algorithm::HS256, None, &GOOD, SECRET), Code::TokenInvalid);
+    assert_refused(&signed(HS384, Some("1"), &GOOD, SECRET), Code::TokenInvalid);
+    assert_refused(&signed(HS256, None, &GOOD, SECRET), Code::TokenInvalid);
+    // The last character has two unused bits, which are zero.
+    let mut respelled = token(&GOOD).into_bytes();
+    *respelled.last_mut().unwrap() += 1;
+    assert_refused(str::from_utf8(&respelled).unwrap(), Code::TokenInvalid);
     // {"alg":"none","kid":"1"}, the claims of a good token, no signature.
     let good = token(&GOOD);
     let claims = good.split('.').nth(1).unwrap();
@@ -131,10 +140,7 @@ fn an_expired_token_is_told_so_but_only_if_it_was_good() {
         exp: NOW_S - 60,
         ..GOOD
     };
-    assert_refused(
-        &signed(Algorithm::HS256, Some("1"), &foreign, b"x"),
-        Code::TokenInvalid,
-    );
+    assert_refused(&signed(HS256, Some("1"), &foreign, b"x"), Code::TokenInvalid);
 }
 
 #[test]
@@ -165,10 +171,7 @@ fn a_token_without_a_claim_or_with_a_name_out_of_range_is_refused() {
         iat: NOW_S,
         exp: NOW_S + 60,
     };
-    assert_refused(
-        &signed(Algorithm::HS256, Some("1"), &no_sub, SECRET),
-        Code::TokenInvalid,
-    );
+    assert_refused(&signed(HS256, Some("1"), &no_sub, SECRET), Code::TokenInvalid);
     assert_refused(&token(&Payload { sub: "", ..GOOD }), Code::TokenInvalid);
     assert_refused(&token(&Payload { app: "", ..GOOD }), Code::TokenInvalid);
 }

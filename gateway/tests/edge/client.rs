@@ -4,8 +4,10 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::{Bytes, BytesMut};
-use jsonwebtoken::{Algorithm, EncodingKey, Header};
+use ring::hmac;
 use throng_protocol::frame::{self, Frame};
 use throng_protocol::ids::{ClientMessageId, DeviceId, Epoch, Position, Seq, Ts};
 use throng_protocol::message::{
@@ -43,10 +45,23 @@ pub fn claims(app: &str, user: &str, from_now_s: i64) -> serde_json::Value {
     serde_json::json!({ "app": app, "sub": user, "iat": now, "exp": now.saturating_add_signed(from_now_s) })
 }
 
+#[derive(Debug, Clone, Copy)]
+pub enum Algorithm {
+    HS256,
+    HS512,
+}
+
 pub fn sign(kid: &str, algorithm: Algorithm, claims: &serde_json::Value, secret: &[u8]) -> String {
-    let mut header = Header::new(algorithm);
-    header.kid = Some(kid.to_owned());
-    jsonwebtoken::encode(&header, claims, &EncodingKey::from_secret(secret)).unwrap()
+    let (alg, algorithm) = match algorithm {
+        Algorithm::HS256 => ("HS256", hmac::HMAC_SHA256),
+        Algorithm::HS512 => ("HS512", hmac::HMAC_SHA512),
+    };
+    let header = serde_json::json!({ "typ": "JWT", "alg": alg, "kid": kid });
+    let signed = [&header, claims]
+        .map(|part| URL_SAFE_NO_PAD.encode(part.to_string()))
+        .join(".");
+    let signature = hmac::sign(&hmac::Key::new(algorithm, secret), signed.as_bytes());
+    format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature))
 }
 
 pub fn token(user: &str) -> String {

@@ -2,13 +2,12 @@
 
 use std::sync::atomic::Ordering;
 
-use jsonwebtoken::Algorithm;
 use throng_protocol::code::Code;
 use throng_protocol::ids::UserId;
 use throng_protocol::message::{Message, SetActivity};
 use tokio::time::timeout;
 
-use crate::client::{Client, PATIENCE, claims, sign};
+use crate::client::{Algorithm, Client, PATIENCE, claims, sign};
 use crate::notifications::OLDER_WIRE;
 use crate::presence::{expect_online, numbers};
 use crate::stand_in::{Edge, SECRET};

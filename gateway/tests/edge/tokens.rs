@@ -3,12 +3,11 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use futures_util::future::join_all;
-use jsonwebtoken::Algorithm;
 use throng_gateway::{Gateway, TimeSource};
 use throng_protocol::ids::AppId;
 use throng_protocol::message::Message;
 
-use crate::client::{Client, claims, sign, token};
+use crate::client::{Algorithm, Client, claims, sign, token};
 use crate::stand_in::{Edge, SECRET, start_gateway};
 use crate::virtual_time;
 

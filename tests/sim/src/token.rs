@@ -3,10 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use jsonwebtoken::{Algorithm, EncodingKey, Header};
-use serde::Serialize;
 use throng_client::{TokenError, TokenSource, token_fn};
 use throng_protocol::cluster::{AppKey, TokenAlgorithm};
+use throng_protocol::ids::{AppId, UserId};
 
 use crate::history::User;
 use crate::host::EPOCH_MS;
@@ -20,14 +19,6 @@ const SECRET: &[u8] = b"the secret of the simulated app, known to all";
 const ISSUED_BEFORE_S: u64 = 60;
 /// Longer than any run.
 const LIFETIME_S: u64 = 3_600;
-
-#[derive(Serialize)]
-struct Claims {
-    app: &'static str,
-    sub: String,
-    iat: u64,
-    exp: u64,
-}
 
 /// The app's key.
 pub fn key() -> AppKey {
@@ -58,16 +49,7 @@ pub fn issued_at(user: User, iat: u64) -> Arc<dyn TokenSource> {
 }
 
 fn sign(app: &'static str, user: User, iat: u64) -> Result<String, TokenError> {
-    let claims = Claims {
-        app,
-        sub: user.to_string(),
-        iat,
-        exp: iat + LIFETIME_S,
-    };
-    let header = Header {
-        kid: Some(KEY_ID.to_owned()),
-        ..Header::new(Algorithm::HS256)
-    };
-    let key = EncodingKey::from_secret(SECRET);
-    jsonwebtoken::encode(&header, &claims, &key).map_err(|error| TokenError(error.to_string()))
+    let app = AppId::new(app).map_err(|error| TokenError(error.to_string()))?;
+    let user = UserId::new(&user.to_string()).map_err(|error| TokenError(error.to_string()))?;
+    throng_server_api::token::sign(&key(), &app, &user, iat, iat + LIFETIME_S).map_err(TokenError)
 }

@@ -6,8 +6,10 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, bail};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
-use jsonwebtoken::{Algorithm, EncodingKey, Header};
+use ring::hmac;
 use serde::{Deserialize, Serialize};
 use throng_client::{ChannelId, Client, ClientConfig, ClientEndpoint, DeviceId, GroupId, StaticToken, Trust};
 use throng_protocol::message::SubscribeOptions;
@@ -240,11 +242,11 @@ impl Factory {
             iat: now,
             exp: now + TOKEN_LIFETIME.as_secs(),
         };
-        let header = Header {
-            kid: Some("1".to_owned()),
-            ..Header::new(Algorithm::HS256)
-        };
-        let key = EncodingKey::from_secret(self.file.app_secret.as_bytes());
-        jsonwebtoken::encode(&header, &claims, &key).context("signing a token")
+        let header = URL_SAFE_NO_PAD.encode(r#"{"typ":"JWT","alg":"HS256","kid":"1"}"#);
+        let claims = serde_json::to_vec(&claims).context("encoding a token")?;
+        let signed = format!("{header}.{}", URL_SAFE_NO_PAD.encode(claims));
+        let key = hmac::Key::new(hmac::HMAC_SHA256, self.file.app_secret.as_bytes());
+        let signature = URL_SAFE_NO_PAD.encode(hmac::sign(&key, signed.as_bytes()));
+        Ok(format!("{signed}.{signature}"))
     }
 }
