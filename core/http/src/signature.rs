@@ -64,6 +64,14 @@ impl Secret {
         format!("{PREFIX}{}", STANDARD.encode(key))
     }
 
+    /// A valid secret without white space and with base64 padding, which most reference libraries require.
+    pub fn canonical(text: &str) -> String {
+        let text: String = text.split_whitespace().collect();
+        let text = text.trim_end_matches('=');
+        let digits = text.len().saturating_sub(PREFIX.len());
+        format!("{text}{}", "=".repeat(digits.next_multiple_of(4) - digits))
+    }
+
     /// The value of the header `webhook-signature`.
     pub fn sign(&self, id: &str, timestamp: u64, body: &[u8]) -> String {
         let mut context = hmac::Context::with_key(&self.0);
@@ -92,6 +100,19 @@ mod tests {
             secret.sign("msg_p5jXN8AQM9LWM0D4loKWxJek", 1_614_265_330, body),
             "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE="
         );
+    }
+
+    #[test]
+    fn the_canonical_form_has_exactly_its_padding() {
+        for bytes in 24..27 {
+            let padded = format!("{PREFIX}{}", STANDARD.encode(vec![7; bytes]));
+            for text in [
+                padded.replace('=', ""),
+                format!(" {}\n{}=\n", &padded[..20], &padded[20..]),
+            ] {
+                assert_eq!(Secret::canonical(&text), padded);
+            }
+        }
     }
 
     #[test]

@@ -80,7 +80,7 @@ impl Addressed {
     }
 
     async fn status_with_secret(&self, webhook: Webhook) -> Status {
-        let secret = Some(webhook.secret.clone());
+        let secret = Some(Secret::canonical(&webhook.secret));
         let mut status = self.status(webhook).await?;
         status.secret = secret;
         Ok(status)
@@ -198,7 +198,7 @@ async fn put_webhook(State(api): State<Api>, webhook: Addressed, Input(new): Inp
     let filter = parse_filter(new.types, new.groups)?;
     let secret = given_or_random(new.secret.as_deref())?;
     let cursor = match webhook.reader.webhooks(Some(&webhook.name)).await?.pop() {
-        Some(existing) if new.secret.is_some() && existing.secret != secret => {
+        Some(existing) if new.secret.is_some() && Secret::canonical(&existing.secret) != secret => {
             let text = format!(
                 "the webhook exists with another secret; change it with `POST /v1/webhooks/{}/rotate`",
                 webhook.name
@@ -398,6 +398,10 @@ async fn rotate_webhook_secret(webhook: Addressed, Spoken(rotation): Spoken<Webh
             "`overlap_seconds` is 0 to {ROTATION_OVERLAP_S_MAX}, not {overlap_s}"
         )));
     }
+    // A stored secret may lack its padding, and the shard recognises a repeated rotation by the text.
+    let current = webhook.reader.webhooks(Some(&webhook.name)).await?.pop();
+    let same = current.filter(|current| Secret::canonical(&current.secret) == secret);
+    let secret = same.map_or(secret, |current| current.secret);
     let previous_until_ms = match overlap_s {
         // Whatever the clock of the delivering node says.
         0 => 0,
@@ -429,5 +433,5 @@ fn given_or_random(secret: Option<&str>) -> Result<String, ApiError> {
         return Ok(Secret::format(&rand::random()));
     };
     Secret::parse(secret).map_err(|error| ApiError::invalid(format!("`secret`: {error}")))?;
-    Ok(secret.split_whitespace().collect())
+    Ok(Secret::canonical(secret))
 }

@@ -214,9 +214,10 @@ async fn a_rewind_holds_against_the_request_in_flight() {
 async fn a_webhook_belongs_to_its_app_and_keeps_its_secret() {
     let Receiver { world, url, .. } = &Receiver::start("").await;
     let secret = world.done("PUT", HOOK, json!({"url": url})).await["secret"].clone();
+    let unpadded = secret.as_str().unwrap().trim_end_matches('=');
     assert_eq!(
         world
-            .done("PUT", HOOK, json!({"url": url, "secret": secret}))
+            .done("PUT", HOOK, json!({"url": url, "secret": unpadded}))
             .await["secret"],
         secret
     );
