@@ -1,5 +1,6 @@
 //! `throng ctl members`: bulk import, export and removal of a group's members through the Server API.
 
+mod artifact;
 mod cell;
 mod client;
 mod export;

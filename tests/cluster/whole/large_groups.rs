@@ -110,11 +110,15 @@ fn members_are_imported_exported_and_removed_in_bulk() {
         "{output:?}"
     );
 
-    fs::write(dir.join("sum.csv"), "user,age\nann,1\n#N/A,2\nTotal,3\n").expect("written");
+    fs::write(
+        dir.join("sum.csv"),
+        "user,age\nann,1\n#N/A,2\n=\"007\",2\nuser,age\nTotal,3\n",
+    )
+    .expect("written");
     for file in ["sum.csv", "sum.refused.csv"] {
         assert_eq!(
             members(dir, &format!("import|{file}|--group|big"), 1)["refused"],
-            2
+            4
         );
     }
 }

@@ -13,6 +13,9 @@ use super::client::{Client, Member};
 use super::progress::Progress;
 use super::{GroupArgs, cell};
 
+/// The header, by which an import recognises an export.
+pub const HEADINGS: [&str; 3] = ["user", "joined_at", "roles"];
+
 /// The arguments of `throng ctl members export`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct ExportArgs {
@@ -43,7 +46,7 @@ pub async fn run(client: &Client<'_>, args: &ExportArgs) -> Result<Exit, Failure
         }
         None => Box::new(io::stdout()),
     };
-    out.write_all(b"user,joined_at,roles\n").map_err(failed)?;
+    writeln!(out, "{}", HEADINGS.join(",")).map_err(failed)?;
     let mut members = 0_usize;
     let mut progress = Progress::start();
     loop {

@@ -23,6 +23,9 @@ use super::{BATCH_USERS, GroupArgs};
 
 const REQUESTS_IN_FLIGHT: usize = 8;
 
+/// The refused rows that are also printed. The file has all of them.
+const REFUSALS_SHOWN_MAX: u64 = 5;
+
 /// Rows that are sorted together, so that a batch touches few pages of the user index: 32 to about 110 MB.
 const WINDOW_ROWS: usize = 1_000_000;
 
@@ -87,6 +90,9 @@ pub async fn run(client: &Client<'_>, args: &ImportArgs) -> Result<Exit, Failure
         accepted += batch.accepted;
         joined += batch.joined;
         for row in &batch.refused {
+            if refused.rows < REFUSALS_SHOWN_MAX {
+                tell::note(format_args!("line {} is refused: {}", row.line, row.reason));
+            }
             refused.add(row)?;
         }
         progress.report(format_args!(

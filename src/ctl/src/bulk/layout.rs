@@ -1,8 +1,12 @@
 //! Detects the separator, header and user column from the start of a file. An ambiguous file is an error that names the flag to use.
 
+use std::collections::BTreeSet;
+
+use csv::ByteRecord;
 use throng_output::failure::Failure;
 
 use super::records::Records;
+use super::{artifact, export};
 
 /// Non-empty rows that are examined.
 const SAMPLE_ROWS: usize = 20;
@@ -30,6 +34,15 @@ const LIST_HEADINGS: [&str; 16] = [
     "handle",
 ];
 
+/// The same in other languages, separated by spaces.
+const TRANSLATED_HEADINGS: &str = "用户 用户名 用户名称 用户id 用户账号 账号 帐号 成员 会员 姓名 昵称 手机号 邮箱 用戶 用戶名 用戶id 使用者 使用者名稱 帳號 \
+    ユーザー ユーザー名 ユーザ名 ユーザーid 名前 氏名 사용자 사용자명 사용자이름 아이디 이름 benutzer benutzername nutzer nutzername mitglied \
+    utilisateur nomd'utilisateur nomd’utilisateur identifiant usuario nombredeusuario usuário nomedeusuário utente nomeutente gebruiker \
+    gebruikersnaam użytkownik nazwaużytkownika användarnamn kullanıcı kullanıcıadı пользователь имяпользователя логин اسمالمستخدم";
+
+/// The leading rows in which another format shows. A printed table has a rule above or below its headings.
+const FORMAT_ROWS: usize = 3;
+
 /// Flags that override the detection.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct LayoutArgs {
@@ -55,8 +68,47 @@ pub struct Layout {
     pub width: usize,
     /// The data starts after this line.
     pub header_line: u64,
+    /// The cells of the header, in the form of [`fold`].
+    pub headings: Vec<String>,
+    /// Whether the header is that of `members export`.
+    pub is_export: bool,
     /// The assumptions made, for the operator to check.
     pub notes: Vec<String>,
+}
+
+impl Layout {
+    /// The user column of a row that is the header of a further, concatenated file; `None` for any other row.
+    pub fn repeated_header(&self, row: &ByteRecord) -> Option<usize> {
+        let own = self.headings.get(self.column)?;
+        let folded = |cell| fold(String::from_utf8_lossy(cell).trim());
+        let is_user = |cell: &String| cell == own || USER_HEADINGS.contains(&cell.as_str());
+        let is_heading = |cell: &String| !cell.is_empty() && (is_user(cell) || self.headings.contains(cell));
+        if !is_heading(&folded(row.get(self.column)?)) {
+            return None;
+        }
+        let cells: Vec<String> = row.iter().map(folded).collect();
+        // An exported member's name and role may both equal headings, but its join time cannot.
+        if self.is_export
+            && cells
+                .get(1)
+                .is_some_and(|cell| !cell.starts_with(char::is_alphabetic))
+        {
+            return None;
+        }
+        // In a table, one such cell may be a member named `user`.
+        let needed = self
+            .headings
+            .iter()
+            .filter(|cell| !cell.is_empty())
+            .count()
+            .min(2);
+        let distinct: BTreeSet<_> = cells.iter().filter(|cell| is_heading(cell)).collect();
+        let column = cells
+            .iter()
+            .position(|cell| cell == own)
+            .or_else(|| cells.iter().position(is_user));
+        column.filter(|_| distinct.len() >= needed)
+    }
 }
 
 /// A non-empty row of the sample, with trimmed cells.
@@ -96,9 +148,11 @@ impl Row {
     }
 }
 
-/// A heading without case, spaces, quotes, hyphens and underscores.
+/// A heading without case, spaces, quotes, hyphens, underscores and byte order marks.
 fn fold(heading: &str) -> String {
-    heading.to_lowercase().replace([' ', '_', '-', '"'], "")
+    heading
+        .to_lowercase()
+        .replace([' ', '_', '-', '"', '\u{feff}'], "")
 }
 
 /// Detects the layout from the first bytes of the file named `place`.
@@ -108,6 +162,8 @@ pub fn detect(start: &[u8], args: &LayoutArgs, place: &str) -> Result<Layout, Fa
         column: 0,
         width: 1,
         header_line: 0,
+        headings: Vec::new(),
+        is_export: false,
         notes: Vec::new(),
     };
     if args.lines {
@@ -120,7 +176,7 @@ pub fn detect(start: &[u8], args: &LayoutArgs, place: &str) -> Result<Layout, Fa
     let mut rows = sample(start, delimiter);
     rows.retain(|row| row.line > layout.header_line);
     let sample = Sample { rows, place };
-    match (args.column.as_deref(), args.no_header) {
+    let detected = match (args.column.as_deref(), args.no_header) {
         (Some(number), true) => {
             let column = number
                 .parse::<usize>()
@@ -130,12 +186,15 @@ pub fn detect(start: &[u8], args: &LayoutArgs, place: &str) -> Result<Layout, Fa
             layout.column =
                 column.ok_or_else(|| Failure::usage(what, "--column", "pass 1 for the first column"))?;
             layout.width = usize::MAX;
+            Ok(())
         }
-        (Some(heading), false) => sample.use_named_header(heading, &mut layout)?,
-        (None, true) => sample.use_single_column(&mut layout)?,
-        (None, false) => sample.use_any_header(&mut layout)?,
-    }
-    Ok(layout)
+        (Some(heading), false) => sample.use_named_header(heading, &mut layout),
+        (None, true) => sample.use_single_column(&mut layout),
+        (None, false) => sample.use_any_header(&mut layout),
+    };
+    // Another format is the better explanation of a failed detection.
+    sample.check_format(&layout)?;
+    detected.map(|()| layout)
 }
 
 /// The delimiter of Excel's first line `sep=;`.
@@ -191,6 +250,45 @@ impl Sample<'_> {
         Failure::usage(format!("{what}: {}", row.shown()), place, next)
     }
 
+    /// Refuses a file whose data is not a list or CSV, because even its plausible rows may be wrong.
+    fn check_format(&self, layout: &Layout) -> Result<(), Failure> {
+        if layout.is_export {
+            return Ok(());
+        }
+        let data = self.rows.iter().filter(|row| row.line > layout.header_line);
+        for (index, row) in data.take(FORMAT_ROWS).enumerate() {
+            let (text, is_first) = (row.first(), index == 0 && layout.headings.is_empty());
+            let is_heading = |part| USER_HEADINGS.contains(&fold(part).as_str());
+            let lower = text.to_ascii_lowercase();
+            let (what, next) = if row.values().all(artifact::is_rule) {
+                (
+                    "the file looks like a printed table",
+                    "export CSV instead: psql --csv, mysql --batch, sqlite3 -csv -header",
+                )
+            } else if is_first && artifact::is_json(text) {
+                (
+                    "the file looks like JSON or JSON Lines",
+                    "extract the names, one per line, as with jq -r .user",
+                )
+            } else if is_first
+                && ["<?xml", "<!doctype", "<html", "<table", "insert into "]
+                    .iter()
+                    .any(|start| lower.starts_with(start))
+            {
+                ("the file looks like XML, HTML or SQL", "export CSV instead")
+            } else if is_first && text.contains('|') && text.split('|').any(is_heading) {
+                (
+                    "the columns seem to be separated by |",
+                    "export CSV instead, or add a first line sep=|",
+                )
+            } else {
+                continue;
+            };
+            return Err(self.error(row, what, &format!("{next}; if this is a name, put ' before it")));
+        }
+        Ok(())
+    }
+
     fn use_named_header(&self, heading: &str, layout: &mut Layout) -> Result<(), Failure> {
         let folded = fold(heading);
         let headings = [folded.as_str()];
@@ -214,15 +312,24 @@ impl Sample<'_> {
                 .is_some_and(|column| !self.is_category(row, *column))
                 && !self.is_title_of_table(row)
         };
+        let list_headings: Vec<&str> = LIST_HEADINGS
+            .into_iter()
+            .chain(TRANSLATED_HEADINGS.split(' '))
+            .collect();
         let is_list_header = |row: &&Row| {
-            !row.find(&LIST_HEADINGS).is_empty()
+            !row.find(&list_headings).is_empty()
                 && row.filled() == 1
                 && self.below(row).all(|row| row.filled() == 1)
         };
         let (header, headings) = if let Some(header) = self.rows.iter().find(is_header) {
             (header, USER_HEADINGS.as_slice())
         } else if let Some(header) = self.rows.iter().rfind(is_list_header) {
-            (header, LIST_HEADINGS.as_slice())
+            // Concatenated files repeat it.
+            let first = self
+                .rows
+                .iter()
+                .find(|row| fold(row.first()) == fold(header.first()) && is_list_header(row));
+            (first.unwrap_or(header), list_headings.as_slice())
         } else {
             self.use_single_column(layout)?;
             return self.check_first_row(layout);
@@ -287,6 +394,8 @@ impl Sample<'_> {
         layout.column = column;
         layout.width = header.cells.len();
         layout.header_line = line;
+        layout.headings = header.cells.iter().map(|cell| fold(cell)).collect();
+        layout.is_export = header.cells == export::HEADINGS;
         Ok(())
     }
 
@@ -309,10 +418,16 @@ impl Sample<'_> {
         let Some((first, rest)) = self.rows.split_first() else {
             return Ok(());
         };
-        let shapes: [fn(&str) -> bool; 3] = [
+        let shapes: [fn(&str) -> bool; 4] = [
             |name| !name.contains(char::is_whitespace),
             |name| name.contains('@'),
             |name| name.bytes().all(|byte| byte.is_ascii_digit()),
+            // Latin script.
+            |name| {
+                name.chars().all(|letter| {
+                    !letter.is_alphabetic() || matches!(letter, 'A'..='\u{24f}' | '\u{1e00}'..='\u{1eff}')
+                })
+            },
         ];
         let stands_out = shapes
             .iter()

@@ -10,13 +10,15 @@ use throng_output::failure::Failure;
 use throng_output::text;
 use throng_protocol::ids::UserId;
 
-use super::cell;
 use super::layout::{self, Layout, LayoutArgs};
 use super::records::Records;
 use super::refused::Refused;
+use super::{artifact, cell};
 
 /// Bytes from which the layout is detected.
 const SAMPLE_BYTES: u64 = 256 * 1024;
+
+const IF_NAME: &str = "If it is a name, put ' before it";
 
 /// Signatures of files that are mistaken for CSV.
 const BINARY: [(&[u8], &str); 3] = [
@@ -94,6 +96,9 @@ impl Reader {
             if line <= self.layout.header_line || self.records.record.iter().all(is_blank) {
                 continue;
             }
+            if let Some(column) = self.layout.repeated_header(&self.records.record) {
+                return self.refuse_header(column).map(|refused| Some(Err(refused)));
+            }
             let raw = self.records.record.get(self.layout.column).unwrap_or_default();
             let Ok(raw) = str::from_utf8(raw) else {
                 return Err(text::not_text(
@@ -112,6 +117,22 @@ impl Reader {
         }
     }
 
+    /// Refuses the current record, a further header with the names in `column`. If that is another one, all later rows would be misread.
+    fn refuse_header(&self, column: usize) -> Result<Refused, Failure> {
+        let line = self.records.line;
+        if column != self.layout.column {
+            let what = "the header is repeated with another order of columns, as in concatenated files";
+            let place = format!("{}, line {line}", self.place);
+            return Err(Failure::usage(what, place, "import each file by itself"));
+        }
+        Ok(Refused {
+            // An import of the refused rows would take the heading for a name.
+            user: String::new(),
+            line,
+            reason: format!("the header is repeated, as in concatenated files: delete it. {IF_NAME}"),
+        })
+    }
+
     /// Validates the user cell of the current record.
     fn name(&self, raw: &str) -> Result<UserId, String> {
         let name = raw.trim();
@@ -125,10 +146,35 @@ impl Reader {
         } else if is_csv && (cell::is_artifact(name) || (self.layout.width > 1 && cell::is_total(name))) {
             "this looks like a totals row, an error value or a code fence: put ' before it if it is a name"
         } else {
-            let name = if is_csv { cell::unescape(name) } else { name };
-            return UserId::new(name).map_err(|error| error.to_string());
+            return UserId::new(self.unescape(name)?).map_err(|error| error.to_string());
         };
         Err(reason.to_owned())
+    }
+
+    /// The name in a trimmed cell, unless it is an artifact.
+    fn unescape<'a>(&self, text: &'a str) -> Result<&'a str, String> {
+        if self.layout.delimiter.is_none() {
+            let marked = artifact::cause(text).filter(|_| text.starts_with('\u{feff}'));
+            return marked.map_or(Ok(text), Err);
+        }
+        let name = cell::unescape(text);
+        // A spreadsheet does not keep the quotes of an export, so a row that has them is unaltered.
+        let is_exported = self.layout.is_export && self.records.is_quoted;
+        if name != text || is_exported {
+            return Ok(name);
+        }
+        let is_header = |name: &str| {
+            let mut row = vec![""; self.layout.column];
+            row.push(name);
+            self.layout.repeated_header(&row.into()).is_some()
+        };
+        let escaped = text
+            .strip_prefix('\'')
+            .filter(|name| artifact::cause(name).is_some() || is_header(name));
+        match (escaped, artifact::cause(text)) {
+            (None, Some(cause)) => Err(format!("{cause}. {IF_NAME}")),
+            _ => Ok(escaped.unwrap_or(text)),
+        }
     }
 }
 

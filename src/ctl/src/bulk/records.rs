@@ -17,6 +17,8 @@ pub struct Records<R> {
     pub line: u64,
     /// The number of line breaks within the quoted cells of the current record.
     pub breaks: u64,
+    /// Whether the current record is long enough to have had quotes around every cell. The parser does not report them.
+    pub is_quoted: bool,
 }
 
 impl<R: Read> Records<R> {
@@ -41,18 +43,22 @@ impl<R: Read> Records<R> {
             record: ByteRecord::new(),
             line: 0,
             breaks: 0,
+            is_quoted: false,
         }
     }
 
     /// Moves to the next record. Returns false at the end of the input.
     pub fn advance(&mut self) -> io::Result<bool> {
         self.line = self.csv.position().line();
+        let start = self.csv.position().byte();
         self.csv.get_mut().row_bytes = 0;
         if !self.csv.read_byte_record(&mut self.record)? {
             return Ok(false);
         }
         // Counted from the end, because the parser skips empty lines before a record.
         let bytes = self.record.as_slice();
+        // Each cell has two quotes, and a delimiter or the line feed.
+        self.is_quoted = self.csv.position().byte() - start >= (bytes.len() + 3 * self.record.len()) as u64;
         self.breaks = bytes.iter().map(|byte| u64::from(*byte == b'\n')).sum();
         self.line = self.csv.position().line().saturating_sub(self.breaks);
         // Every line ends with a line feed, so only an open quote makes the parser reach the end within a record.

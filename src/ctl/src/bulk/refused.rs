@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use throng_output::failure::Failure;
 
-use super::cell;
+use super::{artifact, cell};
 
 /// A row that was not imported.
 #[derive(Debug)]
@@ -79,15 +79,15 @@ impl RefusedFile {
         };
         // Escaping would turn these into names, which an import of this file would add. None of them starts a formula.
         let is_no_name = cell::is_total(&row.user) || cell::is_artifact(&row.user);
-        out.write_record([
-            if is_no_name {
-                row.user.clone()
-            } else {
-                cell::escape(&row.user)
-            },
-            row.line.to_string(),
-            cell::escape_parts(&row.reason),
-        ])?;
+        let (user, reason) = match cell::escape(&row.user) {
+            _ if is_no_name => (row.user.clone(), row.reason.clone()),
+            // These may start one, so they move to the reason.
+            escaped if escaped != row.user && artifact::cause(&row.user).is_some() => {
+                (String::new(), format!("{}: {}", row.user, row.reason))
+            }
+            escaped => (escaped, row.reason.clone()),
+        };
+        out.write_record([user, row.line.to_string(), cell::escape_parts(&reason)])?;
         self.out = Some(out);
         Ok(())
     }

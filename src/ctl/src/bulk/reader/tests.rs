@@ -40,6 +40,7 @@ fn every_saved_form_gives_the_same_names() {
         "ann\nZoë\n007",
         "ann \n Zoë\n  \n007\n\n\n",
         "Name\nann\nZoë\n007\n",
+        "Nom d'utilisateur\nann\nZoë\n007\n",
         "Club members\n\nuser\nann\nZoë\n007\n",
         "user,age\nann,1\r\nZoë,2\n\n007,3\n,\n,\n",
         "user;score\nann;1,5\nZoë;2,5\n007;3,5\n",
@@ -79,6 +80,7 @@ fn assumptions_are_reported() {
             "line 1 is skipped as a title: \"Report\"",
         ),
         ("user\nann\n", "line 1 is the header"),
+        ("用户名\n张三\n", "line 1 is the header"),
         ("ann\nbob\n", "line 1 is the first user: \"ann\""),
         ("user,note\nann,\"a\nbob,b\ncy,c\"\n", "lines 2 to 4 are one row"),
     ] {
@@ -117,9 +119,41 @@ fn bad_rows_are_refused_with_their_line() {
 }
 
 #[test]
+fn artifacts_and_the_headers_of_concatenated_files_are_refused() {
+    for (file, reason) in [
+        ("user\nann\n1.38E+10\nbob\n", "scientific notation"),
+        (
+            "user,joined_at,roles\nann,,\n1.38E+10,,\nbob,,\n",
+            "scientific notation",
+        ),
+        (
+            "user,age\nann,1\n\u{feff}\"user\",\"age\"\nbob,2\n",
+            "header is repeated",
+        ),
+        ("name\nann\nname\nbob\n", "header is repeated"),
+        ("user\nann\nUsername\nbob\n", "header is repeated"),
+        ("ann\nbob\n\u{feff}eve\n", "byte order mark"),
+    ] {
+        let Outcome { names, refused, .. } = read(file).expect(file);
+        assert_eq!(names, ["ann", "bob"], "{file:?}");
+        assert!(
+            matches!(&refused[..], [row] if row.line == 3 && row.reason.contains(reason)),
+            "{refused:?}"
+        );
+    }
+}
+
+#[test]
+fn an_apostrophe_marks_an_artifact_as_a_name() {
+    let names = ["---", "1.5E+10", "NULL", "user", "'007", "a\u{200b}", "=\"007\""];
+    let file = format!("user\n'{}\n", names.join("\n'"));
+    assert_eq!(read(file).expect("readable").names, names);
+}
+
+#[test]
 fn an_unreadable_or_ambiguous_file_is_an_error_that_names_the_cause() {
     let endless = format!("ann\n\"{}", "bob\n".repeat(300_000));
-    let cases: [(&[u8], &str, &str); 12] = [
+    let cases: [(&[u8], &str, &str); 21] = [
         (b"PK\x03\x04\x14\0", "xlsx", "f.csv"),
         (b"user\rann\rZo\xeb\r", "neither UTF-8", "line 3"),
         (b"user,note\nann,\"a\nbob,b\n", "never closed", "line 2"),
@@ -132,6 +166,23 @@ fn an_unreadable_or_ambiguous_file_is_an_error_that_names_the_cause() {
         (b"Club report\nann\nbob\n", "title", "line 1"),
         (b"Report\n\nann\nbob\n", "title", "line 1"),
         (b"Nummer\n17\n18\n", "title", "line 1"),
+        ("ชื่อผู้ใช้\nann\nbob\n".as_bytes(), "title", "line 1"),
+        (b" user \n------\n bob\n(1 row)\n", "printed table", "line 2"),
+        (
+            b"+------+\n| user |\n+------+\n| bob  |\n",
+            "printed table",
+            "line 1",
+        ),
+        (b"login  age\n-----  ---\nbob    1\n", "printed table", "line 2"),
+        (b"user|age\nbob|1\n", "separated by |", "line 1"),
+        (b"{\"user\":\"ann\",\"age\":1}\n", "JSON", "line 1"),
+        (b"[\n  \"ann\",\n  \"bob\"\n]\n", "JSON", "line 1"),
+        (b"<?xml version=\"1.0\"?>\n<users>\n", "XML", "line 1"),
+        (
+            b"user,city\nann,Oslo\ncity,user\nLima,bob\n",
+            "another order",
+            "line 3",
+        ),
     ];
     for (file, what, place) in cases {
         let failure = read(file).expect_err(what);
@@ -179,11 +230,17 @@ fn escaped_names_are_read_back_exactly() {
         "#N/A",
         "sep=;",
         "'",
+        "1.5E+10",
+        "NULL",
+        "'NULL",
+        "'007",
+        "\u{feff}user",
+        "{\"a\":1}",
     ];
     let mut out = cell::writer(Vec::new());
-    out.write_record(["user", "roles"]).expect("written");
+    out.write_record(crate::bulk::export::HEADINGS).expect("written");
     for name in names {
-        out.write_record([cell::escape(name).as_str(), "a;b"])
+        out.write_record([cell::escape(name).as_str(), "", "roles"])
             .expect("written");
     }
     out.flush().expect("written");
