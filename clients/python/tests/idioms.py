@@ -1,15 +1,18 @@
 """The behaviour that is specific to Python, and that the scenario of all SDKs therefore leaves out."""
 
 import asyncio
+import inspect
 import re
 import sys
 import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
-from typing import Any, TypeVar, cast
+from functools import partial
+from types import NoneType, UnionType
+from typing import Any, TypeVar, Union, cast, get_args, get_origin
 
-from throng import Client, Error, Gone, Kind, Mentions, QuietHours, Status
+from throng import Client, Error, Gone, Kind, Mentions, NotLoaded, Place, QuietHours, Quote, Status
 
 T = TypeVar("T")
 
@@ -78,13 +81,13 @@ async def bad_arguments_are_refused(ann: Client) -> None:
         assert error.code == "invalid_field" and "unique `device`" in str(error)
     else:
         raise AssertionError("registered under the name that all installations share")
-    for path in ("missing.pem", ""):
+    for path, store in (("missing.pem", None), ("", None), (ca, "")):
         try:
-            await Client([edge], path, ann_token).connect()
+            await Client([edge], path, ann_token, store=store, user="ann").connect()
         except Error as error:
             assert error.code == "local"
         else:
-            raise AssertionError("connected without the CA")
+            raise AssertionError("connected without the CA or the store")
 
 
 async def errors_name_the_argument_and_the_remedy(ann: Any) -> None:
@@ -99,7 +102,6 @@ async def errors_name_the_argument_and_the_remedy(ann: Any) -> None:
         (TypeError, "`target`.*entry.place", lambda: ann.react(*at, 1, "👍")),
         (TypeError, "`place`.*entry.place", lambda: ann.has_read(*at, "1-1")),
         (TypeError, "`after`.*entry.place", lambda: ann.subscribe(*at, after=1)),
-        (TypeError, "`allow_skip`.*True or False", lambda: ann.subscribe(*at, allow_skip="yes")),
         (TypeError, "`users`.*list of names", lambda: ann.online("idioms", "bob")),
         (TypeError, "`after`.*place.seq", lambda: ann.history(*at, after=head)),
         (TypeError, "`body`.*str or bytes", lambda: ann.send(*at, 5)),
@@ -108,23 +110,53 @@ async def errors_name_the_argument_and_the_remedy(ann: Any) -> None:
         (TypeError, "`token`.*str.*not bytes", lambda: ann.register_device("apns", b"token")),
         (TypeError, "`until`.*timedelta", lambda: ann.set_notifications(level="none", until=60)),
         (TypeError, "`hours.start`.*time", lambda: ann.set_quiet_hours(cast(Any, QuietHours)(22, 7, "UTC"))),
+        (TypeError, "`hours.days`", lambda: ann.set_quiet_hours(cast(Any, QuietHours)(None, None, "UTC", 5))),
+        (TypeError, "`quote.channel`.*str", lambda: ann.send(*at, "x", quote=Quote(head, cast(Any, 1)))),
+        (TypeError, r"`expansion\['votes'\]`.*str", lambda: ann.send(*at, "x", expansion={"votes": 1})),
+        (TypeError, "`set`.*dict", lambda: ann.expand(*at, head, ["ok"])),
+        (TypeError, "`seqs`.*list of ints", lambda: ann.hide(*at, head.epoch, b"1")),
+        (ValueError, r"`target.epoch`.*2\*\*32", lambda: ann.recall(*at, Place(2**32, 1))),
         (ValueError, "`level`.*mentions", lambda: ann.set_notifications(*at, level="loud")),
         (ValueError, "`until`.*NotifyLevel.NONE", lambda: ann.set_notifications(level=None, until=timedelta(1))),
-        (ValueError, "`limit`.*0 or more", lambda: ann.history(*at, limit=-1)),
-        (ValueError, "`limit`.*0 or more", lambda: ann.members("idioms", limit=-1)),
-        (ValueError, "`id`.*0 or more", lambda: ann.send(*at, "x", id=-1)),
-        (ValueError, "`seconds`.*0 or more", lambda: ann.mute("idioms", "bob", -1)),
         (ValueError, "`seconds`.*0 or more", lambda: ann.mute("idioms", "bob", timedelta(seconds=-1))),
-        (ValueError, "`send_for`.*0 or more", lambda: unchecked([edge], ca, ann_token, send_for=-1)),
     ]
     for kind, pattern, call in cases:
-        try:
-            await call()
-        except kind as error:
-            assert re.search(pattern, str(error)), (pattern, error)
-        else:
-            raise AssertionError(f"no error that matches {pattern}")
+        await assert_raises(kind, pattern, call)
     assert (await ann.history(*at)).head == head
+
+
+async def every_argument_of_every_method_is_checked(ann: Client) -> None:
+    samples: dict[object, object] = {str: "x", int: 1, Place: Place(1, 1), NotLoaded: NotLoaded(0, 1), NoneType: None}
+    mistakes: dict[object, list[object]] = {str: ["\ud83d"], int: [True, 1.5, -1, 2**64], bool: ["false"]}
+    with ann.chat("idioms", "general") as chat:
+        methods = [getattr(of, name) for of in (ann, chat) for name in dir(of) if not name.startswith("_")]
+        for method in filter(callable, [Client, *methods]):
+            parameters = inspect.signature(method).parameters.values()
+            types = {one.name: alternatives(one.annotation) for one in parameters}
+            required = [one.name for one in parameters if one.default is one.empty or one.name == "token"]
+            valid = {name: next((samples[of] for of in types[name] if of in samples), []) for name in required}
+            for name in types:
+                for mistake in [object(), *(value for of in types[name] for value in mistakes.get(of, []))]:
+                    # A long duration saturates.
+                    if not (timedelta in types[name] and mistake == 2**64):
+                        call = partial(method, **valid | {name: mistake})
+                        await assert_raises((TypeError, ValueError), f"`{name}`", call)
+
+
+def alternatives(annotation: object) -> tuple[object, ...]:
+    return get_args(annotation) if get_origin(annotation) in (Union, UnionType) else (annotation,)
+
+
+async def assert_raises(
+    kind: type[Exception] | tuple[type[Exception], ...], pattern: str, call: Callable[[], Any]
+) -> None:
+    try:
+        result = call()
+        await (anext(result) if inspect.isasyncgen(result) else result)
+    except kind as error:
+        assert re.search(pattern, str(error)), (pattern, call, error)
+    else:
+        raise AssertionError(f"no error that matches {pattern}: {call}")
 
 
 async def main() -> None:
@@ -137,6 +169,7 @@ async def main() -> None:
         await times_and_kinds_have_types(ann, bob)
         await bad_arguments_are_refused(ann)
         await errors_name_the_argument_and_the_remedy(ann)
+        await every_argument_of_every_method_is_checked(ann)
     assert [(state.status, state.code) async for state in ann.states()] == [(Status.CLOSED, None)]
 
 

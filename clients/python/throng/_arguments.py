@@ -1,13 +1,19 @@
 """Checks an application's arguments and converts them for the generated bindings, whose errors name no argument."""
 
-from collections.abc import Iterable
-from datetime import time, timedelta
+from collections.abc import Callable, Iterable, Mapping
+from datetime import datetime, time, timedelta
 from operator import index
+from os import PathLike, curdir, fspath
+from typing import Any, TypeVar
 
 from . import _native
-from ._messages import Mentions, Place, Quote
+from ._convert import ffi
+from ._messages import Mentions, NotLoaded, Place, Quote
 from ._notifications import NotifyLevel, PushedMessage, QuietHours
-from ._time import MILLISECOND
+from ._time import MILLISECOND, to_millis
+
+T = TypeVar("T")
+R = TypeVar("R")
 
 
 def wrong_type(name: str, expected: str, value: object) -> TypeError:
@@ -16,7 +22,7 @@ def wrong_type(name: str, expected: str, value: object) -> TypeError:
 
 
 def native_body(body: str | bytes) -> bytes:
-    return body.encode() if isinstance(body, str) else native_bytes("body", body, "str or bytes")
+    return native_text("body", body).encode() if isinstance(body, str) else native_bytes("body", body, "str or bytes")
 
 
 def native_bytes(name: str, value: bytes, expected: str = "bytes") -> bytes:
@@ -29,7 +35,31 @@ def native_bytes(name: str, value: bytes, expected: str = "bytes") -> bytes:
 def native_text(name: str, value: str) -> str:
     if not isinstance(value, str):
         raise wrong_type(name, "a str", value)
+    try:
+        value.encode()
+    except UnicodeEncodeError as error:
+        error.reason = f"`{name}` has an unpaired surrogate"
+        raise
     return value
+
+
+def native_optional_text(name: str, value: str | None) -> str | None:
+    return None if value is None else native_text(name, value)
+
+
+def native_fields(**fields: str | None) -> dict[str, str | None]:
+    return {name: native_optional_text(name, value) for name, value in fields.items()}
+
+
+def native_channel(group: str, channel: str) -> tuple[str, str]:
+    return native_text("group", group), native_text("channel", channel)
+
+
+def native_path(name: str, path: str | PathLike[str]) -> str:
+    if not isinstance(path, str | PathLike):
+        raise wrong_type(name, "a str or a Path", path)
+    # An empty path, as from an unset variable, must fail: it would select the system's CAs or a temporary store.
+    return native_text(name, fspath(path)) or curdir
 
 
 def native_flag(name: str, value: bool) -> bool:
@@ -38,38 +68,70 @@ def native_flag(name: str, value: bool) -> bool:
     return bool(value)
 
 
-def native_number(name: str, value: int, expected: str = "an int") -> int:
-    try:
-        number = index(value)
-    except TypeError:
-        raise wrong_type(name, expected, value) from None
+def native_optional_flag(name: str, value: bool | None) -> bool:
+    return value is not None and native_flag(name, value)
+
+
+def native_number(name: str, value: int, expected: str = "an int", *, bits: int | None = 64) -> int:
+    if isinstance(value, bool) or not hasattr(value, "__index__"):
+        raise wrong_type(name, expected, value)
+    number = index(value)
     if number < 0:
         raise ValueError(f"`{name}` must be 0 or more, not {number}")
+    if bits is not None and number >= 2**bits:
+        raise ValueError(f"`{name}` must be less than 2**{bits}")
     return number
 
 
+def native_limit(limit: int) -> int:
+    return native_number("limit", limit, bits=32)
+
+
 def native_millis(name: str, duration: int | timedelta) -> int:
-    """A number means seconds."""
+    """A number means seconds. Saturates, for a permanent mute."""
     if not isinstance(duration, timedelta):
-        return native_number(name, duration, "an int or a timedelta") * 1000
+        return min(native_number(name, duration, "an int or a timedelta", bits=None) * 1000, 2**64 - 1)
     if duration < timedelta(0):
         raise ValueError(f"`{name}` must be 0 or more, not {duration.total_seconds()} s")
     return duration // MILLISECOND
 
 
+def native_list(name: str, items: Iterable[T], expected: str, convert: Callable[[str, T], R]) -> list[R]:
+    # A type checker accepts these, and each of their letters or bytes would become an item.
+    if isinstance(items, str | bytes | bytearray):
+        raise wrong_type(name, expected, items)
+    try:
+        each = iter(items)
+    except TypeError:
+        raise wrong_type(name, expected, items) from None
+    return [convert(f"{name}[{at}]", item) for at, item in enumerate(each)]
+
+
 def native_names(name: str, names: Iterable[str]) -> list[str]:
-    # A type checker accepts a string here, and each of its letters would become a name.
     if isinstance(names, str):
         raise TypeError(f"`{name}` must be a list of names, such as [{names!r}]")
-    try:
-        each = iter(names)
-    except TypeError:
-        raise wrong_type(name, "a list of names", names) from None
-    listed = list(each)
-    for at, one in enumerate(listed):
-        if not isinstance(one, str):
-            raise wrong_type(f"{name}[{at}]", "a str", one)
-    return listed
+    return native_list(name, names, "a list of names", native_text)
+
+
+def native_seqs(epoch: int, seqs: Iterable[int]) -> tuple[int, list[int]]:
+    return native_number("epoch", epoch, bits=32), native_list("seqs", seqs, "a list of ints", native_number)
+
+
+def native_range(first: Place, last: int, since: int) -> tuple[_native.Place, int, int]:
+    return native_place("first", first), native_number("last", last), native_number("since", since)
+
+
+def native_expansion(name: str, values: Mapping[str, str] | None) -> dict[str, str]:
+    """Like `dict`, it also takes pairs."""
+
+    def pair(_: str, item: Any) -> tuple[str, str]:
+        if not isinstance(item, tuple | list) or len(item) != 2:
+            raise wrong_type(name, "a dict", values)
+        return native_text(f"{name}.keys()", item[0]), native_text(f"{name}[{item[0]!r}]", item[1])
+
+    if values is None:
+        return {}
+    return dict(native_list(name, values.items() if isinstance(values, Mapping) else values, "a dict", pair))
 
 
 def native_place(name: str, of: Place) -> _native.Place:
@@ -77,12 +139,35 @@ def native_place(name: str, of: Place) -> _native.Place:
         epoch, seq = of.epoch, of.seq
     except AttributeError:
         raise wrong_type(name, "a Place, such as `entry.place` or `Place(epoch, seq)`", of) from None
-    return _native.Place(epoch=native_number(f"{name}.epoch", epoch), seq=native_number(f"{name}.seq", seq))
+    return _native.Place(epoch=native_number(f"{name}.epoch", epoch, bits=32), seq=native_number(f"{name}.seq", seq))
+
+
+def native_anchor(name: str, at: int | datetime | None) -> Any:
+    if isinstance(at, datetime):
+        return ffi.Anchor.TIME(to_millis(at))
+    expected = "a sequence number, such as `place.seq`, or a datetime"
+    return ffi.Anchor.SEQ(0 if at is None else native_number(name, at, expected))
+
+
+def native_start(after: Place | None, *, first: bool, stored: bool) -> Any:
+    first, stored = native_optional_flag("first", first), native_optional_flag("stored", stored)
+    if after is not None:
+        return ffi.Start.AFTER(native_place("after", after))
+    if first:
+        return ffi.Start.FIRST()
+    return ffi.Start.STORED() if stored else ffi.Start.HEAD()
+
+
+def native_gap(name: str, of: NotLoaded) -> tuple[int, int]:
+    if not isinstance(of, NotLoaded):
+        raise wrong_type(name, "a NotLoaded row", of)
+    return native_number(f"{name}.after", of.after), native_number(f"{name}.before", of.before)
 
 
 def native_quote(of: Place | Quote) -> _native.Quote:
     quote = of if isinstance(of, Quote) else Quote(of)
-    return _native.Quote(channel=quote.channel, place=native_place("quote", quote.place))
+    channel = native_optional_text("quote.channel", quote.channel)
+    return _native.Quote(channel=channel, place=native_place("quote", quote.place))
 
 
 def native_mentions(of: Mentions) -> _native.Mentions:
@@ -103,13 +188,27 @@ def native_level(name: str, level: NotifyLevel) -> str:
         raise ValueError(f"`{name}` must be a NotifyLevel: all, mentions, named or none") from None
 
 
+def native_setting(level: NotifyLevel | None, until: datetime | timedelta | None) -> Any:
+    name = None if level is None else native_level("level", level)
+    if until is None:
+        return ffi.NotifyCommand.SET_LEVEL(name, None)
+    if name is None:
+        raise ValueError("`until` needs a `level`; to mute, pass `NotifyLevel.NONE`")
+    if isinstance(until, datetime):
+        return ffi.NotifyCommand.SET_LEVEL(name, to_millis(until))
+    if isinstance(until, timedelta):
+        return ffi.NotifyCommand.SET_LEVEL_FOR(name, native_millis("until", until))
+    raise wrong_type("until", "a datetime or a timedelta", until)
+
+
 def native_quiet_hours(of: QuietHours) -> _native.QuietHours:
     if not isinstance(of, QuietHours):
         raise wrong_type("hours", "a QuietHours, such as `QuietHours(time(22), time(7), 'Europe/Berlin')`", of)
-    if not set(of.days) <= set(range(7)):
+    days = set(native_list("hours.days", of.days, "a set of ints", native_number))
+    if not days <= set(range(7)):
         raise ValueError("`hours.days` must be numbers from 0 (Monday) to 6 (Sunday)")
     return _native.QuietHours(
-        days=sum(1 << day for day in set(of.days)),
+        days=sum(1 << day for day in days),
         start=_minutes("hours.start", of.start),
         end=_minutes("hours.end", of.end),
         zone=native_text("hours.zone", of.zone),

@@ -4,24 +4,37 @@ import asyncio
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import partial
-from os import PathLike, curdir, fspath
+from os import PathLike
 from types import TracebackType
 from typing import Any, Self
 
 from . import _convert, _native, _session
 from ._arguments import (
+    native_anchor,
     native_body,
     native_bytes,
+    native_channel,
+    native_expansion,
+    native_fields,
     native_flag,
     native_level,
+    native_limit,
+    native_list,
     native_mentions,
     native_millis,
     native_names,
     native_number,
+    native_optional_flag,
+    native_optional_text,
+    native_path,
     native_place,
     native_quiet_hours,
     native_quote,
+    native_range,
+    native_seqs,
+    native_setting,
     native_shown,
+    native_start,
     native_text,
     wrong_type,
 )
@@ -85,17 +98,16 @@ class Client:
             raise wrong_type("token", "a str or a function that returns one", token)
         self._config = _native.Config(
             edges=native_names("edges", edges),
-            # The library takes an empty path for the system's CAs. One from an unset variable must fail instead.
-            ca="" if ca is None else fspath(ca) or curdir,
-            server_name=server_name,
-            device=device,
-            store=None if store is None else fspath(store),
-            user=user,
+            ca="" if ca is None else native_path("ca", ca),
+            server_name=native_optional_text("server_name", server_name),
+            device=native_text("device", device),
+            store=None if store is None else native_path("store", store),
+            user=native_optional_text("user", user),
             sends_wait_s=None if send_for is None else native_millis("send_for", send_for) // 1000,
         )
         #: By channel, the last entry that a subscription has yielded.
         self._delivered: dict[tuple[str, str], Place] = {}
-        self._token = token
+        self._token = native_text("token", token) if isinstance(token, str) else token
         self._tokens: TokenSource | None = None
         self._client: Any = None
 
@@ -255,7 +267,7 @@ class Client:
 
         Iteration waits through outages, and raises an `Error` if the cursor has become invalid.
         """
-        cursor = None if after is None else native_text("after", after)
+        cursor = native_optional_text("after", after)
         with translated():
             return await open_inbox(self._started().inbox(cursor, native_flag("beginning", beginning)))
 
@@ -267,12 +279,12 @@ class Client:
 
     async def kick(self, group: str, user: str) -> Fence:
         """Removes a user from a group."""
-        return _convert.fence((await self._in_group(group, ffi.GroupCommand.KICK(user))).fence)
+        return _convert.fence((await self._in_group(group, ffi.GroupCommand.KICK(native_text("user", user)))).fence)
 
     async def mute(self, group: str, user: str, seconds: int | timedelta) -> Fence:
         """Stops a user from sending for a time; 0 unmutes."""
-        ms = native_millis("seconds", seconds)
-        command = ffi.GroupCommand.MUTE(user, min(ms, 2**64 - 1)) if ms else ffi.GroupCommand.UNMUTE(user)
+        user, ms = native_text("user", user), native_millis("seconds", seconds)
+        command = ffi.GroupCommand.MUTE(user, ms) if ms else ffi.GroupCommand.UNMUTE(user)
         return _convert.fence((await self._in_group(group, command)).fence)
 
     async def unmute(self, group: str, user: str) -> Fence:
@@ -316,13 +328,13 @@ class Client:
         outgoing = _native.Outgoing(
             body=native_body(body),
             id=None if id is None else native_number("id", id),
-            content_type=content_type,
+            content_type=native_text("content_type", content_type),
             quote=None if quote is None else native_quote(quote),
             mentions=native_mentions(Mentions() if mentions is None else mentions),
             targets=native_names("targets", targets),
             uncounted=native_flag("uncounted", uncounted),
             low_priority=native_flag("low_priority", low_priority),
-            expansion=dict(expansion or {}),
+            expansion=native_expansion("expansion", expansion),
             push_text=native_text("push_text", push_text),
             silent=native_flag("silent", silent),
         )
@@ -353,7 +365,7 @@ class Client:
         self, group: str, channel: str, target: Place, set: Mapping[str, str] | None = None, remove: Sequence[str] = ()
     ) -> Ack:
         """Sets and removes key-value extensions of a message."""
-        command = ffi.MessageCommand.EXPAND(dict(set or {}), native_names("remove", remove))
+        command = ffi.MessageCommand.EXPAND(native_expansion("set", set), native_names("remove", remove))
         return await self._change(group, channel, target, command)
 
     async def expansion(self, group: str, channel: str, target: Place) -> Expansion:
@@ -363,11 +375,11 @@ class Client:
 
     async def react(self, group: str, channel: str, target: Place, reaction: str) -> Ack:
         """Adds the user's reaction, usually an emoji, to a message."""
-        return await self._change(group, channel, target, ffi.MessageCommand.REACT(reaction))
+        return await self._change(group, channel, target, ffi.MessageCommand.REACT(native_text("reaction", reaction)))
 
     async def unreact(self, group: str, channel: str, target: Place, reaction: str) -> Ack:
         """Removes the user's reaction from a message."""
-        return await self._change(group, channel, target, ffi.MessageCommand.UNREACT(reaction))
+        return await self._change(group, channel, target, ffi.MessageCommand.UNREACT(native_text("reaction", reaction)))
 
     # Reading
 
@@ -384,39 +396,35 @@ class Client:
 
         `after` takes precedence over `before`. A `limit` of 0 uses the cluster's default.
         """
-        name, at = ("after", after) if after is not None else ("before", before or 0)
-        if isinstance(at, datetime):
-            anchor = ffi.Anchor.TIME(to_millis(at))
-        else:
-            anchor = ffi.Anchor.SEQ(native_number(name, at, "a sequence number, such as `place.seq`, or a datetime"))
-        command = ffi.ChannelCommand.HISTORY(anchor, after is not None, native_number("limit", limit))
+        anchor = native_anchor("before", before) if after is None else native_anchor("after", after)
+        command = ffi.ChannelCommand.HISTORY(anchor, after is not None, native_limit(limit))
         return await self._page(group, channel, command)
 
     async def sync(self, group: str, channel: str, after: Place | datetime, *, limit: int = 0) -> Page:
         """Reads the page that follows a saved position or a time, to catch up without a subscription."""
         if isinstance(after, datetime):
-            command = ffi.ChannelCommand.SYNC_AFTER_TIME(to_millis(after), native_number("limit", limit))
-            return await self._page(group, channel, command)
-        command = ffi.ChannelCommand.SYNC_AFTER(native_place("after", after), native_number("limit", limit))
+            command = ffi.ChannelCommand.SYNC_AFTER_TIME(to_millis(after), native_limit(limit))
+        else:
+            command = ffi.ChannelCommand.SYNC_AFTER(native_place("after", after), native_limit(limit))
         return await self._page(group, channel, command)
 
     async def messages(self, group: str, channel: str, epoch: int, seqs: Iterable[int]) -> Page:
         """Reads up to 300 messages by ascending sequence numbers, such as the originals of quotes."""
-        return await self._page(group, channel, ffi.ChannelCommand.MESSAGES(epoch, list(seqs)))
+        return await self._page(group, channel, ffi.ChannelCommand.MESSAGES(*native_seqs(epoch, seqs)))
 
     async def changes(self, group: str, channel: str, first: Place, last: int, *, since: int) -> Page:
         """Reads the messages from `first` to `last` (at most 300) that changed after the sequence number `since`."""
-        return await self._page(group, channel, ffi.ChannelCommand.CHANGES(native_place("first", first), last, since))
+        return await self._page(group, channel, ffi.ChannelCommand.CHANGES(*native_range(first, last, since)))
 
     async def versions(self, group: str, channel: str, first: Place, last: int, *, since: int) -> BlockVersions:
         """Finds the blocks of a long range in which `changes` would return messages."""
-        command = ffi.ChannelCommand.VERSIONS(native_place("first", first), last, since)
+        command = ffi.ChannelCommand.VERSIONS(*native_range(first, last, since))
         reply = await self._in_channel(group, channel, command)
         return _convert.versions(reply.versions)
 
     async def hide(self, group: str, channel: str, epoch: int, seqs: Iterable[int]) -> None:
         """Hides messages for this user, permanently and on all devices."""
-        await self._in_channel(group, channel, ffi.ChannelCommand.HIDE(epoch, list(seqs)))
+        await self._in_channel(group, channel, ffi.ChannelCommand.HIDE(*native_seqs(epoch, seqs)))
 
     async def hidden(self, group: str, channel: str) -> Hidden:
         """Lists the messages that the user has hidden. Chat views omit them; pages and subscriptions do not."""
@@ -441,27 +449,29 @@ class Client:
         earlier run with the same `store` stopped. With `allow_skip`, the edge may skip entries of a hot channel, and
         `Entries.events` yields a `Missing` in their place.
         """
+        key = native_channel(group, channel)
         subscriber = owned(_native.Subscriber(self._started(), native_flag("allow_skip", allow_skip)))
         try:
             with translated():
                 if isinstance(after, datetime):
-                    await subscriber.open_after_time(group, channel, to_millis(after))
+                    await subscriber.open_after_time(*key, to_millis(after))
                 else:
-                    await subscriber.open(group, channel, _start(after, first=first, stored=stored))
+                    await subscriber.open(*key, native_start(after, first=first, stored=stored))
         except BaseException:
             # The traceback keeps the subscriber alive, and with it a subscription that has just opened.
             subscriber.take()
             raise
-        self._delivered.pop((group, channel), None)
-        return Entries(subscriber.take(), partial(self._delivered.__setitem__, (group, channel)))
+        self._delivered.pop(key, None)
+        return Entries(subscriber.take(), partial(self._delivered.__setitem__, key))
 
     def chat(self, group: str, channel: str, *, allow_skip: bool = True) -> Chat:
         """Opens a live view of a channel. Messages in the `store` are available at once, even offline.
 
         In a hot channel the edge may skip messages, which leaves `NotLoaded` rows, unless `allow_skip` is false.
         """
+        key = native_channel(group, channel)
         with translated():
-            return Chat(self._started().chat_with(group, channel, native_flag("allow_skip", allow_skip)))
+            return Chat(self._started().chat_with(*key, native_flag("allow_skip", allow_skip)))
 
     async def signal(
         self,
@@ -477,10 +487,9 @@ class Client:
 
         `users` limits the recipients. Without a channel, they need no subscription.
         """
-        names = native_names("users", users)
-        command = ffi.GroupCommand.SEND_SIGNAL(
-            channel, content_type, native_body(body), names, native_flag("low_priority", low_priority)
-        )
+        channel, content_type = native_optional_text("channel", channel), native_text("content_type", content_type)
+        names, is_low = native_names("users", users), native_flag("low_priority", low_priority)
+        command = ffi.GroupCommand.SEND_SIGNAL(channel, content_type, native_body(body), names, is_low)
         await self._in_group(group, command)
 
     async def typing(self, group: str, channel: str) -> None:
@@ -498,19 +507,19 @@ class Client:
 
     async def mentions(self, group: str, *, cursor: str | None = None, limit: int = 0) -> MentionPage:
         """Reads a page of the user's mentions in a group. `cursor` is the `next` of the preceding page."""
-        command = ffi.GroupCommand.READ_MENTIONS(cursor or "", False, native_number("limit", limit))
-        reply = await self._in_group(group, command)
-        return _convert.mention_page(reply.page)
+        cursor = native_optional_text("cursor", cursor)
+        command = ffi.GroupCommand.READ_MENTIONS(cursor or "", False, native_limit(limit))
+        return _convert.mention_page((await self._in_group(group, command)).page)
 
     async def new_mentions(self, group: str, cursor: str, *, limit: int = 0) -> MentionPage:
         """Reads the mentions that have arrived since the page whose `next` is `cursor`, and skips older ones."""
-        reply = await self._in_group(group, ffi.GroupCommand.READ_MENTIONS(cursor, True, native_number("limit", limit)))
-        return _convert.mention_page(reply.page)
+        command = ffi.GroupCommand.READ_MENTIONS(native_text("cursor", cursor), True, native_limit(limit))
+        return _convert.mention_page((await self._in_group(group, command)).page)
 
     def has_read(self, group: str, channel: str, place: Place) -> None:
         """Advances the user's read position in the background. Call it for every message that is displayed."""
         with translated():
-            self._started().has_read(group, channel, native_place("place", place))
+            self._started().has_read(*native_channel(group, channel), native_place("place", place))
 
     async def mark_read(self, group: str, channel: str, place: Place) -> None:
         """Advances the user's read position, and waits until it is stored."""
@@ -551,7 +560,7 @@ class Client:
             with translated():
                 view = await channels.next(version)
             version = view.version
-            yield _convert.listed(view, include_hidden=include_hidden)
+            yield _convert.listed(view, include_hidden=native_optional_flag("include_hidden", include_hidden))
 
     def listed(self) -> AsyncIterator[list[Listed]]:
         """The same as `channel_list`."""
@@ -590,7 +599,7 @@ class Client:
 
     async def keep_draft(self, group: str, channel: str, text: str) -> None:
         """Saves a draft for all devices; an empty text clears it."""
-        await self._in_channel(group, channel, ffi.ChannelCommand.KEEP_DRAFT(text.encode()))
+        await self._in_channel(group, channel, ffi.ChannelCommand.KEEP_DRAFT(native_text("text", text).encode()))
 
     async def draft(self, group: str, channel: str) -> str:
         """Returns the saved draft; empty if there is none."""
@@ -603,7 +612,8 @@ class Client:
         self, group: str, *, channel: str | None = None, cursor: str | None = None, limit: int = 0
     ) -> MemberPage:
         """Reads a page of up to 100 members of a group or a private channel. Needs the permission `list_members`."""
-        reply = await self._in_group(group, ffi.GroupCommand.MEMBERS(channel, cursor, native_number("limit", limit)))
+        channel, cursor = native_optional_text("channel", channel), native_optional_text("cursor", cursor)
+        reply = await self._in_group(group, ffi.GroupCommand.MEMBERS(channel, cursor, native_limit(limit)))
         return _convert.member_page(reply.page)
 
     async def member_count(self, group: str) -> int:
@@ -625,7 +635,7 @@ class Client:
 
     async def profile(self, user: str) -> Profile | None:
         """Returns a user's profile, if there is one. Lookups are cached, and concurrent ones are batched."""
-        return (await self.profiles([user])).get(user)
+        return (await self.profiles([native_text("user", user)])).get(user)
 
     async def profiles(self, users: Iterable[str]) -> dict[str, Profile]:
         """Returns the profiles of those `users` who have one, by user."""
@@ -636,7 +646,8 @@ class Client:
         self, *, display_name: str | None = None, avatar_url: str | None = None, data: str | None = None
     ) -> None:
         """Changes the given fields of the user's profile, if the app allows it. An empty string clears a field."""
-        await self._request(ffi.Command.SET_PROFILE(display_name, avatar_url, data))
+        fields = native_fields(display_name=display_name, avatar_url=avatar_url, data=data)
+        await self._request(ffi.Command.SET_PROFILE(**fields))
 
     async def group_profile(self, group: str) -> Heading:
         """Returns the title and topic of a group."""
@@ -648,13 +659,14 @@ class Client:
 
     async def set_group_profile(self, group: str, *, title: str | None = None, topic: str | None = None) -> None:
         """Changes the given fields of a group's profile, if the app allows it. Needs the permission `manage`."""
-        await self._in_group(group, ffi.GroupCommand.SET_PROFILE(title, topic))
+        await self._in_group(group, ffi.GroupCommand.SET_PROFILE(**native_fields(title=title, topic=topic)))
 
     async def set_channel_profile(
         self, group: str, channel: str, *, title: str | None = None, topic: str | None = None
     ) -> None:
         """Changes the given fields of a channel's profile, if the app allows it. Needs the permission `manage`."""
-        await self._in_channel(group, channel, ffi.ChannelCommand.SET_PROFILE(title, topic))
+        fields = native_fields(title=title, topic=topic)
+        await self._in_channel(group, channel, ffi.ChannelCommand.SET_PROFILE(**fields))
 
     def profile_changes(self) -> Stream[ProfileChange]:
         """Listens for changes to the profiles that the client has read."""
@@ -664,8 +676,7 @@ class Client:
 
     async def notifications(self, group: str | None = None, channel: str | None = None) -> NotificationSettings:
         """Reads the settings that apply in a channel, in a group or, without either, globally."""
-        reply = await self._request(ffi.Command.NOTIFY(group, channel, ffi.NotifyCommand.READ()))
-        return notification_settings(reply.settings)
+        return notification_settings((await self._notify(group, channel, ffi.NotifyCommand.READ())).settings)
 
     async def set_notifications(
         self,
@@ -679,25 +690,14 @@ class Client:
 
         `until` is a time or a duration, both by the cluster's clock. A global level only lowers other levels.
         """
-        name = None if level is None else native_level("level", level)
-        if until is None:
-            command = ffi.NotifyCommand.SET_LEVEL(name, None)
-        elif name is None:
-            raise ValueError("`until` needs a `level`; to mute, pass `NotifyLevel.NONE`")
-        elif isinstance(until, datetime):
-            command = ffi.NotifyCommand.SET_LEVEL(name, to_millis(until))
-        elif isinstance(until, timedelta):
-            command = ffi.NotifyCommand.SET_LEVEL_FOR(name, native_millis("until", until))
-        else:
-            raise wrong_type("until", "a datetime or a timedelta", until)
-        await self._request(ffi.Command.NOTIFY(group, channel, command))
+        await self._notify(group, channel, native_setting(level, until))
 
     async def set_default_notifications(
         self, group: str, channel: str | None = None, *, level: NotifyLevel | None
     ) -> None:
         """Sets or removes the level for members without a setting of their own. Needs the permission `manage`."""
         command = ffi.NotifyCommand.SET_DEFAULT(None if level is None else native_level("level", level))
-        await self._request(ffi.Command.NOTIFY(group, channel, command))
+        await self._notify(group, channel, command)
 
     async def set_quiet_hours(self, hours: QuietHours | None) -> None:
         """Sets or removes the user's quiet hours. They affect neither the channel list nor the badge count."""
@@ -741,7 +741,7 @@ class Client:
 
         Call it on every start, with at most 300. It raises an `Error` if the state of any is unknown.
         """
-        messages = list(shown)
+        messages = native_list("shown", shown, "a list of PushedMessage", lambda _, one: one)
         given = [native_shown(f"shown[{at}]", one) for at, one in enumerate(messages)]
         review = await self._request(ffi.Command.REVIEW_NOTIFICATIONS(given))
         return NotificationReview(obsolete=[messages[at] for at in review.obsolete], badge=review.badge)
@@ -776,24 +776,20 @@ class Client:
             return await owned(self._started().submit(command)).reply()
 
     async def _in_group(self, group: str, command: Any) -> Any:
-        return await self._request(ffi.Command.IN_GROUP(group, command))
+        return await self._request(ffi.Command.IN_GROUP(native_text("group", group), command))
 
     async def _in_channel(self, group: str, channel: str, command: Any) -> Any:
-        return await self._request(ffi.Command.IN_CHANNEL(group, channel, command))
+        return await self._request(ffi.Command.IN_CHANNEL(*native_channel(group, channel), command))
 
     async def _on_message(self, group: str, channel: str, target: Place, command: Any) -> Any:
-        return await self._request(ffi.Command.ON_MESSAGE(group, channel, native_place("target", target), command))
+        key = native_channel(group, channel)
+        return await self._request(ffi.Command.ON_MESSAGE(*key, native_place("target", target), command))
+
+    async def _notify(self, group: str | None, channel: str | None, command: Any) -> Any:
+        return await self._request(ffi.Command.NOTIFY(**native_fields(group=group, channel=channel), command=command))
 
     async def _change(self, group: str, channel: str, target: Place, command: Any) -> Ack:
         return _convert.ack((await self._on_message(group, channel, target, command)).ack)
 
     async def _page(self, group: str, channel: str, command: Any) -> Page:
         return _convert.page((await self._in_channel(group, channel, command)).page)
-
-
-def _start(after: Place | None, *, first: bool, stored: bool) -> Any:
-    if after is not None:
-        return ffi.Start.AFTER(native_place("after", after))
-    if first:
-        return ffi.Start.FIRST()
-    return ffi.Start.STORED() if stored else ffi.Start.HEAD()

@@ -45,7 +45,7 @@ class QuietHours:
 
     start: time
     end: time
-    """Exclusive; on the next day unless it is after `start`. Seconds are ignored."""
+    """Exclusive; on the next day unless it is after `start`. Seconds and `tzinfo` are ignored."""
     zone: str
     """An IANA time zone, such as `Europe/Berlin`."""
     days: frozenset[int] = frozenset(range(7))

@@ -4,7 +4,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Any, Generic, Self, TypeVar
 
 from . import _convert, _native
-from ._arguments import native_place
+from ._arguments import native_gap, native_place
 from ._errors import Error, from_failure, translated
 from ._fork import is_owned, owned
 from ._messages import Entry, Event, NotLoaded, Place, Row
@@ -126,17 +126,19 @@ class Chat:
 
     async def load_older(self, gap: NotLoaded) -> None:
         """Loads the newest messages of an unloaded range. Call it when the user scrolls up to the range."""
+        _, before = native_gap("gap", gap)
         with translated():
-            await self._chat.load(gap.before, False)
+            await self._chat.load(before, False)
 
     async def load_newer(self, gap: NotLoaded) -> None:
         """Loads the oldest messages of an unloaded range. Call it when the user scrolls down to the range."""
+        after, _ = native_gap("gap", gap)
         with translated():
-            await self._chat.load(gap.after, True)
+            await self._chat.load(after, True)
 
     async def load(self, missing: NotLoaded) -> None:
         """The same as `load_older`."""
-        await self.load_older(missing)
+        await self.load_older(NotLoaded(*native_gap("missing", missing)))
 
     async def hide(self, message: Place) -> None:
         """Hides a message for this user, permanently and on all devices."""
