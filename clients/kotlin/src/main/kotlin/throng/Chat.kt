@@ -35,16 +35,16 @@ class Chat internal constructor(
         }
 
     /** Loads the newest messages of an unloaded range into [rows]. Call it when the user scrolls up to the range. */
-    suspend fun loadOlder(gap: Row.NotLoaded): Unit = awaited { native.load(gap.before.toULong(), false) }
+    suspend fun loadOlder(gap: Row.NotLoaded): Unit = awaited { native.load(gap.before.unsigned("gap.before"), false) }
 
     /** Loads the oldest messages of an unloaded range into [rows]. Call it when the user scrolls down to the range. */
-    suspend fun loadNewer(gap: Row.NotLoaded): Unit = awaited { native.load(gap.after.toULong(), true) }
+    suspend fun loadNewer(gap: Row.NotLoaded): Unit = awaited { native.load(gap.after.unsigned("gap.after"), true) }
 
     /** The same as [loadOlder]. */
     suspend fun load(missing: Row.NotLoaded): Unit = loadOlder(missing)
 
     /** Hides a message for this user, permanently and on all devices. */
-    suspend fun hide(message: Place): Unit = awaited { native.hide(message.native()) }
+    suspend fun hide(message: Place): Unit = awaited { native.hide(message.native("message")) }
 
     /** Closes the view. Does not block. */
     override fun close(): Unit = native.end()

@@ -53,7 +53,7 @@ class Client(
     token: suspend () -> String,
 ) : AutoCloseable {
     private val native =
-        startSession(Config(edges, caFile(ca), serverName, device, store?.toString(), user, sendFor.inWholeSeconds.toULong()), token)
+        startSession(Config(edges, ca?.native().orEmpty(), serverName, device, store?.native(), user, sendFor.millis("sendFor") / 1_000UL), token)
 
     @Volatile
     private var isClosed = false
@@ -155,7 +155,7 @@ class Client(
      * An unusable cursor is `invalid_field`.
      */
     suspend fun inbox(start: InboxStart = InboxStart.Now): Inbox =
-        Inbox(translated { native.inbox((start as? InboxStart.After)?.cursor, start == InboxStart.Beginning) }).apply { open() }
+        Inbox(translated { native.inbox((start as? InboxStart.After)?.cursor?.wellFormed("cursor"), start == InboxStart.Beginning) }).apply { open() }
 
     // Rights and moderation
 
@@ -173,7 +173,7 @@ class Client(
 
     /** Stops a user from sending for a time. Calls [onPending] if that is not yet in effect in all channels. */
     suspend fun mute(group: String, user: String, time: Duration, onPending: (Fence) -> Unit) {
-        val ms = time.inWholeMilliseconds.unsigned("time")
+        val ms = time.millis("time")
         moderate(group, if (ms == 0UL) GroupCommand.Unmute(user) else GroupCommand.Mute(user, ms), onPending)
     }
 
@@ -232,7 +232,7 @@ class Client(
         expansion: Map<String, String> = emptyMap(),
         pushText: String = "",
         silent: Boolean = false,
-    ): Ack = send(group, channel, text.toByteArray(), id, contentType, quote, mentions, targets, uncounted, lowPriority, expansion, pushText, silent)
+    ): Ack = send(group, channel, text.utf8("text"), id, contentType, quote, mentions, targets, uncounted, lowPriority, expansion, pushText, silent)
 
     /** Returns the position of the user's message with this idempotency key, or null if none is stored. */
     suspend fun querySend(group: String, channel: String, id: Long): Place? =
@@ -244,7 +244,7 @@ class Client(
 
     /** Edits a text message. */
     suspend fun modify(group: String, channel: String, target: Place, text: String, mentions: Mentions? = null): Ack =
-        modify(group, channel, target, text.toByteArray(), mentions)
+        modify(group, channel, target, text.utf8("text"), mentions)
 
     /** Recalls (unsends) a message. */
     suspend fun recall(group: String, channel: String, target: Place): Ack = change(group, channel, target, MessageCommand.Recall)
@@ -263,7 +263,7 @@ class Client(
 
     /** Reads all key-value extensions of a message; see [Entry.isExpansionIncomplete]. */
     suspend fun expansion(group: String, channel: String, target: Place): Expansion {
-        val reply = request(Command.OnMessage(group, channel, target.native(), MessageCommand.ReadExpansion)) as Reply.FoundExpansion
+        val reply = request(Command.OnMessage(group, channel, target.native("target"), MessageCommand.ReadExpansion)) as Reply.FoundExpansion
         return Expansion(reply.expansion, reply.reactions.translated())
     }
 
@@ -278,8 +278,10 @@ class Client(
     // Reading
 
     /** Reads entries before or after a sequence number; by default, the newest. A [limit] of 0 uses the cluster's default. */
-    suspend fun history(group: String, channel: String, before: Long? = null, after: Long? = null, limit: Int = 0): Page =
-        page(group, channel, ChannelCommand.History(Anchor.Seq((after ?: before ?: 0).toULong()), after != null, limit.unsigned("limit")))
+    suspend fun history(group: String, channel: String, before: Long? = null, after: Long? = null, limit: Int = 0): Page {
+        val seq = after?.unsigned("after") ?: before?.unsigned("before") ?: 0UL
+        return page(group, channel, ChannelCommand.History(Anchor.Seq(seq), after != null, limit.unsigned("limit")))
+    }
 
     /** Reads the entries that precede a time. */
     suspend fun historyBefore(group: String, channel: String, time: Instant, limit: Int = 0): Page =
@@ -291,7 +293,7 @@ class Client(
 
     /** Reads the page that follows a saved position, to catch up without a subscription. */
     suspend fun sync(group: String, channel: String, after: Place, limit: Int = 0): Page =
-        page(group, channel, ChannelCommand.SyncAfter(after.native(), limit.unsigned("limit")))
+        page(group, channel, ChannelCommand.SyncAfter(after.native("after"), limit.unsigned("limit")))
 
     /** Reads the page that follows a time, to catch up without a subscription. */
     suspend fun sync(group: String, channel: String, after: Instant, limit: Int = 0): Page =
@@ -299,21 +301,21 @@ class Client(
 
     /** Reads up to 300 messages by ascending sequence numbers, such as the originals of quotes. */
     suspend fun messages(group: String, channel: String, epoch: Int, seqs: List<Long>): Page =
-        page(group, channel, ChannelCommand.Messages(epoch.toUInt(), seqs.map { it.unsigned("seq") }))
+        page(group, channel, ChannelCommand.Messages(epoch.toUInt(), seqs.map { it.unsigned("seqs") }))
 
     /** Reads the messages from [first] to [last] (at most 300) that changed after the sequence number [since]. */
     suspend fun changes(group: String, channel: String, first: Place, last: Long, since: Long): Page =
-        page(group, channel, ChannelCommand.Changes(first.native(), last.unsigned("last"), since.unsigned("since")))
+        page(group, channel, ChannelCommand.Changes(first.native("first"), last.unsigned("last"), since.unsigned("since")))
 
     /** Finds the blocks of a long range in which [changes] would return messages. */
     suspend fun versions(group: String, channel: String, first: Place, last: Long, since: Long): BlockVersions {
-        val command = ChannelCommand.Versions(first.native(), last.unsigned("last"), since.unsigned("since"))
+        val command = ChannelCommand.Versions(first.native("first"), last.unsigned("last"), since.unsigned("since"))
         return (request(group, channel, command) as Reply.FoundVersions).versions.translated()
     }
 
     /** Hides messages for this user, permanently and on all devices. */
     suspend fun hide(group: String, channel: String, epoch: Int, seqs: List<Long>): Unit =
-        perform(group, channel, ChannelCommand.Hide(epoch.toUInt(), seqs.map { it.unsigned("seq") }))
+        perform(group, channel, ChannelCommand.Hide(epoch.toUInt(), seqs.map { it.unsigned("seqs") }))
 
     /** Lists the messages that the user has hidden. Chat views omit them; pages and subscriptions do not. */
     suspend fun hidden(group: String, channel: String): Hidden {
@@ -328,18 +330,18 @@ class Client(
      * may skip entries of a hot channel, and [Subscription.events] emits a [Missing] in their place.
      */
     suspend fun subscribe(group: String, channel: String, from: From = From.Now, allowSkip: Boolean = false): Subscription =
-        subscription(allowSkip) { it.open(group, channel, from.native()) }
+        subscription(allowSkip) { it.open(group.wellFormed("group"), channel.wellFormed("channel"), from.native()) }
 
     /** Subscribes to a channel's entries, starting with those that follow a time. */
     suspend fun subscribe(group: String, channel: String, after: Instant, allowSkip: Boolean = false): Subscription =
-        subscription(allowSkip) { it.openAfterTime(group, channel, after.native()) }
+        subscription(allowSkip) { it.openAfterTime(group.wellFormed("group"), channel.wellFormed("channel"), after.native()) }
 
     /**
      * Opens a live view of a channel. Messages in the [store][Client] are available at once, even offline. In a hot channel the edge
      * may skip messages, which leaves [Row.NotLoaded] rows, unless [allowSkip] is false.
      */
     fun chat(group: String, channel: String, allowSkip: Boolean = true): Chat =
-        Chat(translated { native.chatWith(group, channel, allowSkip) }) { isClosed }
+        Chat(translated { native.chatWith(group.wellFormed("group"), channel.wellFormed("channel"), allowSkip) }) { isClosed }
 
     /**
      * Sends an ephemeral event of up to 1 KB to the current subscribers of a channel or, if [channel] is null, of the group.
@@ -362,7 +364,7 @@ class Client(
         contentType: String = "",
         users: List<String> = emptyList(),
         lowPriority: Boolean = false,
-    ): Unit = signal(group, channel, text.toByteArray(), contentType, users, lowPriority)
+    ): Unit = signal(group, channel, text.utf8("text"), contentType, users, lowPriority)
 
     /** Signals that the user is typing. Call it at every keystroke: at most one signal is sent every 3 seconds. */
     suspend fun typing(group: String, channel: String): Unit = perform(group, channel, ChannelCommand.Typing)
@@ -379,13 +381,15 @@ class Client(
     suspend fun newMentions(group: String, cursor: String, limit: Int = 0): MentionPage = mentionPage(group, cursor, true, limit)
 
     /** Advances the user's read position in the background. Call it for every message that is displayed. Does not block. */
-    fun hasRead(group: String, channel: String, place: Place): Unit = translated { native.hasRead(group, channel, place.native()) }
+    fun hasRead(group: String, channel: String, place: Place): Unit =
+        translated { native.hasRead(group.wellFormed("group"), channel.wellFormed("channel"), place.native("place")) }
 
     /** Advances the user's read position, and waits until it is stored. */
-    suspend fun markRead(group: String, channel: String, place: Place): Unit = perform(group, channel, ChannelCommand.MarkRead(place.native()))
+    suspend fun markRead(group: String, channel: String, place: Place): Unit = perform(group, channel, ChannelCommand.MarkRead(place.native("place")))
 
     /** Moves the read position back: [place] is the last entry that stays read. */
-    suspend fun markUnread(group: String, channel: String, place: Place): Unit = perform(group, channel, ChannelCommand.MarkUnread(place.native()))
+    suspend fun markUnread(group: String, channel: String, place: Place): Unit =
+        perform(group, channel, ChannelCommand.MarkUnread(place.native("place")))
 
     /** Marks all channels of all groups as read. */
     suspend fun markAllRead(): Unit = perform(Command.MarkAllRead)
@@ -437,13 +441,14 @@ class Client(
     suspend fun pin(group: String, channel: String, pinned: Boolean = true): Unit = perform(group, channel, ChannelCommand.Pin(pinned))
 
     /** Hides a channel from the list until a message follows [upTo], usually the row's `head`. */
-    suspend fun hideChannel(group: String, channel: String, upTo: Place): Unit = perform(group, channel, ChannelCommand.HideChannel(upTo.native()))
+    suspend fun hideChannel(group: String, channel: String, upTo: Place): Unit =
+        perform(group, channel, ChannelCommand.HideChannel(upTo.native("upTo")))
 
     /** Returns a hidden channel to the list. */
     suspend fun unhideChannel(group: String, channel: String): Unit = perform(group, channel, ChannelCommand.UnhideChannel)
 
     /** Saves a draft for all devices; an empty text clears it. Call it when the user pauses typing. */
-    suspend fun keepDraft(group: String, channel: String, text: String): Unit = perform(group, channel, ChannelCommand.KeepDraft(text.toByteArray()))
+    suspend fun keepDraft(group: String, channel: String, text: String): Unit = perform(group, channel, ChannelCommand.KeepDraft(text.utf8("text")))
 
     /** Returns the saved draft; empty if there is none. */
     suspend fun draft(group: String, channel: String): String =
@@ -516,7 +521,7 @@ class Client(
 
     /** Sets the user's level for a time, even if the device's clock is wrong. */
     suspend fun setNotifications(group: String? = null, channel: String? = null, level: NotifyLevel, time: Duration): Unit =
-        perform(Command.Notify(group, channel, NotifyCommand.SetLevelFor(level.native(), time.inWholeMilliseconds.unsigned("time"))))
+        perform(Command.Notify(group, channel, NotifyCommand.SetLevelFor(level.native(), time.millis("time"))))
 
     /** Sets or removes the level for members without a setting of their own. Needs the permission `manage`. */
     suspend fun setDefaultNotifications(group: String, channel: String? = null, level: NotifyLevel?): Unit =
@@ -559,7 +564,7 @@ class Client(
      */
     suspend fun reviewNotifications(shown: List<Push>): NotificationReview {
         val pushes = shown.filter { it.message != null }
-        val messages = pushes.mapNotNull { it.message }.map { ShownMessage(it.group, it.channel, it.place.native()) }
+        val messages = pushes.mapNotNull { it.message }.map { ShownMessage(it.group, it.channel, it.place.native("shown.place")) }
         val review = request(Command.ReviewNotifications(messages)) as Reply.Reviewed
         return NotificationReview(review.obsolete.map { pushes[it.toInt()] }, review.badge.toLong())
     }
@@ -604,7 +609,7 @@ class Client(
     /** Queues the request on the caller's thread, before the first suspension: after it, calls run on a pool in any order. */
     private suspend fun request(command: Command): Reply {
         currentCoroutineContext().ensureActive()
-        return native.submit(command).use { call -> awaited { call.reply() } }
+        return native.submit(command.wellFormed("command")).use { call -> awaited { call.reply() } }
     }
 
     private suspend fun request(group: String, command: GroupCommand) = request(Command.InGroup(group, command))
@@ -619,7 +624,7 @@ class Client(
     private suspend fun perform(group: String, channel: String, command: ChannelCommand) = perform(Command.InChannel(group, channel, command))
 
     private suspend fun change(group: String, channel: String, target: Place, command: MessageCommand): Ack =
-        (request(Command.OnMessage(group, channel, target.native(), command)) as Reply.Stored).ack.translated()
+        (request(Command.OnMessage(group, channel, target.native("target"), command)) as Reply.Stored).ack.translated()
 
     private suspend fun page(group: String, channel: String, command: ChannelCommand): Page =
         (request(group, channel, command) as Reply.FoundEntries).page.translated()

@@ -14,16 +14,10 @@ internal fun instant(ms: ULong): Instant = Instant.ofEpochMilli(ms.coerceAtMost(
 
 internal fun Instant.native(): ULong = coerceIn(Instant.EPOCH, instant(ULong.MAX_VALUE)).toEpochMilli().toULong()
 
-internal fun Long.unsigned(name: String): ULong {
-    requireField(this >= 0, "$name is negative: $this")
-    return toULong()
-}
+/** An epoch has 32 unsigned bits, so a negative one is valid. */
+internal fun Place.native(name: String) = throng.ffi.Place(epoch.toUInt(), seq.unsigned("$name.seq"))
 
-internal fun Int.unsigned(name: String): UInt = toLong().unsigned(name).toUInt()
-
-internal fun Place.native() = throng.ffi.Place(epoch.toUInt(), seq.toULong())
-
-internal fun Quote.native() = throng.ffi.Quote(channel, place.native())
+internal fun Quote.native() = throng.ffi.Quote(channel, place.native("quote.place"))
 
 internal fun Mentions.native() = throng.ffi.Mentions(all, roles, userGroups, users)
 

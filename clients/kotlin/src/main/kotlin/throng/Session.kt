@@ -38,8 +38,8 @@ class UnsentMessage internal constructor(
     suspend fun stored(): Ack = awaited { native.stored().translated() }
 }
 
-/** The library takes an empty path for the system's CAs. One from an unset variable must fail instead. */
-internal fun caFile(ca: Path?): String = if (ca == null) "" else ca.toString().ifEmpty { "." }
+/** An empty path, as from an unset variable, must fail: it would select the system's CAs or a temporary store. */
+internal fun Path.native(): String = toString().ifEmpty { "." }
 
 /** Starts a native client. The native library finds the system's CAs itself, except on Android, where only Java knows them. */
 internal fun startSession(
@@ -48,6 +48,7 @@ internal fun startSession(
     isAndroid: Boolean = System.getProperty("java.vm.name") == "Dalvik",
 ): throng.ffi.Client =
     translated {
+        config.wellFormed("config")
         if (config.ca.isEmpty() && isAndroid) {
             throng.ffi.Client.startWithRoots(config, javaRoots(), TokenSource(token))
         } else {
@@ -68,8 +69,9 @@ private class TokenSource(
 ) : Tokens {
     override fun token(): String =
         try {
-            runBlocking { token.invoke() }
-        } catch (failure: Exception) {
+            runBlocking { token.invoke() }.wellFormed("token")
+        } catch (failure: Throwable) {
+            // The bindings would turn an `Error`, such as that of `TODO()`, into an empty token.
             throw NoToken.Because(failure.message ?: failure.toString())
         }
 }

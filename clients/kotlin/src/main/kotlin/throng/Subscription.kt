@@ -95,7 +95,7 @@ internal fun From.native(): Start =
     when (this) {
         From.Now -> Start.Head
         From.First -> Start.First
-        is From.After -> Start.After(place.native())
+        is From.After -> Start.After(place.native("from.place"))
         From.Stored -> Start.Stored
     }
 

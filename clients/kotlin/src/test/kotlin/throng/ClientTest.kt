@@ -31,6 +31,7 @@ import kotlin.test.assertFailsWith
 import kotlin.test.assertIs
 import kotlin.test.assertNull
 import kotlin.test.assertTrue
+import kotlin.time.Duration.Companion.microseconds
 import kotlin.time.Duration.Companion.milliseconds
 import kotlin.time.Duration.Companion.minutes
 
@@ -261,13 +262,41 @@ class ClientTest {
             suspend fun code(call: suspend () -> Unit) = assertFailsWith<ThrongException> { call() }.code
             client("dan").use { dan ->
                 assertEquals("invalid_field", code { dan.createGroup("") })
-                assertEquals("invalid_field", code { dan.mute("nowhere", "ann", (-1).minutes) })
             }
             assertEquals("local", code { Client(listOf(system.edge), Path.of("missing.pem")) { "" } })
             assertEquals("local", code { Client(listOf(system.edge), Path.of("")) { "" } })
+            assertEquals("local", code { client("dan", Path.of("")) })
+            client("dan") { TODO() }.use { assertEquals("no_token", code { it.opened() }) }
             client("dan") { "no token" }.use { stranger ->
                 assertEquals("token_invalid", code { stranger.opened() })
                 assertEquals("token_invalid", assertIs<State.Closed>(stranger.state.first { it is State.Closed }).code)
+            }
+        }
+
+    @Test
+    fun `a refusal names the argument`() =
+        test {
+            val half = "👍".take(1)
+            val cases =
+                listOf<Pair<String, suspend Client.() -> Any>>(
+                    "text" to { send("g", "c", half) },
+                    "group" to { join(half) },
+                    "channel" to { chat("g", half) },
+                    "targets" to { send("g", "c", "x", targets = listOf(half)) },
+                    "expansion" to { send("g", "c", "x", expansion = mapOf("key" to half)) },
+                    "device" to { Client(listOf(system.edge), system.ca, half) { "" } },
+                    "sendFor" to { Client(listOf(system.edge), system.ca, sendFor = (-1).minutes) { "" } },
+                    "time" to { mute("g", "ann", (-1).microseconds) },
+                    "before" to { history("g", "c", before = -1) },
+                    "after" to { history("g", "c", after = -1) },
+                    "place.seq" to { hasRead("g", "c", Place(1, -1)) },
+                )
+            client("kim").use { kim ->
+                for ((name, call) in cases) {
+                    val refusal = assertFailsWith<ThrongException>(name) { kim.call() }
+                    assertEquals("invalid_field" to name, refusal.code to refusal.message?.substringBefore(' '))
+                }
+                assertEquals(emptyList(), kim.groups())
             }
         }
 
