@@ -52,7 +52,7 @@ extension Client {
     /// Prevents a user from sending to a group for a number of seconds.
     @discardableResult
     public func mute(user: String, group: String, for duration: TimeInterval) async throws -> Fence {
-        try await Fence(submit(.mute(user: user, durationMs: milliseconds(duration, of: "the duration")), group))
+        try await Fence(submit(.mute(user: user, durationMs: milliseconds(duration, of: "for")), group))
     }
 
     /// Ends a user's mute.

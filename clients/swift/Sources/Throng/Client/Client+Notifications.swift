@@ -17,7 +17,7 @@ extension Client {
         _ level: NotifyLevel?, group: String? = nil, channel: String? = nil, until: Date? = nil,
         isolation: isolated (any Actor)? = #isolation
     ) async throws {
-        let command = try NotifyCommand.setLevel(level: level?.rawValue, untilMs: until?.unixMilliseconds())
+        let command = try NotifyCommand.setLevel(level: level?.rawValue, untilMs: until?.unixMilliseconds(of: "until"))
         try await submit(.notify(group: group, channel: channel, command: command))
     }
 
@@ -26,7 +26,7 @@ extension Client {
         _ level: NotifyLevel, group: String? = nil, channel: String? = nil, for duration: TimeInterval,
         isolation: isolated (any Actor)? = #isolation
     ) async throws {
-        let durationMs = try milliseconds(duration, of: "the duration")
+        let durationMs = try milliseconds(duration, of: "for")
         let command = NotifyCommand.setLevelFor(level: level.rawValue, durationMs: durationMs)
         try await submit(.notify(group: group, channel: channel, command: command))
     }

@@ -18,7 +18,7 @@ extension Client {
         group: String, channel: String, after date: Date, allowSkip: Bool = false
     ) async throws -> Subscription {
         try await subscription(group, channel, allowSkip) {
-            try await $0.openAfterTime(group: group, channel: channel, tsMs: date.unixMilliseconds())
+            try await $0.openAfterTime(group: group, channel: channel, tsMs: date.unixMilliseconds(of: "after"))
         }
     }
 
@@ -42,13 +42,13 @@ extension Client {
 
     /// Reads the entries that were stored before a time.
     public func history(group: String, channel: String, before date: Date, limit: UInt32 = 0) async throws -> Page {
-        let anchor = Anchor.time(tsMs: try date.unixMilliseconds())
+        let anchor = Anchor.time(tsMs: try date.unixMilliseconds(of: "before"))
         return try await Page(submit(.history(anchor: anchor, after: false, limit: limit), group, channel))
     }
 
     /// Reads the entries that were stored after a time.
     public func history(group: String, channel: String, after date: Date, limit: UInt32 = 0) async throws -> Page {
-        let anchor = Anchor.time(tsMs: try date.unixMilliseconds())
+        let anchor = Anchor.time(tsMs: try date.unixMilliseconds(of: "after"))
         return try await Page(submit(.history(anchor: anchor, after: true, limit: limit), group, channel))
     }
 
@@ -59,7 +59,8 @@ extension Client {
 
     /// Reads the log after a time, including changes.
     public func sync(group: String, channel: String, after date: Date, limit: UInt32 = 0) async throws -> Page {
-        try await Page(submit(.syncAfterTime(tsMs: date.unixMilliseconds(), limit: limit), group, channel))
+        let tsMs = try date.unixMilliseconds(of: "after")
+        return try await Page(submit(.syncAfterTime(tsMs: tsMs, limit: limit), group, channel))
     }
 
     /// Reads messages by sequence number, for example the originals of quotes.

@@ -34,9 +34,9 @@ public final class Client: Sendable {
         sendFor: UInt64 = 30 * 24 * 3600,
         token: @escaping @Sendable () async throws -> String
     ) throws {
-        let config = Config(
-            edges: edges, ca: ca?.path ?? "", serverName: serverName, device: device, store: store?.path, user: user,
-            sendsWaitS: sendFor)
+        let config = try Config(
+            edges: edges, ca: ca?.localPath(of: "ca") ?? "", serverName: serverName, device: device,
+            store: store?.localPath(of: "store"), user: user, sendsWaitS: sendFor)
         native = try translated { try ThrongFFI.Client.start(config: config, tokens: TokenSource(token)) }
     }
 
@@ -100,6 +100,16 @@ public final class Client: Sendable {
 
     func submit(_ command: MessageCommand, _ group: String, _ channel: String, _ target: Place) async throws -> Reply {
         try await submit(.onMessage(group: group, channel: channel, target: target.native, command: command))
+    }
+}
+
+extension URL {
+    /// `path` alone would drop a remote host, and an empty one would select the system's CAs or a temporary store.
+    fileprivate func localPath(of argument: String) throws -> String {
+        guard isFileURL || scheme == nil, !path.isEmpty else {
+            throw ThrongError(code: "local", "`\(argument)` must be the URL of a local file")
+        }
+        return path
     }
 }
 

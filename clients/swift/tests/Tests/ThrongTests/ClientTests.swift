@@ -128,9 +128,17 @@ final class ClientTests: XCTestCase {
 
     func testInvalidArgumentsAreRefusedWithACode() async throws {
         let (client, group) = try await clientWithGroup()
-        for duration in [-1, .nan, .infinity] as [TimeInterval] {
-            await assertRefused("invalid_field") { try await client.mute(user: "bob", group: group, for: duration) }
+        for duration in [-1, -0.0001, .nan, .infinity] as [TimeInterval] {
+            await assertRefused("invalid_field", "`for`") {
+                try await client.mute(user: "bob", group: group, for: duration)
+            }
         }
+        await assertRefused("invalid_field", "`before`") {
+            try await client.history(group: group, channel: "general", before: Date(timeIntervalSince1970: .nan))
+        }
+        let remote = URL(string: "https://127.0.0.1")
+        await assertRefused("local", "`ca`") { try Client(edges: ["127.0.0.1:1"], ca: remote) { "" } }
+        await assertRefused("local", "`store`") { try connect(store: remote) }
         await assertRefused("invalid_field") { try await client.join("") }
         await assertRefused("local") { try Client(edges: ["127.0.0.1:1"], ca: URL(fileURLWithPath: "/absent")) { "" } }
         await client.close()
@@ -228,11 +236,14 @@ private func cancelAfterFirstElement(of sequence: some AsyncSequence & Sendable)
     XCTAssert(task.isCancelled)
 }
 
-private func assertRefused(_ code: String, line: UInt = #line, _ call: () async throws -> Any) async {
+private func assertRefused(
+    _ code: String, _ argument: String = "", line: UInt = #line, _ call: () async throws -> Any
+) async {
     do {
         _ = try await call()
         XCTFail("no error", line: line)
     } catch {
         XCTAssertEqual((error as? ThrongError)?.code, code, "\(error)", line: line)
+        XCTAssert(error.localizedDescription.hasPrefix(argument), "\(error)", line: line)
     }
 }
