@@ -4,6 +4,8 @@ import java.time.DayOfWeek
 import java.time.Instant
 import java.time.LocalTime
 import java.time.ZoneId
+import java.time.ZoneOffset
+import kotlin.math.roundToInt
 
 /** Which messages notify the user. Each level includes the ones before it. */
 enum class NotifyLevel {
@@ -38,7 +40,7 @@ data class QuietHours(
     val start: LocalTime,
     /** Exclusive; on the next day unless it is after [start]. Seconds are ignored. */
     val end: LocalTime,
-    /** An IANA time zone, such as `Europe/Berlin`. */
+    /** An IANA time zone, such as `Europe/Berlin`. An offset such as `GMT+08:00` becomes a zone with that offset, or else the nearest hour. */
     val zone: String = ZoneId.systemDefault().id,
     /** The days on which a period starts. */
     val days: Set<DayOfWeek> = DayOfWeek.values().toSet(),
@@ -74,7 +76,7 @@ data class ListedDevice(
 
 internal fun NotifyLevel.native() = name.lowercase()
 
-internal fun QuietHours.native() = throng.ffi.QuietHours(days.sumOf { it.bit }.toUByte(), start.minutes, end.minutes, zone, level.native())
+internal fun QuietHours.native() = throng.ffi.QuietHours(days.sumOf { it.bit }.toUByte(), start.minutes, end.minutes, ianaZone(zone), level.native())
 
 internal fun throng.ffi.EffectiveLevel.translated() = EffectiveLevel(notifyLevel(level), rule, untilMs?.let(::instant))
 
@@ -98,6 +100,29 @@ private fun throng.ffi.QuietHours.translated(): QuietHours {
     val selected = DayOfWeek.values().filter { (days.toInt() and it.bit) != 0 }
     return QuietHours(localTime(start), localTime(end), zone, selected.toSet(), notifyLevel(level))
 }
+
+/** The cluster takes only IANA names, but a device's zone can be a bare offset. */
+private fun ianaZone(zone: String): String {
+    val offset = runCatching { ZoneId.of(zone).normalized() }.getOrNull()
+    if (offset !is ZoneOffset || zone in ZoneId.getAvailableZoneIds()) return zone
+    val minutes = offset.totalSeconds / 60
+    val hours = (minutes / 60.0).roundToInt()
+    // The `Etc` zones have the opposite sign.
+    return FRACTIONAL_ZONES[minutes] ?: if (hours > 0) "Etc/GMT-$hours" else "Etc/GMT+${-hours}"
+}
+
+/** By offset in minutes, the zones without daylight saving time that are not at a whole hour. */
+private val FRACTIONAL_ZONES: Map<Int, String> =
+    mapOf(
+        -570 to "Pacific/Marquesas",
+        210 to "Asia/Tehran",
+        270 to "Asia/Kabul",
+        330 to "Asia/Kolkata",
+        345 to "Asia/Kathmandu",
+        390 to "Asia/Yangon",
+        525 to "Australia/Eucla",
+        570 to "Australia/Darwin",
+    )
 
 private fun notifyLevel(name: String) = NotifyLevel.valueOf(name.uppercase())
 

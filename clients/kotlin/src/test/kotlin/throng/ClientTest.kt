@@ -22,6 +22,7 @@ import java.security.KeyStore
 import java.security.cert.CertificateFactory
 import java.time.Duration
 import java.time.Instant
+import java.time.LocalTime
 import kotlin.io.path.inputStream
 import kotlin.io.path.outputStream
 import kotlin.random.Random
@@ -297,6 +298,25 @@ class ClientTest {
                     assertEquals("invalid_field" to name, refusal.code to refusal.message?.substringBefore(' '))
                 }
                 assertEquals(emptyList(), kim.groups())
+            }
+        }
+
+    @Test
+    fun `quiet hours take an offset as their zone`() =
+        test {
+            val zones =
+                mapOf(
+                    "GMT+08:00" to "Etc/GMT-8",
+                    "-05:00" to "Etc/GMT+5",
+                    "GMT+05:30" to "Asia/Kolkata",
+                    "GMT-03:30" to "Etc/GMT+3",
+                    "UTC" to "UTC",
+                )
+            client("lee").use { lee ->
+                for ((given, stored) in zones) {
+                    lee.setQuietHours(QuietHours(LocalTime.NOON, LocalTime.MIDNIGHT, given))
+                    assertEquals(stored, lee.notifications().quietHours?.zone)
+                }
             }
         }
 
