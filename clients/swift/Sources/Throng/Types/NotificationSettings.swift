@@ -62,6 +62,8 @@ public struct QuietHours: Hashable, Sendable {
     /// The first minute after it; on the next day unless it is greater than ``start``.
     public var end: UInt16
     /// An IANA time zone, such as `Europe/Berlin`.
+    ///
+    /// An offset such as `GMT+0800` becomes a zone with that offset, or else the nearest hour.
     public var zone: String
     /// The days on which a period starts.
     public var days: Set<Day>
@@ -89,8 +91,24 @@ public struct QuietHours: Hashable, Sendable {
 
     var native: ThrongFFI.QuietHours {
         let bits: UInt8 = days.reduce(0) { $0 | $1.bit }
-        return ThrongFFI.QuietHours(days: bits, start: start, end: end, zone: zone, level: level.rawValue)
+        return ThrongFFI.QuietHours(days: bits, start: start, end: end, zone: ianaZone, level: level.rawValue)
     }
+
+    /// The cluster takes only IANA names, but a device's zone can be a bare offset.
+    private var ianaZone: String {
+        guard ["GMT+", "GMT-", "UTC+", "UTC-"].contains(where: { zone.hasPrefix($0) }),
+            let seconds = TimeZone(identifier: zone)?.secondsFromGMT()
+        else { return zone }
+        let hours = Int((Double(seconds) / 3600 + 0.5).rounded(.down))
+        // The `Etc` zones have the opposite sign.
+        return Self.fractionalZones[seconds / 60] ?? (hours > 0 ? "Etc/GMT-\(hours)" : "Etc/GMT+\(-hours)")
+    }
+
+    /// By offset in minutes, the zones without daylight saving time that are not at a whole hour.
+    private static let fractionalZones: [Int: String] = [
+        -570: "Pacific/Marquesas", 210: "Asia/Tehran", 270: "Asia/Kabul", 330: "Asia/Kolkata", 345: "Asia/Kathmandu",
+        390: "Asia/Yangon", 525: "Australia/Eucla", 570: "Australia/Darwin",
+    ]
 }
 
 /// The settings that apply globally, in a group or in a channel. Unset and expired ones are `nil`.

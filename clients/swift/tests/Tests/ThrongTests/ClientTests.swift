@@ -145,6 +145,20 @@ final class ClientTests: XCTestCase {
         await assertRefused("closed") { try await client.groups() }
     }
 
+    func testQuietHoursTakeAnOffsetAsTheirZone() async throws {
+        let client = try connect()
+        let zones = [
+            "GMT+08:00": "Etc/GMT-8", "GMT-0500": "Etc/GMT+5", "GMT+0530": "Asia/Kolkata", "GMT-0330": "Etc/GMT+3",
+            "UTC": "UTC",
+        ]
+        for (given, stored) in zones {
+            try await client.setQuietHours(QuietHours(start: 0, end: 60, zone: given))
+            let settings = try await client.notifications()
+            XCTAssertEqual(settings.quietHours?.zone, stored)
+        }
+        await client.close()
+    }
+
     @available(*, deprecated)
     func testTheReleasedMethodsStillWork() async throws {
         let (ann, group) = try await clientWithGroup()
