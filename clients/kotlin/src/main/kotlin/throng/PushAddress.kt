@@ -11,7 +11,10 @@ class PushAddress private constructor(
 ) {
     /** The addresses that are more than a token. */
     companion object {
-        /** A Firebase installation id, which FCM accepts in place of a registration token. */
+        /**
+         * A Firebase installation id, in place of a registration token. It must come from `FirebaseMessagingService.onRegistered`:
+         * FCM reports any other as unregistered, and the cluster then removes the device.
+         */
         fun fcmInstallation(id: String, provider: String = "fcm"): PushAddress {
             requireField(id.isNotEmpty(), "the installation id is empty")
             return PushAddress(provider, "fid:$id")
