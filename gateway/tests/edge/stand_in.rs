@@ -209,6 +209,7 @@ impl State {
         Self {
             logs: Mutex::default(),
             lists: Mutex::default(),
+            polled_since: watch::Sender::default(),
             users: Mutex::default(),
             grown: watch::Sender::new(0),
             strangers: Mutex::default(),
