@@ -176,10 +176,8 @@ fn is_for_users(request: &Request) -> bool {
             | ShardRequest::GroupChanges { .. }
             | ShardRequest::Pages { .. } => true,
             ShardRequest::Inbox(request) => !matches!(**request, InboxRequest::Store { .. }),
-            ShardRequest::Groups { .. } | ShardRequest::Directory { .. } | ShardRequest::Listed { .. } => {
-                false
-            }
-            ShardRequest::Deletion { .. } | ShardRequest::Inventory(_) => false,
+            ShardRequest::Groups { .. } | ShardRequest::Directory { .. } => false,
+            ShardRequest::Listed { .. } | ShardRequest::Deletion { .. } | ShardRequest::Inventory(_) => false,
         },
         Request::User(request) => {
             !matches!(request, UserRequest::Online { .. } | UserRequest::Numbers { .. })

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use throng_client::{
-    ChannelId, ClientConfig, DeviceId, From, GroupId, InboxStart, LiveList, NameError, ReadUpTo,
-    RequestError, SubscribeOptions, TokenError, TokenSource, Trust, UserId, token_fn,
+    ClientConfig, DeviceId, From, InboxStart, LiveList, NameError, ReadUpTo, RequestError, SubscribeOptions,
+    TokenError, TokenSource, Trust, UserId, token_fn,
 };
 use throng_client_sqlite::SqliteStore;
 

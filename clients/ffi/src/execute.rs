@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use throng_client::{
-    Change, ChannelId, Client, ClientMessageId, DeviceId, Direction, Epoch, GroupId, NameError, Position,
-    Seq, Signal, Ts, UserId,
+    Change, ChannelId, Client, ClientMessageId, Direction, Epoch, GroupId, Position, Seq, Signal, Ts,
 };
 
 use crate::client::Session;

@@ -3,8 +3,7 @@
 use std::collections::HashMap;
 
 use throng_client::{
-    ChannelId, ClientMessageId, Epoch, Hole, NameError, OutgoingMessage, Position, RoleId, UserGroupId,
-    UserId, reactions,
+    ClientMessageId, Epoch, Hole, OutgoingMessage, Position, RoleId, UserGroupId, UserId, reactions,
 };
 
 use crate::command::Reply;

@@ -1,6 +1,6 @@
 //! Members and profiles.
 
-use throng_client::{ChannelId, Client, GroupId, HeadingUpdate, MemberQuery, ProfileUpdate, RoleId, UserId};
+use throng_client::{Client, GroupId, HeadingUpdate, MemberQuery, ProfileUpdate, RoleId};
 
 use crate::command::Reply;
 use crate::execute::Outcome;

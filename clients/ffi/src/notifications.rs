@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use throng_client::{ChannelId, Client, GroupId, NotifyLevel, NotifyScope};
+use throng_client::{Client, NotifyLevel, NotifyScope};
 
 use crate::command::Reply;
 use crate::execute::{Outcome, done};

@@ -1,6 +1,6 @@
 //! The review of shown push notifications. Each language parses payloads itself, so that it needs no loaded library.
 
-use throng_client::{ChannelId, Client, GroupId, PushedMessage};
+use throng_client::{Client, PushedMessage};
 
 use crate::command::Reply;
 use crate::execute::Outcome;

@@ -72,10 +72,8 @@ impl Requests {
             }
         }
         let is_live = watch.is_wanted();
-        if is_general && is_live {
-            if read.titles || read.levels {
-                watch.want_details();
-            }
+        if is_general && is_live && (read.titles || read.levels) {
+            watch.want_details();
         }
         let _held = match is_live {
             true => Some(watch.hold().await),

@@ -116,10 +116,6 @@ impl Request {
                     | super::GroupRequest::Capped(_)
                     | super::GroupRequest::VisibleMembers { .. },
                 ..
-            }
-            | Self::Shard {
-                request: ShardRequest::Presence { .. } | ShardRequest::Blocks(_),
-                ..
             } => Some(THIRD_LEVEL_SINCE),
             Self::Fence {
                 request: super::FenceRequest::SetListInterval { .. } | super::FenceRequest::Remove { .. },
@@ -128,19 +124,10 @@ impl Request {
             Self::Channel {
                 request: ChannelRequest::Stretch { .. },
                 ..
-            }
-            | Self::Shard {
-                request: ShardRequest::Pages { .. },
-                ..
             } => Some(PAGES_SINCE),
             Self::Node(
                 NodeRequest::StartDigest { .. } | NodeRequest::Digest { .. } | NodeRequest::RecordBackup,
             ) => Some(THIRD_LEVEL_SINCE),
-            Self::Shard {
-                request:
-                    ShardRequest::Deletion { .. } | ShardRequest::GroupChanges { .. } | ShardRequest::Inventory(_),
-                ..
-            } => Some(THIRD_LEVEL_SINCE),
             Self::Node(
                 NodeRequest::Nodes(
                     super::NodesRequest::Directory
@@ -152,22 +139,22 @@ impl Request {
                 )
                 | NodeRequest::Upgrade(super::UpgradeRequest::FinishWithout { .. }),
             ) => Some(THIRD_LEVEL_SINCE),
-            Self::Shard {
-                request: ShardRequest::Typing(_),
-                ..
-            } => Some(super::AUDIENCE_SINCE),
-            Self::Shard {
-                request: ShardRequest::Inbox(_),
-                ..
-            } => Some(super::inbox::INBOX_SINCE),
             Self::Meta(super::MetaRequest::Apps(_))
             | Self::Node(NodeRequest::DeliverBatch { .. } | NodeRequest::GrantLifetime) => {
                 Some(THIRD_LEVEL_SINCE)
             }
-            Self::Shard {
-                request: ShardRequest::Directory { .. },
-                ..
-            } => Some(FOURTH_LEVEL_SINCE),
+            Self::Shard { request, .. } => match request {
+                ShardRequest::Pages { .. } => Some(PAGES_SINCE),
+                ShardRequest::Typing(_) => Some(super::AUDIENCE_SINCE),
+                ShardRequest::Inbox(_) => Some(super::inbox::INBOX_SINCE),
+                ShardRequest::Presence { .. }
+                | ShardRequest::Blocks(_)
+                | ShardRequest::Deletion { .. }
+                | ShardRequest::GroupChanges { .. }
+                | ShardRequest::Inventory(_) => Some(THIRD_LEVEL_SINCE),
+                ShardRequest::Directory { .. } => Some(FOURTH_LEVEL_SINCE),
+                _ => None,
+            },
             _ => None,
         }
     }

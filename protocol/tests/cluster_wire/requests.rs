@@ -443,8 +443,8 @@ fn writes() -> Vec<ShardRequest> {
     ]
 }
 
-fn shard_reads() -> Vec<ShardRequest> {
-    let unread = UnreadAsk {
+fn unread_ask() -> UnreadAsk {
+    UnreadAsk {
         channel: CHANNEL,
         position: Some(POSITION),
         again: true,
@@ -455,7 +455,10 @@ fn shard_reads() -> Vec<ShardRequest> {
         hidden_last: vec![Seq(6)],
         known: 7,
         last: false,
-    };
+    }
+}
+
+fn shard_reads() -> Vec<ShardRequest> {
     let page = PageQuestion {
         channel: CHANNEL,
         anchor: Anchor::Seq(Seq(5)),
@@ -489,7 +492,7 @@ fn shard_reads() -> Vec<ShardRequest> {
         ShardRequest::Unread {
             groups: vec![GroupAsk {
                 grant: grant(),
-                channels: vec![unread],
+                channels: vec![unread_ask()],
             }],
         },
         ShardRequest::News { since: 20 },

@@ -1,7 +1,7 @@
 //! `GET /v1/events`: content, paging, long polls, missing shards and bad cursors.
 
 use axum::body::Body;
-use axum::http::{Request, StatusCode};
+use axum::http::{self, StatusCode};
 use serde_json::{Value, json};
 use throng_protocol::cluster::Request;
 use throng_protocol::cluster::events::{EventPosition, EventQuery, EventStart, EventsReply, EventsRequest};
@@ -146,7 +146,8 @@ async fn a_key_that_is_revoked_during_a_long_poll_or_an_upload_gets_nothing() {
         is_reading.send(()).unwrap();
         is_revoked.await.map(|()| r#"{"creator": "eve"}"#)
     });
-    let upload = Request::put("/v1/groups/late").header("authorization", format!("Bearer {}", key.reveal()));
+    let upload =
+        http::Request::put("/v1/groups/late").header("authorization", format!("Bearer {}", key.reveal()));
     let revoke = async {
         reads.await.unwrap();
         world.remove_key(key).await;

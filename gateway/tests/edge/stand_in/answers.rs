@@ -227,13 +227,7 @@ impl State {
                 ))
             }
             ShardRequest::Unread { groups } => self.count_unread(groups),
-            ShardRequest::News { since } => {
-                self.polled_since.send_replace(since);
-                Ok(Reply::News {
-                    index: 1,
-                    groups: Some(Vec::new()),
-                })
-            }
+            ShardRequest::News { since } => Ok(self.no_news(since)),
             ShardRequest::GroupNews { .. } => Ok(Reply::GroupNews {
                 index: 1,
                 groups: None,
@@ -266,6 +260,14 @@ impl State {
                 ..
             } => self.list(shard, &app, number),
             ShardRequest::Memberships { after, limit, .. } => self.memberships(shard, after.as_ref(), limit),
+        }
+    }
+
+    fn no_news(&self, since: u64) -> Reply {
+        self.polled_since.send_replace(since);
+        Reply::News {
+            index: 1,
+            groups: Some(Vec::new()),
         }
     }
 
