@@ -7,10 +7,10 @@ import { internalMembers, listedMembers, manglePrivate, shortNames } from './man
 
 const [directory] = process.argv.slice(2);
 const shrink = { minifySyntax: true, minifyIdentifiers: true, plugins: [manglePrivate], define: { 'Number.POSITIVE_INFINITY': 'Infinity' } };
-/** An add-on imports the client's `ThrongError`, so that `instanceof` holds, and its `ChannelList`. */
+/** An add-on imports the client's `ThrongError`, so that `instanceof` holds. */
 const sharedClasses = {
   name: 'shared-classes',
-  setup: (build) => build.onResolve({ filter: /\/(errors|list)\.ts$/ }, () => ({ path: '@throng/client', external: true })),
+  setup: (build) => build.onResolve({ filter: /\/errors\.ts$/ }, () => ({ path: '@throng/client', external: true })),
 };
 /** Modules with a similar vocabulary are adjacent, because gzip looks back only 32 KiB. It saves 1.5%. Others go before their first importer. */
 const ORDER = `edges wire/encoding wire/schema errors levels wire/flat wire/rows wire/checks wire/frames carriers arguments addresses session reactions
@@ -20,7 +20,7 @@ const ordered = `${ORDER.map((name) => `import './${name}.ts';`).join('')} expor
 const ENTRIES = {
   index: { stdin: { contents: ordered, resolveDir: 'src', sourcefile: 'ordered.js' }, ignoreAnnotations: true, ...listedMembers() },
   worker: { entryPoints: ['src/worker.ts'] },
-  notifications: { entryPoints: ['src/notifications/index.ts'], plugins: [manglePrivate, sharedClasses] },
+  notifications: { entryPoints: ['src/notifications/index.ts'], plugins: [sharedClasses] },
   inbox: { entryPoints: ['src/inbox/index.ts'], plugins: [sharedClasses] },
   push: { entryPoints: ['src/push/index.ts'], plugins: [sharedClasses] },
 };

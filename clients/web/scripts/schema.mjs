@@ -6,13 +6,6 @@ const TYPES = { b: 'boolean', y: 'number', h: 'number', i: 'number', l: 'bigint'
 /** A semicolon, and a line continuation that is not part of the string. */
 const SEPARATOR = ';\\\n';
 
-/** A table belongs to the first constant that matches. An optional entry point defines its own, so that the main bundle does without them. */
-const BUNDLES = {
-  NOTIFICATION_TABLES: /Notifications$|QuietHours$|Devices?$|^SetActivity$/,
-  INBOX_TABLES: /Inbox|Direct$|Blocks?$/,
-  MAIN_TABLES: /./,
-};
-
 /** The text of schema.ts. */
 export function made(path) {
   const source = readFileSync(path, 'utf8');
@@ -31,8 +24,7 @@ export function made(path) {
       body.split(',').map((value) => value.split('=')[0].trim()),
     );
   }
-  const bundles = Object.entries(BUNDLES).map(([constant, pattern]) => ({ constant, pattern, frames: [], nested: [] }));
-  const types = [];
+  const [frames, nested, types] = [[], [], []];
   for (const [, name, body] of plain.matchAll(/table (\w+) \{(.*?)\}/gs)) {
     const fields = [...body.matchAll(/(\w+): (\[?)(\w+)\]?;/g)].map(([, field, list, type]) => {
       const code = SCALARS[type] ?? (enums.has(type) ? `#${type}` : `@${type}`);
@@ -41,7 +33,6 @@ export function made(path) {
       return { text: `${field}:${list}${code}`.replace(/^request:l$|:l$/, ''), type: `  ${field}: ${one};` };
     });
     const layout = [name, ...fields.map((field) => field.text)].join(',');
-    const { frames, nested } = bundles.find(({ pattern }) => pattern.test(name));
     if (kinds.has(name)) frames[kinds.get(name)] = layout;
     else nested.push(layout);
     types.push(
@@ -51,7 +42,6 @@ export function made(path) {
   const named = [...enums].map(([name, values]) => `export type ${name} = ${values.map((value) => `'${value}'`).join(' | ')} | number;`);
   const messages = [...kinds.keys()].map((name) => `  ${name}: ${name};`);
   const literal = (layouts) => `\`${layouts.join(SEPARATOR).replaceAll('\\\n;', ';')}\``;
-  const constants = bundles.map(({ constant, frames, nested }) => `export const ${constant}: Tables = [\n${literal(frames)},\n${literal(nested)},\n];`);
   return `// Made from protocol/schema/client.fbs by scripts/schema.mjs. Do not edit.
 /* eslint-disable */
 
@@ -80,8 +70,9 @@ export const ENUMS: Record<string, string[]> = ${JSON.stringify(Object.fromEntri
  * The table of each frame type, at the index of its number, and the tables that occur only within others. A table is its name, and the fields with
  * their types. The default name is request, the default type ulong.
  */
-export type Tables = [frames: string, nested: string];
-
-${constants.join('\n\n')}
+export const TABLES: [frames: string, nested: string] = [
+${literal(frames)},
+${literal(nested)},
+];
 `;
 }

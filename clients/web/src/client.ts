@@ -12,11 +12,22 @@ import { Follows } from './follows.ts';
 import * as groups from './groups.ts';
 import * as log from './history.ts';
 import { type Host, here, inWorker, type WebWorker } from './host.ts';
+import { blocked, type DirectChat, setBlock } from './inbox/direct.ts';
+import type { InboxEvent } from './inbox/receiver.ts';
+import { type InboxOptions, inbox } from './inbox/stream.ts';
+import type { Level } from './levels.ts';
 import { ChannelList, type Listed, type Read } from './list.ts';
 import { Listing } from './listing.ts';
 import { type Body, bodyOf, type Entry, keyOf, type Place, type Position } from './model.ts';
+import { Activity } from './notifications/activity.ts';
+import type { Device, DeviceOptions, WebPushSubscription } from './notifications/devices.ts';
+import { Notifier } from './notifications/notifier.ts';
+import type { QuietHoursInput } from './notifications/quiet.ts';
+import type { NotificationSettings, Scope, SettingInput } from './notifications/settings.ts';
 import { Outbox } from './outbox.ts';
 import { type Heading, type HeadingUpdate, type Profile, type ProfileChange, Profiles, type ProfileUpdate } from './profiles.ts';
+import type { PushedMessage } from './push/payload.ts';
+import { type NotificationReview, reviewNotifications } from './push/review.ts';
 import { Queues } from './queues.ts';
 import { reactionChange } from './reactions.ts';
 import type { Told } from './receiving.ts';
@@ -26,10 +37,8 @@ import { type Signal, type SignalOptions, signalOf, TYPING } from './signals.ts'
 import { memoryStore, type Store, USER } from './store.ts';
 import { Pipe, type Stream } from './stream.ts';
 import { feed, type SubscribeOptions, type Subscription, subscribe } from './subscription.ts';
-import { EDGE_RULES, type Rules } from './wire/checks.ts';
-import { defineTables } from './wire/flat.ts';
 import type { Message } from './wire/frames.ts';
-import type { Ack, Audience, Fields, InboxNews, Messages, Responses, Signalled, Tables } from './wire/schema.ts';
+import type { Ack, Audience, Fields, InboxNews, Messages, Responses, Signalled } from './wire/schema.ts';
 import { change, DELETE, extension, type ModifyOptions, modification, RECALL, type SendOptions, type Sent } from './writes.ts';
 
 /** Client configuration. */
@@ -112,6 +121,8 @@ export class Client {
   private readonly cache = new Profiles(this);
   private readonly queues = new Queues<string>();
   private readonly listeners = new Map<string, Set<(event: never) => void>>();
+  private readonly notifier = new Notifier(this);
+  private readonly activity = new Activity(this);
 
   constructor(options: Options) {
     this.host = options.worker ? inWorker(options.worker, (why) => this.warn(why)) : here(options.ca);
@@ -215,6 +226,41 @@ export class Client {
   /** Ends a member's mute. */
   unmute(group: string, user: string, options?: CallOptions): Promise<groups.Fenced> {
     return this.mute(group, user, new Date(0), options);
+  }
+
+  // ---- direct chats and the inbox
+
+  /**
+   * Creates or finds the direct chat with a user. Rejects with `forbidden` if the app lacks the setting `direct_chats` or that user has blocked
+   * this one, with `target_unknown` for an unknown user, and with `invalid_field` for oneself.
+   */
+  async openDirect(user: string, options?: CallOptions): Promise<DirectChat> {
+    const { group, channel } = await this.request('OpenDirect', { user }, options);
+    return { group, channel };
+  }
+
+  /** Stops a user from opening the direct chat with this one, and from writing in it. Calls for one user apply in call order. */
+  block(user: string, options?: CallOptions): Promise<void> {
+    return setBlock(this, user, true, options);
+  }
+
+  /** Lifts a block, if there is one. */
+  unblock(user: string, options?: CallOptions): Promise<void> {
+    return setBlock(this, user, false, options);
+  }
+
+  /** Lists all users whom this one has blocked. */
+  blocked(options?: CallOptions): Promise<string[]> {
+    return blocked(this, options);
+  }
+
+  /**
+   * Streams the entries of all the user's capped groups and direct chats without subscriptions: each once, in order within its channel, and across
+   * reconnects. Resolves after the cluster's first response. A cursor of another user or cluster, or from before a disaster recovery, fails with
+   * `invalid_field`.
+   */
+  inbox(options?: InboxOptions): Promise<Stream<InboxEvent>> {
+    return inbox(this, options);
   }
 
   // ---- sending and changing
@@ -534,6 +580,69 @@ export class Client {
     });
   }
 
+  // ---- notifications and devices
+
+  /** Returns the notification settings that apply in a scope, and the level that results now. */
+  notifications(scope: Scope, options?: CallOptions): Promise<NotificationSettings> {
+    return this.notifier.notifications(scope, options);
+  }
+
+  /** Sets the user's level on all devices; `undefined` or `null` removes the setting. The global level can only lower the others. */
+  setNotifications(scope: Scope, setting: SettingInput | null | undefined, options?: CallOptions): Promise<void> {
+    return this.notifier.setNotifications(scope, setting, options);
+  }
+
+  /** Sets or removes the default level of a channel or, without one, of a group. Requires the permission `manage`. */
+  setDefaultNotifications(group: string, channel: string | undefined, level: Level | null | undefined, options?: CallOptions): Promise<void> {
+    return this.notifier.setDefaultNotifications(group, channel, level, options);
+  }
+
+  /** Sets or removes the user's quiet hours. They do not change the list or the badge. */
+  setQuietHours(hours: QuietHoursInput | null | undefined, options?: CallOptions): Promise<void> {
+    return this.notifier.setQuietHours(hours, options);
+  }
+
+  /** Creates or replaces a device, by default this one. Call it at every start: an unchanged device is written at most once a day. */
+  registerDevice(device: DeviceOptions | WebPushSubscription = {}, options?: CallOptions): Promise<void> {
+    return this.notifier.registerDevice(device, options);
+  }
+
+  /** Lists the user's devices, at most 20, by name. */
+  devices(options?: CallOptions): Promise<Device[]> {
+    return this.notifier.devices(options);
+  }
+
+  /** Removes a device. Its sessions continue, and it may register again. */
+  removeDevice(name: string, options?: CallOptions): Promise<void> {
+    return this.notifier.removeDevice(name, options);
+  }
+
+  /** Removes this device, and closes the client. After a failure the client stays open, because the device may still receive pushes. */
+  signOut(options?: CallOptions): Promise<void> {
+    return this.notifier.signOut(options);
+  }
+
+  /** With `true`, reports input: the user is active for 60 s, or until a call with `false`. Only changes are sent, and an older edge gets none. */
+  setActive(isActive: boolean): void {
+    this.activity.set(isActive);
+  }
+
+  /** In a browser, calls {@link setActive} at each input and when the page is shown or hidden. Returns a function that stops it. */
+  watchActivity(): () => void {
+    return this.activity.watch();
+  }
+
+  /**
+   * Returns the shown notifications whose message is read, hidden, removed or no longer accessible, and the badge count. Call it at each start with
+   * at most 300 parsed pushes. One without a message is never obsolete. If the state of any is unknown, the call rejects.
+   */
+  reviewNotifications<Shown extends { message?: PushedMessage | undefined }>(
+    shown: readonly Shown[],
+    options?: CallOptions,
+  ): Promise<NotificationReview<Shown>> {
+    return reviewNotifications(this, shown, options);
+  }
+
   // ---- raw requests
 
   /** Sends a request of the protocol and retries it until it is answered. A number as `options` replaces the deadline, in milliseconds. */
@@ -566,15 +675,6 @@ export class Client {
       return this.attempt(session, name, request);
     };
     return abortable(signal, () => this.queues.run(key, () => this.connection.retry(attempt, until - performance.now(), signal)));
-  }
-
-  /**
-   * Adds the frames of an optional entry point to the codec, which that bundle cannot import.
-   * @internal
-   */
-  defineFrames(layouts: Tables, rules?: Rules): void {
-    defineTables(layouts);
-    Object.assign(EDGE_RULES, rules);
   }
 
   /**

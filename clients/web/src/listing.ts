@@ -15,8 +15,6 @@ const SOON_MS = 60_000;
 const SAVE_AFTER_MS = 2_000;
 /** The changes of a long list within this time are one event, because listeners sort and render all of it. */
 const NOTIFY_AFTER_MS = 100;
-/** An edge that serves this frame type has levels. Only the entry point for notifications defines its name. */
-const READ_NOTIFICATIONS = 78;
 /** The key of the list in the store. */
 const LIST = 'list';
 
@@ -97,7 +95,7 @@ export class Listing {
     const read = (session: Session) => {
       const rows = isGeneral || this.isStale ? undefined : list.rowQuestion();
       [isGeneral, this.isStale] = [!rows, false];
-      return session.ask('ReadList', rows ?? list.question(session.supports('ReadGroupProfile'), session.capabilities.includes(READ_NOTIFICATIONS)));
+      return session.ask('ReadList', rows ?? list.question(session.supports('ReadGroupProfile'), session.supports('ReadNotifications')));
     };
     this.isAsking = true;
     try {

@@ -82,7 +82,7 @@ export class Session {
   /** By how much the edge's clock is ahead of this one, milliseconds. */
   private ahead = 0;
   /** The later requests that the edge serves, by frame type. */
-  capabilities: number[] = [];
+  private capabilities: number[] = [];
   welcome!: Welcome;
 
   private constructor(

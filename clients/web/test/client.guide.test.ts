@@ -15,7 +15,7 @@ test('the snippets of the API guide compile', (t) => {
   const directory = mkdtempSync('node_modules/.guide-');
   t.after(() => rmSync(directory, { recursive: true }));
   const given =
-    "import { type Client, type Entry, ThrongError } from '../../src/index.ts';\nimport { decide, notifier, type Relevance } from '../../src/notifications/index.ts';\nimport { block, blocked, inbox, isDirect, openDirect, unblock } from '../../src/inbox/index.ts';\nimport { parsePush, reviewNotifications, withdraws } from '../../src/push/index.ts';\ndeclare const client: Client, group: string, channel: string, registration: ServiceWorkerRegistration, event: { data: { text(): string } | null };";
+    "import { type Client, decide, type Entry, isDirect, type Relevance, ThrongError } from '../../src/index.ts';\nimport { parsePush, withdraws } from '../../src/push/index.ts';\ndeclare const client: Client, group: string, channel: string, registration: ServiceWorkerRegistration, event: { data: { text(): string } | null };";
   writeFileSync(join(directory, 'guide.ts'), [given, ...snippets].join('\n'));
   writeFileSync(join(directory, 'tsconfig.json'), JSON.stringify({ extends: '../../tsconfig.json', include: [], files: ['guide.ts'] }));
   const { status, stdout } = spawnSync(process.execPath, ['node_modules/typescript/bin/tsc', '--project', directory], { encoding: 'utf8' });

@@ -1,14 +1,10 @@
 // The limits of the frames that a client sends. The vectors test these rules, and mock edges hold the SDK to them.
 import { readFileSync } from 'node:fs';
-import { CURSOR_BYTES_MAX, INBOX_RULES } from '../src/inbox/checks.ts';
+import { CURSOR_BYTES_MAX } from '../src/inbox/checks.ts';
 import { devicesWrong, hoursWrong, notificationsWrong } from '../src/notifications/checks.ts';
 import { areNames, check, common, type Fields, hasControl, isName, type Rules, seqsWrong, type Wrong } from '../src/wire/checks.ts';
-import { defineTables } from '../src/wire/flat.ts';
 import { decodeFrame, type Message } from '../src/wire/frames.ts';
-import { type Devices, INBOX_TABLES, NOTIFICATION_TABLES, type Notifications } from '../src/wire/schema.ts';
-
-defineTables(NOTIFICATION_TABLES);
-defineTables(INBOX_TABLES);
+import type { Devices, Notifications } from '../src/wire/schema.ts';
 
 const SCHEMA = readFileSync('../../protocol/schema/client.fbs', 'utf8');
 const CLIENT_FRAMES = new Set(Array.from(SCHEMA.matchAll(/\/\/ Frame \d+, client.*\n(?:\/\/.*\n)*table (\w+)/g), ([, name]) => name));
@@ -77,9 +73,8 @@ const RULES: Rules = {
   RegisterDevice: isBadDevice,
 };
 
-/** The responses that the optional entry points check. */
+/** The responses that are checked by their caller, not by the decoder. */
 const OPTIONAL_RULES: Rules = {
-  ...INBOX_RULES,
   Notifications: (fields) => notificationsWrong(fields as Notifications),
   Devices: (fields) => devicesWrong(fields as Devices),
 };

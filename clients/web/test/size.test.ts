@@ -12,27 +12,21 @@ import type { InboxItem } from '../src/wire/schema.ts';
 import { edge, message } from './edge.ts';
 
 /** The most bytes, gzipped, of the package's client with its worker. */
-const BYTES_MAX = 35_000;
-/** The same for each of the optional entry points `@throng/client/notifications` and `@throng/client/inbox`. */
-const OPTIONAL_BYTES_MAX = 4_000;
+const BYTES_MAX = 50_000;
 /** The same for the parser of `@throng/client/push`, in a service worker's bundle. */
 const PARSER_BYTES_MAX = 1_000;
 /** The same for the files that the web app loads before it shows a message. */
-const APP_BYTES_MAX = 150_000;
+const APP_BYTES_MAX = 160_000;
 
 test('the client is small, and its minified entry points work together', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'throng-size-'));
   t.after(() => rmSync(directory, { recursive: true }));
   execFileSync(process.execPath, ['scripts/minify.mjs', directory]);
   const sizeOf = (file: string): number => gzipSync(readFileSync(join(directory, file)), { level: 9 }).length;
-  const [sizes, optional] = [['index.js', 'worker.js'].map(sizeOf), ['notifications.js', 'inbox.js'].map(sizeOf)];
+  const sizes = ['index.js', 'worker.js'].map(sizeOf);
   const bytes = sizes.reduce((sum, size) => sum + size, 0);
-  console.log(`${bytes} bytes: ${sizes.join(' + ')}; notifications and inbox: ${optional.join(' and ')} bytes`);
+  console.log(`${bytes} bytes: ${sizes.join(' + ')}`);
   assert.ok(bytes > 1_000 && bytes <= BYTES_MAX, `${bytes} bytes`);
-  assert.ok(
-    optional.every((size) => size > 1_000 && size <= OPTIONAL_BYTES_MAX),
-    `notifications and inbox: ${optional.join(' and ')} bytes`,
-  );
 
   // As in the package: its manifest lets a bundler drop the client.
   writeFileSync(join(directory, 'package.json'), JSON.stringify({ sideEffects: false }));
@@ -46,7 +40,7 @@ test('the client is small, and its minified entry points work together', async (
   await exercise(await import(pathToFileURL(outfile).href));
 });
 
-/** The optional entry points call internal members of the client, which must keep their names, and define their own frames. */
+/** The functions of the other entry points must work with the minified client. */
 async function exercise(sdk: typeof import('../src/index.ts') & typeof import('../src/inbox/index.ts') & typeof import('../src/notifications/index.ts')) {
   const item = { group: 'den', channel: 'a', number: 5n, epoch: 1, head: 1n, more: true } as InboxItem;
   edge(
@@ -62,7 +56,6 @@ async function exercise(sdk: typeof import('../src/index.ts') & typeof import('.
   );
   const client = new sdk.Client({ addresses: { webSockets: ['ws://edge/'] }, token: () => 'token' });
   try {
-    await assert.rejects(client.request('ReadDevices', {}), { code: 'invalid_field' });
     assert.deepEqual(await sdk.notifier(client).devices(), []);
     const stream = await sdk.inbox(client);
     assert.deepEqual([(await stream.next()).value.cursor, (await stream.next()).value.entry.text], ['01', 'hello']);

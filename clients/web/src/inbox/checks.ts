@@ -1,4 +1,4 @@
-// Validation of the frames that only this entry point reads (SPEC.md, Appendix C).
+// Validation of the frames of the inbox and of blocks (SPEC.md, Appendix C).
 import type { Rules } from '../wire/checks.ts';
 import type { InboxItem } from '../wire/schema.ts';
 

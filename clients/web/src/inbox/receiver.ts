@@ -6,7 +6,7 @@ import { SEQS_MAX } from '../history.ts';
 import { type Entry, entriesOf, type Position } from '../model.ts';
 import type { Fields, Inbox, InboxItem, InboxNews, Page, Sync } from '../wire/schema.ts';
 
-/** An event of {@link inbox}. */
+/** An event of {@link Client.inbox}. */
 export type InboxEvent =
   /** The next entry of a channel, including changes and the user's own messages. Entries that are targeted at others are omitted. */
   | { type: 'entry'; group: string; channel: string; entry: Entry }

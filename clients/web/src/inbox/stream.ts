@@ -6,11 +6,11 @@ import type { ThrongError } from '../errors.ts';
 import { ensureKeys } from '../notifications/options.ts';
 import type { Session } from '../session.ts';
 import type { Stream } from '../stream.ts';
-import { type Fields, INBOX_TABLES, type Inbox, type Page, type ReadInbox, type Sync } from '../wire/schema.ts';
-import { CURSOR_BYTES_MAX, INBOX_RULES } from './checks.ts';
+import type { Fields, Inbox, Page, ReadInbox, Sync } from '../wire/schema.ts';
+import { CURSOR_BYTES_MAX } from './checks.ts';
 import { type InboxEvent, InboxReceiver } from './receiver.ts';
 
-/** The options of {@link inbox}. `signal` also ends the stream. */
+/** The options of {@link Client.inbox}. `signal` also ends the stream. */
 export interface InboxOptions extends CallOptions {
   /**
    * Where to start: with new entries (`'now'`, the default), in each channel where the user gained access or the group was capped (`'beginning'`),
@@ -29,21 +29,10 @@ const streams = /* @__PURE__ */ new WeakMap<Client, Set<InboxStream>>();
 /** Each client's last request to stop the updates. An edge runs concurrent requests in any order, so the next stream waits for it. */
 const stops = /* @__PURE__ */ new WeakMap<Client, Promise<unknown> | undefined>();
 
-/**
- * Streams the entries of all the user's capped groups and direct chats without subscriptions: each once, in order within its channel, and across
- * reconnects. Resolves after the cluster's first response. A cursor of another user or cluster, or from before a disaster recovery, fails with
- * `invalid_field`.
- *
- * @example
- * for await (const event of await inbox(client)) {
- *   if (event.type === 'entry' && event.entry.kind === 'message') console.log(event.entry.sender, event.entry.text);
- * }
- */
 export async function inbox(client: Client, options: InboxOptions = {}): Promise<Stream<InboxEvent>> {
   ensureKeys('options', options, ['from', 'signal']);
   const start = startOf(options.from ?? 'now');
   options.signal?.throwIfAborted();
-  client.defineFrames(INBOX_TABLES, INBOX_RULES);
   const stream = new InboxStream(client, options.signal);
   try {
     await abortable(options.signal, () => stream.open(start));

@@ -1,4 +1,4 @@
-// Validation of the responses that only this entry point reads (SPEC.md, Appendix C).
+// Validation of the responses about notification settings and devices (SPEC.md, Appendix C).
 import { ThrongError } from '../errors.ts';
 import { LEVELS, RULES } from '../levels.ts';
 import type { Devices, Notifications, QuietHours } from '../wire/schema.ts';

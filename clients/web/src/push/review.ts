@@ -6,7 +6,7 @@ import type { ThrongError } from '../errors.ts';
 import { ChannelList } from '../list.ts';
 import type { PushedMessage } from './payload.ts';
 
-/** The result of {@link reviewNotifications}. */
+/** The result of {@link Client.reviewNotifications}. */
 export interface NotificationReview<Shown> {
   /** The notifications to close, in the given order. */
   obsolete: Shown[];
@@ -20,10 +20,6 @@ const LOOKUPS_MAX = 16;
 /** The refusals that prove a message inaccessible. */
 const INACCESSIBLE = ['group_unknown', 'channel_unknown', 'not_member', 'target_unknown'];
 
-/**
- * Returns the shown notifications whose message is read, hidden, removed or no longer accessible, and the badge count. Call it at each start with
- * at most 300 parsed pushes. One without a message is never obsolete. If the state of any is unknown, the call rejects.
- */
 export async function reviewNotifications<Shown extends { message?: PushedMessage | undefined }>(
   client: Client,
   shown: readonly Shown[],

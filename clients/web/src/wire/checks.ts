@@ -1,4 +1,5 @@
 // Validation of the frames that an edge sends (SPEC.md, sections 2 to 6 and Appendix C). Requests are the edge's to validate.
+import { INBOX_RULES } from '../inbox/checks.ts';
 import { levelOf } from '../levels.ts';
 import { bytes, sortsAfter } from './encoding.ts';
 import { unpack, unpackNews } from './rows.ts';
@@ -95,8 +96,8 @@ const column = <T>(all: Fields[], field: string): T[] => all.map((one) => one[fi
 const sorted = (names: string[]): boolean => areNames(names, 100) && names.every((name, at) => sortsAfter(bytes(name), bytes(names[at - 1] ?? '')));
 export const areNames = (names: string[], most: number): boolean => names.length <= most && names.every(isName);
 
-/** An optional entry point adds the rules of its frames. */
-export const EDGE_RULES: Rules = {
+const EDGE_RULES: Rules = {
+  ...INBOX_RULES,
   Subscribed: ({ start }) => typeof start === 'number',
   Fenced: ({ pending }) => pending.length > 100,
   Mentioned: ({ mentions }) => mentions.length > 50,

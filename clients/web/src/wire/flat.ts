@@ -1,6 +1,6 @@
 // A schema-driven FlatBuffers reader and writer. Payloads are untrusted, so every read is verified first.
 import { bytes, strictText, verify } from './encoding.ts';
-import { ENUMS, MAIN_TABLES, type Tables } from './schema.ts';
+import { ENUMS, TABLES } from './schema.ts';
 
 type Fields = Record<string, unknown>;
 /** A type is a letter for a scalar or a string, or `#` (enum), `@` (table) or `[` (vector) followed by the inner type. The default is a ulong. */
@@ -14,24 +14,19 @@ const SCALAR_SIZES: Record<string, number> = { b: 1, y: 1, h: 2, i: 4, l: 8, '#'
 const sizeOf = (type: string): number => SCALAR_SIZES[type[0] as string] ?? 4;
 
 const tables = new Map<string, Field[]>();
-/** The names of the defined frame types, by number. */
+/** The names of the frame types, by number. */
 export const names: string[] = [];
 
-/** Adds tables to those that can be read and written. */
-export function defineTables(layouts: Tables): void {
-  layouts.forEach((text, isNested) => {
-    text.split(';').forEach((line, kind) => {
-      const [name, ...fields] = line.split(',') as [string, ...string[]];
-      if (!isNested) names[kind] ||= name;
-      tables.set(
-        name,
-        fields.map((field) => (field || 'request').split(':') as Field),
-      );
-    });
+TABLES.forEach((text, isNested) => {
+  text.split(';').forEach((line, kind) => {
+    const [name, ...fields] = line.split(',') as [string, ...string[]];
+    if (!isNested) names[kind] = name;
+    tables.set(
+      name,
+      fields.map((field) => (field || 'request').split(':') as Field),
+    );
   });
-}
-
-defineTables(MAIN_TABLES);
+});
 
 /** The value of a field that is left out. */
 function absent(type: string): unknown {

@@ -1070,37 +1070,7 @@ export const ENUMS: Record<string, string[]> = {"Start":["Resumed","Head","FullE
  * The table of each frame type, at the index of its number, and the tables that occur only within others. A table is its name, and the fields with
  * their types. The default name is request, the default type ulong.
  */
-export type Tables = [frames: string, nested: string];
-
-export const NOTIFICATION_TABLES: Tables = [
-`;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;\
-ReadNotifications,,group:s,channel:s;\
-Notifications,,channel_level:y,channel_until_ms,group_level:y,group_until_ms,channel_default:y,group_default:y,app_default:y,large_group:b,global_level:y,global_until_ms,quiet_hours:@QuietHours,level:y,rule:y,until_ms;\
-SetNotifications,,group:s,channel:s,level:y,until_ms,as_default:b;\
-SetQuietHours,,hours:@QuietHours;\
-RegisterDevice,,name:s,provider:s,token:s,p256dh:[y,auth:[y,language:s,hide_previews:b;\
-ReadDevices,;\
-Devices,,devices:[@ListedDevice;\
-RemoveDevice,,name:s;\
-SetActivity,,active:b`,
-`QuietHours,days:y,start:h,end:h,zone:s,level:y;\
-ListedDevice,name:s,provider:s,token_hint:s,language:s,hide_previews:b,seen_ms`,
-];
-
-export const INBOX_TABLES: Tables = [
-`;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;;\
-ReadInbox,,cursor:[y,from_start:b,live:b;\
-Inbox,,cursor:[y,version,more:b,items:[@InboxItem;\
-InboxNews,after,version,cursor:[y,items:[@InboxItem;\
-OpenDirect,,user:s;\
-Direct,,group:s,channel:s;\
-SetBlock,,user:s,blocked:b;\
-ReadBlocks,,after;\
-Blocks,,users:[s,next`,
-`InboxItem,group:s,channel:s,number,epoch:i,prev,head,oldest,entries:[@Entry,more:b,state:y`,
-];
-
-export const MAIN_TABLES: Tables = [
+export const TABLES: [frames: string, nested: string] = [
 `;\
 Hello,versions:[h,client:s;\
 HelloOk,version:h,edge:s,server_time_ms;\
@@ -1177,11 +1147,28 @@ SetProfile,,fields:y,display_name:s,avatar_url:s,data:s;\
 ReadGroupProfile,,group:s,channels:[s,watch:b;\
 GroupProfile,,title:s,topic:s,channels:[@ChannelProfile;\
 SetGroupProfile,,group:s,channel:s,fields:y,title:s,topic:s;\
-ProfilesChanged,users:[s,groups:[s,all:b;;;;;;;;;;\
+ProfilesChanged,users:[s,groups:[s,all:b;\
+ReadNotifications,,group:s,channel:s;\
+Notifications,,channel_level:y,channel_until_ms,group_level:y,group_until_ms,channel_default:y,group_default:y,app_default:y,large_group:b,global_level:y,global_until_ms,quiet_hours:@QuietHours,level:y,rule:y,until_ms;\
+SetNotifications,,group:s,channel:s,level:y,until_ms,as_default:b;\
+SetQuietHours,,hours:@QuietHours;\
+RegisterDevice,,name:s,provider:s,token:s,p256dh:[y,auth:[y,language:s,hide_previews:b;\
+ReadDevices,;\
+Devices,,devices:[@ListedDevice;\
+RemoveDevice,,name:s;\
+SetActivity,,active:b;\
 Skipped,channel,epoch:i,prev,seq,reason:y,messages:i,changed:[l,revalidate:b;\
 Audience,channel,typists:[@Typist,typing:i,viewers:i;\
 ReadOnline,,group:s,users:[s;;\
-Online,,states:[y`,
+Online,,states:[y;\
+ReadInbox,,cursor:[y,from_start:b,live:b;\
+Inbox,,cursor:[y,version,more:b,items:[@InboxItem;\
+InboxNews,after,version,cursor:[y,items:[@InboxItem;\
+OpenDirect,,user:s;\
+Direct,,group:s,channel:s;\
+SetBlock,,user:s,blocked:b;\
+ReadBlocks,,after;\
+Blocks,,users:[s,next`,
 `Intent,group:s,channel:s;\
 Quote,channel:s,number,epoch:i,seq;\
 Qualities,content_type:s,quote:@Quote,mention_all:b,mentioned_roles:[s,mentioned_user_groups:[s,mentioned_users:[s,uncounted:b,targets:[s,priority:y;\
@@ -1197,5 +1184,8 @@ NewsIndex,shard:i,index;\
 Member,user:s,number,roles:[s;\
 Profile,user:s,display_name:s,avatar_url:s,data:s;\
 ChannelProfile,channel:s,title:s,topic:s;\
-Typist,user:s,user_number,sent_ms`,
+QuietHours,days:y,start:h,end:h,zone:s,level:y;\
+ListedDevice,name:s,provider:s,token_hint:s,language:s,hide_previews:b,seen_ms;\
+Typist,user:s,user_number,sent_ms;\
+InboxItem,group:s,channel:s,number,epoch:i,prev,head,oldest,entries:[@Entry,more:b,state:y`,
 ];

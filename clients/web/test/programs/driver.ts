@@ -1,7 +1,6 @@
 // The driver of the SDK scenario (docs/develop/sdk-scenario.md): maps JSON lines to the public API, without logic of its own.
 import { readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
-import { block, blocked, inbox, openDirect, unblock } from '../../src/inbox/index.ts';
 import {
   type Chat,
   Client,
@@ -19,8 +18,8 @@ import {
   type Subscription,
   ThrongError,
 } from '../../src/node.ts';
-import { type Day, type NotificationSettings, notifier, type Scope, type Setting } from '../../src/notifications/index.ts';
-import { parsePush, reviewNotifications } from '../../src/push/index.ts';
+import type { Day, NotificationSettings, Scope, Setting } from '../../src/notifications/index.ts';
+import { parsePush } from '../../src/push/index.ts';
 
 /** The arguments of all operations. Each one reads its own. */
 interface Request {
@@ -84,7 +83,6 @@ const [path = '', user = '', token = ''] = process.argv.slice(2);
 const cluster = JSON.parse(readFileSync(path, 'utf8')) as { web_sockets: string[]; ca_cert: string };
 const ca = process.env['THRONG_SYSTEM_CA'] ? undefined : readFileSync(cluster.ca_cert, 'utf8');
 const client = new Client({ addresses: { webSockets: cluster.web_sockets }, token: () => token, ca, device: user });
-const notifications = notifier(client);
 const subscriptions = new Map<string, Subscription>();
 const chats = new Map<string, Chat>();
 
@@ -261,31 +259,31 @@ const OPERATIONS: Record<string, (r: Request) => unknown> = {
   channel_profile: (r) => client.channelProfile(r.group, r.channel),
   set_group_profile: (r) => client.setGroupProfile(r.group, { title: r.title, topic: r.topic }),
   set_channel_profile: (r) => client.setChannelProfile(r.group, r.channel, { title: r.title, topic: r.topic }),
-  notifications: (r) => notifications.notifications(scopeOf(r)).then(settingsOf),
+  notifications: (r) => client.notifications(scopeOf(r)).then(settingsOf),
   set_notifications(r) {
     const end = r.seconds ? { forMs: r.seconds * 1_000 } : { until: r.until_ms ?? undefined };
-    return notifications.setNotifications(scopeOf(r), r.level ? { level: r.level, ...end } : undefined);
+    return client.setNotifications(scopeOf(r), r.level ? { level: r.level, ...end } : undefined);
   },
-  set_default_notifications: (r) => notifications.setDefaultNotifications(r.group, r.channel ?? undefined, r.level ?? undefined),
+  set_default_notifications: (r) => client.setDefaultNotifications(r.group, r.channel ?? undefined, r.level ?? undefined),
   set_quiet_hours: ({ hours }) =>
-    notifications.setQuietHours(
+    client.setQuietHours(
       hours ? { ...hours, days: hours.days.map((day) => DAYS[day] as Day), start: clockOf(hours.start), end: clockOf(hours.end) } : undefined,
     ),
   register_device({ provider, token, language, hide_previews: hidePreviews, p256dh, auth }) {
     const keys = p256dh && { p256dh: Uint8Array.from(p256dh), auth: Uint8Array.from(auth ?? []) };
-    return notifications.registerDevice({ provider, token, language, hidePreviews, keys });
+    return client.registerDevice({ provider, token, language, hidePreviews, keys });
   },
   devices: async () =>
-    (await notifications.devices()).map(({ tokenHint, hidePreviews, seen, ...device }) => ({ ...device, token_hint: tokenHint, hide_previews: hidePreviews })),
-  remove_device: (r) => notifications.removeDevice(r.name),
-  set_active: (r) => notifications.setActive(r.active),
-  sign_out: () => notifications.signOut(),
-  open_direct: (r) => openDirect(client, r.user),
-  block: (r) => block(client, r.user),
-  unblock: (r) => unblock(client, r.user),
-  blocked: () => blocked(client),
+    (await client.devices()).map(({ tokenHint, hidePreviews, seen, ...device }) => ({ ...device, token_hint: tokenHint, hide_previews: hidePreviews })),
+  remove_device: (r) => client.removeDevice(r.name),
+  set_active: (r) => client.setActive(r.active),
+  sign_out: () => client.signOut(),
+  open_direct: (r) => client.openDirect(r.user),
+  block: (r) => client.block(r.user),
+  unblock: (r) => client.unblock(r.user),
+  blocked: () => client.blocked(),
   async inbox(r) {
-    void forward(await inbox(client, { from: r.cursor ?? (r.from_beginning ? 'beginning' : 'now') }), (event) => {
+    void forward(await client.inbox({ from: r.cursor ?? (r.from_beginning ? 'beginning' : 'now') }), (event) => {
       const line = { event: `inbox_${event.type}`, inbox: r.name };
       if (event.type === 'cursor') return { ...line, cursor: event.cursor };
       const located = { ...line, group: event.group, channel: event.channel };
@@ -298,7 +296,7 @@ const OPERATIONS: Record<string, (r: Request) => unknown> = {
   is_list_partial: () => client.list.isPartial,
   async review_notifications(r) {
     const shown = r.shown.flatMap((text) => parsePush(text) ?? []);
-    const { obsolete, badge } = await reviewNotifications(client, shown);
+    const { obsolete, badge } = await client.reviewNotifications(shown);
     return { obsolete: obsolete.map(({ id }) => id), badge };
   },
 };

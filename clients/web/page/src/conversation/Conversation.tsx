@@ -1,6 +1,5 @@
 // An open channel: header, log, composer and the side panel.
-import type { Position, ThrongError } from '@throng/client';
-import { isDirect } from '@throng/client/inbox';
+import { isDirect, type Position, type ThrongError } from '@throng/client';
 import { useAudience, useChannelList, useChat, useClient } from '@throng/client/react';
 import { AppWindow, UserPlus } from 'lucide-react';
 import { type DragEvent, type ReactElement, type ReactNode, useCallback, useEffect, useLayoutEffect, useMemo, useRef, useState } from 'react';

@@ -1,7 +1,6 @@
 // One message in the log, stored or pending.
 
-import { type Entry, type Outgoing, text } from '@throng/client';
-import { isDirect } from '@throng/client/inbox';
+import { type Entry, isDirect, type Outgoing, text } from '@throng/client';
 import { useClient } from '@throng/client/react';
 import { CornerUpRight, Ellipsis, SmilePlus } from 'lucide-react';
 import { type MouseEvent, memo, type ReactElement } from 'react';

@@ -1,6 +1,5 @@
 // The user's permissions in a channel, and the reason if the user cannot write there.
-import type { Permission, Rights } from '@throng/client';
-import { isDirect } from '@throng/client/inbox';
+import { isDirect, type Permission, type Rights } from '@throng/client';
 import { useChat, useClient, useConnectionState } from '@throng/client/react';
 import { useCallback, useEffect, useRef, useState } from 'react';
 import { sentenceFor } from '../errors.ts';

@@ -1,5 +1,5 @@
 // The user's registered devices.
-import { type Device, notifier } from '@throng/client/notifications';
+import type { Device } from '@throng/client';
 import { useClient } from '@throng/client/react';
 import { Monitor, Smartphone } from 'lucide-react';
 import { type ReactElement, useCallback, useRef, useState } from 'react';
@@ -12,7 +12,7 @@ import { signOut } from './device.ts';
 
 export function DevicesDialog(): ReactElement {
   const client = useClient();
-  const { data, error } = useLoad(useCallback(() => notifier(client).devices(), [client]));
+  const { data, error } = useLoad(useCallback(() => client.devices(), [client]));
   const [removed, setRemoved] = useState<string[]>([]);
   const [failure, setFailure] = useState('');
   const list = useRef<HTMLUListElement>(null);
@@ -20,7 +20,7 @@ export function DevicesDialog(): ReactElement {
   const devices = data?.filter(({ name }) => !removed.includes(name)).sort((one, other) => Number(isOwn(other)) - Number(isOwn(one)));
   const remove = async (name: string): Promise<void> => {
     setFailure('');
-    await notifier(client).removeDevice(name);
+    await client.removeDevice(name);
     // The focused button is about to go.
     list.current?.focus();
     setRemoved((before) => [...before, name]);

@@ -1,6 +1,5 @@
 // The settings for all groups: the global level, quiet hours, and the settings of this browser.
-import type { Level } from '@throng/client';
-import { type Day, notifier, type QuietHours } from '@throng/client/notifications';
+import type { Day, Level, QuietHours } from '@throng/client';
 import { useClient } from '@throng/client/react';
 import { type ReactElement, useCallback, useState } from 'react';
 import { explain } from '../errors.ts';
@@ -27,8 +26,8 @@ function hoursOf(fields: Fields): QuietHours | undefined {
 }
 
 export function GlobalDialog(): ReactElement {
-  const api = notifier(useClient());
-  const { data: settings, error } = useLoad(useCallback(() => api.notifications('global'), [api]));
+  const client = useClient();
+  const { data: settings, error } = useLoad(useCallback(() => client.notifications('global'), [client]));
   // As an upper bound, `all` is the same as no setting.
   const global = settings?.global?.level === 'all' ? undefined : settings?.global;
   const save = async (fields: Fields): Promise<void> => {
@@ -37,9 +36,9 @@ export function GlobalDialog(): ReactElement {
     // Quiet hours come first, because the cluster may refuse a zone that this browser knows.
     if (textOf(hours) !== textOf(settings.quietHours)) {
       if (hours && !isKnownZone(hours.zone)) throw new AppError(UNKNOWN_ZONE);
-      await api.setQuietHours(hours).catch(explain('invalid_field', UNKNOWN_ZONE));
+      await client.setQuietHours(hours).catch(explain('invalid_field', UNKNOWN_ZONE));
     }
-    if (setting !== 'unchanged') await api.setNotifications('global', setting);
+    if (setting !== 'unchanged') await client.setNotifications('global', setting);
   };
   return (
     <FormDialog title="Notifications" action="Save" submit={save}>

@@ -1,6 +1,5 @@
 // The user's level for a group or a channel, and for moderators the default of all members.
-import type { Level } from '@throng/client';
-import { effectiveLevel, notifier } from '@throng/client/notifications';
+import { effectiveLevel, type Level } from '@throng/client';
 import { useClient } from '@throng/client/react';
 import { type ReactElement, useCallback } from 'react';
 import { type Fields, FormDialog, Loading, Select } from '../ui/Form.tsx';
@@ -21,8 +20,7 @@ export const openLevelDialog = (props: Props): void => openOverlay(<LevelDialog 
 
 function LevelDialog({ group, channel, title }: Props): ReactElement {
   const client = useClient();
-  const api = notifier(client);
-  const { data, error } = useLoad(useCallback(() => Promise.all([api.notifications({ group, channel }), client.rights(group)]), [api, client, group, channel]));
+  const { data, error } = useLoad(useCallback(() => Promise.all([client.notifications({ group, channel }), client.rights(group)]), [client, group, channel]));
   const [settings, rights] = data ?? [];
   const [own, shared] = channel ? [settings?.channel, settings?.channelDefault] : [settings?.group, settings?.groupDefault];
   const mayManage = rights?.permissions.includes('manage');
@@ -32,9 +30,9 @@ function LevelDialog({ group, channel, title }: Props): ReactElement {
     const setting = settingOf(fields, own);
     const level = (fields('default') as Level | '') || undefined;
     // The default comes first, because the user may have lost the permission.
-    if (mayManage && level !== shared) await api.setDefaultNotifications(group, channel, level);
+    if (mayManage && level !== shared) await client.setDefaultNotifications(group, channel, level);
     if (setting === 'unchanged') return;
-    await api.setNotifications({ group, channel }, setting);
+    await client.setNotifications({ group, channel }, setting);
     if (channel) localMutes.set({ group, channel }, undefined);
   };
   return (

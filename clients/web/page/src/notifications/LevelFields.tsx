@@ -1,6 +1,5 @@
 // The fields for a level and its end, which the dialogs of all scopes share.
-import type { Level } from '@throng/client';
-import type { Setting, SettingInput } from '@throng/client/notifications';
+import type { Level, Setting, SettingInput } from '@throng/client';
 import { type ReactElement, useEffect, useRef, useState } from 'react';
 import { AppError } from '../site.ts';
 import { Field, type Fields, Select } from '../ui/Form.tsx';

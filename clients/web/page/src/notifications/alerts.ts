@@ -1,6 +1,5 @@
 // The badge count in the window's title, and desktop notifications.
-import type { Client, Listed } from '@throng/client';
-import { decide, notifier, type QuietHours, type Relevance } from '@throng/client/notifications';
+import { type Client, decide, type Listed, type QuietHours, type Relevance } from '@throng/client';
 import { useChannelList, useClient } from '@throng/client/react';
 import { useEffect } from 'react';
 import { labelOf } from '../format.ts';
@@ -44,7 +43,7 @@ export function useDesktopNotifications(): void {
     let before = new Map<string, Listed>();
     let wasCurrent = false;
     // No event reports a change of quiet hours, so they are read when needed.
-    const readQuietHours = quietHoursReader(async () => (await notifier(client).notifications('global')).quietHours);
+    const readQuietHours = quietHoursReader(async () => (await client.notifications('global')).quietHours);
     // Also at the start, so that a failure at the first arrival has a fallback.
     if (globalThis.Notification?.permission === 'granted') void readQuietHours();
     return client.on('list', (list) => {

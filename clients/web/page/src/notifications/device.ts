@@ -1,6 +1,5 @@
 // This browser as a device of the user: its registration, its activity, and both kinds of sign-out.
 import type { Client } from '@throng/client';
-import { notifier } from '@throng/client/notifications';
 import { useClient } from '@throng/client/react';
 import { useEffect } from 'react';
 import { dropPush, isPushOn, syncDevice } from '../push/registration.ts';
@@ -30,13 +29,13 @@ async function stopPushes(): Promise<void> {
 }
 
 export async function signOut(client: Client): Promise<void> {
-  await Promise.allSettled([stopPushes(), notifier(client).signOut({ signal: AbortSignal.timeout(SIGN_OUT_WITHIN_MS) })]);
+  await Promise.allSettled([stopPushes(), client.signOut({ signal: AbortSignal.timeout(SIGN_OUT_WITHIN_MS) })]);
   endSessionInAllWindows();
 }
 
 export function useDevice(): void {
   const client = useClient();
-  useEffect(() => notifier(client).watchActivity(), [client]);
+  useEffect(() => client.watchActivity(), [client]);
   useEffect(() => {
     const update = (): void => {
       const { state } = client;

@@ -1,6 +1,5 @@
 // Muting a channel, and the migration of mutes that only this browser knows: those of earlier versions, or made on a cluster without settings.
 import { type Client, type EffectiveLevel, ThrongError } from '@throng/client';
-import { notifier } from '@throng/client/notifications';
 import { useClient, useConnectionState } from '@throng/client/react';
 import { useEffect } from 'react';
 import type { Place } from '../site.ts';
@@ -26,11 +25,11 @@ const isRefusal = (error: unknown, codes: string[]): boolean => error instanceof
 
 /** Mutes a channel for a duration, or for good. */
 export const mute = (client: Client, place: Place, forMs?: number): Promise<void> =>
-  change(place, notifier(client).setNotifications(place, { level: 'none', forMs }), forMs ? Date.now() + forMs : FOREVER);
+  change(place, client.setNotifications(place, { level: 'none', forMs }), forMs ? Date.now() + forMs : FOREVER);
 
 export function unmute(client: Client, place: Place): Promise<void> {
   localMutes.set(place, undefined);
-  return change(place, notifier(client).setNotifications(place, undefined), undefined);
+  return change(place, client.setNotifications(place, undefined), undefined);
 }
 
 async function change(place: Place, write: Promise<void>, localUntil: number | undefined): Promise<void> {
@@ -58,10 +57,10 @@ function adoptReleased(): void {
 async function migrate(client: Client): Promise<void> {
   for (const place of Object.keys(localMutes.store.get()).map(placeOf)) {
     try {
-      const { channel: chosen } = await notifier(client).notifications(place);
+      const { channel: chosen } = await client.notifications(place);
       // Read after the wait, in which the user or another window may have removed it.
       const setting = localMuteOf(place);
-      if (setting && !chosen) await notifier(client).setNotifications(place, { level: setting.level, until: setting.until });
+      if (setting && !chosen) await client.setNotifications(place, { level: setting.level, until: setting.until });
     } catch (error) {
       if (!isRefusal(error, OBSOLETE)) return;
     }

@@ -1,5 +1,5 @@
 // The user's quiet hours, as far as this browser can read and evaluate them.
-import type { QuietHours } from '@throng/client/notifications';
+import type { QuietHours } from '@throng/client';
 
 export function isKnownZone(timeZone: string): boolean {
   try {

@@ -1,6 +1,5 @@
 // Direct chats and blocks.
-import type { Client, Listed } from '@throng/client';
-import { block, blocked, isDirect, openDirect, unblock } from '@throng/client/inbox';
+import { type Client, isDirect, type Listed } from '@throng/client';
 import { useClient } from '@throng/client/react';
 import { Ban } from 'lucide-react';
 import { useCallback, useEffect } from 'react';
@@ -29,7 +28,8 @@ export async function startChat(client: Client, peer: string): Promise<void> {
   // A blocked user cannot open the chat again, but may still read it.
   const { group, channel } =
     client.list.all.find((row) => row.peer === peer) ??
-    (await openDirect(client, peer)
+    (await client
+      .openDirect(peer)
       .catch(explain('target_unknown', `Nobody named ${peer} has signed in yet.`))
       .catch(explain('forbidden', `You cannot message ${peer}: they have blocked you, or the app has turned direct chats off.`)));
   started = { group, peer };
@@ -41,7 +41,7 @@ export const blockedUsers = new Store<readonly string[]>([]);
 /** Reads the blocks again if this window has changed one during the read. */
 export async function loadBlocks(client: Client): Promise<readonly string[]> {
   const before = blockedUsers.get();
-  const users = await blocked(client);
+  const users = await client.blocked();
   if (before !== blockedUsers.get()) return loadBlocks(client);
   blockedUsers.set(users);
   return users;
@@ -57,7 +57,7 @@ export function useBlockSync(): void {
 }
 
 export async function setBlocked(client: Client, user: string, isBlocked: boolean): Promise<void> {
-  await (isBlocked ? block : unblock)(client, user);
+  await client[isBlocked ? 'block' : 'unblock'](user);
   const others = blockedUsers.get().filter((other) => other !== user);
   blockedUsers.set(isBlocked ? [...others, user] : others);
   showNotice(isBlocked ? `${user} is blocked.` : `${user} can message you again.`);

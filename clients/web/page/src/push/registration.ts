@@ -1,6 +1,5 @@
 // Registers this browser as a device, with a push address while its user has turned push on.
 import type { Client } from '@throng/client';
-import { notifier } from '@throng/client/notifications';
 import { describe } from '../errors.ts';
 import { AppError, key, webPushKey } from '../site.ts';
 import { pushOwner } from '../state/pushOwner.ts';
@@ -25,7 +24,7 @@ async function register(client: Client, subscription: PushSubscription | null): 
   // Some systems append a variant that BCP 47 does not allow, as in `en-US@posix`.
   const language = /^[a-z\d-]{0,35}/i.exec(navigator.language)?.[0];
   registered = undefined;
-  await notifier(client).registerDevice({ language, subscription });
+  await client.registerDevice({ language, subscription });
   registered = subscription?.endpoint ?? '';
 }
 

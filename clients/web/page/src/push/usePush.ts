@@ -1,7 +1,6 @@
 // The work of a window whose user gets this browser's pushes: it follows clicks on notifications, closes obsolete ones and sets the badge.
 import type { Client } from '@throng/client';
-import { notifier } from '@throng/client/notifications';
-import { type Push, reviewNotifications } from '@throng/client/push';
+import type { Push } from '@throng/client/push';
 import { useClient } from '@throng/client/react';
 import { useEffect } from 'react';
 import { badgeOf } from '../notifications/levels.ts';
@@ -44,7 +43,7 @@ function attend(client: Client): () => void {
   navigator.serviceWorker.addEventListener('message', receive, { signal });
   void navigator.serviceWorker.ready.then(({ active }) => active?.postMessage('id'));
   // The cluster holds pushes back while the user is active, and this window shows no notifications of its own.
-  addEventListener('blur', () => notifier(client).setActive(false), { signal });
+  addEventListener('blur', () => client.setActive(false), { signal });
   const stops = [client.on('state', review), client.on('list', update), readHere.store.subscribe(update), () => ended.abort()];
   review();
   update();
@@ -73,7 +72,7 @@ async function closeRead({ list }: Client): Promise<void> {
 async function closeObsolete(client: Client, signal: AbortSignal): Promise<void> {
   const pushes = (await shown()).slice(0, REVIEWED_MAX).map((notification) => ({ message: messageOf(notification) }));
   if (pushes.length === 0) return;
-  const obsolete = (await reviewNotifications(client, pushes, { signal })).obsolete.map(({ message }) => JSON.stringify(message));
+  const obsolete = (await client.reviewNotifications(pushes, { signal })).obsolete.map(({ message }) => JSON.stringify(message));
   // Read again, because closing a notification that was replaced meanwhile would close its successor.
   for (const notification of await shown()) if (obsolete.includes(JSON.stringify(messageOf(notification)))) notification.close();
 }
