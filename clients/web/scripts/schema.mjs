@@ -11,8 +11,9 @@ export function made(path) {
   const source = readFileSync(path, 'utf8');
   const kinds = new Map();
   for (const [, kind, name] of source.matchAll(/\/\/ Frame (\d+),[^\n]*\n(?:\/\/[^\n]*\n)*table (\w+)/g)) kinds.set(name, kind);
-  const responses = [];
+  const [requests, responses] = [[], []];
   for (const [, comment, name] of source.matchAll(/(\/\/ Frame \d+, client[^\n]*\n(?:\/\/[^\n]*\n)*)table (\w+)/g)) {
+    if (new RegExp(`^table ${name} \\{[^}]*\\brequest: ulong`, 'm').test(source)) requests.push(name);
     const response = comment.replaceAll('\n//', '').match(/answered by (\w+)/)?.[1];
     if (kinds.has(response)) responses.push(`  ${name}: ${response};`);
   }
@@ -62,6 +63,9 @@ ${responses.join('\n')}
 /** The fields of a message to send. An absent one has its default, and a number may stand for a bigint. */
 export type Fields<Message> = { [Name in keyof Message]?: Input<Message[Name]> | undefined };
 type Input<Value> = Value extends bigint ? bigint | number : Value extends (infer Item)[] ? readonly Input<Item>[] : Value;
+
+/** The frames that a client sends with a request id. */
+export const REQUESTS: string[] = '${requests.join(' ')}'.split(' ');
 
 /** The values of enums, in order. */
 export const ENUMS: Record<string, string[]> = ${JSON.stringify(Object.fromEntries(enums))};

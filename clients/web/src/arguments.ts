@@ -1,6 +1,12 @@
-// Checks of arguments that plain JavaScript can get wrong, and that would otherwise be ignored or misread.
+// Validation of arguments, which plain JavaScript can get wrong. signatures.ts applies these rules to the public methods.
 import { ThrongError } from './errors.ts';
-import type { Position } from './model.ts';
+import { bytes } from './wire/encoding.ts';
+
+/** Returns an argument in its normal form, or throws `invalid_field` with its name. */
+// biome-ignore lint/suspicious/noExplicitAny: the value is unchecked
+export type Check = (value: any, field: string) => unknown;
+/** The checks of an object's keys, or of a method's parameters in their order. */
+export type Checks = Record<string, Check>;
 
 /** Throws `invalid_field` unless an argument is valid. */
 export function ensure(isValid: boolean, field: string, expected: string): void {
@@ -10,21 +16,95 @@ export function ensure(isValid: boolean, field: string, expected: string): void 
 /** Whether a value is an object, but not an array or another collection. */
 export const isRecord = (value: unknown): boolean => Object(value) === value && !(Symbol.iterator in (value as object));
 
+/** Throws unless an argument is an object that has only known keys. A `Date`, a promise or a signal has no keys, and would pass for an empty one. */
+export function ensureKeys<T extends object>(field: string, value: T, known: readonly (keyof T)[]): void {
+  const list = known.join(', ');
+  ensure(isRecord(value) && !/Date|Promise|AbortSignal|Function/.test(Object.prototype.toString.call(value)), field, `an object with any of ${list}`);
+  for (const key of Object.keys(value)) ensure(known.includes(key as keyof T), field, `without ${key}: the known keys are ${list}`);
+}
+
+export const must =
+  (expected: string, isValid: (value: Parameters<Check>[0]) => boolean): Check =>
+  (value, field) => {
+    ensure(isValid(value), field, expected);
+    return value;
+  };
+
+/** Accepts `undefined` and `null` as absent. */
+export const optional =
+  (check: Check): Check =>
+  (value, field) =>
+    value == null ? undefined : check(value, field);
+
+/** UTF-8 cannot encode a lone surrogate: it would silently become another character. */
+export const isText = (value: unknown, bytesMax?: number): value is string =>
+  typeof value === 'string' && !/\p{Cs}/u.test(value) && !(bytesMax && bytes(value).length > bytesMax);
+
+export const text = (bytesMax?: number): Check =>
+  must(`a string${bytesMax ? ` of at most ${bytesMax} bytes` : ''} without lone surrogates`, (value) => isText(value, bytesMax));
+
+export const identifier = (bytesMax: number): Check =>
+  must(`a string of 1 to ${bytesMax} bytes without control characters or lone surrogates`, (value) => isText(value, bytesMax) && /^\P{Cc}+$/u.test(value));
+
+/** The name of a group, a channel, a user, a role or a device. */
+export const name = identifier(64);
+export const flag = must('a boolean', (value) => typeof value === 'boolean');
+export const callback = must('a function', (value) => typeof value === 'function');
+export const date = must('a valid Date', (value) => value instanceof Date && !Number.isNaN(value.getTime()));
+export const oneOf = (all: readonly string[]): Check => must(`one of ${all.join(', ')}`, (value) => all.includes(value));
+
+/** A bigint counts, as raw frames have them. */
+export const isInteger = (value: unknown, min: number, max = 2 ** 63): boolean =>
+  (typeof value === 'bigint' || Number.isInteger(value)) && (value as number) >= min && (value as number) <= max;
+
+export const integer =
+  (min: number, max?: number): Check =>
+  (value, field) => {
+    ensure(isInteger(value, min, max), field, `an integer from ${min}${max ? ` to ${max}` : ''}`);
+    return Number(value);
+  };
+
 /** Copies an array. Spreading a string would yield its characters. */
-export function arrayOf<T>(field: string, all: readonly T[] = []): T[] {
-  ensure(Array.isArray(all), field, 'an array');
-  return [...all];
-}
+export const array =
+  (item: Check, max?: number): Check =>
+  (value, field) => {
+    ensure(Array.isArray(value) && !(max && value.length > max), field, `an array${max ? ` of at most ${max} items` : ''}`);
+    return Array.from(value, (one, at) => item(one, `${field}[${at}]`));
+  };
 
-/** Checks a position, whose missing fields the encoder would send as 0. Its fields may be bigints, as in a raw frame. */
-export function positionOf(field: string, position?: Position): Position {
-  const [epoch, seq] = [position?.epoch, position?.seq].map((value) => (typeof value === 'bigint' ? Number(value) : value)) as [number, number];
-  ensure(Number.isInteger(epoch) && Number.isInteger(seq) && epoch >= 0 && seq >= 0, field, '{epoch, seq} with non-negative integers');
-  return { epoch, seq };
-}
+/** Copies an object whose keys are all optional. `null` counts as absent, except for the keys of `strict`. */
+export const record =
+  (checks: Checks, strict: Checks = {}): Check =>
+  (value, field) => {
+    const all = Object.entries({ ...checks, ...strict });
+    ensureKeys(
+      field,
+      value,
+      all.map(([key]) => key),
+    );
+    const given = all.filter(([key]) => (key in strict ? value[key] !== undefined : value[key] != null));
+    return Object.fromEntries(given.map(([key, check]) => [key, check(value[key], key)]));
+  };
 
-/** Checks a page size, which the encoder would wrap around. 0 lets the edge choose. */
-export function limitOf(max: number, limit = 0): number {
-  ensure(Number.isInteger(limit) && limit >= 0 && limit <= max, 'limit', `an integer from 0 to ${max}`);
-  return limit;
+/** Per method, its parameters, or a function that selects them by the arguments. */
+export type Signatures<Method extends string = string> = Record<Method, Checks | ((args: unknown[]) => Checks)>;
+
+/** Wraps the own methods of an object or a prototype so that they check their arguments. Those of `rejecting` return a promise, and so never throw. */
+export function guard(target: object, throwing: Signatures, rejecting: Signatures = {}): void {
+  for (const signatures of [throwing, rejecting]) {
+    for (const [method, signature] of Object.entries(signatures)) {
+      const original = Object.getOwnPropertyDescriptor(target, method)?.value;
+      if (!original) continue;
+      Reflect.set(target, method, function (this: unknown, ...args: unknown[]): unknown {
+        try {
+          const parameters = Object.entries(typeof signature === 'function' ? signature(args) : signature);
+          for (const [at, [field, check]] of parameters.entries()) args[at] = check(args[at], field);
+        } catch (error) {
+          if (signatures === rejecting) return Promise.reject(error);
+          throw error;
+        }
+        return original.apply(this, args);
+      });
+    }
+  }
 }

@@ -1,8 +1,9 @@
 // A live view of a channel: its newest messages, older ones loaded on demand, and pending sends.
 import { abortable, type BoundCall, type CallOptions } from './abort.ts';
+import { name as checkName, ensure, guard } from './arguments.ts';
 import type { LoadOptions } from './chat.ts';
 import type { Client } from './client.ts';
-import { stable } from './collections.ts';
+import { notify, stable } from './collections.ts';
 import { codeName, ThrongError } from './errors.ts';
 import { changes, expansion, SEQS_MAX } from './history.ts';
 import { keep, keepOnly, kept, prune } from './kept.ts';
@@ -15,9 +16,10 @@ import { ReadPosition } from './reading.ts';
 import type { Skip, Told } from './receiving.ts';
 import { Removed } from './removed.ts';
 import { type Audience, TYPING, TYPING_EVERY_MS, Typists } from './signals.ts';
+import { CHANNEL_REJECTING, CHANNEL_THROWING } from './signatures.ts';
 import type { Outgoing } from './store.ts';
 import { type Gap, type Stretch, Timeline } from './timeline.ts';
-import { change, extension, type ModifyOptions, type SendOptions } from './writes.ts';
+import { change, extension, type ModifyOptions, type SendOptions, type Sent } from './writes.ts';
 
 /** A client that was away for more entries begins with the newest ones (SPEC.md section 6.7). */
 const ABSENCE_MAX = 300;
@@ -31,7 +33,7 @@ const KEEP_EVERY_MS = 10_000;
 /** While entries are skipped, stale messages are refetched after this time and up to as much jitter: all viewers get the same skips. */
 const REFRESH_EVERY_MS = 1_000;
 
-/** A live view of a channel, for a UI. Messages are named by their `seq`. Each array keeps its identity until it changes. */
+/** A live view of a channel, for a UI. Messages are named by their `seq` or their position. Each array keeps its identity until it changes. */
 export class Channel {
   readonly timeline: Timeline = new Timeline((epoch, seq) => this.removed.has(epoch, seq));
   /** @internal */
@@ -79,6 +81,7 @@ export class Channel {
     readonly group: string,
     readonly name: string,
   ) {
+    guard(this, CHANNEL_THROWING, CHANNEL_REJECTING);
     this.removed = new Removed(client, this.place, () => {
       void prune(client.store, [group, name], this.removed);
       // Any channel of the group may show the messages as quotes.
@@ -132,6 +135,13 @@ export class Channel {
   /** @internal */
   retain(holder: object, allowSkip = true): void {
     this.holders.set(holder, allowSkip);
+    try {
+      this.checkNames();
+    } catch (error) {
+      // An invalid name in the next `Authenticate` would close the client.
+      this.error ??= error as ThrongError;
+      return queueMicrotask(() => this.notify());
+    }
     const { error } = this;
     if (this.stop && !error && allowSkip) return;
     // A refused page sets the error and leaves the subscription.
@@ -145,6 +155,11 @@ export class Channel {
       if (!isOver) this.subscribe();
     });
     if (error) this.notify();
+  }
+
+  private checkNames(): void {
+    checkName(this.group, 'group');
+    checkName(this.name, 'channel');
   }
 
   private subscribe(): void {
@@ -275,11 +290,11 @@ export class Channel {
   }
 
   /** Loads the key-value extensions and reactions of a message with `expansionElsewhere` into the timeline. */
-  async loadExpansion(seq: number, options?: CallOptions): Promise<void> {
-    const target = this.at(seq);
+  async loadExpansion(message: number | Position, options?: CallOptions): Promise<void> {
+    const target = this.at(message);
     for (let reads = 0; reads < EXPANSION_READS_MAX; reads += 1) {
       const found = await expansion(this.client, this.place, target, options);
-      if (target.epoch !== this.timeline.epoch || this.timeline.complete(seq, found)) return this.tell();
+      if (target.epoch !== this.timeline.epoch || this.timeline.complete(target.seq, found)) return this.tell();
     }
     throw new ThrongError('overloaded', 'the message changes faster than its expansion can be read', true);
   }
@@ -294,44 +309,66 @@ export class Channel {
    * Sends a message. Resolves with the outcome once the cluster has stored or refused it; there is no timeout.
    * A refused message stays in {@link outgoing} until {@link Outbox.again} or {@link Outbox.discard}.
    */
-  send(body: Body, options: SendOptions = {}): Promise<Fate> {
+  async send(body: Body, options: SendOptions = {}): Promise<Fate> {
+    this.checkNames();
     return abortable(options.signal, () => this.client.outbox.add(this.group, this.name, body, options));
   }
 
+  /** Sends a message like {@link Client.send}: a refusal rejects, and drops the message. */
+  sendOrThrow(body: Body, options?: SendOptions): Promise<Sent> {
+    return this.client.send(this.group, this.name, body, options);
+  }
+
   /** Edits a message. */
-  modify = async (seq: number, body: Body, options?: ModifyOptions): Promise<void> => {
-    await this.client.modify(this.group, this.name, this.at(seq), body, options);
+  modify = async (message: number | Position, body: Body, options?: ModifyOptions): Promise<void> => {
+    await this.client.modify(this.group, this.name, this.at(message), body, options);
   };
 
   /** Recalls (unsends) a message. */
-  recall: BoundCall<number> = async (seq: number, options?: CallOptions) => {
-    await this.client.recall(this.group, this.name, this.at(seq), options);
+  recall: BoundCall<number | Position> = async (message: number | Position, options?: CallOptions) => {
+    await this.client.recall(this.group, this.name, this.at(message), options);
   };
 
   /** Deletes a message for everyone. Requires the permission `delete_messages`. */
-  async delete(seq: number, options?: CallOptions): Promise<void> {
-    await this.client.delete(this.group, this.name, this.at(seq), options);
+  async delete(message: number | Position, options?: CallOptions): Promise<void> {
+    await this.client.delete(this.group, this.name, this.at(message), options);
   }
 
   /** Sets key-value extensions of a message; an `undefined` value removes its key. */
-  async expand(seq: number, keys: Record<string, string | undefined>, options?: CallOptions): Promise<void> {
-    await this.client.expand(this.group, this.name, this.at(seq), keys, options);
+  async expand(message: number | Position, keys: Record<string, string | undefined>, options?: CallOptions): Promise<void> {
+    await this.client.expand(this.group, this.name, this.at(message), keys, options);
   }
 
   /** Adds or removes the user's reaction to a message. */
-  async react(seq: number, reaction: string, isSet = true, options?: CallOptions): Promise<void> {
+  async react(message: number | Position, reaction: string, isSet = true, options?: CallOptions): Promise<void> {
     const fields = () => extension(reactionChange(reaction, this.client.user, isSet ? 'last' : undefined));
-    await change(this.client, this.place, this.at(seq), fields, options);
+    await change(this.client, this.place, this.at(message), fields, options);
+  }
+
+  /** Removes the user's reaction from a message. */
+  unreact(message: number | Position, reaction: string, options?: CallOptions): Promise<void> {
+    return this.react(message, reaction, false, options);
   }
 
   /** Hides messages for this user, permanently and on all devices. */
-  hide(seqs: readonly number[], options?: CallOptions): Promise<void> {
-    return this.removed.hide(this.timeline.epoch, seqs, options);
+  async hide(messages: readonly (number | Position)[], options?: CallOptions): Promise<void> {
+    const [{ epoch }, all] = [this.at(messages[0] ?? 0), messages.map((message) => this.at(message))];
+    ensure(
+      all.every((one) => one.epoch === epoch),
+      'messages',
+      'of one epoch',
+    );
+    await this.removed.hide(
+      epoch,
+      all.map(({ seq }) => seq),
+      options,
+    );
   }
 
   /** Advances the user's read position to an entry. */
-  read(seq: number): void {
-    this.position.advance(this.timeline.epoch, seq);
+  read(message: number | Position): void {
+    const { epoch, seq } = this.at(message);
+    this.position.advance(epoch, seq);
   }
 
   /** Sends a typing indicator, at most once every 3 s. */
@@ -351,8 +388,8 @@ export class Channel {
     return this.client.keepDraft(this.group, this.name, text, options);
   }
 
-  private at(seq: number): Position {
-    return { epoch: this.timeline.epoch, seq };
+  private at(message: number | Position): Position {
+    return typeof message === 'number' ? { epoch: this.timeline.epoch, seq: message } : message;
   }
 
   /** Begins with what an earlier page has kept. */
@@ -528,7 +565,7 @@ export class Channel {
 
   private notify(): void {
     this.typingState.deriveAudience(this.client.user, this.timeline);
-    for (const listener of this.listeners) listener();
+    notify(this.listeners);
   }
 
   private tell(): void {
@@ -542,3 +579,5 @@ export class Channel {
     });
   }
 }
+
+guard(Channel.prototype, CHANNEL_THROWING, CHANNEL_REJECTING);

@@ -1,5 +1,6 @@
 // A reference-counted handle on the view of a channel.
 import type { CallOptions } from './abort.ts';
+import { callback } from './arguments.ts';
 import type { Channel } from './channel.ts';
 import type { ThrongError } from './errors.ts';
 import type { Entry } from './model.ts';
@@ -58,6 +59,7 @@ export class Chat {
 
   /** Registers a listener for changes to any of the above, until the chat is closed. Returns a function that removes it. */
   on(listener: () => void): () => void {
+    callback(listener, 'listener');
     const off = this.channel.on(() => listener());
     this.cleanups.add(off);
     return () => {

@@ -1,9 +1,10 @@
 // The public API. Each method documents an operation and delegates it to the module of its subject.
 import { abortable, type BoundCall, type CallOptions } from './abort.ts';
 import type { AddressOptions } from './addresses.ts';
-import { arrayOf, positionOf } from './arguments.ts';
+import { guard } from './arguments.ts';
 import { Channel } from './channel.ts';
 import { Chat, type ChatOptions } from './chat.ts';
+import { notify } from './collections.ts';
 import { ANSWER_WITHIN_MS, Connection, type Hooks } from './connection.ts';
 import { defaultDevice } from './device.ts';
 import { type ErrorCode, type RateLimit, ThrongError } from './errors.ts';
@@ -34,7 +35,8 @@ import type { Told } from './receiving.ts';
 import type { Session } from './session.ts';
 import { Settings } from './settings.ts';
 import { type Signal, type SignalOptions, signalOf, TYPING } from './signals.ts';
-import { memoryStore, type Store, USER } from './store.ts';
+import { CLIENT_REJECTING, CLIENT_THROWING, clientOptions } from './signatures.ts';
+import { memoryStore, type Outgoing, type Store, USER } from './store.ts';
 import { Pipe, type Stream } from './stream.ts';
 import { feed, type SubscribeOptions, type Subscription, subscribe } from './subscription.ts';
 import type { Message } from './wire/frames.ts';
@@ -77,6 +79,8 @@ export interface ClientEvents {
   signal: Signal & Signalled;
   /** The pending messages have changed. */
   outgoing: undefined;
+  /** A pending message can never be sent, and has left the store. Its fields may have any type. Without a listener it is a `warning`. */
+  dropped: { message: Outgoing; error: ThrongError };
   /** Profiles that were read have changed. */
   profiles: ProfileChange;
   /** A problem with the setup or a background call that the client works around. Without a listener it goes to the console. */
@@ -92,7 +96,8 @@ const ALL_PROFILES: ProfileChange = { users: [], groups: [], all: true };
 /**
  * A user's connection to a cluster. It connects at once, and reconnects until it is closed.
  *
- * Calls can be made in any state. They are retried for 30 s, and reject with a {@link ThrongError}.
+ * Calls can be made in any state. They are retried for 30 s, and reject with a {@link ThrongError}. A wrong argument or an unknown option
+ * fails that call alone, with the code `invalid_field`.
  */
 export class Client {
   /** The token's user; known after the first connection. */
@@ -125,13 +130,21 @@ export class Client {
   private readonly activity = new Activity(this);
 
   constructor(options: Options) {
+    clientOptions(options, 'options');
+    guard(this, CLIENT_THROWING, CLIENT_REJECTING);
     this.host = options.worker ? inWorker(options.worker, (why) => this.warn(why)) : here(options.ca);
     this.store = options.store ?? memoryStore();
     this.device = options.device ?? defaultDevice();
     this.connection = new Connection(options, this.device, this.host, this.hooks());
     this.follows = new Follows(this.host, this.connection, (place, frame) => this.audienceChanged(place, frame));
     this.listing = new Listing(this, () => this.emit('list', this.list));
-    this.outbox = new Outbox(this, this.store, options.storeName ?? '', () => this.outgoingChanged());
+    this.outbox = new Outbox(
+      this,
+      this.store,
+      options.storeName ?? '',
+      () => this.outgoingChanged(),
+      (message, error) => this.dropped(message, error),
+    );
     void this.outbox.begin();
     this.connection.onClose(() => this.outbox.close());
     this.connection.start();
@@ -413,8 +426,7 @@ export class Client {
    * It is never retried, and dropped while the client is not connected.
    */
   async signal(group: string, channel: string | undefined, contentType: string, body: Body = '', options: SignalOptions = {}): Promise<void> {
-    const users = arrayOf('users', options.users);
-    const fields = { group, channel, users, content_type: contentType, priority: options.lowPriority ? 1 : 0, body: bodyOf(body) };
+    const fields = { group, channel, users: options.users, content_type: contentType, priority: options.lowPriority ? 1 : 0, body: bodyOf(body) };
     await abortable(options.signal, async () => this.connection.session?.ask('Signal', fields));
   }
 
@@ -439,10 +451,7 @@ export class Client {
   hasRead(read: Read): void;
   hasRead(group: string | Read, channel = '', position?: Position): void {
     if (typeof group !== 'string') this.listing.hasRead(group);
-    else {
-      const { epoch, seq } = positionOf('position', position);
-      this.channel(group, channel).position.advance(epoch, seq);
-    }
+    else if (position) this.channel(group, channel).position.advance(position.epoch, position.seq);
   }
 
   /** Advances the user's read position on all devices. Returns the effective position, which may be a later one. */
@@ -492,7 +501,7 @@ export class Client {
   /** Hides a channel from the list until it has a message after `upTo`, by default its last entry in the list. The last call wins. */
   async hideChannel(group: string, channel: string, upTo?: Position, options?: CallOptions): Promise<void> {
     const row = this.list.get(group, channel);
-    const position = upTo == null ? row?.epoch && { epoch: row.epoch, seq: row.head } : positionOf('upTo', upTo);
+    const position = upTo ?? (row?.epoch && { epoch: row.epoch, seq: row.head });
     if (!position) throw new ThrongError('channel_unknown', `${group}/${channel} is not in the list`);
     await this.settings.hide({ group, channel }, position, options);
   }
@@ -651,9 +660,9 @@ export class Client {
     return abortable(signal, () => this.connection.retry((session) => this.attempt(session, name, fields), withinMs, signal));
   }
 
-  /** Like {@link request}, with unchecked fields and response. */
+  /** Like {@link request}, but unknown fields are ignored and the response is untyped. */
   ask<Answer>(name: keyof Messages, fields: object, withinMs?: number): Promise<Answer> {
-    return this.request(name as keyof Responses, fields, withinMs) as Promise<Answer>;
+    return this.connection.retry((session) => this.attempt(session, name as keyof Responses, fields), withinMs ?? ANSWER_WITHIN_MS) as Promise<Answer>;
   }
 
   /**
@@ -771,6 +780,11 @@ export class Client {
     for (const channel of this.channels.values()) channel.outgoingChanged();
   }
 
+  private dropped(message: Outgoing, error: ThrongError): void {
+    if (this.listeners.get('dropped')?.size) this.emit('dropped', { message, error });
+    else this.warn(`a message to ${message.group}/${message.channel} can never be sent, and was dropped: ${error.code}: ${error.message}`);
+  }
+
   /** @internal */
   warn(why: string): void {
     if (this.listeners.get('warning')?.size) this.emit('warning', why);
@@ -778,6 +792,8 @@ export class Client {
   }
 
   private emit<Name extends keyof ClientEvents>(name: Name, event: ClientEvents[Name]): void {
-    for (const listener of this.listeners.get(name) ?? []) (listener as (event: ClientEvents[Name]) => void)(event);
+    notify(this.listeners.get(name) ?? [], event as never);
   }
 }
+
+guard(Client.prototype, CLIENT_THROWING, CLIENT_REJECTING);

@@ -1,4 +1,4 @@
-// Helpers for arrays and maps.
+// Helpers for arrays, maps and sets of listeners.
 
 /** Returns `before` if `now` has the same items, so that a snapshot keeps its identity until it changes. */
 export function stable<T>(before: T[], now: T[], isSame: (one: T, other: T) => boolean = Object.is): T[] {
@@ -18,4 +18,15 @@ export function touch<Key, Value>(map: Map<Key, Value>, key: Key, value: Value, 
   map.set(key, value);
   if (map.size > max) map.delete(map.keys().next().value as Key);
   return value;
+}
+
+/** Calls each listener. The exception of one is reported, and must disturb neither the others nor the client. */
+export function notify<Args extends unknown[]>(listeners: Iterable<(...args: Args) => void>, ...args: Args): void {
+  for (const listener of listeners) {
+    try {
+      listener(...args);
+    } catch (error) {
+      (globalThis.reportError ?? console.error)(error);
+    }
+  }
 }

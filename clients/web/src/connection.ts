@@ -56,6 +56,7 @@ export class Connection {
   private unserved: Session | undefined;
   /** The connection cap, while it is the reason for `connecting`. */
   private cap: RateLimit | undefined;
+  private mustIsolate = false;
   /** Requests that wait for a session. */
   private readonly waiters = new Set<() => void>();
   /** Retries that wait for their backoff. */
@@ -229,7 +230,10 @@ export class Connection {
 
   private async fetchToken(): Promise<string> {
     ensure(typeof this.options.token === 'function', 'token', 'a function');
-    return this.options.token();
+    const token = await this.options.token();
+    // The next call may succeed.
+    if (typeof token !== 'string') throw new ThrongError('invalid_field', 'token must return a string', true);
+    return token;
   }
 
   /** Serves one session until it ends. */
@@ -258,6 +262,7 @@ export class Connection {
       throw error;
     });
     if (this.isClosed) return session.close(new ThrongError('closed', 'the client was closed'));
+    if (this.mustIsolate) session.isolate();
     this.session = session;
     this.ahead = session.now - Date.now();
     hooks.opened(session);
@@ -267,7 +272,10 @@ export class Connection {
     for (const message of early) receive(message);
     const why = await ended;
     this.session = undefined;
+    this.mustIsolate = session.sentMalformed;
     hooks.lost();
+    // One bad request must not close the client.
+    if (this.mustIsolate) throw new ThrongError(why.code, why.message, true);
     // A new token would undo the sign-out, or sign an erased user up again.
     if (why.code === 'token_invalid') this.close(why);
     if (!this.isClosed) this.become({ is: 'connecting', why: why.message, code: why.code });

@@ -1,6 +1,5 @@
 // Queries about groups: channels, rights, members, unread counts and mentions.
 import type { CallOptions } from './abort.ts';
-import { arrayOf, ensure, isRecord, limitOf } from './arguments.ts';
 import type { Client } from './client.ts';
 import { batches } from './collections.ts';
 import type { PageOptions } from './history.ts';
@@ -128,9 +127,8 @@ export interface MentionPage {
   missing: number;
 }
 
-/** The most members of a page, a `FindMembers` or a `ReadOnline`, and the most mentions of a page. */
+/** The most members of a page, a `FindMembers` or a `ReadOnline`. */
 const MEMBERS_MAX = 100;
-const MENTIONS_MAX = 50;
 
 /** Reads all pages of a set that is ordered by name. `read` gets the last item so far, and returns a page and whether there are more. */
 async function allPages<T>(read: (last: T | undefined) => Promise<[T[], boolean]>): Promise<T[]> {
@@ -185,22 +183,21 @@ export async function rights(client: Client, group: string, options?: CallOption
 export const fencedOf = ({ pending, more }: Wire.Fenced): Fenced => ({ pending, more });
 
 export async function members(client: Client, group: string, options: MemberOptions): Promise<MemberPage> {
-  ensure(isRecord(options), 'options', 'an object');
   const { channel, cursor, limit, signal } = options;
-  const page = await client.request('ReadMembers', { group, channel, cursor, limit: limitOf(MEMBERS_MAX, limit) }, { signal });
+  const page = await client.request('ReadMembers', { group, channel, cursor, limit }, { signal });
   return { members: page.members, next: page.next || undefined, count: Number(page.count) };
 }
 
 export async function findMembers(client: Client, group: string, users: readonly string[], options?: CallOptions): Promise<Member[]> {
   const found: Member[] = [];
-  const names = [...new Set(arrayOf('users', users))];
+  const names = [...new Set(users)];
   for (const batch of batches(names, MEMBERS_MAX)) found.push(...(await client.request('FindMembers', { group, users: batch }, options)).members);
   return found;
 }
 
 export async function online(client: Client, group: string, users: readonly string[], options?: CallOptions): Promise<OnlineState[]> {
   const found: OnlineState[] = [];
-  for (const batch of batches(arrayOf('users', users), MEMBERS_MAX)) {
+  for (const batch of batches([...users], MEMBERS_MAX)) {
     const { states } = await client.request('ReadOnline', { group, users: batch }, options);
     found.push(...batch.map((_, at) => (states[at] === 1 ? 'online' : states[at] === 2 ? 'offline' : 'unknown')));
   }
@@ -208,12 +205,7 @@ export async function online(client: Client, group: string, users: readonly stri
 }
 
 export async function mentions(client: Client, group: string, newer: boolean, { cursor, limit, signal }: CursorOptions): Promise<MentionPage> {
-  const {
-    mentions: found,
-    next,
-    more,
-    missing,
-  } = await client.request('ReadMentions', { group, since: cursor, newer, limit: limitOf(MENTIONS_MAX, limit) }, { signal });
+  const { mentions: found, next, more, missing } = await client.request('ReadMentions', { group, since: cursor, newer, limit }, { signal });
   const convert = ({ channel, epoch, seq, ts, sender, all, role, user_group: userGroup, user }: Wire.Mention): Mention => ({
     channel,
     position: { epoch, seq: Number(seq) },

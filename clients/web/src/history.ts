@@ -1,6 +1,5 @@
 // Reads of a channel's log without a view: pages, single messages, changes and block versions (SPEC.md sections 5.3 and 6.4).
 import type { CallOptions } from './abort.ts';
-import { limitOf } from './arguments.ts';
 import type { Client } from './client.ts';
 import { ascending } from './collections.ts';
 import { type Entry, entriesOf, type Place, type Position } from './model.ts';
@@ -57,12 +56,12 @@ export async function history(client: Client, place: Place, { before, after, lim
   const isAfter = after !== undefined;
   const at = after ?? before;
   const anchor = at instanceof Date ? { ts: timestamp(at, isAfter) } : { anchor: at };
-  return pageOf(await client.request('History', { ...place, ...anchor, direction: isAfter ? 'After' : 'Before', limit: limitOf(SEQS_MAX, limit) }, { signal }));
+  return pageOf(await client.request('History', { ...place, ...anchor, direction: isAfter ? 'After' : 'Before', limit }, { signal }));
 }
 
 export async function sync(client: Client, place: Place, after: Position | Date, { limit, signal }: PageOptions): Promise<HistoryPage> {
   const from = after instanceof Date ? { ts: timestamp(after, true) } : after;
-  return pageOf(await client.request('Sync', { ...place, ...from, limit: limitOf(SEQS_MAX, limit) }, { signal }));
+  return pageOf(await client.request('Sync', { ...place, ...from, limit }, { signal }));
 }
 
 export async function messages(client: Client, place: Place, epoch: number, seqs: readonly number[], options?: CallOptions): Promise<Entry[]> {

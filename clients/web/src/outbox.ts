@@ -1,9 +1,12 @@
 // The persistent send queue. A message is saved before it is sent and until it is acknowledged, so closing the page loses none.
+import { guard } from './arguments.ts';
 import type { Client } from './client.ts';
 import { type ErrorCode, ThrongError } from './errors.ts';
 import { type Body, keyOf, type Place, type Position } from './model.ts';
 import { Queues } from './queues.ts';
+import { OUTBOX_REJECTING } from './signatures.ts';
 import type { Outgoing, Store } from './store.ts';
+import { encode } from './wire/flat.ts';
 import { outgoing, type SendOptions, type Sent, sendFields } from './writes.ts';
 
 /** How long a message waits for its answer before another tab may try. */
@@ -30,6 +33,16 @@ async function alone(name: string, work: () => Promise<void>, withoutLocks = wor
   await navigator.locks.request(name, work);
 }
 
+/** The reason why a stored message cannot be encoded, if any. Earlier releases stored their arguments unchecked. */
+function defectOf(message: Outgoing): ThrongError | undefined {
+  try {
+    encode('Send', sendFields(message));
+    return undefined;
+  } catch (error) {
+    return new ThrongError('invalid_field', (error as Error).message);
+  }
+}
+
 /** Orders appends to a store where there are no Web Locks. */
 const appends = new Queues<Store>();
 
@@ -52,11 +65,12 @@ export class Outbox {
     private readonly store: Store,
     private readonly name: string,
     private readonly changed: () => void,
+    private readonly dropped: (message: Outgoing, error: ThrongError) => void,
   ) {
     if (typeof BroadcastChannel === 'undefined' || !name) return;
     this.tabs = new BroadcastChannel(`throng ${name}`);
-    this.tabs.onmessage = ({ data }: MessageEvent<Outgoing | { key: bigint; fate: Fate }>) => {
-      if ('fate' in data) this.met(data.key, data.fate);
+    this.tabs.onmessage = ({ data }: MessageEvent<Outgoing | { key: bigint; fate: Fate; isDropped?: boolean }>) => {
+      if ('fate' in data) this.met(data.key, data.fate, data.isDropped);
       // Whoever comes after that tab finds nothing, unless it was closed before it was done.
       else void this.send(data);
     };
@@ -64,7 +78,12 @@ export class Outbox {
 
   /** @internal Resumes the sends of an earlier page. */
   async begin(): Promise<void> {
-    const left = await this.store.outgoing();
+    const left: Outgoing[] = [];
+    for (const one of await this.store.outgoing()) {
+      const defect = defectOf(one);
+      if (defect) void this.drop(one, defect);
+      else left.push(one);
+    }
     const known = new Set(this.all.map((one) => one.key));
     this.all = [...left.filter((one) => !known.has(one.key)), ...this.all];
     this.changed();
@@ -243,15 +262,20 @@ export class Outbox {
       await this.store.remove(message.key);
       fate = { stored: { epoch: ack.epoch, seq: Number(ack.seq) }, repeat: ack.repeat };
     } catch (error) {
-      const why = error as ThrongError;
+      const why = (!(error instanceof ThrongError) && defectOf(message)) || (error as ThrongError);
       if (why.code === 'closed' || why.rateLimit) throw why;
       if (why.isTemporary) {
         // Edges do not announce an outage. A partial list lets the app explain the wait.
         if (!this.client.list.isPartial) this.client.listing.refresh();
         return false;
       }
-      // The message may be impossible to encode.
       const code = why.code === 'frame_too_large' ? 'message_too_large' : (why.code ?? 'invalid_field');
+      // No retry can succeed. A caller that still waits gets the refusal as usual, and may let the user edit the message.
+      const isHopeless = why instanceof ThrongError && (code === 'invalid_field' || code === 'message_too_large');
+      if (code === 'malformed_frame' || (isHopeless && !this.waiters.has(message.key))) {
+        await this.drop(message, new ThrongError(code, why.message));
+        return true;
+      }
       fate = { refused: why.message || code, code, isTooOld: why.code === 'retry_too_old' };
       await this.store.put({ ...message, ...fate });
     }
@@ -259,15 +283,22 @@ export class Outbox {
     return true;
   }
 
-  private settle(key: bigint, fate: Fate): void {
-    this.tabs?.postMessage({ key, fate });
-    this.met(key, fate);
+  /** Removes a message that can never be sent, and reports it. */
+  private async drop(message: Outgoing, why: ThrongError): Promise<void> {
+    await this.store.remove(message.key);
+    this.settle(message.key, { refused: why.message || why.code, code: why.code, isTooOld: false }, true);
+    this.dropped(message, why);
   }
 
-  private met(key: bigint, fate: Fate): void {
+  private settle(key: bigint, fate: Fate, isDropped = false): void {
+    this.tabs?.postMessage({ key, fate, isDropped });
+    this.met(key, fate, isDropped);
+  }
+
+  private met(key: bigint, fate: Fate, isDropped = false): void {
     this.all = this.all.flatMap((one) => {
       if (one.key !== key) return [one];
-      if ('refused' in fate) return fate.code === 'cancelled' ? [] : [{ ...one, ...fate }];
+      if ('refused' in fate) return isDropped || fate.code === 'cancelled' ? [] : [{ ...one, ...fate }];
       const channel = this.client.channel(one.group, one.channel);
       // No delivery follows in a channel that is not open, or for an id that an earlier send has used.
       if (!channel.isOpen || (fate.repeat && one.id !== undefined)) return [];
@@ -279,3 +310,5 @@ export class Outbox {
     this.changed();
   }
 }
+
+guard(Outbox.prototype, {}, OUTBOX_REJECTING);

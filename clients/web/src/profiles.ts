@@ -1,10 +1,8 @@
 // The profile cache: LRU with a time to live, request coalescing, and invalidation by one-shot watches.
 import type { CallOptions } from './abort.ts';
-import { arrayOf, ensure, isRecord } from './arguments.ts';
 import type { Client } from './client.ts';
 import { batches, touch } from './collections.ts';
 import { ThrongError } from './errors.ts';
-import { isName } from './wire/checks.ts';
 
 /** A user's profile. Fields that are not set are empty. All of them are untrusted text. */
 export interface Profile {
@@ -92,15 +90,8 @@ class Cache<Value> {
   }
 }
 
-/** Checked before batching: the edge would refuse the whole batch, and so the lookups of other callers. */
-function checkName(field: string, name: string): void {
-  ensure(typeof name === 'string' && isName(name), field, 'a string of 1 to 64 bytes without control characters');
-}
-
-/** Checks an update, and returns its `fields` mask: one bit per given value. Other keys may accompany known ones, as in a spread profile. */
+/** The `fields` mask of an update: one bit per given value. */
 function maskOf<Update extends object>(update: Update, ...keys: (keyof Update & string)[]): number {
-  ensure(isRecord(update) && (Object.keys(update).length === 0 || keys.some((key) => key in update)), 'update', `an object with ${keys.join(' or ')}`);
-  for (const key of keys) ensure(typeof (update[key] ?? '') === 'string', key, 'a string');
   return keys.reduce((mask, key, at) => (update[key] === undefined ? mask : mask | (1 << at)), 0);
 }
 
@@ -115,13 +106,11 @@ export class Profiles {
   constructor(private readonly client: Client) {}
 
   async read(users: readonly string[]): Promise<Map<string, Profile>> {
-    for (const user of arrayOf('users', users)) checkName('user', user);
     const found = await Promise.all([...new Set(users)].map((user) => this.users.get(user)));
     return new Map(found.flatMap((one) => (one ? [[one.user, one]] : [])));
   }
 
   async heading(group: string, channel?: string): Promise<Heading> {
-    if (channel !== undefined) checkName('channel', channel);
     const name = channel ?? GROUP;
     const cache = touch(this.groups, group, this.groups.get(group) ?? new Cache((names) => this.loadHeadings(group, names)), GROUPS_MAX);
     const found = await cache.get(name);
@@ -143,8 +132,6 @@ export class Profiles {
   }
 
   async setHeading(group: string, channel: string | undefined, update: HeadingUpdate, options?: CallOptions): Promise<void> {
-    // An empty name would change the group's heading.
-    if (channel !== undefined) checkName('channel', channel);
     const fields = { group, channel, fields: maskOf(update, 'title', 'topic'), title: update.title, topic: update.topic };
     await this.client.askInOrder(`${group}\n${channel ?? GROUP}\nheading`, 'SetGroupProfile', fields, options).finally(() => this.groups.delete(group));
   }

@@ -1,6 +1,5 @@
 // The read position of one channel. It only advances within a generation; another device starts the next one by moving it back (SPEC.md section 5.9).
 import type { CallOptions } from './abort.ts';
-import { positionOf } from './arguments.ts';
 import type { Client } from './client.ts';
 import type { ThrongError } from './errors.ts';
 import { keyOf, type Place, type Position } from './model.ts';
@@ -36,8 +35,7 @@ export class ReadPosition {
   }
 
   /** Sets the position at the user's request, forward or `back`. It overrides a mark of another device that this one has not seen. */
-  async mark(position: Position, back: boolean, options?: CallOptions): Promise<Position> {
-    const { epoch, seq } = positionOf('position', position);
+  async mark({ epoch, seq }: Position, back: boolean, options?: CallOptions): Promise<Position> {
     let generation = 0;
     const fields = () => {
       this.catchUp(epoch);

@@ -48,6 +48,8 @@ const LONG_TRANSFER_MS = 1_000;
 /** Requests whose response, or a delivery ahead of it, may be a frame of any size. */
 const LARGE_RESPONSES =
   /^(History|Sync|Changes|ReadMessages|ReadExpansion|ReadList|ReadInbox|Subscribe|ReadMembers|FindMembers|ReadProfiles|ReadGroupProfile)$/;
+/** How long a session sends one request at a time, after the edge has closed the previous one for a malformed frame. */
+const ISOLATE_MS = 10_000;
 /** Every edge serves the requests up to this frame type. It lists later ones in `Capabilities`. */
 const BASE_KIND_MAX = 66;
 
@@ -83,6 +85,9 @@ export class Session {
   private ahead = 0;
   /** The later requests that the edge serves, by frame type. */
   private capabilities: number[] = [];
+  private isIsolating = false;
+  /** Whether the edge has closed the connection for a malformed frame. */
+  sentMalformed = false;
   welcome!: Welcome;
 
   private constructor(
@@ -103,7 +108,7 @@ export class Session {
       session.carrier = await host.connect(addresses, first, {
         frame: (frame) => session.take(frame),
         progress: () => session.alive(),
-        closed: (code, reason) => session.over(session.why(code, reason)),
+        closed: (code, reason) => session.closedByEdge(session.why(code, reason)),
       });
     } catch (error) {
       throw new ThrongError('no_connection', `no connection: ${withAdvice((error as Error).message, addresses)}`, true);
@@ -170,6 +175,15 @@ export class Session {
     this.fill();
   }
 
+  /** Finds the request that the edge cannot parse, which its error does not name: it is the only one in flight when the connection closes. */
+  isolate(): void {
+    this.isIsolating = true;
+    this.host.after(ISOLATE_MS, () => {
+      this.isIsolating = false;
+      this.fill();
+    });
+  }
+
   /** Ends the session. */
   close(why: ThrongError): void {
     if (this.isOver) return;
@@ -180,7 +194,7 @@ export class Session {
 
   private fill(): void {
     if (this.leaving && this.waiting.size === 0) return this.close(this.leaving);
-    const most = Math.min(IN_FLIGHT_MAX, this.welcome.requests_in_flight_max || IN_FLIGHT_MAX);
+    const most = this.isIsolating ? 1 : Math.min(IN_FLIGHT_MAX, this.welcome.requests_in_flight_max || IN_FLIGHT_MAX);
     while (!this.leaving && this.waiting.size < most && this.queue.length > 0) {
       const next = this.queue.shift() as Waiting;
       const request = ++this.last;
@@ -285,6 +299,13 @@ export class Session {
     // Of these the same client may try again; the others say that it is not served as it is.
     const isFatal = /^(version_unsupported|forbidden|token_invalid|app_unknown)$/.test(codeName(code));
     return code ? new ThrongError(codeName(code), reason, !isFatal) : new ThrongError('closed', reason || 'the connection was closed', true);
+  }
+
+  private closedByEdge(why: ThrongError): void {
+    if (this.isOver) return;
+    this.sentMalformed = why.code === 'malformed_frame';
+    if (this.sentMalformed && this.isIsolating) for (const one of this.waiting.values()) one.reject(new ThrongError(why.code, why.message));
+    this.over(why);
   }
 
   private over(why: ThrongError): void {

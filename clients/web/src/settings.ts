@@ -4,7 +4,6 @@
 // A request on an abandoned connection can still arrive after a later one. The protocol cannot fence it, so it is detected and undone.
 // Detection is by value: another device that sets the same value within `LATE_WITHIN_MS` is undone as well, once.
 import { abortable, type CallOptions } from './abort.ts';
-import { ensure } from './arguments.ts';
 import type { Client } from './client.ts';
 import { ANSWER_WITHIN_MS } from './connection.ts';
 import type { ThrongError } from './errors.ts';
@@ -62,8 +61,7 @@ export class Settings {
     return this.setFlag(place, 'hidden', upTo.epoch > 0, { change: HIDE, ...upTo }, options);
   }
 
-  async keepDraft(place: Place, draft = '', options?: CallOptions): Promise<void> {
-    ensure(typeof draft === 'string', 'text', 'a string');
+  async keepDraft(place: Place, draft: string, options?: CallOptions): Promise<void> {
     // Streaming drops a character that the limit has cut.
     const value = new TextDecoder().decode(bytes(draft).subarray(0, DRAFT_BYTES_MAX), { stream: true });
     const write = { value, fields: { ...place, change: DRAFT, draft: bytes(value) }, read: () => this.readDraft(place) };

@@ -1,4 +1,5 @@
 // Local persistence of pending messages and loaded data, shared by the tabs of one user.
+import { text } from './arguments.ts';
 import type { ErrorCode } from './errors.ts';
 import type { Mentions } from './model.ts';
 
@@ -89,6 +90,7 @@ function transact<T>(database: IDBDatabase, table: Table, use: (store: IDBObject
  * called and data is kept in memory.
  */
 export function indexedStore(name: string, failed: (why: string) => void = () => {}): Store {
+  text()(name, 'name');
   /** Writes that are not committed, by key; the value `undefined` deletes. Reads see them. */
   const unsaved: Record<Table, Map<string, { value: unknown }>> = { kept: new Map(), outgoing: new Map() };
   /** The outbox as last seen, so that newer messages do not overtake it while the database cannot be read. */

@@ -1,6 +1,6 @@
 // Writes to a channel's log: the options of a send, and changes to stored messages (SPEC.md sections 5.1, 5.2 and 5.4).
 import type { CallOptions } from './abort.ts';
-import { arrayOf, ensure, isRecord } from './arguments.ts';
+import { isRecord } from './arguments.ts';
 import type { Client } from './client.ts';
 import { type Body, bodyOf, keyOf, type Mentions, NO_QUALITIES, type Place, type Position, qualitiesOf } from './model.ts';
 import type { Outgoing } from './store.ts';
@@ -54,8 +54,8 @@ const EXPAND = 5;
 export const randomId = (): bigint => crypto.getRandomValues(new BigUint64Array(1))[0] as bigint;
 
 function mentionsOf(input: MentionsInput | undefined): Mentions {
-  const { all = false, roles, userGroups, users } = (isRecord(input) ? input : { users: input || [] }) as Partial<Mentions>;
-  return { all, roles: arrayOf('roles', roles), userGroups: arrayOf('userGroups', userGroups), users: arrayOf('mentions', users) };
+  const { all = false, roles = [], userGroups = [], users = [] } = (isRecord(input) ? input : { users: input || [] }) as Partial<Mentions>;
+  return { all, roles, userGroups, users };
 }
 
 const mentioning = ({ all, roles, userGroups, users }: Mentions): Qualities => ({
@@ -66,11 +66,10 @@ const mentioning = ({ all, roles, userGroups, users }: Mentions): Qualities => (
   mentioned_users: users,
 });
 
-/** A new pending message. The options are copied, because each attempt must send the same ones. */
+/** A new pending message, from checked arguments. */
 export function outgoing(place: Place, body: Body, options: SendOptions): Outgoing {
-  const { id, contentType = '', quote, targets, uncounted = false, lowPriority = false, expansion, pushText = '', silent = false } = options;
+  const { id, contentType = '', quote, targets = [], uncounted = false, lowPriority = false, expansion, pushText = '', silent = false } = options;
   const { users, ...groupMentions } = mentionsOf(options.mentions);
-  ensure(!quote || quote.seq !== undefined, 'quote', 'a position');
   return {
     ...place,
     order: Date.now(),
@@ -80,13 +79,13 @@ export function outgoing(place: Place, body: Body, options: SendOptions): Outgoi
     contentType,
     mentions: users,
     groupMentions,
-    targets: arrayOf('targets', targets),
+    targets: [...targets],
     uncounted,
     lowPriority,
     expansion: { ...expansion },
     pushText,
     silent,
-    ...(id !== undefined && { id: BigInt.asUintN(64, BigInt(id)) }),
+    ...(id !== undefined && { id: BigInt(id) }),
     ...(quote && { quote: { epoch: quote.epoch, seq: quote.seq, ...(quote.channel && { channel: quote.channel }) } }),
   };
 }

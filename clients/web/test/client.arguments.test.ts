@@ -1,7 +1,8 @@
 // Arguments of the wrong type, as plain JavaScript can pass them.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { connect, edge } from './edge.ts';
+import { memoryStore, text } from '../src/index.ts';
+import { connect, edge, until } from './edge.ts';
 
 const LIMIT = { timeout: 10_000 };
 const wrong = (value: unknown): never => value as never;
@@ -41,14 +42,91 @@ test('a wrong argument is refused by name, and nothing is sent', LIMIT, async (t
     ['text', client.channel('town', 'a').keepDraft(wrong({}))],
     ['upTo', client.hideChannel('town', 'a', wrong(5))],
     ['upTo', client.hideChannel('town', 'a', wrong(0))],
+    ['options', client.createChannel('town', 'a', wrong(AbortSignal.abort()))],
+    ['options', client.history('town', 'a', wrong({ before: 1, after: 1 }))],
+    ['options', client.subscribe('town', 'a', wrong(at))],
+    ['options', send({ targets: ['dan'], mentions: { all: true } })],
+    ['update', client.setChannelProfile('town', 'a', wrong({ title: 'A', private: true }))],
+    ['displayName', client.setProfile({ displayName: 'two\nlines' })],
+    ['group', client.join('x'.repeat(65))],
+    ['channel', client.channel('town', '').send('hi')],
+    ['contentType', send({ contentType: 'x'.repeat(65) })],
+    ['expansion', send({ expansion: new Map([['a', 'b']]) })],
+    ['expansion.a', send({ expansion: { a: 1 } })],
+    ['id', send({ id: 1.5 })],
+    ['silent', send({ silent: 'false' })],
+    ['mentions', send({ mentions: Array.from({ length: 101 }, (_, index) => `user${index}`) })],
+    ['target', client.react('town', 'a', wrong(1), '👍')],
+    ['reaction', client.react('town', 'a', at, '')],
+    ['message', client.channel('town', 'a').react(wrong('1'), '👍')],
+    ['to', client.changes('town', 'a', at, 301, 0)],
+    ['before', client.history('town', 'a', { before: new Date('never') })],
+    ['name', client.ask('Hello', {})],
+    ['fields', client.request('CreateChannel', wrong({ group: 'town', channel: 'a', private: true }))],
+    ['body', client.request('Signal', { group: 'town', body: wrong({ text: 'hi' }) })],
+    ['epoch', client.ask('Sync', { group: 'town', channel: 'a', epoch: -1 })],
   ];
+  for (const body of [{ text: 'hi' }, new ArrayBuffer(3), new Uint16Array(3), 5, null, undefined, 'half \ud83d'].map(wrong)) {
+    cases.push(['body', client.send('town', 'a', body)], ['body', client.channel('town', 'a').send(body)], ['body', client.modify('town', 'a', at, body)]);
+  }
   for (const position of [5, undefined, null, { epoch: 1, head: 5 }, { seq: 5 }, { epoch: 1, seq: -1 }, { epoch: 1, seq: 1.5 }].map(wrong)) {
     assert.throws(() => client.hasRead('town', 'a', position), { code: 'invalid_field', message: /^position must be \{epoch, seq\}/ });
     cases.push(['position', client.markRead('town', 'a', position)], ['position', client.markUnread('town', 'a', position)]);
   }
   await Promise.all(cases.map(([field, call]) => assert.rejects(call, { code: 'invalid_field', message: new RegExp(`^${field} must be`) })));
   for (const name of ['Authenticate', 'Ping', 'ReadList']) seen.delete(name);
-  assert.deepEqual([[...seen], client.outbox.all], [[], []]);
+  assert.deepEqual([[...seen], client.outbox.all, await client.store.outgoing()], [[], [], []]);
+});
+
+test('an unknown option is named, with the known ones', LIMIT, async (t) => {
+  edge(() => {});
+  const client = connect();
+  t.after(() => client.close());
+  await assert.rejects(client.createChannel('town', 'a', wrong({ private: true })), { message: 'options must be without private: the known keys are signal' });
+  assert.throws(() => client.chat('town', 'a', wrong({ allow_skip: false })), { message: /without allow_skip: the known keys are allowSkip$/ });
+  assert.throws(() => connect({ storage: 'chat' } as object), { code: 'invalid_field', message: /without storage: .*storeName/ });
+  assert.throws(() => client.on(wrong('message'), () => {}), { code: 'invalid_field', message: /^name must be one of state, / });
+});
+
+test('a view with an invalid name has an error, and stays out of the handshake', LIMIT, async (t) => {
+  const opens: unknown[] = [];
+  edge(({ name, fields }) => void (name === 'Authenticate' && opens.push(...fields.opens)));
+  const client = connect({ token: () => new Promise((resolve) => setImmediate(resolve, 'token')) });
+  t.after(() => client.close());
+  const chat = client.chat('town', 'x'.repeat(65));
+  await client.opened();
+  assert.deepEqual([opens, chat.error?.code, chat.error?.message.split(' ')[0]], [[], 'invalid_field', 'channel']);
+});
+
+test('a listener that throws disturbs neither the client nor other listeners', LIMIT, async (t) => {
+  edge(({ name, fields }, say) => void (name === 'Send' && say('Ack', { request: fields.request, channel: 5n, epoch: 1, seq: 1n })));
+  const reported = t.mock.method(console, 'error', () => {});
+  const client = connect();
+  t.after(() => client.close());
+  for (const event of ['state', 'outgoing'] as const) client.on(event, () => assert.fail('a bug'));
+  await until(
+    (listener) => client.on('state', listener),
+    () => client.state.is === 'open',
+  );
+  assert.equal((await client.send('town', 'a', 'hi')).position.seq, 1);
+  assert.match(String(reported.mock.calls[0]?.arguments[0]), /a bug/);
+});
+
+test('a view takes a position like the client, and can reject like it', LIMIT, async (t) => {
+  const targets: string[] = [];
+  edge(({ name, fields }, say) => {
+    if (name === 'Send') say('Error', { request: fields.request, code: 307, class: 'Fatal' });
+    if (name !== 'Change') return;
+    targets.push(`${fields.epoch}-${fields.target}`);
+    say('Ack', { request: fields.request, channel: 5n, epoch: 1, seq: 9n });
+  });
+  const client = connect();
+  t.after(() => client.close());
+  const channel = client.channel('town', 'a');
+  await channel.react(4, '👍');
+  await channel.unreact({ epoch: 2, seq: 5 }, '👍');
+  await assert.rejects(channel.sendOrThrow('hi'), { code: 'muted' });
+  assert.deepEqual([targets, channel.outgoing], [['1-4', '2-5'], []]);
 });
 
 test('a position may have bigints and other fields', LIMIT, async (t) => {
@@ -104,4 +182,38 @@ test('a token that is not a function closes the client', LIMIT, async () => {
   const state = await new Promise((resolve) => client.on('state', resolve));
   client.close();
   assert.deepEqual(state, { is: 'closed', why: 'token must be a function', code: 'invalid_field' });
+});
+
+test('a stored message that can never be sent is reported and dropped, and the others go out', LIMIT, async (t) => {
+  const stored: string[] = [];
+  let broken: unknown;
+  edge(({ name, fields }, say) => {
+    // After a malformed frame the edge reads no more.
+    if (name === 'Authenticate') broken = false;
+    if (name === 'ReadList') say('Error', { request: fields.request, code: 303, class: 'Fatal' });
+    if (name !== 'Send' || broken) return false;
+    const { request, body } = fields;
+    broken = text(body) === 'unparsable';
+    if (broken) say('Error', { code: 100, class: 'Fatal', message: 'bad frame' });
+    else if (text(body) === 'invalid') say('Error', { request, code: 105, class: 'Fatal' });
+    else say('Ack', { request, channel: 5n, epoch: 1, seq: stored.push(text(body)) });
+    return broken;
+  });
+  const store = memoryStore();
+  const left = [
+    ['a', { text: 'hi' }],
+    ['a', Buffer.from('unparsable')],
+    ['b', Buffer.from('bystander')],
+    ['a', Buffer.from('invalid')],
+  ] as const;
+  for (const [order, [channel, body]] of left.entries()) {
+    await store.put({ group: 'town', channel, order, key: BigInt(order + 1), firstAttemptMs: 0, body: wrong(body), contentType: '', mentions: [] });
+  }
+  const client = connect({ store });
+  t.after(() => client.close());
+  const dropped: string[] = [];
+  client.on('dropped', ({ message, error }) => dropped.push(`${message.key} ${error.code} ${error.message}`.trim()));
+  await Promise.all(['a', 'b'].map((channel) => client.send('town', channel, 'later')));
+  assert.deepEqual(dropped, ['1 invalid_field body must be a Uint8Array', '2 malformed_frame bad frame', '4 invalid_field']);
+  assert.deepEqual([stored.sort(), await store.outgoing(), client.outbox.all], [['bystander', 'later', 'later'], [], []]);
 });

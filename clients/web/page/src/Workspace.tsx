@@ -24,7 +24,7 @@ import { showWarning, Toasts } from './ui/Toasts.tsx';
 import { Home } from './Welcome.tsx';
 
 function createClient(user: string): Client {
-  return new Client({
+  const client = new Client({
     addresses,
     device: deviceName(),
     token: () => token(user),
@@ -32,6 +32,8 @@ function createClient(user: string): Client {
     storeName: storeName(),
     worker: new Worker('/worker.js', { type: 'module' }),
   });
+  client.on('dropped', ({ message }) => showWarning(`An unsent message to “${message.channel}” was invalid, and has been discarded.`));
+  return client;
 }
 
 export function Workspace({ user }: { user: string }): ReactNode {

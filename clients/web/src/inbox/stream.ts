@@ -3,7 +3,6 @@ import { abortable, type CallOptions } from '../abort.ts';
 import { ensure } from '../arguments.ts';
 import type { Client } from '../client.ts';
 import type { ThrongError } from '../errors.ts';
-import { ensureKeys } from '../notifications/options.ts';
 import type { Session } from '../session.ts';
 import type { Stream } from '../stream.ts';
 import type { Fields, Inbox, Page, ReadInbox, Sync } from '../wire/schema.ts';
@@ -30,7 +29,6 @@ const streams = /* @__PURE__ */ new WeakMap<Client, Set<InboxStream>>();
 const stops = /* @__PURE__ */ new WeakMap<Client, Promise<unknown> | undefined>();
 
 export async function inbox(client: Client, options: InboxOptions = {}): Promise<Stream<InboxEvent>> {
-  ensureKeys('options', options, ['from', 'signal']);
   const start = startOf(options.from ?? 'now');
   options.signal?.throwIfAborted();
   const stream = new InboxStream(client, options.signal);

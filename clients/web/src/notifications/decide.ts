@@ -1,7 +1,6 @@
 // The decision function (SPEC.md section 5.11). It is pure, so it also runs without a client, as in a service worker.
-import { ensure } from '../arguments.ts';
+import { date, ensure, ensureKeys, oneOf } from '../arguments.ts';
 import { DEFAULT_LEVEL, type EffectiveLevel, LEVELS, type Level, type Rule } from '../levels.ts';
-import { ensureKeys } from './options.ts';
 import { isQuiet, type LocalTime, localTime, type QuietHours } from './quiet.ts';
 
 /** A level that the user has chosen. */
@@ -39,13 +38,16 @@ const LOWEST_ADMITTING = { named: 'named', mention: 'mentions', ordinary: 'all' 
 /** With `current`, so that the result of `notifications` can be passed as it is. */
 const KEYS = ['channel', 'group', 'channelDefault', 'groupDefault', 'appDefault', 'largeGroup', 'global', 'quietHours', 'current'] as const;
 
+const checked = (level: Level): Level => oneOf(LEVELS)(level, 'level') as Level;
+
 const isBelow = (level: Level, other: Level): boolean => LEVELS.indexOf(level) < LEVELS.indexOf(other);
 
 /** Decides whether a message notifies. `local` is `now` in the zone of the quiet hours, by default from {@link localTime}. */
 export function decide(preferences: Preferences, message: Relevance, now = new Date(), local?: LocalTime): Decision {
   ensure(['uncounted', 'named', 'mention', 'ordinary'].includes(message), 'message', 'uncounted, named, mention or ordinary');
   if (message === 'uncounted') return { notify: false, rule: 'uncounted' };
-  const { quietHours } = preferences;
+  date(now, 'now');
+  const quietHours = preferences?.quietHours;
   const { level, rule } = effectiveLevel(preferences, now, local ?? (quietHours && localTime(quietHours.zone, now)));
   return { notify: !isBelow(level, LOWEST_ADMITTING[message]), rule };
 }
@@ -53,9 +55,9 @@ export function decide(preferences: Preferences, message: Relevance, now = new D
 /** The effective level. Quiet hours apply only if `local` is given: list rows and badges ignore them. */
 export function effectiveLevel(preferences: Preferences, now = new Date(), local?: LocalTime): EffectiveLevel {
   ensureKeys<Preferences & { current?: unknown }>('preferences', preferences, KEYS);
-  const fixed = (level: Level | undefined, rule: Rule): EffectiveLevel | undefined => level && { level, rule, until: undefined };
+  const fixed = (level: Level | undefined, rule: Rule): EffectiveLevel | undefined => level && { level: checked(level), rule, until: undefined };
   const chosen = (setting: Setting | undefined, rule: Rule): EffectiveLevel | undefined =>
-    setting && !(setting.until && setting.until <= now) ? { level: setting.level, rule, until: setting.until } : undefined;
+    setting && !(setting.until && setting.until <= now) ? { level: checked(setting.level), rule, until: setting.until } : undefined;
   const { quietHours } = preferences;
   const base = chosen(preferences.channel, 'channel_setting') ??
     chosen(preferences.group, 'group_setting') ??

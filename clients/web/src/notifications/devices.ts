@@ -1,7 +1,6 @@
 // Converts devices to and from their frames (SPEC.md section 5.12).
-import { ensure, isRecord } from '../arguments.ts';
+import { name as checkName, ensure, ensureKeys, flag, isRecord, optional } from '../arguments.ts';
 import type { Fields, ListedDevice, RegisterDevice } from '../wire/schema.ts';
-import { ensureKeys } from './options.ts';
 
 /** The DOM's `PushSubscription`, or the result of its `toJSON`. */
 export type WebPushSubscription = { endpoint?: string; keys?: Record<string, string> } | { toJSON(): { endpoint?: string; keys?: Record<string, string> } };
@@ -37,13 +36,7 @@ export interface Device {
   seen: Date;
 }
 
-/** An empty name would select this client's device. */
-export function nameToWire(name: string): string {
-  ensure(typeof name === 'string' && name !== '', 'name', 'the name of a device');
-  return name;
-}
-
-/** Checks the types of a registration, and converts it. The edge checks the values. */
+/** Checks a registration, and converts it. */
 export function deviceToWire(device: DeviceOptions | WebPushSubscription): Fields<RegisterDevice> {
   ensure(isRecord(device), 'device', 'an object');
   const options = ('endpoint' in device ? { subscription: device } : device) as DeviceOptions;
@@ -52,10 +45,14 @@ export function deviceToWire(device: DeviceOptions | WebPushSubscription): Field
   if ('endpoint' in device && !('toJSON' in device)) ensureKeys('subscription', device as PushSubscriptionJSON, ['endpoint', 'expirationTime', 'keys']);
   const { name, subscription, language, hidePreviews } = options;
   const { provider, token, keys } = subscription ? addressOf(subscription) : options;
-  for (const [field, text] of Object.entries({ provider, token, language })) ensure(typeof (text ?? '') === 'string', field, 'a string');
+  const matches = (text: unknown, pattern: RegExp): boolean => text == null || (typeof text === 'string' && pattern.test(text));
+  ensure(matches(provider, /^[a-z\d_-]{0,32}$/), 'provider', 'at most 32 of the characters a to z, 0 to 9, - and _');
+  ensure(matches(token, /^[!-~]{0,2048}$/) && !token === !provider, 'token', 'at most 2048 printable ASCII characters, and given with a provider');
+  ensure(matches(language, /^[a-z\d-]{0,35}$/i), 'language', 'a BCP 47 tag');
+  optional(flag)(hidePreviews, 'hidePreviews');
   return {
     ...{ provider, token, language },
-    ...(name !== undefined && { name: nameToWire(name) }),
+    ...(name !== undefined && { name: checkName(name, 'name') as string }),
     ...(keys && { p256dh: keyOf('p256dh', keys.p256dh), auth: keyOf('auth', keys.auth) }),
     hide_previews: Boolean(hidePreviews),
   };

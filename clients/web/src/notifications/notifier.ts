@@ -7,7 +7,7 @@ import type { ThrongError } from '../errors.ts';
 import type { Level } from '../levels.ts';
 import type { Fields, SetNotifications } from '../wire/schema.ts';
 import { checked, devicesWrong, notificationsWrong } from './checks.ts';
-import { type Device, type DeviceOptions, deviceFromWire, deviceToWire, nameToWire, type WebPushSubscription } from './devices.ts';
+import { type Device, type DeviceOptions, deviceFromWire, deviceToWire, type WebPushSubscription } from './devices.ts';
 import { hoursToWire, levelNumber, type QuietHoursInput } from './quiet.ts';
 import { type NotificationSettings, type Scope, type SettingInput, scopeToWire, settingsFromWire, settingToWire } from './settings.ts';
 
@@ -47,7 +47,7 @@ export class Notifier {
   }
 
   async removeDevice(name: string, options?: CallOptions): Promise<void> {
-    await this.client.askInOrder(DEVICES, 'RemoveDevice', { name: nameToWire(name) }, options);
+    await this.client.askInOrder(DEVICES, 'RemoveDevice', { name }, options);
   }
 
   async signOut(options?: CallOptions): Promise<void> {

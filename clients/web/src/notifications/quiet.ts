@@ -1,8 +1,7 @@
 // Quiet hours: a weekly schedule in local time.
-import { arrayOf, ensure } from '../arguments.ts';
+import { ensure, ensureKeys } from '../arguments.ts';
 import { LEVELS, type Level } from '../levels.ts';
 import type { QuietHours as WireHours } from '../wire/schema.ts';
-import { ensureKeys } from './options.ts';
 
 const DAYS = ['mon', 'tue', 'wed', 'thu', 'fri', 'sat', 'sun'] as const;
 
@@ -55,12 +54,13 @@ export function levelNumber(level: Level): number {
   return LEVELS.indexOf(level) + 1;
 }
 
-/** Checks and converts quiet hours. Only the cluster checks the zone. */
+/** Checks and converts quiet hours. Only the cluster knows whether the zone exists. */
 export function hoursToWire(hours: QuietHoursInput): WireHours {
   ensureKeys('hours', hours, ['days', 'start', 'end', 'zone', 'level']);
   const { start, end, zone = Intl.DateTimeFormat().resolvedOptions().timeZone, level = 'none' } = hours;
-  const days = arrayOf('days', hours.days ?? DAYS);
-  ensure(days.length > 0 && days.every((day) => DAYS.includes(day)), 'days', `one or more of ${DAYS.join(', ')}`);
+  const days = hours.days ?? DAYS;
+  ensure(typeof zone === 'string' && /^[!-~]{1,64}$/.test(zone), 'zone', 'an IANA time zone');
+  ensure(Array.isArray(days) && days.length > 0 && days.every((day) => DAYS.includes(day)), 'days', `one or more of ${DAYS.join(', ')}`);
   const mask = days.reduce((mask, day) => mask | (1 << DAYS.indexOf(day)), 0);
   return { days: mask, start: minuteOf('start', start), end: minuteOf('end', end), zone, level: levelNumber(level) };
 }
@@ -70,7 +70,7 @@ export function hoursFromWire({ days, start, end, zone, level }: WireHours): Qui
 }
 
 function minuteOf(field: string, clock: string): number {
-  const [, hour, minute] = /^([01]?\d|2[0-3]):([0-5]\d)$/.exec(clock) ?? [];
+  const [, hour, minute] = /^([01]?\d|2[0-3]):([0-5]\d)$/.exec(typeof clock === 'string' ? clock : '') ?? [];
   ensure(hour !== undefined, field, 'a time from 00:00 to 23:59');
   return Number(hour) * 60 + Number(minute);
 }

@@ -1,9 +1,8 @@
 // Converts notification settings to and from their frames.
-import { ensure, isRecord } from '../arguments.ts';
+import { ensure, ensureKeys, isRecord, name } from '../arguments.ts';
 import { DATE_MS_MAX, type EffectiveLevel, expiryOf, LEVELS, type Level, levelOf } from '../levels.ts';
 import type { Fields, Notifications, SetNotifications } from '../wire/schema.ts';
 import type { Preferences, Setting } from './decide.ts';
-import { ensureKeys } from './options.ts';
 import { hoursFromWire, levelNumber } from './quiet.ts';
 
 /** Where a setting applies: everywhere, in a group, or in one of its channels. A row of the list is the scope of its channel. */
@@ -23,11 +22,11 @@ type Request = Fields<SetNotifications>;
 /** On the wire an empty name selects the wider scope, so a missing one must not pass. */
 export function scopeToWire(scope: Scope): Request {
   if (scope === 'global') return {};
-  const isSet = (name: unknown): boolean => typeof name === 'string' && name !== '';
-  ensure(isRecord(scope) && isSet(scope.group), 'scope', "'global' or an object with a group");
+  ensure(isRecord(scope) && Boolean(scope.group), 'scope', "'global' or an object with a group");
+  name(scope.group, 'group');
   // A row has further keys, but a misspelt `channel` must not select the group.
   if (scope.channel === undefined) ensureKeys('scope', scope, ['group', 'channel']);
-  else ensure(isSet(scope.channel), 'channel', 'a name');
+  else name(scope.channel, 'channel');
   return { group: scope.group, channel: scope.channel };
 }
 

@@ -1,6 +1,5 @@
 // Finds the shown notifications that are obsolete (SPEC.md section 5.13).
 import type { CallOptions } from '../abort.ts';
-import { ensure } from '../arguments.ts';
 import type { Client } from '../client.ts';
 import type { ThrongError } from '../errors.ts';
 import { ChannelList } from '../list.ts';
@@ -14,7 +13,6 @@ export interface NotificationReview<Shown> {
   badge: number;
 }
 
-const SHOWN_MAX = 300;
 /** Each lookup takes two of the session's 64 requests in flight. */
 const LOOKUPS_MAX = 16;
 /** The refusals that prove a message inaccessible. */
@@ -25,7 +23,6 @@ export async function reviewNotifications<Shown extends { message?: PushedMessag
   shown: readonly Shown[],
   options?: CallOptions,
 ): Promise<NotificationReview<Shown>> {
-  ensure(Array.isArray(shown) && shown.length <= SHOWN_MAX, 'shown', `an array of at most ${SHOWN_MAX} notifications`);
   const list = await currentList(client, options);
   const isObsolete = async (message: PushedMessage | undefined) => message && (obsoleteByList(list, message) ?? lookUp(client, message, options));
   const obsolete: Shown[] = [];

@@ -7,6 +7,9 @@ const strict = /* @__PURE__ */ new TextDecoder('utf-8', { fatal: true, ignoreBOM
 /** Encodes a text as UTF-8. */
 export const bytes = (text: string): Uint8Array => encoder.encode(text);
 
+/** Unlike `instanceof`, this also holds for bytes from another realm, as in a test runner's sandbox. */
+export const isBytes = (value: unknown): value is Uint8Array => ArrayBuffer.isView(value) && (value as Uint8Array).BYTES_PER_ELEMENT === 1;
+
 /** Decodes a body as UTF-8. Invalid bytes become replacement characters. */
 export function text(body: Uint8Array): string {
   return lenient.decode(body);

@@ -1,5 +1,5 @@
 // A schema-driven FlatBuffers reader and writer. Payloads are untrusted, so every read is verified first.
-import { bytes, strictText, verify } from './encoding.ts';
+import { bytes, isBytes, strictText, verify } from './encoding.ts';
 import { ENUMS, TABLES } from './schema.ts';
 
 type Fields = Record<string, unknown>;
@@ -28,6 +28,8 @@ TABLES.forEach((text, isNested) => {
   });
 });
 
+export const fieldsOf = (table: string): string[] => (tables.get(table) as Field[]).map(([field]) => field);
+
 /** The value of a field that is left out. */
 function absent(type: string): unknown {
   if (type === '[y') return new Uint8Array();
@@ -39,7 +41,27 @@ function absent(type: string): unknown {
 function isDefault(type: string, value: unknown): boolean {
   if (value === undefined || value === null) return true;
   if (Array.isArray(value) || value instanceof Uint8Array) return value.length === 0;
-  return value === absent(type) || (type === 'l' && BigInt(value as bigint) === 0n);
+  return value === absent(type) || (type === 'l' && value === 0);
+}
+
+/** Throws unless a value has the type of its field. The writer would otherwise wrap it around, or produce a malformed payload. */
+function ensureType(field: string, type: string, value: unknown): void {
+  const [kind, inner] = [type[0], type.slice(1)];
+  const ensure = (isValid: unknown, expected: string): void => {
+    if (!isValid) throw new Error(`${field} must be ${expected}`);
+  };
+  if (kind === 's') ensure(typeof value === 'string', 'a string');
+  else if (kind === '@') ensure(value && typeof value === 'object', 'an object');
+  else if (kind === '#' && typeof value !== 'number') ensure(ENUMS[inner]?.includes(value as string), `one of ${ENUMS[inner]}`);
+  else if (kind === '[') {
+    if (inner === 'y' && isBytes(value)) return;
+    ensure(Array.isArray(value), inner === 'y' ? 'a Uint8Array' : 'an array');
+    for (const item of value as unknown[]) ensureType(`each item of ${field}`, inner, item);
+  } else if (kind === 'b') ensure(typeof value === 'boolean' || value === 0 || value === 1, 'a boolean');
+  else {
+    const bits = 8 * sizeOf(type);
+    ensure(typeof value !== 'object' && /^\d+$/.test(String(value)) && BigInt(value as number) < 2 ** bits, `an unsigned integer of ${bits} bits`);
+  }
 }
 
 /** The fields of a payload. Throws if it is malformed. */
@@ -95,7 +117,7 @@ export function decode(root: string, payload: Uint8Array): Fields {
   return table(root, u32(0), 1);
 }
 
-/** A payload with these fields; those that are left out have their defaults. */
+/** A payload with these fields; those that are left out have their defaults. Throws if one has the wrong type. */
 export function encode(root: string, fields: Fields): Uint8Array {
   let payload = new Uint8Array(256);
   let view = new DataView(payload.buffer);
@@ -116,8 +138,9 @@ export function encode(root: string, fields: Fields): Uint8Array {
 
   const table = (name: string, values: Fields): number => {
     const present = (tables.get(name) as Field[])
-      .map(([field, type = 'l'], slot) => ({ slot, type, value: values[field], size: sizeOf(type) }))
+      .map(([field, type = 'l'], slot) => ({ field, slot, type, value: values[field], size: sizeOf(type) }))
       .filter(({ type, value }) => !isDefault(type, value));
+    for (const { field, type, value } of present) ensureType(field, type, value);
     const vtableSize = Math.max(4, ...present.map(({ slot }) => 6 + 2 * slot));
     const vtable = reserve(vtableSize, 2);
     const at = reserve(4);
@@ -135,13 +158,13 @@ export function encode(root: string, fields: Fields): Uint8Array {
 
   const vector = (inner: string, items: unknown[] | Uint8Array): number => {
     const step = sizeOf(inner);
-    const isBytes = inner === 'y';
+    const isRaw = inner === 'y';
     // The items follow the length, and are aligned to their own size.
     if (step === 8 && reserve(0) % 8 === 0) reserve(4);
     // A string is terminated.
-    const at = reserve(4 + items.length * step + Number(isBytes));
+    const at = reserve(4 + items.length * step + Number(isRaw));
     write('i', at, items.length);
-    if (isBytes) payload.set(items as Uint8Array, at + 4);
+    if (isRaw) payload.set(items as Uint8Array, at + 4);
     else for (const [index, item] of items.entries()) write(inner, at + 4 + index * step, item);
     return at;
   };

@@ -1063,6 +1063,9 @@ export interface Responses {
 export type Fields<Message> = { [Name in keyof Message]?: Input<Message[Name]> | undefined };
 type Input<Value> = Value extends bigint ? bigint | number : Value extends (infer Item)[] ? readonly Input<Item>[] : Value;
 
+/** The frames that a client sends with a request id. */
+export const REQUESTS: string[] = 'CreateGroup CreateChannel Join Leave Send Subscribe Unsubscribe Sync History Resume Kick Mute Change Changes ReadExpansion QuerySend ReadMessages Signal ReadMentions ReadVersions Hide ReadHidden ReadChannels ReadRights ReadGroups MarkRead ReadUnread ReadTotals ReadList KeepChannel ReadDraft MarkAllRead ReadMembers FindMembers ReadProfiles SetProfile ReadGroupProfile SetGroupProfile ReadNotifications SetNotifications SetQuietHours RegisterDevice ReadDevices RemoveDevice SetActivity ReadOnline ReadInbox OpenDirect SetBlock ReadBlocks'.split(' ');
+
 /** The values of enums, in order. */
 export const ENUMS: Record<string, string[]> = {"Start":["Resumed","Head","FullEpoch","FullAhead","FullFence","FullRetention"],"Direction":["After","Before"],"ErrorClass":["Retryable","Redirect","Fatal"]};
 

@@ -88,8 +88,11 @@ function Composer({ channel, quoted, onDone }: { channel: Channel; quoted: Entry
         event.preventDefault();
         if (!draft.trim()) return;
         const mentions = new Set(Array.from(draft.matchAll(/(?:^|\s)@([\p{L}\p{N}_-]+)/gu), ([, user]) => user));
-        // A refused message stays in `outgoing`, with the reason.
-        void channel.send(draft, { mentions: [...mentions], quote: quoted?.position });
+        // A refused message stays in `outgoing`, with the reason. Only an invalid argument rejects, such as a name that is too long.
+        channel.send(draft, { mentions: [...mentions], quote: quoted?.position }).catch((error: Error) => {
+          setDraft(draft);
+          alert(error.message);
+        });
         setDraft('');
         onDone();
       }}

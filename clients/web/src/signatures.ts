@@ -1,0 +1,328 @@
+// The parameters of the public methods, with the protocol's limits. A call that fails here has neither sent nor stored anything.
+import {
+  array,
+  type Check,
+  type Checks,
+  callback,
+  date,
+  ensure,
+  ensureKeys,
+  flag,
+  identifier,
+  integer,
+  isInteger,
+  isRecord,
+  isText,
+  must,
+  name,
+  oneOf,
+  optional,
+  record,
+  type Signatures,
+  text,
+} from './arguments.ts';
+import type { Channel } from './channel.ts';
+import type { Client } from './client.ts';
+import { SEQS_MAX } from './history.ts';
+import type { Mentions } from './model.ts';
+import { isBytes } from './wire/encoding.ts';
+import { fieldsOf } from './wire/flat.ts';
+import { REQUESTS } from './wire/schema.ts';
+import type { SendOptions } from './writes.ts';
+
+/** The methods that return a promise. A new one does not compile without a signature. */
+type AsyncMethod<T> = { [Name in keyof T]: T[Name] extends (...args: never[]) => Promise<unknown> ? Name : never }[keyof T] & string;
+
+const EPOCH_MAX = 2 ** 32 - 1;
+const MENTIONS_MAX = 100;
+const RECIPIENTS_MAX = 300;
+const KEYS_MAX = 20;
+const KEY_BYTES_MAX = 32;
+const VALUE_BYTES_MAX = 4_096;
+const READS = /^(Read|Find|Query|History|Sync|Changes)/;
+const EVENTS = ['state', 'rateLimits', 'list', 'signal', 'outgoing', 'dropped', 'profiles', 'warning'];
+
+/** For an argument that the method checks while it converts it. */
+const converted: Check = (value) => value;
+const [epoch, seq, seqOrZero] = [integer(1, EPOCH_MAX), integer(1), integer(0)];
+const contentType = text(64);
+const body = must('a string without lone surrogates, or a Uint8Array', (value) => isText(value) || isBytes(value));
+const reaction = identifier(VALUE_BYTES_MAX);
+
+/** A negative id stands for its two's complement. */
+const id: Check = (value, field) => {
+  ensure(isInteger(value, -(2 ** 63), 2 ** 64) && value < 2 ** 64, field, 'a 64-bit integer');
+  return BigInt.asUintN(64, BigInt(value));
+};
+
+/** Copies a position without any other keys that it has. */
+const positionFrom =
+  (epochMin: number, seqMin: number): ((value: Parameters<Check>[0], field: string) => object) =>
+  (value, field) => {
+    const isValid = isInteger(value?.epoch, epochMin, EPOCH_MAX) && isInteger(value.seq, seqMin);
+    ensure(isValid, field, `{epoch, seq}, such as message.position, with integers from ${epochMin} and ${seqMin}`);
+    return { epoch: Number(value.epoch), seq: Number(value.seq) };
+  };
+const [position, target] = [positionFrom(0, 0), positionFrom(1, 1)];
+const orDate =
+  (check: Check): Check =>
+  (value, field) =>
+    (value instanceof Date ? date : check)(value, field);
+
+const mentionKeys = record({ all: flag, roles: array(name), userGroups: array(name), users: array(name) });
+const mentions: Check = (value, field) => {
+  const all = (isRecord(value) ? mentionKeys(value, field) : { users: array(name)(value, field) }) as Partial<Mentions>;
+  ensure([all.users, all.roles, all.userGroups].flatMap((names) => names ?? []).length <= MENTIONS_MAX, field, `at most ${MENTIONS_MAX} names`);
+  return all;
+};
+
+const extensions =
+  (keysMin: number, check: Check): Check =>
+  (value, field) => {
+    const all = isRecord(value) ? Object.entries(value) : undefined;
+    ensure(isInteger(all?.length, keysMin, KEYS_MAX), field, `an object with ${keysMin} to ${KEYS_MAX} keys`);
+    return Object.fromEntries(all?.map(([key, one]) => [identifier(KEY_BYTES_MAX)(key, `a key of ${field}`), check(one, `${field}.${key}`)]) ?? []);
+  };
+/** Only `undefined` removes a key. */
+const keys = extensions(1, (value, field) => (value === undefined ? value : text(VALUE_BYTES_MAX)(value, field)));
+
+const signal = must('an AbortSignal', (value) => typeof value.throwIfAborted === 'function');
+const optionsWith = (checks: Checks, strict?: Checks): Check => optional(record({ ...checks, signal }, strict));
+const options = optionsWith({});
+/** As a callback of `map`, a bound method gets an index in place of its options. */
+const boundOptions: Check = (value, field) => (typeof value === 'number' ? undefined : options(value, field));
+const withRule =
+  (check: Check, expected: string, isValid: (value: Parameters<Check>[0]) => boolean): Check =>
+  (value, field) =>
+    must(expected, isValid)(check(value, field), field);
+
+const sendOptions = withRule(
+  optionsWith(
+    {
+      ...{
+        id,
+        contentType,
+        mentions,
+        uncounted: flag,
+        lowPriority: flag,
+        silent: flag,
+        pushText: text(1_024),
+        expansion: extensions(0, text(VALUE_BYTES_MAX)),
+      },
+      quote: (value, field) => ({ ...target(value, field), channel: value.channel ? name(value.channel, 'quote.channel') : undefined }),
+    },
+    // `null` must not turn a targeted message into one for everybody.
+    { targets: array(name, RECIPIENTS_MAX) },
+  ),
+  'without mentions of all, roles or user groups if there are targets',
+  ({ targets, mentions }: SendOptions & { mentions?: Partial<Mentions> } = {}) =>
+    !(targets?.length && (mentions?.all || mentions?.roles?.length || mentions?.userGroups?.length)),
+);
+const modifyOptions = optionsWith({ mentions });
+const limit = integer(0, SEQS_MAX);
+const historyOptions = withRule(
+  optionsWith({ before: orDate(seqOrZero), after: orDate(seqOrZero), limit }),
+  'with before or after, not both',
+  (value) => value?.before === undefined || value.after === undefined,
+);
+const mentionOptions = optionsWith({ cursor: text(16_384), limit: integer(0, 50) });
+const loadOptions = optionsWith({ gap: must('one of gaps', ({ from, to }) => isInteger(from, 1) && isInteger(to, 1)) });
+const start: Check = (value, field) => (typeof value === 'string' ? oneOf(['head', 'first', 'stored']) : orDate(position))(value, field);
+/** An empty name stands for none, as on the wire. */
+const anyChannel: Check = optional((value, field) => (value === '' ? value : name(value, field)));
+
+/** In an update, `null` clears a field. Line separators and bidirectional overrides would let one name imitate another. */
+const profileField = (bytesMax: number, expected: string, pattern: RegExp): Check => {
+  const check = withRule(text(bytesMax), expected, (value) => pattern.test(value));
+  return (value, field) => check(value ?? '', field);
+};
+const line = profileField(256, 'one line without control characters', /^[^\p{Cc}\u2028-\u202e\u2066-\u2069]*$/u);
+const avatarUrl = profileField(1_024, 'an http:// or https:// URL', /^(https?:\/\/[^\p{Cc}\p{White_Space}\u202a-\u202e\u2066-\u2069]+)?$/u);
+const topic = profileField(1_024, 'without control characters other than \\n and \\t', /^([\n\t]|[^\p{Cc}\u2028-\u202e\u2066-\u2069])*$/u);
+/** With `user`, so that a profile that was read is a valid update. */
+const profileUpdate = record({ user: converted }, { displayName: line, avatarUrl, data: (value, field) => text(1_024)(value ?? '', field) });
+const headingUpdate = record({}, { title: line, topic });
+
+const shown: Check = (value, field) => {
+  array(
+    (one, item) =>
+      one?.message && [
+        name(one.message.group, `${item}.group`),
+        name(one.message.channel, `${item}.channel`),
+        target(one.message.position, `${item}.position`),
+      ],
+    300,
+  )(value, field);
+  return value;
+};
+const request = must('the name of a request', (value) => REQUESTS.includes(value));
+const deadline = must('a number of milliseconds', (value) => typeof value === 'number' && !Number.isNaN(value));
+
+const GROUP = { group: name };
+const PLACE = { group: name, channel: name };
+const MESSAGE = { ...PLACE, target };
+const USER = { user: name, options };
+/** A view reports an invalid name in its `error`, because components open views while they render. */
+const VIEW = { group: text(), channel: text() };
+const LISTENER = { listener: callback };
+
+/** The end of a range that starts at the third argument. */
+const rangeOf =
+  (length?: number) =>
+  (args: unknown[]): Checks => {
+    const to: Check = (value, field) => {
+      const first = (args[2] as { seq: number }).seq;
+      return integer(first, length && first + length - 1)(value, field);
+    };
+    return { ...PLACE, from: target, to, since: seqOrZero, options };
+  };
+
+export const clientOptions = record({
+  ...{ addresses: converted, token: converted, device: name, storeName: text() },
+  store: must('a Store, such as memoryStore()', (value) => ['get', 'set', 'outgoing', 'put', 'remove'].every((method) => typeof value[method] === 'function')),
+  worker: must('a Worker', (value) => typeof value.postMessage === 'function'),
+  ca: must('the text of a PEM file', (value) => isText(value) || isBytes(value)),
+});
+
+export const CLIENT_THROWING: Signatures = {
+  on: ([event]) => ({ name: event === 'InboxNews' ? converted : oneOf(EVENTS), ...LISTENER }),
+  subscribe: (args) =>
+    args[4]
+      ? {
+          ...PLACE,
+          from: optional(position),
+          skips: optional(must('a number from 0', (value) => typeof value === 'number' && value >= 0)),
+          follower: must('a Follower', ({ told }) => typeof told === 'function'),
+        }
+      : {},
+  follow: { ...PLACE, from: optional(position), options },
+  chat: { ...VIEW, options: optional(record({ allowSkip: flag })) },
+  channel: VIEW,
+  typing: PLACE,
+  hasRead: (args) => (args.length === 1 && isRecord(args[0]) ? {} : { ...PLACE, position }),
+  signals: { options },
+  channelList: { options },
+  profileChanges: { options },
+  setActive: { isActive: flag },
+};
+
+export const CLIENT_REJECTING: Signatures<Exclude<AsyncMethod<Client>, 'askInOrder' | 'attempt'> | 'subscribe'> = {
+  opened: { options },
+  createGroup: { ...GROUP, options: boundOptions },
+  createChannel: { ...PLACE, options },
+  join: { ...GROUP, options: boundOptions },
+  leave: { ...GROUP, options: boundOptions },
+  groups: { options },
+  groupChannels: { ...GROUP, options },
+  channelsOf: { ...GROUP, options },
+  rights: { ...GROUP, options },
+  kick: { ...GROUP, ...USER },
+  mute: { ...GROUP, user: name, until: orDate(must('a Date or milliseconds', (value) => typeof value === 'number' && Math.abs(value) < 2 ** 63)), options },
+  unmute: { ...GROUP, ...USER },
+  openDirect: USER,
+  block: USER,
+  unblock: USER,
+  blocked: { options },
+  inbox: { options: optionsWith({ from: converted }) },
+  send: { ...PLACE, body, options: sendOptions },
+  querySend: { ...PLACE, id, options },
+  modify: { ...MESSAGE, body, options: modifyOptions },
+  recall: { ...MESSAGE, options },
+  delete: { ...MESSAGE, options },
+  expand: { ...MESSAGE, keys, options },
+  expansion: { ...MESSAGE, options },
+  react: { ...MESSAGE, reaction, options },
+  unreact: { ...MESSAGE, reaction, options },
+  history: { ...PLACE, options: historyOptions },
+  sync: { ...PLACE, after: orDate(position), options: optionsWith({ limit }) },
+  messages: { ...PLACE, epoch, seqs: array(seq), options },
+  changes: rangeOf(SEQS_MAX),
+  versions: rangeOf(),
+  hide: { ...PLACE, epoch, seqs: array(seq), options },
+  hidden: { ...PLACE, options },
+  mentions: { ...GROUP, options: mentionOptions },
+  newMentions: { ...GROUP, options: mentionOptions },
+  subscribe: (args) => (args[4] ? {} : { ...PLACE, options: optionsWith({ from: start, allowSkip: flag }) }),
+  signal: {
+    ...GROUP,
+    channel: anyChannel,
+    contentType,
+    body: (value, field) => (value === undefined ? value : body(value, field)),
+    options: optionsWith({ lowPriority: flag }, { users: array(name, RECIPIENTS_MAX) }),
+  },
+  markRead: { ...PLACE, position: positionFrom(1, 0), options },
+  markUnread: { ...PLACE, position: positionFrom(1, 0), options },
+  markAllRead: { options },
+  unreadChannels: { ...GROUP, options },
+  unreadGroups: { options },
+  pin: { ...PLACE, pinned: flag, options },
+  hideChannel: { ...PLACE, upTo: optional(position), options },
+  unhideChannel: { ...PLACE, options },
+  keepDraft: { ...PLACE, text: (value = '', field) => text()(value, field), options },
+  draft: { ...PLACE, options },
+  members: { ...GROUP, options: optionsWith({ channel: anyChannel, cursor: text(512), limit: integer(0, 100) }) },
+  memberCount: { ...GROUP, options },
+  findMembers: { ...GROUP, users: array(name), options },
+  online: { ...GROUP, users: array(name), options },
+  profile: USER,
+  profiles: { users: array(name), options },
+  setProfile: { update: profileUpdate, options },
+  groupProfile: { ...GROUP, options },
+  channelProfile: { ...PLACE, options },
+  setGroupProfile: { ...GROUP, update: headingUpdate, options },
+  setChannelProfile: { ...PLACE, update: headingUpdate, options },
+  notifications: { scope: converted, options },
+  setNotifications: { scope: converted, setting: converted, options },
+  setDefaultNotifications: { ...GROUP, channel: converted, level: converted, options },
+  setQuietHours: { hours: converted, options },
+  registerDevice: { device: converted, options },
+  devices: { options },
+  removeDevice: { name, options },
+  signOut: { options },
+  reviewNotifications: { shown, options },
+  request: ([kind]) => ({
+    name: request,
+    fields(value, field) {
+      // Programs pass whole rows and messages to reads, where an ignored field does no damage.
+      if (READS.test(kind as string)) optional(must('an object', isRecord))(value, field);
+      else ensureKeys(field, value ?? {}, fieldsOf(kind as string));
+      return value;
+    },
+    options: (value, field) => (typeof value === 'number' ? deadline : options)(value, field),
+  }),
+  ask: { name: request, fields: optional(must('an object', isRecord)), withinMs: optional(deadline) },
+};
+
+/** In a view, a message is named by its seq or its position. */
+const orPosition =
+  (check: Check): Check =>
+  (value, field) =>
+    (isRecord(value) ? target : check)(value, field);
+const message = orPosition(seq);
+
+export const CHANNEL_THROWING: Signatures = {
+  on: LISTENER,
+  original: { message: must('one of messages', (value) => isRecord(value) && 'qualities' in value) },
+  // An empty view has no last message to pass.
+  read: { message: (value, field) => orPosition(seqOrZero)(value ?? 0, field) },
+};
+
+export const CHANNEL_REJECTING: Signatures<Exclude<AsyncMethod<Channel>, 'draft' | 'keepDraft'>> = {
+  older: { before: seqOrZero, options },
+  newer: { after: seqOrZero, options },
+  loadOlder: { options: loadOptions },
+  loadNewer: { options: loadOptions },
+  loadExpansion: { message, options },
+  send: { body, options: sendOptions },
+  sendOrThrow: { body, options: sendOptions },
+  modify: { message, body, options: modifyOptions },
+  recall: { message, options: boundOptions },
+  delete: { message, options },
+  expand: { message, keys, options },
+  react: { message, reaction, isSet: (value = true, field) => flag(value, field), options },
+  unreact: { message, reaction, options },
+  hide: { messages: array(message), options },
+};
+
+const KEY = { key: must('the key of a pending message', (value) => typeof value === 'bigint') };
+export const OUTBOX_REJECTING: Signatures = { again: KEY, discard: KEY, cancel: KEY };
