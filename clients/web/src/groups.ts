@@ -3,6 +3,7 @@ import type { CallOptions } from './abort.ts';
 import type { Client } from './client.ts';
 import { batches } from './collections.ts';
 import type { PageOptions } from './history.ts';
+import { serializable } from './json.ts';
 import { expiryOf } from './levels.ts';
 import type { Position } from './model.ts';
 import type * as Wire from './wire/schema.ts';
@@ -185,14 +186,14 @@ export const fencedOf = ({ pending, more }: Wire.Fenced): Fenced => ({ pending, 
 export async function members(client: Client, group: string, options: MemberOptions): Promise<MemberPage> {
   const { channel, cursor, limit, signal } = options;
   const page = await client.request('ReadMembers', { group, channel, cursor, limit }, { signal });
-  return { members: page.members, next: page.next || undefined, count: Number(page.count) };
+  return { members: page.members.map(serializable), next: page.next || undefined, count: Number(page.count) };
 }
 
 export async function findMembers(client: Client, group: string, users: readonly string[], options?: CallOptions): Promise<Member[]> {
   const found: Member[] = [];
   const names = [...new Set(users)];
   for (const batch of batches(names, MEMBERS_MAX)) found.push(...(await client.request('FindMembers', { group, users: batch }, options)).members);
-  return found;
+  return found.map(serializable);
 }
 
 export async function online(client: Client, group: string, users: readonly string[], options?: CallOptions): Promise<OnlineState[]> {

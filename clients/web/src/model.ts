@@ -1,4 +1,5 @@
 // The client's domain types: positions, entries and messages, with plain numbers instead of bigints where they fit.
+import { serializable } from './json.ts';
 import { type Reaction, reactionsOf } from './reactions.ts';
 import { bytes, text } from './wire/encoding.ts';
 import type { Qualities, Entry as WireEntry } from './wire/schema.ts';
@@ -120,7 +121,7 @@ export function qualitiesOf(fields: Partial<Qualities>): Qualities | null {
 export function derive(stored: StoredEntry, epoch: number): Entry {
   const options = stored.qualities ?? NO_QUALITIES;
   const { quote } = options;
-  return {
+  return serializable({
     ...stored,
     position: { epoch, seq: stored.seq },
     time: new Date(stored.at),
@@ -133,7 +134,7 @@ export function derive(stored: StoredEntry, epoch: number): Entry {
     uncounted: options.uncounted,
     lowPriority: options.priority > 0,
     reactions: reactionsOf(stored.expansion),
-  };
+  });
 }
 
 /** The inverse of `derive`. */

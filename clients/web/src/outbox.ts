@@ -2,6 +2,7 @@
 import { guard } from './arguments.ts';
 import type { Client } from './client.ts';
 import { type ErrorCode, ThrongError } from './errors.ts';
+import { serializable } from './json.ts';
 import { type Body, keyOf, type Place, type Position } from './model.ts';
 import { Queues } from './queues.ts';
 import { OUTBOX_REJECTING } from './signatures.ts';
@@ -85,7 +86,7 @@ export class Outbox {
       else left.push(one);
     }
     const known = new Set(this.all.map((one) => one.key));
-    this.all = [...left.filter((one) => !known.has(one.key)), ...this.all];
+    this.all = [...left.filter((one) => !known.has(one.key)).map((one) => serializable({ ...one })), ...this.all];
     this.changed();
     for (const one of left) void this.send(one);
   }
@@ -106,7 +107,7 @@ export class Outbox {
 
   private async enqueue(message: Outgoing): Promise<Fate> {
     const fate = new Promise<Fate>((resolve) => this.waiters.set(message.key, resolve));
-    this.all = [...this.all, message];
+    this.all = [...this.all, serializable(message)];
     // Before the listeners, which may send as well.
     const stored = this.append(message);
     this.changed();
@@ -125,7 +126,7 @@ export class Outbox {
         // Not one that was discarded meanwhile. One with its own id may have left `all` through the delivery of an earlier send.
         const wanted = new Set(this.all);
         for (const one of messages) one.order = last = Math.max(one.order, last + 1);
-        await Promise.all(messages.filter((one) => wanted.has(one) || one.id !== undefined).map((one) => this.store.put(one)));
+        await Promise.all(messages.filter((one) => wanted.has(one) || one.id !== undefined).map((one) => this.store.put({ ...one })));
       };
       queueMicrotask(() => {
         this.batch = undefined;
@@ -145,7 +146,7 @@ export class Outbox {
     // What was refused has changed nothing, and its key may be too old.
     const { refused, code, isTooOld, ...rest } = old;
     const message = { ...rest, key: key + 1n, firstAttemptMs: 0 };
-    this.all = this.all.map((one) => (one.key === key ? message : one));
+    this.all = this.all.map((one) => (one.key === key ? serializable({ ...message }) : one));
     await this.store.put(message);
     await this.store.remove(key);
     this.changed();
@@ -298,7 +299,7 @@ export class Outbox {
   private met(key: bigint, fate: Fate, isDropped = false): void {
     this.all = this.all.flatMap((one) => {
       if (one.key !== key) return [one];
-      if ('refused' in fate) return isDropped || fate.code === 'cancelled' ? [] : [{ ...one, ...fate }];
+      if ('refused' in fate) return isDropped || fate.code === 'cancelled' ? [] : [serializable({ ...one, ...fate })];
       const channel = this.client.channel(one.group, one.channel);
       // No delivery follows in a channel that is not open, or for an id that an earlier send has used.
       if (!channel.isOpen || (fate.repeat && one.id !== undefined)) return [];

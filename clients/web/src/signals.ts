@@ -2,6 +2,7 @@
 import type { CallOptions } from './abort.ts';
 import { stable } from './collections.ts';
 import type { Host } from './host.ts';
+import { serializable } from './json.ts';
 import type { Timeline } from './timeline.ts';
 import { text } from './wire/encoding.ts';
 import type { Signalled, Typist, Audience as WireAudience } from './wire/schema.ts';
@@ -48,13 +49,14 @@ const TYPING_EXPIRES_MS = 5_000;
 const TYPISTS_MAX = 100;
 
 /** Converts a signal. The frame's own fields stay, because the `signal` event was released with them. */
-export const signalOf = (wire: Signalled): Signal & Signalled => ({
-  ...wire,
-  time: new Date(Number(wire.sent_ms)),
-  contentType: wire.content_type,
-  text: text(wire.body),
-  isTyping: wire.content_type === TYPING,
-});
+export const signalOf = (wire: Signalled): Signal & Signalled =>
+  serializable({
+    ...wire,
+    time: new Date(Number(wire.sent_ms)),
+    contentType: wire.content_type,
+    text: text(wire.body),
+    isTyping: wire.content_type === TYPING,
+  });
 
 /** The users who are typing in one channel: from `Audience` frames, or from the signals of an older cluster (SPEC.md section 6.9). */
 export class Typists {

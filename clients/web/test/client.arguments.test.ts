@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { memoryStore, text } from '../src/index.ts';
-import { connect, edge, until } from './edge.ts';
+import { connect, edge, message, until } from './edge.ts';
 
 const LIMIT = { timeout: 10_000 };
 const wrong = (value: unknown): never => value as never;
@@ -216,4 +216,25 @@ test('a stored message that can never be sent is reported and dropped, and the o
   await Promise.all(['a', 'b'].map((channel) => client.send('town', channel, 'later')));
   assert.deepEqual(dropped, ['1 invalid_field body must be a Uint8Array', '2 malformed_frame bad frame', '4 invalid_field']);
   assert.deepEqual([stored.sort(), await store.outgoing(), client.outbox.all], [['bystander', 'later', 'later'], [], []]);
+});
+
+test('messages, pending ones and members are JSON, but a store gets their real types', LIMIT, async (t) => {
+  edge(
+    ({ name, fields }, say) => {
+      if (name === 'History') say('Page', { request: fields.request, epoch: 1, entries: [message(2, 'hi', { keys: ['a'], values: ['b'] })] });
+      if (name === 'ReadMembers') say('Members', { request: fields.request, members: [{ user: 'bob', number: 8n, roles: [] }] });
+    },
+    [68],
+  );
+  const client = connect();
+  t.after(() => client.close());
+  void client.channel('town', 'a').send('hi', { id: 2n ** 64n - 1n });
+  const [{ entries }, { members }] = await Promise.all([client.history('town', 'a'), client.members('town')]);
+  const [[entry], [member], [pending]] = JSON.parse(JSON.stringify([entries, members, client.outbox.all]));
+  assert.deepEqual([entry.id, entry.text, entry.body, entry.expansion, entry.time], ['2', 'hi', 'aGk=', { a: 'b' }, '1970-01-01T00:00:00.002Z']);
+  assert.deepEqual([member.number, pending.id], ['8', '18446744073709551615']);
+  assert.deepEqual(
+    (await client.store.outgoing()).map((one) => 'toJSON' in one),
+    [false],
+  );
 });
