@@ -147,6 +147,23 @@ test('the decision function refuses an unknown kind of message, and unknown pref
   assert.throws(() => decide({ app_default: 'none' } as never, 'ordinary'), { code: 'invalid_field', message: /^preferences must be without app_default/ });
 });
 
+test('in a direct chat, the decision function agrees with the level that the cluster reports', async (t) => {
+  let result = { level: 4, rule: 0, global_level: 3 };
+  edge(
+    ({ name, fields }, say) => void (name === 'ReadNotifications' && say('Notifications', { request: fields.request, app_default: 3, ...result })),
+    REQUESTS,
+  );
+  const client = connect();
+  t.after(() => client.close());
+  const decision = async (): Promise<object> => decide(await client.notifications({ group: '~direct~7~8', channel: 'chat' }), 'ordinary');
+  assert.deepEqual(await decision(), { notify: true, rule: 'small_group' });
+  result = { level: 1, rule: 7, global_level: 1 };
+  assert.deepEqual(await decision(), { notify: false, rule: 'global_level' });
+  // Before cluster version 4.
+  result = { level: 3, rule: 2, global_level: 0 };
+  assert.deepEqual(await decision(), { notify: false, rule: 'app_default' });
+});
+
 test('a PushSubscription is registered as it is, or as JSON', async (t) => {
   const scene = new Scene(t);
   const [p256dh, auth] = [Buffer.concat([Buffer.of(4), Buffer.alloc(64, 0xfb)]), Buffer.alloc(16, 0xff)];

@@ -19,6 +19,8 @@ export interface Preferences {
   appDefault?: Level | undefined;
   /** Whether the group has ever had more than 500 members. */
   largeGroup?: boolean | undefined;
+  /** Whether it is a direct chat, to which no default applies, and of the global levels only `none`. */
+  direct?: boolean | undefined;
   /** An upper bound for all groups. */
   global?: Setting | undefined;
   quietHours?: QuietHours | undefined;
@@ -36,7 +38,7 @@ export interface Decision {
 const LOWEST_ADMITTING = { named: 'named', mention: 'mentions', ordinary: 'all' } as const;
 
 /** With `current`, so that the result of `notifications` can be passed as it is. */
-const KEYS = ['channel', 'group', 'channelDefault', 'groupDefault', 'appDefault', 'largeGroup', 'global', 'quietHours', 'current'] as const;
+const KEYS = ['channel', 'group', 'channelDefault', 'groupDefault', 'appDefault', 'largeGroup', 'direct', 'global', 'quietHours', 'current'] as const;
 
 const checked = (level: Level): Level => oneOf(LEVELS)(level, 'level') as Level;
 
@@ -58,14 +60,15 @@ export function effectiveLevel(preferences: Preferences, now = new Date(), local
   const fixed = (level: Level | undefined, rule: Rule): EffectiveLevel | undefined => level && { level: checked(level), rule, until: undefined };
   const chosen = (setting: Setting | undefined, rule: Rule): EffectiveLevel | undefined =>
     setting && !(setting.until && setting.until <= now) ? { level: checked(setting.level), rule, until: setting.until } : undefined;
-  const { quietHours } = preferences;
+  const { quietHours, direct, global } = preferences;
   const base = chosen(preferences.channel, 'channel_setting') ??
     chosen(preferences.group, 'group_setting') ??
+    fixed(direct ? 'all' : undefined, DEFAULT_LEVEL.rule) ??
     fixed(preferences.channelDefault, 'channel_default') ??
     fixed(preferences.groupDefault, 'group_default') ??
     fixed(preferences.appDefault, 'app_default') ??
     fixed(preferences.largeGroup ? 'mentions' : undefined, 'large_group') ?? { ...DEFAULT_LEVEL };
   const quiet = quietHours && local && isQuiet(quietHours, local) ? fixed(quietHours.level, 'quiet_hours') : undefined;
   const lower = (result: EffectiveLevel, bound: EffectiveLevel | undefined): EffectiveLevel => (bound && isBelow(bound.level, result.level) ? bound : result);
-  return lower(lower(base, chosen(preferences.global, 'global_level')), quiet);
+  return lower(lower(base, chosen(direct && global?.level !== 'none' ? undefined : global, 'global_level')), quiet);
 }

@@ -18,7 +18,8 @@ export class Notifier {
   constructor(private readonly client: Client) {}
 
   async notifications(scope: Scope, options?: CallOptions): Promise<NotificationSettings> {
-    return settingsFromWire(checked(await this.client.request('ReadNotifications', scopeToWire(scope), options), notificationsWrong));
+    const fields = scopeToWire(scope);
+    return settingsFromWire(checked(await this.client.request('ReadNotifications', fields, options), notificationsWrong), fields.group);
   }
 
   async setNotifications(scope: Scope, setting: SettingInput | null | undefined, options?: CallOptions): Promise<void> {

@@ -1,8 +1,9 @@
 // Converts notification settings to and from their frames.
 import { ensure, ensureKeys, isRecord, name } from '../arguments.ts';
+import { isDirect } from '../inbox/direct.ts';
 import { DATE_MS_MAX, type EffectiveLevel, expiryOf, LEVELS, type Level, levelOf } from '../levels.ts';
 import type { Fields, Notifications, SetNotifications } from '../wire/schema.ts';
-import type { Preferences, Setting } from './decide.ts';
+import { effectiveLevel, type Preferences, type Setting } from './decide.ts';
 import { hoursFromWire, levelNumber } from './quiet.ts';
 
 /** Where a setting applies: everywhere, in a group, or in one of its channels. A row of the list is the scope of its channel. */
@@ -49,12 +50,12 @@ export function settingToWire(setting: SettingInput | null | undefined): (nowMs:
   return () => endingAt(untilMs);
 }
 
-export function settingsFromWire(wire: Notifications): NotificationSettings {
+export function settingsFromWire(wire: Notifications, group = ''): NotificationSettings {
   const setting = (number: number, untilMs: bigint): Setting | undefined => {
     const level = LEVELS[number - 1];
     return level && { level, until: expiryOf(untilMs) };
   };
-  return {
+  const settings: NotificationSettings = {
     channel: setting(wire.channel_level, wire.channel_until_ms),
     group: setting(wire.group_level, wire.group_until_ms),
     channelDefault: LEVELS[wire.channel_default - 1],
@@ -65,4 +66,8 @@ export function settingsFromWire(wire: Notifications): NotificationSettings {
     quietHours: wire.quiet_hours ? hoursFromWire(wire.quiet_hours) : undefined,
     current: { ...levelOf(wire) },
   };
+  // Before cluster version 4 a direct chat is like any group, which shows in the cluster's own result. Expired settings are omitted, so any past time does.
+  const direct = { ...settings, direct: true };
+  const { level, rule } = settings.current;
+  return isDirect(group) && (rule === 'quiet_hours' || effectiveLevel(direct, new Date(0)).level === level) ? direct : settings;
 }

@@ -52,6 +52,7 @@ export function GlobalDialog(): ReactElement {
             unset={['No limit', 'Each group and channel keeps its level']}
             levels={['mentions', 'named', 'none']}
           />
+          <small>Direct chats ignore this limit, unless it is “{LEVEL_NAMES.none}”.</small>
           <QuietFields hours={settings.quietHours} />
         </>
       )}
