@@ -27,6 +27,19 @@ test('Markdown becomes elements', () => {
   for (const [source, expected] of Object.entries(cases)) assert.equal(outline(source), expected);
 });
 
+test('Chinese and Japanese text needs no spaces around marks, links and mentions', () => {
+  const cases = {
+    '这是**「重点」**内容，*注意。*次は~~（削除）~~です': '这是{strong 「重点」}内容，{em 注意。}次は{s （削除）}です',
+    'iPhone**很好**，用`a`吧': 'iPhone{strong 很好}，用{code a}吧',
+    '请看https://a.test/x，谢谢': '请看{a https://a.test/x}，谢谢',
+    'https://a.testを見て（https://a.test/1と）': '{a https://a.test}を見て（{a https://a.test/1}と）',
+    '请看www.example.com了解': '请看{a www.example.com}了解',
+    'https://a.test/wiki/東京2020年。次': '{a https://a.test/wiki/東京2020年}。次',
+  };
+  for (const [source, expected] of Object.entries(cases)) assert.equal(outline(source), expected);
+  assert.deepEqual(mentionsIn('请@ann看，@张三OK吗@田中さん', ['ann', '张三', '田中']).users, ['ann', '张三', '田中']);
+});
+
 test('text that is not meant as markup stays as it was typed', () => {
   const texts = [
     ...String.raw`\\server\share\*.txt C:\_a\.b ¯\_(ツ)_/¯ snake_case_name __init__.py 2*3*4 main.rs src/*/lib/*`.split(' '),

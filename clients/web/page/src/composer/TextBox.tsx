@@ -5,6 +5,7 @@ import { directionOf, isInFence } from '../content/markdown.ts';
 import type { Access } from '../conversation/access.ts';
 import { isEditable } from '../conversation/actions.ts';
 import type { Place } from '../site.ts';
+import { isComposing } from '../ui/keys.ts';
 import { attach } from './Attachments.tsx';
 import { beginEdit, draftOf, setText } from './drafts.ts';
 import { LIST_ID, Suggestions, useCompletion } from './Suggestions.tsx';
@@ -47,8 +48,7 @@ export function TextBox({ place, access, label, box, text, onSubmit, onCancel }:
   const isCompleting = completion.users.length > 0;
 
   const onKeyDown = (event: KeyboardEvent<HTMLTextAreaElement>): void => {
-    // Enter also ends a word in a Chinese or Japanese input method. Safari reports that only by the key code.
-    if (event.nativeEvent.isComposing || event.keyCode === 229) return;
+    if (isComposing(event)) return;
     const last = event.key === 'ArrowUp' && !event.altKey && !text && !editing && messages.findLast((entry) => isEditable(entry, client));
     const { selectionStart, scrollHeight, clientHeight } = event.currentTarget;
     const addsLine = event.shiftKey || matchMedia('(pointer: coarse)').matches || isInFence(text.slice(0, selectionStart));

@@ -1,6 +1,7 @@
 // The emoji picker. Its data is loaded on first use.
 import { type KeyboardEvent, type MouseEvent, type ReactElement, useRef, useState } from 'react';
 import { AppError } from '../site.ts';
+import { isComposing } from '../ui/keys.ts';
 import { anchorOf, moveFocus } from '../ui/Menu.tsx';
 import { closeOverlay, Modal, openOverlay } from '../ui/Overlay.tsx';
 import { useLoad } from '../ui/useLoad.ts';
@@ -48,7 +49,7 @@ function EmojiPicker({ anchor, onPick }: { anchor: DOMRect; onPick: (emoji: stri
     onPick(emoji);
   };
   const onSearchKey = (event: KeyboardEvent): void => {
-    if (event.key !== 'Enter' && event.key !== 'ArrowDown') return;
+    if (isComposing(event) || (event.key !== 'Enter' && event.key !== 'ArrowDown')) return;
     event.preventDefault();
     grid.current?.querySelector('button')?.[event.key === 'Enter' ? 'click' : 'focus']();
   };

@@ -1,17 +1,29 @@
 // Parses a message's Markdown into tokens. No HTML is ever produced or interpreted.
 import MarkdownIt, { type Token } from 'markdown-it';
+import cjkFriendly from 'markdown-it-cjk-friendly';
 
 /** Longer texts, and texts with more tokens, are shown as they are: this bounds the work and the DOM for one message. */
 const SOURCE_CHARS_MAX = 16_000;
 const TOKENS_MAX = 600;
 const NESTING_MAX = 20;
 
-const parser = new MarkdownIt('zero', { linkify: true, maxNesting: NESTING_MAX });
+/** A letter of Chinese, Japanese or Korean, which may follow a name, a link or a mark without a space. */
+export const CJK = /[\p{sc=Han}\p{sc=Hiragana}\p{sc=Katakana}\p{sc=Hangul}ー]/u;
+/** Such a letter before a link, or after a part of it that is ASCII so far. One that begins a part, as in `/wiki/東京`, belongs to the link. */
+const BESIDE_LINK = new RegExp(`${CJK.source}(?:(?=www\\.|https?://)|(?<=(?:/|www\\.|@)[!-~]*[a-z\\d].))`, 'giu');
+
+// CommonMark sees no emphasis in `**重要。**次`, because no space follows the punctuation.
+const parser = new MarkdownIt('zero', { linkify: true, maxNesting: NESTING_MAX }).use(cjkFriendly);
 // Without the rules for escapes, entities and line breaks, backslashes, `&amp;` and indentation stay as they were typed.
 parser.enable(['blockquote', 'fence', 'list', 'backticks', 'emphasis', 'strikethrough', 'link', 'linkify']);
+const linkify = parser.linkify.set({ fuzzyLink: true });
+const [hasLinks, findLinks, findLeadingLink] = [linkify.test.bind(linkify), linkify.match.bind(linkify), linkify.matchAtStart.bind(linkify)];
+/** Puts spaces in place of the letters beside links, so that all indexes stay. */
+const spaced = (text: string): string => text.replace(BESIDE_LINK, (letter) => ' '.repeat(letter.length));
+linkify.test = (text: string) => hasLinks(spaced(text));
+linkify.matchAtStart = (text: string) => findLeadingLink(spaced(text));
 // Without a scheme, only `www.` begins a link: `main.rs` is a file.
-const findLinks = parser.linkify.set({ fuzzyLink: true }).match.bind(parser.linkify);
-parser.linkify.match = (text: string) => findLinks(text)?.filter(({ schema, raw }) => schema || /^www\./i.test(raw)) ?? null;
+linkify.match = (text: string) => findLinks(spaced(text))?.filter(({ schema, raw }) => schema || /^www\./i.test(raw)) ?? null;
 parser.validateLink = (url: string): boolean => /^(https?:\/\/|mailto:)/i.test(url) && URL.canParse(url);
 // Decoded Punycode can look like another host.
 parser.normalizeLinkText = (url: string): string => url;
@@ -49,9 +61,10 @@ parser.core.ruler.after('inline', 'keep_marks', ({ tokens }) => {
   for (const { children } of tokens) {
     const open: boolean[] = [];
     let before = '';
-    for (const token of children ?? []) {
+    for (const [index, token] of (children ?? []).entries()) {
       if (token.nesting !== 0 && token.tag !== 'a') {
-        if (token.nesting > 0) open.push(token.markup === '__' || /[\w/\\]/.test(before));
+        const isInWord = (): boolean => /\w/.test(before) && !CJK.test(children?.find(({ content }, at) => at > index && content)?.content[0] ?? '');
+        if (token.nesting > 0) open.push(token.markup === '__' || /[/\\]/.test(before) || isInWord());
         if (token.nesting > 0 ? open.at(-1) : open.pop()) Object.assign(token, { type: 'text', tag: '', nesting: 0, content: token.markup });
       }
       if (token.type !== 'text') before = '';

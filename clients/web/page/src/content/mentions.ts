@@ -1,6 +1,6 @@
 // Finds `@name` in text. Sender and reader use the same rule, so a name is highlighted exactly if its user was notified.
 import type { Entry, Mentions } from '@throng/client';
-import { proseOf } from './markdown.ts';
+import { CJK, proseOf } from './markdown.ts';
 
 /** The protocol's limit for one message. */
 const MENTIONS_MAX = 100;
@@ -28,7 +28,7 @@ export function matchNames(text: string, names: readonly string[]): Match[] {
     for (const name of names) {
       const end = start + 1 + name.length;
       const typed = text.slice(start + 1, end);
-      if (typed.toLowerCase() !== name.toLowerCase() || WORD.test(text[end] ?? '')) continue;
+      if (typed.toLowerCase() !== name.toLowerCase() || (WORD.test(text[end] ?? '') && !CJK.test(name.slice(-1)))) continue;
       if (name.length > best.length || (name.length === best.length && typed === name)) best = name;
     }
     if (best) matches.push({ start, end: start + 1 + best.length, name: best });

@@ -6,6 +6,7 @@ import { plural } from '../format.ts';
 import { hasWords, wordsOf } from '../search.ts';
 import type { Place } from '../site.ts';
 import { navigate } from '../state/route.ts';
+import { isComposing } from '../ui/keys.ts';
 import { isPanelCovering, Panel } from '../ui/Panel.tsx';
 
 const RESULTS_MAX = 50;
@@ -26,7 +27,7 @@ export function SearchPanel({ place, onClose }: { place: Place; onClose: () => v
   };
   const onKey = (event: KeyboardEvent): void => {
     const newest = found.at(-1);
-    if (event.key !== 'Enter' || event.nativeEvent.isComposing || !newest) return;
+    if (event.key !== 'Enter' || isComposing(event) || !newest) return;
     event.preventDefault();
     navigate({ ...place, message: newest.position });
     if (isPanelCovering()) onClose();

@@ -9,6 +9,7 @@ import { keyOf, storeName } from '../state/session.ts';
 import { persisted, Store, stringsOf, useStore } from '../state/store.ts';
 import { countsOf, readHere } from '../state/unread.ts';
 import { IconButton } from '../ui/IconButton.tsx';
+import { isComposing } from '../ui/keys.ts';
 import { Link } from '../ui/Link.tsx';
 import { anchorOf, type MenuItems, openMenu } from '../ui/Menu.tsx';
 import { openOverlay } from '../ui/Overlay.tsx';
@@ -52,12 +53,12 @@ export function Sidebar(): ReactElement {
   const search = useRef<HTMLInputElement>(null);
   const focusRequest = useReturningFocus(openKey);
   const onEscape = (event: KeyboardEvent): void => {
-    if (event.key !== 'Escape' || event.nativeEvent.isComposing) return;
+    if (event.key !== 'Escape' || isComposing(event)) return;
     setFilter('');
     document.querySelector('textarea')?.focus();
   };
   const onSearchKey = (event: KeyboardEvent): void => {
-    if (event.nativeEvent.isComposing) return;
+    if (isComposing(event)) return;
     const first = items.find((item) => item.kind === 'channel');
     if (!first || (event.key !== 'ArrowDown' && event.key !== 'Enter')) return;
     event.preventDefault();

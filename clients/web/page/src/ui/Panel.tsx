@@ -3,6 +3,7 @@ import { X } from 'lucide-react';
 import { type ReactElement, type ReactNode, useLayoutEffect, useRef } from 'react';
 import { closeOnBack } from '../state/route.ts';
 import { IconButton } from './IconButton.tsx';
+import { isComposing } from './keys.ts';
 
 /** Whether the window is so narrow that a panel covers the conversation, as in `layout.css`. */
 export const isPanelCovering = (): boolean => matchMedia('(max-width: 1000px)').matches;
@@ -18,7 +19,7 @@ export function Panel({ title, onClose, children }: { title: string; onClose: ()
   // biome-ignore lint/correctness/useExhaustiveDependencies: registering again would put the panel above an open dialog
   useLayoutEffect(() => (isPanelCovering() ? closeOnBack(onClose) : undefined), []);
   return (
-    <aside ref={ref} className="panel" aria-label={title} tabIndex={-1} onKeyDown={(event) => event.key === 'Escape' && onClose()}>
+    <aside ref={ref} className="panel" aria-label={title} tabIndex={-1} onKeyDown={(event) => event.key === 'Escape' && !isComposing(event) && onClose()}>
       <header className="bar">
         <h2>{title}</h2>
         <IconButton icon={X} label="Close" onClick={onClose} />
