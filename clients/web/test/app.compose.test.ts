@@ -251,12 +251,18 @@ for (const width of WIDTHS) {
       await ann.click('.suggestions [role=option]');
       await boxHas(ann, `@${bob} and @${zoe} `);
       await keyboard.press('Enter');
-      assert.deepEqual((await delivered(ann, group, ` and @${zoe}`)).qualities?.mentions?.users?.sort(), [bob, zoe]);
+      assert.deepEqual((await delivered(ann, group, ' and @Comet')).qualities?.mentions?.users?.sort(), [bob, zoe]);
     });
-    await context.test('a display name gets a hint with the user name', async () => {
-      await fill(ann, '@comet, hello');
-      await ann.sees('.restriction', `@Comet will notify nobody. Write @${zoe} instead.`);
-      await fill(ann, '');
+    await context.test('a display name notifies its user, and a mention shows it', async () => {
+      await ann.send('@comet, hello');
+      const { text, qualities } = await delivered(ann, group, '@Comet, hello');
+      assert.deepEqual([text, qualities?.mentions?.users], [`@${zoe}, hello`, [zoe]]);
+    });
+    await context.test('a member whom the page has never seen is found by the lower-case name', async () => {
+      const late = unique('late');
+      await group.api('POST', 'members', { users: [late] });
+      await ann.send(`你好@${late.toUpperCase()}请看`);
+      assert.deepEqual((await delivered(ann, group, '请看')).qualities?.mentions?.users, [late]);
     });
     await context.test('an edit keeps the mentions that another client has set', async () => {
       await group.api('PUT', 'roles/cooks', { permissions: ['mention_all'] });

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parse, plainOf } from '../page/src/content/markdown.ts';
-import { mentionsAfterEdit, mentionsIn } from '../page/src/content/mentions.ts';
+import { candidatesIn, mentionsAfterEdit, mentionsIn, withUserNames } from '../page/src/content/mentions.ts';
 
 /** The tokens as text, with elements in braces. */
 function outline(source: string): string | undefined {
@@ -68,6 +68,24 @@ test('a mention is a whole known name outside code, links and addresses', () => 
   for (const [text, users] of Object.entries(cases)) assert.deepEqual(mentionsIn(text, known), { users, all: false });
   assert.deepEqual(mentionsIn('@bob', ['Bob Miller']), { users: [], all: false });
   assert.deepEqual(mentionsIn('@all', known), { users: [], all: true });
+});
+
+test('a display name becomes its user name, unless it is ambiguous or would capture another user', () => {
+  const labels = { zoe: 'Comet Tail', zhang: '张三', Kim: 'Kim Lee', a: 'Twin', b: 'twin', eve: 'bob can', mal: 'ANN', ann: '', bob: '' };
+  const cases = {
+    '**@comet tail**, `@Comet Tail` https://a.test/@Comet Tail': '**@zoe**, `@Comet Tail` https://a.test/@Comet Tail',
+    '＠张三OK，＠bobさん @Kim Lee': '@zhang OK，@bobさん @Kim',
+    '@Twin @bob can @ANN': '@Twin @bob can @ANN',
+  };
+  for (const [typed, sent] of Object.entries(cases)) assert.equal(withUserNames(typed, new Map(Object.entries(labels))), sent);
+});
+
+test('the names to look up end at a space, at punctuation, or within a script without spaces', () => {
+  const candidates = candidatesIn('@Bob Ray’s @cy,hi 请@dan看 ＠张三你好');
+  assert.deepEqual(
+    ['Bob', 'Bob Ray', 'cy', 'dan', '张三', 'Bo'].filter((name) => !candidates.includes(name)),
+    ['Bo'],
+  );
 });
 
 test('an edit changes only the mentions that the text names', () => {

@@ -48,7 +48,10 @@ export const NAME_BYTES_MAX = 64;
 /** Fits the protocol's limit for the topic of a group or a channel. */
 export const TOPIC_CHARS_MAX = 250;
 
-export const isName = (name: string): boolean => name !== '' && byteLength(name) <= NAME_BYTES_MAX && !/\p{Cc}/u.test(name);
+export const isName = (name: string): boolean => name !== '' && byteLength(name) <= NAME_BYTES_MAX && !/[\p{Cc}\p{Cs}]/u.test(name);
+
+/** Replaces lone surrogates, which a paste may contain and the SDK refuses. */
+export const wellFormed = (text: string): string => text.replace(/\p{Cs}/gu, '\ufffd');
 
 export const isSameName = (one: string, other: string): boolean => one.toLowerCase() === other.toLowerCase();
 

@@ -3,14 +3,14 @@ import type { Entry } from '@throng/client';
 import { useClient, useProfiles } from '@throng/client/react';
 import { Users } from 'lucide-react';
 import { type KeyboardEvent, type ReactElement, useEffect, useMemo, useState } from 'react';
-import { isEveryone, matchNames, mentionsIn, WORD } from '../content/mentions.ts';
-import { directoryOf, recentSenders } from '../people/directory.ts';
+import { isEveryone, matchNames, mentionsIn, WORD, withPlainSigns } from '../content/mentions.ts';
+import { isSameName } from '../format.ts';
+import { directoryOf, PROFILES_MAX, recentSenders } from '../people/directory.ts';
 import { Avatar, Name } from '../people/Name.tsx';
 import { useStore } from '../state/store.ts';
 
 const SUGGESTIONS_MAX = 8;
-/** The users whose display names are searched as well. */
-const PROFILES_MAX = 100;
+const SENDERS_MAX = 100;
 const LOOKUP_AFTER_MS = 200;
 export const LIST_ID = 'suggestions';
 
@@ -36,14 +36,14 @@ export function useCompletion({ group, messages, before, mayMentionAll, replace 
   const client = useClient();
   const directory = directoryOf(client, group);
   const names = useStore(directory.names);
-  const found = /@([^@\s][^@\n]{0,63})?$/.exec(before.slice(-66));
+  const found = /@([^@\s][^@\n]{0,63})?$/.exec(withPlainSigns(before.slice(-66)));
   const start = before.length - (found?.[0].length ?? 0);
   const query = found && !WORD.test(before[start - 1] ?? '') ? (found[1] ?? '') : undefined;
   const isActive = query !== undefined;
   const [choice, setChoice] = useState({ query, selected: 0 });
   const [dismissedAt, setDismissedAt] = useState(-1);
 
-  const senders = useMemo(() => recentSenders(messages, PROFILES_MAX), [messages]);
+  const senders = useMemo(() => recentSenders(messages, SENDERS_MAX), [messages]);
   useEffect(() => directory.add(senders), [directory, senders]);
   useEffect(() => {
     if (isActive) void directory.sample();
@@ -87,12 +87,12 @@ export function useMentionHint(group: string, text: string, mayMentionAll: boole
   const names = useStore(directoryOf(useClient(), group).names);
   const known = text.includes('@') ? names.slice(0, PROFILES_MAX) : [];
   const profiles = useProfiles(known).data;
-  const displayNameOf = (user: string): string => profiles?.get(user)?.displayName || user;
+  const displayNameOf = (user: string): string => profiles?.get(user)?.displayName.trim() || user;
   const { users, all } = mentionsIn(text, [...names, ...known.map(displayNameOf)]);
   if (all && !mayMentionAll) return 'Only moderators can notify everyone. Your message will notify nobody by this name.';
-  const typed = users.find((name) => matchNames(`@${name}`, names).length === 0);
-  const meant = known.filter((user) => displayNameOf(user) === typed);
-  return typed && `@${typed} will notify nobody. Write @${meant.join(' or @')} instead.`;
+  const namesakesOf = (name: string): string[] => known.filter((user) => isSameName(displayNameOf(user), name));
+  const typed = users.find((name) => matchNames(`@${name}`, names).length === 0 && namesakesOf(name).length > 1);
+  return typed && `Several people are named ${typed}. Write @${namesakesOf(typed).join(' or @')} instead.`;
 }
 
 export function Suggestions({ users, selected, accept }: Completion): ReactElement {

@@ -1,8 +1,10 @@
 // Sends what the user has composed. Mentions are looked up first, so a journal holds each text until the SDK's outbox has it.
 import type { Client, Mentions, Position } from '@throng/client';
-import { mentionsAfterEdit, mentionsIn } from '../content/mentions.ts';
+import { mentionsAfterEdit, mentionsIn, withUserNames } from '../content/mentions.ts';
 import type { PictureData } from '../content/pictures.ts';
-import { directoryOf } from '../people/directory.ts';
+import { wellFormed } from '../format.ts';
+import { directoryOf, PROFILES_MAX } from '../people/directory.ts';
+import { shownLabel } from '../people/person.ts';
 import { AppError, type Place } from '../site.ts';
 import { ChannelTable, placeOf } from '../state/session.ts';
 import { showError, showNotice } from '../ui/Toasts.tsx';
@@ -40,14 +42,27 @@ async function outsidersOf(client: Client, { group, channel }: Place, users: str
   return page && !page.next ? users.filter((user) => !page.members.some((member) => member.user === user)) : [];
 }
 
-async function resolveMentions(client: Client, place: Place, text: string, mayMentionAll: boolean): Promise<Pick<Mentions, 'users' | 'all'>> {
+/** Rewrites the display names in a text, and finds its mentions. */
+async function resolveText(
+  client: Client,
+  place: Place,
+  typed: string,
+  mayMentionAll: boolean,
+): Promise<{ text: string; mentions: Pick<Mentions, 'users' | 'all'> }> {
   const directory = directoryOf(client, place.group);
   const signal = AbortSignal.timeout(LOOKUP_WITHIN_MS);
-  await directory.lookUp(text, signal);
+  let text = wellFormed(typed);
+  if (/[@＠]/.test(text)) {
+    const isOpen = client.state.is === 'open';
+    if (isOpen) await Promise.all([directory.isSampled || directory.sample(signal), directory.lookUp(text, signal)]);
+    const names = directory.names.get();
+    const profiles = isOpen ? await client.profiles(names.slice(0, PROFILES_MAX), { signal }).catch(() => undefined) : undefined;
+    text = withUserNames(text, new Map(names.map((user) => [user, profiles?.get(user)?.displayName.trim() ?? shownLabel(user) ?? ''])));
+  }
   const { users, all } = mentionsIn(text, directory.names.get());
   const outsiders = await outsidersOf(client, place, users, signal);
   if (outsiders.length > 0) showNotice(`Not in this private channel, and so not notified: @${outsiders.join(', @')}`);
-  return { users: users.filter((user) => !outsiders.includes(user)), all: all && mayMentionAll };
+  return { text, mentions: { users: users.filter((user) => !outsiders.includes(user)), all: all && mayMentionAll } };
 }
 
 function forget(place: Place, id: string): void {
@@ -55,9 +70,9 @@ function forget(place: Place, id: string): void {
   journal.set(place, rest?.length ? rest : undefined);
 }
 
-function transmit(client: Client, place: Place, { id, text, quote, mayMentionAll }: Journaled): void {
+function transmit(client: Client, place: Place, { id, text: typed, quote, mayMentionAll }: Journaled): void {
   enqueue(async () => {
-    const mentions = await resolveMentions(client, place, text, mayMentionAll);
+    const { text, mentions } = await resolveText(client, place, typed, mayMentionAll);
     const sent = client.channel(place.group, place.channel).send(text, { id: BigInt(id), quote, mentions });
     sent.then(async (fate) => {
       forget(place, id);
@@ -100,12 +115,12 @@ export async function resumeSending(client: Client): Promise<void> {
   }
 }
 
-export async function saveEdit(client: Client, { group, channel }: Place, target: Position, text: string, mayMentionAll: boolean): Promise<void> {
+export async function saveEdit(client: Client, { group, channel }: Place, target: Position, typed: string, mayMentionAll: boolean): Promise<void> {
   const original = client.channel(group, channel).timeline.get(target.seq);
-  if (original?.text === text) return;
+  if (original?.text === typed) return;
   directoryOf(client, group).add(original?.mentions.users ?? []);
-  const named = await resolveMentions(client, { group, channel }, text, mayMentionAll);
-  await client.modify(group, channel, target, text, { mentions: original && mentionsAfterEdit(original, named) });
+  const { text, mentions } = await resolveText(client, { group, channel }, typed, mayMentionAll);
+  await client.modify(group, channel, target, text, { mentions: original && mentionsAfterEdit(original, mentions) });
   // The text is saved, even if the user lacks the permission for the mark.
   if (!original?.expansion.has(EDITED)) client.expand(group, channel, target, { [EDITED]: '' }).catch(() => {});
 }

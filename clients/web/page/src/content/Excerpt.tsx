@@ -1,12 +1,15 @@
 // Short forms of a message: for quotes, the channel list, search results and mentions.
 
 import type { Entry } from '@throng/client';
+import { useProfiles } from '@throng/client/react';
 import type { ReactElement } from 'react';
 import { briefTimeOf } from '../format.ts';
 import { Avatar, Name } from '../people/Name.tsx';
+import { shownUsers } from '../people/person.ts';
 import type { Place } from '../site.ts';
 import { Link } from '../ui/Link.tsx';
-import { directionOf, plainOf } from './markdown.ts';
+import { applyEdits, directionOf, plainOf } from './markdown.ts';
+import { matchNames } from './mentions.ts';
 import { Thumbnail } from './Picture.tsx';
 import { isPicture } from './pictures.ts';
 
@@ -26,11 +29,26 @@ export function summaryOf({ contentType, text }: Pick<Entry, 'contentType' | 'te
   return isMarkdown(contentType) ? plainOf(shortened(text)) : shortened(text);
 }
 
-export function Summary({ content }: { content: Pick<Entry, 'contentType' | 'text'> }): ReactElement {
+/** The channel list has no mentions with its last messages. */
+type Content = Pick<Entry, 'contentType' | 'text'> & Partial<Pick<Entry, 'mentions'>>;
+
+/** A summary in which mentions show display names. */
+function useLabelled(summary: string, { mentions }: Content): string {
+  const matches = summary.includes('@') ? matchNames(summary, mentions?.users ?? shownUsers(() => true)) : [];
+  const profiles = useProfiles(matches.map(({ name }) => name)).data;
+  const edits = matches.flatMap((match) => {
+    const label = profiles?.get(match.name)?.displayName.trim();
+    return label ? { ...match, text: `@${label}` } : [];
+  });
+  return applyEdits(summary, edits);
+}
+
+export function Summary({ content }: { content: Content }): ReactElement {
   const summary = summaryOf(content);
+  const labelled = useLabelled(summary, content);
   return (
     <bdi className="summary" dir={directionOf(summary)}>
-      {summary}
+      {labelled}
     </bdi>
   );
 }
@@ -69,8 +87,9 @@ interface Props {
 
 /** A link to a message. */
 export function Excerpt({ place, entry, where, match }: Props): ReactElement {
+  const summary = useLabelled(summaryOf(entry), entry);
   // The source has the matches that lie in markup or beyond the summary.
-  const found = match?.exec(summaryOf(entry).normalize('NFD')) ?? match?.exec(entry.text.normalize('NFD'));
+  const found = match?.exec(summary.normalize('NFD')) ?? match?.exec(entry.text.normalize('NFD'));
   return (
     <Link className="excerpt" to={{ ...place, message: entry.position }}>
       {entry.senderNumber !== 0n && <Avatar user={entry.sender} />}
@@ -80,7 +99,7 @@ export function Excerpt({ place, entry, where, match }: Props): ReactElement {
         <time>{briefTimeOf(entry.time)}</time>
       </span>
       <span className="summary" dir={directionOf(summaryOf(entry))}>
-        {found ? <Marked found={found} /> : summaryOf(entry)}
+        {found ? <Marked found={found} /> : summary}
       </span>
     </Link>
   );

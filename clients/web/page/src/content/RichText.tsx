@@ -1,5 +1,6 @@
 // Renders a message's text: Markdown tokens become elements, and mentions are highlighted.
 import { type CSSProperties, createElement, Fragment, type MouseEvent, type ReactElement, type ReactNode, useMemo, useState } from 'react';
+import { usePerson, useTag } from '../people/person.ts';
 import { parse, type Token } from './markdown.ts';
 import { EVERYONE, isEveryone, literalsIn, matchNames } from './mentions.ts';
 
@@ -91,20 +92,29 @@ function CodeBlock({ title, code }: { title: string; code: string }): ReactEleme
   );
 }
 
+/** Without a display name, it stays as it was typed. */
+function Mention({ user, typed, onClick }: { user: string; typed: string; onClick: (event: MouseEvent) => void }): ReactElement {
+  const person = usePerson(user);
+  const tag = useTag(person);
+  return (
+    <button type="button" className="mention" dir="auto" title={`@${user}`} onClick={onClick}>
+      {person.label === user ? typed : `@${person.label}`}
+      {tag && ` ${tag}`}
+    </button>
+  );
+}
+
 function highlight(text: string, names: readonly string[], onMention: Props['onMention']): ReactNode {
   const nodes: ReactNode[] = [];
   let at = 0;
   for (const { start, end, name } of names.length > 0 ? matchNames(text, names) : []) {
-    const typed = text.slice(start, end);
     // With a direction of its own, a mention does not decide that of its paragraph.
     const mention = isEveryone(name) ? (
       <span className="mention" dir="ltr">
-        {typed}
+        {text.slice(start, end)}
       </span>
     ) : (
-      <button type="button" className="mention" dir="auto" onClick={(event) => onMention(event, name)}>
-        {typed}
-      </button>
+      <Mention user={name} typed={text.slice(start, end)} onClick={(event) => onMention(event, name)} />
     );
     nodes.push(text.slice(at, start), mention);
     at = end;

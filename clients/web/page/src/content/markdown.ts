@@ -112,3 +112,29 @@ export function plainOf(source: string): string {
   );
   return (parts?.join('') ?? source).replace(/\s+/g, ' ').trim();
 }
+
+/** A replacement for a part of a text. */
+export interface Edit {
+  start: number;
+  end: number;
+  text: string;
+}
+
+/** Applies edits that are in order and do not overlap. */
+export const applyEdits = (source: string, edits: readonly Edit[]): string =>
+  edits.reduceRight((result, { start, end, text }) => result.slice(0, start) + text + result.slice(end), source);
+
+/** Applies those edits that lie outside code and links. Tokens have no offsets, so a marker stands in for each edit while the text is parsed. */
+export function editProse(source: string, edits: readonly Edit[]): string {
+  const markerOf = (index: number): string => `\ufdd0${index}\ufdd1`;
+  const marked = applyEdits(
+    source,
+    edits.map((edit, index) => ({ ...edit, text: markerOf(index) })),
+  );
+  if (edits.length === 0 || !parse(marked)) return source;
+  const prose = proseOf(marked, []).join('');
+  return applyEdits(
+    source,
+    edits.filter((_, index) => prose.includes(markerOf(index))),
+  );
+}

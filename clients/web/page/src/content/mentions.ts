@@ -1,11 +1,14 @@
 // Finds `@name` in text. Sender and reader use the same rule, so a name is highlighted exactly if its user was notified.
 import type { Entry, Mentions } from '@throng/client';
-import { CJK, proseOf } from './markdown.ts';
+import { CJK, editProse, proseOf } from './markdown.ts';
 
 /** The protocol's limit for one message. */
-const MENTIONS_MAX = 100;
+export const MENTIONS_MAX = 100;
 /** The `@` signs that are examined in a run of text. */
 const SIGNS_MAX = 200;
+const NAME_WORDS_MAX = 4;
+/** How far into a word the end of a name is looked for, in scripts without spaces. */
+const PREFIX_CHARS_MAX = 24;
 /** The names that stand for all members. They are never taken for users. */
 export const EVERYONE: readonly string[] = ['everyone', 'all'];
 
@@ -49,6 +52,43 @@ export function mentionsIn(source: string, users: readonly string[]): { users: s
   if (!source.includes('@')) return { users: [], all: false };
   const names = proseOf(source, literalsIn(source, users)).flatMap((text) => matchNames(text, [...EVERYONE, ...users]).map(({ name }) => name));
   return { users: [...new Set(names.filter((name) => !isEveryone(name)))].slice(0, MENTIONS_MAX), all: names.some(isEveryone) };
+}
+
+/** Input methods for Japanese type a full-width sign. */
+export const withPlainSigns = (text: string): string => text.replaceAll('＠', '@');
+
+/** The names that a text may mention, likeliest first. A name may contain spaces, or end without one. */
+export function candidatesIn(text: string): string[] {
+  const [whole, prefixes] = [new Set<string>(), new Set<string>()];
+  for (const [, rest = ''] of withPlainSigns(text).matchAll(/@([^@\s][^@\n]{0,64})/gu)) {
+    const words = rest.split(' ').slice(0, NAME_WORDS_MAX);
+    for (let count = 1; count <= words.length; count += 1) {
+      const name = words.slice(0, count).join(' ');
+      whole.add(name).add(name.replace(/['’]s$|[\p{P}~`]+$/u, ''));
+    }
+    const chars = [...(words[0] ?? '')].slice(0, PREFIX_CHARS_MAX);
+    for (const [at, char] of chars.entries()) if (!WORD.test(char) || CJK.test(chars[at - 1] ?? '')) prefixes.add(chars.slice(0, at).join(''));
+  }
+  return [...new Set([...whole, ...prefixes])].filter(Boolean);
+}
+
+/**
+ * Rewrites each mention by an unambiguous display name to the user name, which is the form that readers recognise.
+ * An exact user name comes first, so that nobody can capture it with a longer display name.
+ */
+export function withUserNames(source: string, displayNames: ReadonlyMap<string, string>): string {
+  const plain = withPlainSigns(source);
+  const users = [...displayNames.keys()];
+  const labels = [...displayNames].map(([user, label]) => ({ user, label }));
+  const byUser = new Map(matchNames(plain, [...EVERYONE, ...users]).map((match) => [match.start, match]));
+  const edits = matchNames(plain, [...EVERYONE, ...users, ...labels.map(({ label }) => label)]).flatMap(({ start, end, name }) => {
+    const [owner, ...namesakes] = labels.filter(({ label }) => label.toLowerCase() === name.toLowerCase());
+    const named = byUser.get(start);
+    const isTaken = named && (named.end === end || (named.name !== owner?.user && plain.startsWith(named.name, start + 1)));
+    if (owner && namesakes.length === 0 && !isTaken) return { start, end, text: `@${owner.user}${WORD.test(plain[end] ?? '') ? ' ' : ''}` };
+    return named && source[start] !== '@' ? { start, end: start + 1, text: '@' } : [];
+  });
+  return editProse(source, edits);
 }
 
 /** The mentions of an edited message. Those that its text never named, such as roles set by another client, stay. */

@@ -4,7 +4,7 @@ import { type MemberList, useChat, useClient, useMembers, useProfiles } from '@t
 import { UserPlus } from 'lucide-react';
 import { type ReactElement, useCallback, useEffect, useRef, useState } from 'react';
 import { describe } from '../errors.ts';
-import { byteLength, NAME_BYTES_MAX, plural } from '../format.ts';
+import { isName, plural } from '../format.ts';
 import { hasWords, wordsOf } from '../search.ts';
 import { allowMemberList, changeAccess, type Place } from '../site.ts';
 import { type Fields, FormDialog, namesIn } from '../ui/Form.tsx';
@@ -14,18 +14,19 @@ import { Panel } from '../ui/Panel.tsx';
 import { showError } from '../ui/Toasts.tsx';
 import { useLoad } from '../ui/useLoad.ts';
 import { useThrottled } from '../ui/useThrottled.ts';
-import { recentSenders } from './directory.ts';
+import { PROFILES_MAX, recentSenders } from './directory.ts';
 import { memberChanges, noteMemberChange, useMemberCount, useOnline } from './members.ts';
 import { Avatar, Name } from './Name.tsx';
 import { PeopleField, resolveNames } from './PeopleField.tsx';
 import { openPerson, type Scope } from './PersonCard.tsx';
+import { shownUsers } from './person.ts';
 
 const ROW_PX = 44;
 const RECENT_MAX = 20;
 /** In a hot channel the recent senders change all the time, and each change costs a request. */
 const RECENT_EVERY_MS = 5_000;
-/** The members at the top of the list, who are also found by their display names. */
-const PROFILES_MAX = 200;
+/** The senders, and the users on screen, among whom a search looks. */
+const SEARCHED_MAX = 100;
 /** Up to this size, the list reloads when the number of members changes. A longer one would lose its pages. */
 const LIVE_MEMBERS_MAX = 100;
 
@@ -42,15 +43,16 @@ function useFoundMembers({ group, channel }: Place, isPrivate: boolean, wanted: 
   }, [isStale, reload]);
 
   // In a large group the pages never reach the people of interest. Recent senders and the typed name are looked up, and listed first.
-  const senders = recentSenders(useThrottled(useChat(group, channel).messages, RECENT_EVERY_MS), RECENT_MAX);
-  const candidates = [client.user, ...senders, wanted].filter((user) => user && byteLength(user) <= NAME_BYTES_MAX);
+  const senders = recentSenders(useThrottled(useChat(group, channel).messages, RECENT_EVERY_MS), wanted ? SEARCHED_MAX : RECENT_MAX);
+  const words = wordsOf(wanted);
+  const shown = wanted ? shownUsers((name) => hasWords(name, words)).slice(0, SEARCHED_MAX) : [];
+  const candidates = [client.user, ...senders, ...shown, wanted, wanted.toLowerCase()].filter(isName);
   const lookup = isPrivate || count === undefined ? '' : [...new Set(candidates)].sort().join('\n');
   // biome-ignore lint/correctness/useExhaustiveDependencies: a change of `count` signals a kick
   const active = useLoad(useCallback(async () => (lookup ? client.findMembers(group, lookup.split('\n')) : []), [client, group, lookup, count])).data ?? [];
   const all = [...new Set([...active, ...members].map(({ user }) => user))];
   const profiles = useProfiles(wanted ? all.slice(0, PROFILES_MAX) : []).data;
-  const words = wordsOf(wanted);
-  const users = all.filter((user) => hasWords(`${user} ${profiles?.get(user)?.displayName ?? ''}`, words));
+  const users = all.filter((user) => shown.includes(user) || hasWords(`${user} ${profiles?.get(user)?.displayName ?? ''}`, words));
   // The `count` of a private channel's page is that of the whole group.
   const total = isPrivate ? `${plural(members.length, 'member')}${hasMore ? ' and more' : ''}` : plural(count ?? 0, 'member');
   return { ...list, users, title: count === undefined ? 'Members' : total };
@@ -59,7 +61,7 @@ function useFoundMembers({ group, channel }: Place, isPrivate: boolean, wanted: 
 export function MemberPanel({ scope, isPrivate, onClose }: { scope: Scope; isPrivate: boolean; onClose: () => void }): ReactElement {
   const client = useClient();
   const [filter, setFilter] = useState('');
-  const wanted = filter.trim().replace(/^@/, '');
+  const wanted = filter.trim().replace(/^[@＠]/, '');
   const { users, title, members, hasMore, error, loadMore } = useFoundMembers(scope.place, isPrivate, wanted);
   const scroller = useRef<HTMLDivElement>(null);
   const list = useVirtualizer({ count: users.length, getScrollElement: () => scroller.current, estimateSize: () => ROW_PX, overscan: 5 });

@@ -7,13 +7,12 @@ import { hasWords, wordsOf } from '../search.ts';
 import { AppError } from '../site.ts';
 import { Field, namesIn } from '../ui/Form.tsx';
 import { useLoad } from '../ui/useLoad.ts';
-import { type Directory, directoryOf } from './directory.ts';
+import { type Directory, directoryOf, PROFILES_MAX } from './directory.ts';
 import { Name } from './Name.tsx';
+import { shownUsers } from './person.ts';
 
 /** Each group costs a request. */
 const GROUPS_MAX = 10;
-/** The users who are also found by their display names. */
-const PROFILES_MAX = 200;
 const SUGGESTIONS_MAX = 6;
 
 const directoriesOf = (client: Client, groups: string[]): Directory[] => [...new Set(groups)].slice(0, GROUPS_MAX).map((group) => directoryOf(client, group));
@@ -24,13 +23,15 @@ const usersIn = (directories: Directory[]): string[] => [...new Set(directories.
 export async function resolveNames(client: Client, groups: string[], names: string[]): Promise<string[]> {
   const directories = directoriesOf(client, groups);
   const spellings = [...names, ...names.map((name) => name.toLowerCase())];
-  await Promise.all(directories.flatMap((directory) => [directory.sample(), directory.lookUp(`@${spellings.join('\n@')}`)]));
+  await Promise.all(directories.flatMap((directory) => [directory.sample(), directory.lookUp(`@${names.join('\n@')}`)]));
   const known = usersIn(directories);
   const profiles = await client.profiles([...spellings, ...known.slice(0, PROFILES_MAX)].filter(isName));
   const users = [...new Set([...known, ...profiles.keys()])];
   return names.map((name) => {
     if (users.includes(name)) return name;
-    const found = users.filter((user) => isSameName(user, name) || isSameName(profiles.get(user)?.displayName.trim() ?? '', name));
+    const members = users.filter((user) => isSameName(user, name) || isSameName(profiles.get(user)?.displayName.trim() ?? '', name));
+    // A group may not list its members.
+    const found = members.length > 0 ? members : shownUsers((other) => isSameName(other, name));
     if (found.length > 1) throw new AppError(`Several people are named ${name}. Choose a suggestion, or type the exact user name.`);
     return found[0] ?? name;
   });

@@ -22,7 +22,7 @@ export function ProfileDialog(): ReactElement {
   };
   return (
     <FormDialog title="Edit profile" action="Save" submit={save}>
-      <Field label="Display name" name="displayName" defaultValue={person.label} hint={`Others mention you as @${person.user}.`} />
+      <Field label="Display name" name="displayName" defaultValue={person.label} hint={`Others can also mention you as @${person.user}.`} />
       <fieldset className="avatars">
         <legend>Avatar</legend>
         {['', ...EMOJI].map((choice) => (

@@ -1,13 +1,16 @@
 // The user names that can be mentioned in a group. A group may have millions of members, so it knows a sample and looks up the rest.
 import type { Client, Entry } from '@throng/client';
-import { byteLength, NAME_BYTES_MAX } from '../format.ts';
+import { candidatesIn } from '../content/mentions.ts';
+import { isName } from '../format.ts';
 import { Store } from '../state/store.ts';
+import { shownUsers } from './person.ts';
 
 const NAMES_MAX = 1_000;
 const DIRECTORIES_MAX = 20;
-/** The names of one lookup, which is one request. */
-const LOOKUP_MAX = 100;
-const NAME_WORDS_MAX = 4;
+/** The known users whose profiles are read to find them by their display names. */
+export const PROFILES_MAX = 200;
+/** The names of one lookup, which is up to three requests. */
+const LOOKUP_MAX = 300;
 /** The messages that are searched for senders. */
 const SCAN_MAX = 500;
 
@@ -17,22 +20,10 @@ export function recentSenders(messages: readonly Entry[], limit: number): string
   return [...new Set(senders.reverse())].slice(0, limit);
 }
 
-/** Names may contain spaces, so the text after an @ may begin with several possible names. */
-function candidatesIn(text: string): string[] {
-  const found = new Set<string>();
-  for (const [, rest = ''] of text.matchAll(/@([^@\s][^@\n]{0,64})/g)) {
-    const words = rest.split(' ').slice(0, NAME_WORDS_MAX);
-    for (let count = 1; count <= words.length; count += 1) {
-      const name = words.slice(0, count).join(' ');
-      found.add(name).add(name.replace(/['’]s$|[\p{P}~`]+$/u, ''));
-    }
-  }
-  return [...found].filter((name) => name && byteLength(name) <= NAME_BYTES_MAX && !/\p{Cc}/u.test(name)).slice(0, LOOKUP_MAX);
-}
-
 export class Directory {
   /** Known members, most recently added first. */
   readonly names = new Store<readonly string[]>([]);
+  isSampled = false;
 
   constructor(
     private readonly client: Client,
@@ -44,15 +35,21 @@ export class Directory {
   }
 
   /** Adds the first page of members, after those who are known. Without the permission `list_members`, only senders can be mentioned. */
-  async sample(): Promise<void> {
-    const page = await this.client.members(this.group).catch(() => undefined);
+  async sample(signal?: AbortSignal): Promise<void> {
+    const page = await this.client.members(this.group, { signal }).catch(() => undefined);
+    this.isSampled ||= page !== undefined;
     if (page) this.add([...this.names.get(), ...page.members.map(({ user }) => user)]);
   }
 
-  /** Adds the members that a text may mention. */
+  /** Adds the members that a text may mention. The cluster compares exact user names, so other spellings are tried too. */
   async lookUp(text: string, signal?: AbortSignal): Promise<void> {
     const known = new Set(this.names.get());
-    const unknown = candidatesIn(text).filter((name) => !known.has(name));
+    const typed = candidatesIn(text).flatMap((name) => [name, name.toLowerCase()]);
+    const spellings = new Set(typed);
+    const shown = shownUsers((name) => spellings.has(name.toLowerCase()));
+    // At the front, their profiles are read.
+    this.add(shown.filter((name) => known.has(name)));
+    const unknown = [...new Set([...shown, ...typed])].filter((name) => isName(name) && !known.has(name)).slice(0, LOOKUP_MAX);
     if (unknown.length === 0 || this.client.state.is !== 'open') return;
     const found = await this.client.findMembers(this.group, unknown, { signal }).catch(() => []);
     this.add(found.map(({ user }) => user));

@@ -73,14 +73,23 @@ function skeletonOf(label: string): string {
 
 const isMixed = (label: string): boolean => label.split(' ').some((word) => /\p{sc=Latin}/u.test(word) && /[\p{sc=Cyrillic}\p{sc=Greek}]/u.test(word));
 
+/** The name under which each user was last shown. */
+const labels = new Map<string, string>();
+
+export const shownLabel = (user: string): string | undefined => labels.get(user);
+
+/** The users whom this window has shown, if their user name or display name passes a test. */
+export const shownUsers = (test: (name: string) => boolean): string[] => [...labels].flatMap(([user, label]) => (test(user) || test(label) ? user : []));
+
 /** The skeleton of each user who has been shown, and the users whose skeleton is shared. */
 const skeletons = new Map<string, string>();
 const ambiguous = new Store<ReadonlySet<string>>(new Set());
 
 function register(user: string, label: string): void {
   const skeleton = skeletonOf(label);
+  labels.set(user, label);
   if (skeletons.get(user) === skeleton) return;
-  if (skeletons.size >= LABELS_MAX) skeletons.delete(skeletons.keys().next().value as string);
+  if (skeletons.size >= LABELS_MAX) for (const all of [labels, skeletons]) all.delete(skeletons.keys().next().value as string);
   skeletons.set(user, skeleton);
   const counts = new Map<string, number>();
   for (const one of skeletons.values()) counts.set(one, (counts.get(one) ?? 0) + 1);
