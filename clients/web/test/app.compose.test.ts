@@ -264,6 +264,16 @@ for (const width of WIDTHS) {
       await ann.send(`你好@${late.toUpperCase()}请看`);
       assert.deepEqual((await delivered(ann, group, '请看')).qualities?.mentions?.users, [late]);
     });
+    await context.test('a reply mentions the author of the quoted message, unless that is the user', async () => {
+      for (const [author, mentioned] of [
+        [bob, [bob]],
+        [ann.name, []],
+      ] as const) {
+        await act(ann, await group.say('general', author, 'A question'), 'Reply');
+        await ann.send(`An answer to ${author}`);
+        assert.deepEqual((await delivered(ann, group, `An answer to ${author}`)).qualities?.mentions?.users ?? [], mentioned);
+      }
+    });
     await context.test('an edit keeps the mentions that another client has set', async () => {
       await group.api('PUT', 'roles/cooks', { permissions: ['mention_all'] });
       await group.api('PUT', `members/${ann.name}/roles`, { roles: ['cooks'] });

@@ -1,8 +1,9 @@
 // Sends what the user has composed. Mentions are looked up first, so a journal holds each text until the SDK's outbox has it.
-import type { Client, Mentions, Position } from '@throng/client';
-import { mentionsAfterEdit, mentionsIn, withUserNames } from '../content/mentions.ts';
+import { type Client, isDirect, type Mentions, type Position } from '@throng/client';
+import { MENTIONS_MAX, mentionsAfterEdit, mentionsIn, withUserNames } from '../content/mentions.ts';
 import type { PictureData } from '../content/pictures.ts';
 import { wellFormed } from '../format.ts';
+import { ERASED_USER } from '../people/direct.ts';
 import { directoryOf, PROFILES_MAX } from '../people/directory.ts';
 import { shownLabel } from '../people/person.ts';
 import { AppError, type Place } from '../site.ts';
@@ -65,6 +66,16 @@ async function resolveText(
   return { text, mentions: { users: users.filter((user) => !outsiders.includes(user)), all: all && mayMentionAll } };
 }
 
+/** The author of a quoted message, whom a reply mentions. A direct chat notifies without that. */
+async function authorOf(client: Client, { group, channel }: Place, quote: Position | undefined): Promise<string[]> {
+  if (!quote || isDirect(group)) return [];
+  let original = client.channel(group, channel).timeline.get(quote.seq);
+  // After a reload, the message that a draft replies to may not be loaded.
+  if (!original)
+    [original] = await client.messages(group, channel, quote.epoch, [quote.seq], { signal: AbortSignal.timeout(LOOKUP_WITHIN_MS) }).catch(() => []);
+  return original?.hole === 'none' && original.senderNumber !== 0n && ![client.user, ERASED_USER].includes(original.sender) ? [original.sender] : [];
+}
+
 function forget(place: Place, id: string): void {
   const rest = journal.get(place)?.filter((other) => other.id !== id);
   journal.set(place, rest?.length ? rest : undefined);
@@ -73,6 +84,7 @@ function forget(place: Place, id: string): void {
 function transmit(client: Client, place: Place, { id, text: typed, quote, mayMentionAll }: Journaled): void {
   enqueue(async () => {
     const { text, mentions } = await resolveText(client, place, typed, mayMentionAll);
+    mentions.users = [...new Set([...(await authorOf(client, place, quote)), ...mentions.users])].slice(0, MENTIONS_MAX);
     const sent = client.channel(place.group, place.channel).send(text, { id: BigInt(id), quote, mentions });
     sent.then(async (fate) => {
       forget(place, id);
@@ -92,7 +104,8 @@ export function sendText(client: Client, place: Place, composed: Composed): void
 export function sendPicture(client: Client, place: Place, ready: Promise<PictureData | undefined>, quote: Position | undefined): void {
   enqueue(async () => {
     const picture = await ready;
-    if (picture) client.channel(place.group, place.channel).send(picture.body, { contentType: picture.contentType, quote }).catch(showError);
+    const mentions = await authorOf(client, place, quote);
+    if (picture) client.channel(place.group, place.channel).send(picture.body, { contentType: picture.contentType, quote, mentions }).catch(showError);
   });
 }
 
