@@ -20,8 +20,18 @@ const options = {
 };
 
 function emoji() {
-  const groups = JSON.parse(readFileSync('node_modules/unicode-emoji-json/data-by-group.json', 'utf8'));
-  const usable = (all) => all.filter((one) => Number(one.emoji_version) <= EMOJI_VERSION_MAX).map((one) => [one.emoji, one.name.toLowerCase()]);
+  const read = (path) => JSON.parse(readFileSync(`node_modules/${path}.json`, 'utf8'));
+  const groups = read('unicode-emoji-json/data-by-group');
+  // The short codes of GitHub and of Slack.
+  const presets = ['github', 'iamcal'].map((preset) => read(`emojibase-data/en/shortcodes/${preset}`));
+  // The two data sets differ in their variation selectors.
+  const bare = (emoji) => emoji.replaceAll('\ufe0f', '');
+  const annotations = new Map(read('emojibase-data/en/data').map((one) => [bare(one.emoji), one]));
+  const entryOf = (one) => {
+    const { hexcode, tags = [] } = annotations.get(bare(one.emoji));
+    return [one.emoji, one.name.toLowerCase(), [...new Set(presets.flatMap((preset) => preset[hexcode] ?? []))], tags.join(' ').toLowerCase()];
+  };
+  const usable = (all) => all.filter((one) => Number(one.emoji_version) <= EMOJI_VERSION_MAX).map(entryOf);
   return JSON.stringify(groups.map(({ name, emojis }) => ({ name, emoji: usable(emojis) })));
 }
 
@@ -32,7 +42,7 @@ function licences(inputs) {
     const file = readdirSync(`node_modules/${name}`).find((file) => /^licen[cs]e/i.test(file));
     return `${name}\n\n${readFileSync(`node_modules/${name}/${file}`, 'utf8').trim()}\n`;
   };
-  return [...new Set([...bundled, 'unicode-emoji-json'])]
+  return [...new Set([...bundled, 'emojibase-data', 'unicode-emoji-json'])]
     .sort()
     .map(notice)
     .join(`\n${'-'.repeat(80)}\n\n`);

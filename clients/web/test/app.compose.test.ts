@@ -253,10 +253,10 @@ for (const width of WIDTHS) {
       await keyboard.press('Enter');
       assert.deepEqual((await delivered(ann, group, ' and @Comet')).qualities?.mentions?.users?.sort(), [bob, zoe]);
     });
-    await context.test('a display name notifies its user, and a mention shows it', async () => {
-      await ann.send('@comet, hello');
+    await context.test('a display name notifies its user, a mention shows it, and a short code becomes its emoji', async () => {
+      await ann.send('@comet, hello :wave:');
       const { text, qualities } = await delivered(ann, group, '@Comet, hello');
-      assert.deepEqual([text, qualities?.mentions?.users], [`@${zoe}, hello`, [zoe]]);
+      assert.deepEqual([text, qualities?.mentions?.users], [`@${zoe}, hello 👋`, [zoe]]);
     });
     await context.test('a member whom the page has never seen is found by the lower-case name', async () => {
       const late = unique('late');

@@ -1,6 +1,8 @@
-// The web app's rules for Markdown and mentions, which need no browser.
+// The web app's rules for Markdown, mentions and emoji, which need no browser.
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { type Emoji, searchEmoji, withEmoji } from '../page/src/content/emoji.ts';
 import { parse, plainOf } from '../page/src/content/markdown.ts';
 import { candidatesIn, mentionsAfterEdit, mentionsIn, withUserNames } from '../page/src/content/mentions.ts';
 
@@ -93,4 +95,16 @@ test('an edit changes only the mentions that the text names', () => {
   const named = { all: false, users: ['eve'] };
   assert.deepEqual(mentionsAfterEdit({ text: '@ann', mentions }, named), { ...mentions, users: ['bob', 'eve'] });
   assert.equal(mentionsAfterEdit({ text: '@all', mentions }, named).all, false);
+});
+
+test('emoji are found by short code and keyword, and short codes in prose are replaced', () => {
+  const all: Emoji[] = JSON.parse(readFileSync('page/dist/emoji.json', 'utf8')).flatMap(({ emoji }: { emoji: Emoji[] }) => emoji);
+  const search = (query: string): string[] => searchEmoji(all, query).map(([emoji]) => emoji);
+  assert.deepEqual(
+    ['smile', '+1', 'thumbsup', 'tada', 'fire', 'thinking_face'].map((query) => search(query)[0]),
+    ['😄', '👍', '👍', '🎉', '🔥', '🤔'],
+  );
+  assert.ok(search('happy').includes('😄'));
+  const literal = ' `:smile:` 1:100:5 a::x::b :no_such: https://a.test/:smile:\n```\n:smile:\n```';
+  assert.equal(withEmoji(`好:smile: **:+1::heart:**${literal}`, all), `好😄 **👍❤️**${literal}`);
 });

@@ -1,5 +1,7 @@
 // Sends what the user has composed. Mentions are looked up first, so a journal holds each text until the SDK's outbox has it.
 import { type Client, isDirect, type Mentions, type Position } from '@throng/client';
+import { loadCategories } from '../content/EmojiPicker.tsx';
+import { hasShortCodes, withEmoji } from '../content/emoji.ts';
 import { MENTIONS_MAX, mentionsAfterEdit, mentionsIn, withUserNames } from '../content/mentions.ts';
 import type { PictureData } from '../content/pictures.ts';
 import { wellFormed } from '../format.ts';
@@ -43,7 +45,7 @@ async function outsidersOf(client: Client, { group, channel }: Place, users: str
   return page && !page.next ? users.filter((user) => !page.members.some((member) => member.user === user)) : [];
 }
 
-/** Rewrites the display names in a text, and finds its mentions. */
+/** Rewrites the display names and short codes in a text, and finds its mentions. */
 async function resolveText(
   client: Client,
   place: Place,
@@ -59,6 +61,13 @@ async function resolveText(
     const names = directory.names.get();
     const profiles = isOpen ? await client.profiles(names.slice(0, PROFILES_MAX), { signal }).catch(() => undefined) : undefined;
     text = withUserNames(text, new Map(names.map((user) => [user, profiles?.get(user)?.displayName.trim() ?? shownLabel(user) ?? ''])));
+  }
+  if (hasShortCodes(text)) {
+    const categories = await loadCategories(AbortSignal.timeout(LOOKUP_WITHIN_MS)).catch(() => []);
+    text = withEmoji(
+      text,
+      categories.flatMap(({ emoji }) => emoji),
+    );
   }
   const { users, all } = mentionsIn(text, directory.names.get());
   const outsiders = await outsidersOf(client, place, users, signal);

@@ -5,29 +5,22 @@ import { isComposing } from '../ui/keys.ts';
 import { anchorOf, moveFocus } from '../ui/Menu.tsx';
 import { closeOverlay, Modal, openOverlay } from '../ui/Overlay.tsx';
 import { useLoad } from '../ui/useLoad.ts';
+import { type Emoji, searchEmoji } from './emoji.ts';
 
-type Emoji = [emoji: string, name: string];
 interface Category {
   name: string;
   emoji: Emoji[];
 }
 
 const COLUMNS = 8;
-const RESULTS_MAX = 160;
 const COMMON = ['👍', '❤️', '😂', '🎉', '😮', '😢', '🙏', '👀', '🔥', '✅', '👋', '🤔', '💯', '🚀', '👏', '🙂'];
 
 let cached: Category[] | undefined;
 
-async function loadCategories(): Promise<Category[]> {
-  const response = cached ? undefined : await fetch('/emoji.json').catch(() => Promise.reject(new AppError('More emoji cannot be loaded now.')));
+export async function loadCategories(signal: AbortSignal | null = null): Promise<Category[]> {
+  const response = cached ? undefined : await fetch('/emoji.json', { signal }).catch(() => Promise.reject(new AppError('More emoji cannot be loaded now.')));
   cached ??= (await response?.json()) as Category[];
   return cached;
-}
-
-/** The shortest name is the closest match: "fire" comes before "heart on fire". */
-function search(all: Emoji[], wanted: string): Emoji[] {
-  const found = all.filter(([, name]) => name.includes(wanted));
-  return found.sort(([, one], [, other]) => one.length - other.length).slice(0, RESULTS_MAX);
 }
 
 export function pickEmoji(event: MouseEvent, onPick: (emoji: string) => void): void {
@@ -42,8 +35,8 @@ function EmojiPicker({ anchor, onPick }: { anchor: DOMRect; onPick: (emoji: stri
   const all = data.flatMap((category) => category.emoji);
   const common = COMMON.map((emoji): Emoji => all.find(([other]) => other === emoji) ?? [emoji, emoji]);
   const categories = [{ name: 'Common', emoji: common }, ...data];
-  const wanted = query.trim().toLowerCase().replaceAll(':', '').replaceAll('_', ' ');
-  const shown = wanted ? search(all, wanted) : (categories[tab]?.emoji ?? []);
+  const wanted = query.trim().toLowerCase().replaceAll(':', '');
+  const shown = wanted ? searchEmoji(all, wanted) : (categories[tab]?.emoji ?? []);
   const pick = (emoji: string): void => {
     closeOverlay();
     onPick(emoji);

@@ -23,6 +23,7 @@ const SHORTCUTS = [
   ['↑ or ↓ in the log', 'Select a message; Tab then reaches its actions'],
   ['Esc', 'Cancel, close, or return to the box'],
   ['**bold** *italics* `code`', 'Markdown, also with ``` blocks, > quotes and lists'],
+  [':smile:', 'Becomes an emoji when you send it'],
 ];
 
 function openSettings(client: Client, event: MouseEvent): void {

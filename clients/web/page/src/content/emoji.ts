@@ -1,0 +1,33 @@
+// Finds emoji by name, short code and keyword.
+import { editProse } from './markdown.ts';
+
+/** An entry of `emoji.json`. The keywords are separated by spaces. */
+export type Emoji = [emoji: string, name: string, shortCodes?: string[], keywords?: string];
+
+const RESULTS_MAX = 160;
+/** Short codes in a row that are no part of a word, of a time such as `1:100:5`, or of a path such as `a::b::c`. */
+const SHORT_CODES = /(?<![\w:])(?::[\w+-]+:)+(?!\w)/g;
+
+/** An exact short code is the closest match, and then the shortest name: "fire" comes before "heart on fire". */
+export function searchEmoji(all: readonly Emoji[], query: string): Emoji[] {
+  const wanted = query.replaceAll('_', ' ');
+  const rankOf = ([, name, shortCodes = [], keywords]: Emoji): number => {
+    const codes = shortCodes.map((code) => code.replaceAll('_', ' '));
+    return [codes.includes(wanted), name.includes(wanted), ` ${codes.join(' ')} ${keywords}`.includes(` ${wanted}`)].indexOf(true);
+  };
+  const found = all.filter((one) => rankOf(one) >= 0);
+  return found.sort((one, other) => rankOf(one) - rankOf(other) || one[1].length - other[1].length).slice(0, RESULTS_MAX);
+}
+
+export const hasShortCodes = (text: string): boolean => text.search(SHORT_CODES) >= 0;
+
+/** Replaces known short codes such as `:smile:`, except in code and links. */
+export function withEmoji(source: string, all: readonly Emoji[]): string {
+  const byCode = new Map(all.flatMap(([emoji, , codes = []]) => codes.map((code) => [`:${code}:`, emoji])));
+  const edits = [...source.matchAll(SHORT_CODES)].map(({ 0: codes, index }) => ({
+    start: index,
+    end: index + codes.length,
+    text: codes.replace(/:[^:]+:/g, (code) => byCode.get(code.toLowerCase()) ?? code),
+  }));
+  return editProse(source, edits);
+}
