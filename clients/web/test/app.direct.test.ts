@@ -78,6 +78,24 @@ test('direct chats', async (context) => {
     await ann.sees('.message:not(.waiting)', 'Yes!');
   });
 
+  await context.test('a closed chat returns with a message, or when it is started again', async () => {
+    const row = `.row[aria-label^="${cy}"]`;
+    const close = async (): Promise<void> => {
+      await choose(ann, 'Channel actions', 'Close chat');
+      await has(ann, '.at-home');
+      await lacks(ann, row);
+    };
+    await ann.sees(row, 'Yes!');
+    await close();
+    await write(cy, 'Still there?');
+    await ann.click(row);
+    await close();
+    await choose(ann, 'Add a group or chat', 'New direct message');
+    await submit(ann, 'name', cy.toUpperCase());
+    await ann.sees('.message', 'Still there?');
+    await has(ann, row);
+  });
+
   await context.test('a link to the chat of two others offers nothing', async () => {
     await go(ann, group.url('chat').replace(group.name, await chatOf(bob, cy)));
     await ann.sees('.closed', 'not available');

@@ -32,6 +32,7 @@ export async function startChat(client: Client, peer: string): Promise<void> {
       .openDirect(peer)
       .catch(explain('target_unknown', `Nobody named ${peer} has signed in yet.`))
       .catch(explain('forbidden', `You cannot message ${peer}: they have blocked you, or the app has turned direct chats off.`)));
+  if (client.list.get(group, channel)?.hidden) await client.unhideChannel(group, channel);
   started = { group, peer };
   navigate({ group, channel });
 }

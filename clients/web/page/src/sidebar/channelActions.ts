@@ -1,6 +1,6 @@
 // The actions on a channel, for its header and its row.
 import type { Client, Listed } from '@throng/client';
-import { Bell, BellOff, BellRing, CheckCheck, Link2, LogOut, MailWarning, Pin, PinOff } from 'lucide-react';
+import { Bell, BellOff, BellRing, CheckCheck, Link2, LogOut, MailWarning, Pin, PinOff, X } from 'lucide-react';
 import { openLevelDialog } from '../notifications/LevelDialog.tsx';
 import { isMuted, isMutedByChoice, LEVEL_NAMES } from '../notifications/levels.ts';
 import { mute, unmute } from '../notifications/mutes.ts';
@@ -43,6 +43,10 @@ export function channelActions(client: Client, row: Listed): MenuItems {
     await changeAccess(client.user, place, [], [client.user]);
     leaveView(group, channel);
   };
+  const close = async (): Promise<void> => {
+    await client.hideChannel(group, channel);
+    leaveView(group, channel);
+  };
   return [
     { label: pinned ? 'Unpin' : 'Pin', icon: pinned ? PinOff : Pin, run: () => client.pin(group, channel, !pinned) },
     countsOf(row).unread > 0
@@ -53,6 +57,7 @@ export function channelActions(client: Client, row: Listed): MenuItems {
     !isMuted(row) && { label: 'Mute until I unmute', icon: BellOff, run: () => muteChannel(client, row) },
     { label: 'Notifications', icon: Bell, run: () => openChannelLevel(row) },
     !row.peer && { label: 'Copy link', icon: Link2, run: () => copy(urlOf(place), 'Link copied.') },
+    row.peer !== '' && { label: 'Close chat', icon: X, run: close },
     row.peer !== '' && blockAction(client, row.peer),
     row.private && {
       label: 'Leave channel',
