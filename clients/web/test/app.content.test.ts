@@ -67,7 +67,7 @@ for (const width of WIDTHS) {
       return { place, body: Buffer.from(body, 'base64') };
     };
 
-    await context.test('a chosen picture has a preview, a large view, and a thumbnail in quotes', async () => {
+    await context.test('a chosen picture has a preview, a large view, and a thumbnail in quotes, until it is deleted', async () => {
       writeFileSync(join(directory, 'small.png'), small);
       const [chooser] = await Promise.all([ann.page.waitForFileChooser(), ann.press('Add a picture')]);
       await chooser.accept([join(directory, 'small.png')]);
@@ -80,6 +80,10 @@ for (const width of WIDTHS) {
       await ann.page.waitForSelector('.about .thumbnail');
       await ann.send('nice');
       await ann.page.waitForSelector('.quote .thumbnail');
+      await ann.click(`${at(place)} .picture`);
+      await ann.page.waitForSelector('.large-view img');
+      await group.api('POST', `channels/general/messages/${place}/recall`);
+      await gone(ann, '.large-view, .quote .thumbnail');
     });
     await context.test('a large picture keeps its transparency, and a small GIF its frames', async () => {
       assert.ok(large.length > 128 * 1_024);

@@ -5,6 +5,7 @@ import type { Browser } from 'puppeteer-core';
 import { Group, PHONE, User, unique, WIDTHS } from './app.ts';
 import { launch } from './browser.ts';
 import { api, link } from './cluster.ts';
+import { act } from './compose.ts';
 import { choose, dismiss, fill, forgive, go, has, keys, lacks, notifies, openAccount, recordNotifications, rowOf, submit, textsOf } from './shell.ts';
 
 let browser: Browser;
@@ -367,6 +368,22 @@ scene('the sidebar', async ({ context, width, ann, bob, group }) => {
   });
 
   if (width !== PHONE) {
+    await context.test('drops hidden and deleted messages from the list of mentions', async () => {
+      const [hidden, deleted] = [await group.say('other', bob, 'to hide', mentioning(ann)), await group.say('other', bob, 'to delete', mentioning(ann))];
+      await ann.sees('.message', 'to delete');
+      await act(ann, hidden, 'More');
+      await choose(ann, 'Hide for me', 'Hide');
+      await lacks(ann, 'dialog');
+      await lacks(ann, `${row} .mentions`);
+      await go(ann, `${link}/mentions`);
+      await ann.sees('.excerpt', 'to delete');
+      assert.doesNotMatch((await textsOf(ann, '.excerpt')).join(), /to hide/);
+      await group.api('POST', `channels/other/messages/${deleted}/recall`);
+      await ann.until('one mention', () => document.querySelectorAll('.excerpt').length === 1);
+      await go(ann, group.url('other'));
+      await ann.placed();
+    });
+
     await context.test('tells the hovered row from the open one, under a header as high as the channel’s', async () => {
       await ann.page.hover(rowOf('general', group.name));
       const colours = await ann.page.$$eval('.row:hover, .row:has([aria-current])', (all) => all.map((one) => getComputedStyle(one).backgroundColor));
@@ -391,6 +408,10 @@ scene('the sidebar', async ({ context, width, ann, bob, group }) => {
     await api('POST', `${chat}/channels/chat/messages`, { sender: bob, text: 'hello' });
     await has(ann, `.row[aria-label="${bob}, 1 unread"]`);
     await notifies(ann, [`You were mentioned in general · ${group.name}`, `New message from ${bob}`]);
+    await api('POST', `${chat}/channels/chat/messages/1-1/recall`);
+    await notifies(ann, [`You were mentioned in general · ${group.name}`]);
+    await api('POST', `${chat}/channels/chat/messages`, { sender: bob, text: 'hello again' });
+    await has(ann, `.row[aria-label="${bob}, 1 unread"]`);
   });
 
   await context.test('makes direct messages stand out as mentions do, also in the title', async () => {

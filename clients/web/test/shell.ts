@@ -69,8 +69,10 @@ export function recordNotifications(user: User): Promise<void> {
     const shown = new Map<string, string>();
     class Notification {
       static permission = 'granted';
+      close: () => void;
       constructor(title: string, { tag }: { tag: string }) {
         shown.set(tag, title);
+        this.close = () => shown.delete(tag);
       }
     }
     Object.assign(window, { shown, Notification });

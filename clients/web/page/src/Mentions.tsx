@@ -1,26 +1,31 @@
 // The messages that mention the user, across all groups.
-import type { Client, Entry, Mention } from '@throng/client';
+import type { Client, Entry, Listed, Mention } from '@throng/client';
 import { useChannelList, useClient, useIsListPartial } from '@throng/client/react';
 import { ArrowLeft, AtSign } from 'lucide-react';
-import { type ReactElement, useCallback, useState } from 'react';
+import { type ReactElement, useCallback, useMemo, useState } from 'react';
 import { Excerpt } from './content/Excerpt.tsx';
 import { labelOf } from './format.ts';
 import type { Place } from './site.ts';
 import { goHome } from './state/route.ts';
 import { keyOf } from './state/session.ts';
-import { countsOf, readOf } from './state/unread.ts';
+import { countsOf, readOf, withoutHidden } from './state/unread.ts';
 import { IconButton } from './ui/IconButton.tsx';
-import { useLoad } from './ui/useLoad.ts';
+import { type Loaded, useLoad } from './ui/useLoad.ts';
+import { useThrottled } from './ui/useThrottled.ts';
 
 /** The most active groups, which are searched. Each one costs a request. */
 const GROUPS_MAX = 50;
 const PAGE = 30;
 const MENTIONS_MAX = 150;
+/** The row of a busy channel changes all the time, and each change costs two requests. */
+const REREAD_EVERY_MS = 2_000;
 
 interface Found {
-  mentions: { place: Place; entry: Entry }[];
+  newest: (Mention & Place)[];
   hasMore: boolean;
 }
+
+type Shown = { place: Place; entry: Entry }[];
 
 /** Reads the newest mentions in one group: one more than `limit`, if there are as many. */
 async function mentionsIn(client: Client, group: string, limit: number): Promise<(Mention & Place)[]> {
@@ -35,15 +40,31 @@ async function mentionsIn(client: Client, group: string, limit: number): Promise
 
 async function find(client: Client, groups: string[], limit: number): Promise<Found> {
   const all = (await Promise.all(groups.map((group) => mentionsIn(client, group, limit)))).flat();
-  const newest = all.sort((one, other) => other.time.getTime() - one.time.getTime()).slice(0, limit);
-  const mentions: Found['mentions'] = [];
-  const read = async ({ group, channel, position }: Mention & Place): Promise<void> => {
-    const seqs = newest.filter((other) => keyOf(other) === keyOf({ group, channel })).map((other) => other.position.seq);
-    const entries = await client.messages(group, channel, position.epoch, seqs);
-    mentions.push(...entries.filter((entry) => entry.hole === 'none').map((entry) => ({ place: { group, channel }, entry })));
-  };
-  await Promise.all([...new Map(newest.map((mention) => [keyOf(mention), mention])).values()].map(read));
-  return { mentions: mentions.sort((one, other) => other.entry.at - one.entry.at), hasMore: all.length > limit };
+  return { newest: all.sort((one, other) => other.time.getTime() - one.time.getTime()).slice(0, limit), hasMore: all.length > limit };
+}
+
+/** The messages of some mentions. Editing, removing or hiding one changes the row of its channel, which is then read again. */
+function useMessages(found: Found | undefined): Loaded<Shown | undefined> {
+  const client = useClient();
+  const rows = useThrottled(useChannelList(), REREAD_EVERY_MS);
+  const cache = useMemo(() => found && new WeakMap<Listed, Shown>(), [found]);
+  // biome-ignore lint/correctness/useExhaustiveDependencies: `rows` signals a change of any row
+  const load = useCallback(async () => {
+    if (!found) return undefined;
+    const read = async ({ group, channel, position }: Mention & Place): Promise<Shown> => {
+      const [place, row] = [{ group, channel }, client.list.get(group, channel)];
+      const cached = row && cache?.get(row);
+      if (cached) return cached;
+      const seqs = found.newest.filter((other) => keyOf(other) === keyOf(place)).map((other) => other.position.seq);
+      const entries = await withoutHidden(client, place, await client.messages(group, channel, position.epoch, seqs));
+      const shown = entries.filter((entry) => entry.hole === 'none').map((entry) => ({ place, entry }));
+      if (row) cache?.set(row, shown);
+      return shown;
+    };
+    const all = await Promise.all([...new Map(found.newest.map((mention) => [keyOf(mention), mention])).values()].map(read));
+    return all.flat().sort((one, other) => other.entry.at - one.entry.at);
+  }, [client, found, cache, rows]);
+  return useLoad(load);
 }
 
 export function Mentions(): ReactElement {
@@ -56,7 +77,8 @@ export function Mentions(): ReactElement {
   const unread = rows.reduce((sum, row) => sum + row.mentions, 0);
   // biome-ignore lint/correctness/useExhaustiveDependencies: a change of `unread` signals a new mention, and one of `isPartial` the end of an outage
   const load = useCallback(() => find(client, groups.split('\n').filter(Boolean), limit), [client, groups, limit, unread, isPartial]);
-  const { data, error } = useLoad(load);
+  const { data: found, error: findError } = useLoad(load);
+  const { data: shown, error: readError } = useMessages(found);
   return (
     <main className="mentions-view">
       <header className="bar">
@@ -65,7 +87,7 @@ export function Mentions(): ReactElement {
         <h1>Mentions</h1>
       </header>
       <div className="results">
-        {data?.mentions.map(({ place, entry }) => {
+        {shown?.map(({ place, entry }) => {
           const row = client.list.get(place.group, place.channel);
           const isUnread = row && countsOf(row).mentions > 0 && entry.seq > readOf(row);
           return (
@@ -75,13 +97,13 @@ export function Mentions(): ReactElement {
             </div>
           );
         })}
-        {data?.hasMore && limit < MENTIONS_MAX && (
+        {found?.hasMore && limit < MENTIONS_MAX && (
           <button type="button" className="button" onClick={() => setLimit(limit + PAGE)}>
             Show more
           </button>
         )}
         <p className="empty" role="status">
-          {error ?? (data ? data.mentions.length === 0 && 'Nobody has mentioned you yet.' : 'Loading…')}
+          {findError ?? readError ?? (shown ? shown.length === 0 && 'Nobody has mentioned you yet.' : 'Loading…')}
         </p>
       </div>
     </main>

@@ -2,7 +2,7 @@
 import { Download, ImageOff, X } from 'lucide-react';
 import { type ReactElement, useEffect, useMemo, useState } from 'react';
 import { IconButton } from '../ui/IconButton.tsx';
-import { closeOverlay, Modal, openOverlay } from '../ui/Overlay.tsx';
+import { closeOverlay, Modal } from '../ui/Overlay.tsx';
 import { fit, inspect, type Size } from './pictures.ts';
 
 const WIDTH_MAX = 400;
@@ -18,7 +18,7 @@ function usePicture(body: Uint8Array): (Size & { url: string }) | undefined {
   return picture;
 }
 
-export function Picture({ body }: { body: Uint8Array }): ReactElement {
+export function Picture({ body, onOpen }: { body: Uint8Array; onOpen: (largeView: ReactElement) => void }): ReactElement {
   const picture = usePicture(body);
   const [isBroken, setBroken] = useState(false);
   const fallback = (
@@ -34,7 +34,7 @@ export function Picture({ body }: { body: Uint8Array }): ReactElement {
       className="picture"
       style={{ width, maxHeight: HEIGHT_MAX, aspectRatio: `${width} / ${height}` }}
       disabled={isBroken}
-      onClick={() => openOverlay(<LargeView body={body} />)}
+      onClick={() => onOpen(<LargeView body={body} />)}
     >
       {isBroken ? fallback : <img src={picture.url} alt="Attachment; open the large view" decoding="async" onError={() => setBroken(true)} />}
     </button>

@@ -1,5 +1,5 @@
 // The messages of a channel, as a virtual list.
-import type { Entry, Gap } from '@throng/client';
+import type { Channel, Entry, Gap } from '@throng/client';
 import { useChannelList, useChat, useClient } from '@throng/client/react';
 import { ArrowDown } from 'lucide-react';
 import {
@@ -98,7 +98,7 @@ export function Log({ scope, reader, linked, intro }: Props): ReactElement {
         </div>
       </div>
       <Shortcuts scope={scope} reader={reader} isAtEnd={isAtEnd} isHeld={hold === 'marked' || (hold === 'jump' && hasUnreadAbove)} />
-      <Announcer last={chat.messages.at(-1)} />
+      <Announcer channel={chat.channel} last={chat.messages.at(-1)} />
     </div>
   );
 }
@@ -169,17 +169,17 @@ function Shortcuts({ scope, reader, isAtEnd, isHeld }: { scope: MessageScope; re
 }
 
 /** Reads the messages of others to a screen reader as they arrive. */
-function Announcer({ last }: { last: Entry | undefined }): ReactElement {
+function Announcer({ channel, last }: { channel: Channel; last: Entry | undefined }): ReactElement {
   const client = useClient();
   const [since] = useState(() => client.now);
-  const [text, setText] = useState('');
+  const [announced, setAnnounced] = useState<Entry>();
   // biome-ignore lint/correctness/useExhaustiveDependencies: an edit or a reaction is not a new message
   useEffect(() => {
-    if (last && last.at > since && isCounted(last, client)) setText(`${last.sender}: ${summaryOf(last)}`);
+    if (last && last.at > since && isCounted(last, client)) setAnnounced(last);
   }, [last?.seq]);
   return (
     <div className="visually-hidden" aria-live="polite" aria-atomic>
-      {text}
+      {announced && channel.timeline.get(announced.seq)?.hole === 'none' && `${announced.sender}: ${summaryOf(announced)}`}
     </div>
   );
 }

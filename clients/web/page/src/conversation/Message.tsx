@@ -19,10 +19,12 @@ import { signedIn } from '../state/session.ts';
 import { IconButton } from '../ui/IconButton.tsx';
 import { Link } from '../ui/Link.tsx';
 import { anchorOf, openMenu } from '../ui/Menu.tsx';
+import { openOverlay } from '../ui/Overlay.tsx';
 import { showError } from '../ui/Toasts.tsx';
 import { allActions, type MessageScope, mainActions } from './actions.ts';
 import { Delay } from './Delay.tsx';
 import { Reactions } from './Reactions.tsx';
+import { WhileShown } from './WhileShown.tsx';
 
 interface Props {
   entry: Entry;
@@ -82,10 +84,20 @@ export const Message = memo(function Message({ entry, original, isContinued, isT
   );
 });
 
-type ContentProps = Pick<Entry, 'body' | 'text' | 'contentType'> & { mentions: { users: string[]; all: boolean }; scope: MessageScope };
+type ContentProps = Pick<Entry, 'body' | 'text' | 'contentType'> & { mentions: { users: string[]; all: boolean }; scope: MessageScope; seq?: number };
 
-function Content({ body, text, contentType, mentions, scope }: ContentProps): ReactElement {
-  if (isPicture(contentType)) return <Picture body={body} />;
+function Content({ body, text, contentType, mentions, scope, seq }: ContentProps): ReactElement {
+  const open = (view: ReactElement): void =>
+    openOverlay(
+      seq ? (
+        <WhileShown place={scope.place} seq={seq}>
+          {view}
+        </WhileShown>
+      ) : (
+        view
+      ),
+    );
+  if (isPicture(contentType)) return <Picture body={body} onOpen={open} />;
   if (!isText(contentType)) return <em className="gone">This app cannot show messages of the type {contentType}.</em>;
   return <RichText text={text} isPlain={!isMarkdown(contentType)} mentions={mentions} onMention={(event, user) => openPerson(anchorOf(event), user, scope)} />;
 }

@@ -11,6 +11,7 @@ import { IconButton } from '../ui/IconButton.tsx';
 import { Dialog, openOverlay } from '../ui/Overlay.tsx';
 import { showError } from '../ui/Toasts.tsx';
 import type { MessageScope } from './actions.ts';
+import { WhileShown } from './WhileShown.tsx';
 
 /** The dialog has the rest. */
 const CHIPS_MAX = 20;
@@ -36,6 +37,11 @@ export function Reactions({ entry, scope }: { entry: Entry; scope: MessageScope 
   }, [client, group, channel, expansionElsewhere, seq]);
   const toggle = (reaction: string): Promise<unknown> =>
     client[own.has(reaction) ? 'unreact' : 'react'](group, channel, entry.position, reaction).catch(showError);
+  const reactors = (
+    <WhileShown place={scope.place} seq={seq}>
+      <Reactors entry={entry} group={group} />
+    </WhileShown>
+  );
   return (
     <div className="reactions">
       {entry.reactions.slice(0, CHIPS_MAX).map((one) => (
@@ -50,7 +56,7 @@ export function Reactions({ entry, scope }: { entry: Entry; scope: MessageScope 
           {one.reaction} {one.count}
         </button>
       ))}
-      <IconButton icon={Users} label="See who reacted" onClick={() => openOverlay(<Reactors entry={entry} group={group} />)} />
+      <IconButton icon={Users} label="See who reacted" onClick={() => openOverlay(reactors)} />
     </div>
   );
 }

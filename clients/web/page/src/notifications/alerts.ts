@@ -1,12 +1,12 @@
 // The badge count in the window's title, and desktop notifications.
-import { type Client, decide, type Listed, type QuietHours, type Relevance } from '@throng/client';
+import { type ChannelList, type Client, decide, type Listed, type QuietHours, type Relevance } from '@throng/client';
 import { useChannelList, useClient } from '@throng/client/react';
 import { useEffect } from 'react';
 import { labelOf } from '../format.ts';
 import { isPushOn } from '../push/registration.ts';
 import { hasAttention } from '../state/attention.ts';
 import { navigate } from '../state/route.ts';
-import { keyOf } from '../state/session.ts';
+import { keyOf, placeOf } from '../state/session.ts';
 import { useStore } from '../state/store.ts';
 import { countsOf, readHere } from '../state/unread.ts';
 import { badgeOf, levelOf } from './levels.ts';
@@ -36,6 +36,19 @@ interface Arrival {
 /** With push on, the service worker announces the same messages. */
 const mayNotify = (): boolean => !hasAttention() && !isPushOn() && globalThis.Notification?.permission === 'granted';
 
+/** This window's notifications, by channel. */
+const shown = new Map<string, Notification>();
+
+/** Closes the notifications of channels whose messages were read, hidden or removed. */
+async function closeObsolete(list: ChannelList): Promise<void> {
+  for (const [key, notification] of shown) {
+    const { group, channel } = placeOf(key);
+    if (!list.get(group, channel)?.badge && shown.delete(key)) notification.close();
+  }
+}
+
+const failed = (error: unknown): void => console.info(`throng: notifications were not updated: ${error}`);
+
 /** Announces new messages while the user is in another window, if the decision function admits them. */
 export function useDesktopNotifications(): void {
   const client = useClient();
@@ -53,11 +66,12 @@ export function useDesktopNotifications(): void {
       const rows = wasCurrent ? list.snapshot : list.snapshot.filter((row) => known.has(keyOf(row)));
       wasCurrent ||= list.isCurrent;
       before = new Map(list.all.filter((row) => (wasCurrent ? row.unread > 0 || row.generation > 0 : !row.stale)).map((row) => [keyOf(row), row]));
+      closeObsolete(list).catch(failed);
       if (!mayNotify()) return;
       for (const arrival of rows.flatMap((row) => arrivalOf(row, known.get(keyOf(row))) ?? [])) {
         readQuietHours()
           .then((hours) => announce(client, arrival, hours))
-          .catch((error) => console.info(`throng: no notification: ${error}`));
+          .catch(failed);
       }
     });
   }, [client]);
@@ -81,6 +95,7 @@ async function announce(client: Client, { row, mentions }: Arrival, quietHours: 
   const lead = row.peer ? 'New message from' : row.mentions > 0 ? 'You were mentioned in' : 'New message in';
   // Browsers on phones throw: they show notifications only from a service worker.
   const notification = new Notification(`${lead} ${labelOf(row)}`, { tag: `${client.user}\n${keyOf(row)}`, icon: '/icon.svg' });
+  shown.set(keyOf(row), notification);
   notification.onclick = () => {
     focus();
     navigate(row);

@@ -31,6 +31,14 @@ function attend(client: Client): () => void {
   const failed = (error: unknown): void => console.info(`throng: notifications were not updated: ${error}`);
   const update = (): void => void closeRead(client).catch(failed);
   const review = (): void => void (client.state.is === 'open' && closeObsolete(client, signal).catch(failed));
+  // Hiding or removing an unread message lowers the count, and no push may follow while the app is open.
+  let unread = 0;
+  const follow = (): void => {
+    const before = unread;
+    unread = client.list.snapshot.reduce((sum, row) => sum + row.unread, 0);
+    update();
+    if (unread < before) review();
+  };
   const receive = ({ data }: MessageEvent<WorkerMessage>): void => {
     if (data.kind === 'id') void navigator.locks.request(lockOf(data.id), () => released);
     if (data.kind === 'shown') update();
@@ -44,7 +52,7 @@ function attend(client: Client): () => void {
   void navigator.serviceWorker.ready.then(({ active }) => active?.postMessage('id'));
   // The cluster holds pushes back while the user is active, and this window shows no notifications of its own.
   addEventListener('blur', () => client.setActive(false), { signal });
-  const stops = [client.on('state', review), client.on('list', update), readHere.store.subscribe(update), () => ended.abort()];
+  const stops = [client.on('state', review), client.on('list', follow), readHere.store.subscribe(update), () => ended.abort()];
   review();
   update();
   return () => {

@@ -7,7 +7,7 @@ import { mute, unmute } from '../notifications/mutes.ts';
 import { blockAction } from '../people/direct.ts';
 import { changeAccess } from '../site.ts';
 import { navigate, route, urlOf } from '../state/route.ts';
-import { countsOf, isCounted } from '../state/unread.ts';
+import { countsOf, isCounted, withoutHidden } from '../state/unread.ts';
 import { confirm } from '../ui/Form.tsx';
 import type { MenuItems } from '../ui/Menu.tsx';
 import { copy, showNotice } from '../ui/Toasts.tsx';
@@ -21,7 +21,8 @@ export function leaveView(group: string, channel?: string): void {
 }
 
 async function markLastUnread(client: Client, { group, channel }: Listed): Promise<void> {
-  const last = (await client.history(group, channel, { limit: 100 })).entries.findLast((entry) => isCounted(entry, client));
+  const { entries } = await client.history(group, channel, { limit: 100 });
+  const last = (await withoutHidden(client, { group, channel }, entries)).findLast((entry) => isCounted(entry, client));
   if (last) await client.markUnread(group, channel, { epoch: last.position.epoch, seq: last.seq - 1 });
   else showNotice('There is no recent message from somebody else.');
 }

@@ -1,5 +1,6 @@
 // Read positions and unread counts.
 import type { Client, Entry, Listed } from '@throng/client';
+import type { Place } from '../site.ts';
 import { ChannelTable } from './session.ts';
 
 const CHANNELS_MAX = 200;
@@ -51,6 +52,12 @@ export function recordProgress(client: Client, row: Listed, start: number, read:
 export const isCounted = (entry: Entry, client: Client): boolean =>
   entry.kind === 'message' && entry.hole === 'none' && !entry.uncounted && entry.senderNumber !== client.userNumber;
 
+/** Drops the messages that the user has hidden. A chat does that by itself, but `history` and `messages` return them. */
+export async function withoutHidden(client: Client, { group, channel }: Place, entries: Entry[]): Promise<Entry[]> {
+  const hidden = new Set((await client.hidden(group, channel)).map(({ epoch, seq }) => `${epoch} ${seq}`));
+  return entries.filter(({ position: { epoch, seq } }) => !hidden.has(`${epoch} ${seq}`));
+}
+
 /**
  * The sequence number after which the unread messages begin. Messages from before a user joined are not unread, so without a read position it is
  * found by counting back from the end. A user who has rejoined continues at the old read position.
@@ -63,7 +70,8 @@ export async function findUnreadStart(client: Client, row: Listed): Promise<numb
   let before = row.head + 1;
   for (let pages = 0; pages < SEARCH_PAGES_MAX && before > read + 1; pages += 1) {
     const page = await client.history(row.group, row.channel, { before, limit: Math.min(PAGE_MAX, 2 * unread + 20) }).catch(() => undefined);
-    const counted = page?.entries.filter((entry) => isCounted(entry, client)) ?? [];
+    const candidates = page?.entries.filter((entry) => isCounted(entry, client)) ?? [];
+    const counted = await withoutHidden(client, row, candidates).catch(() => candidates);
     const first = counted[counted.length - unread];
     if (first) return first.seq - 1;
     unread -= counted.length;
