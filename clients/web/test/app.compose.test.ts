@@ -83,6 +83,8 @@ for (const width of WIDTHS) {
     await ann.page.waitForSelector('textarea');
     await ann.send('sent offline');
     await ann.sees('.waiting', 'sent offline');
+    await ann.sees('.waiting .unsent', 'Sending…');
+    await ann.shoot('unsent');
     await fill(ann, 'typed offline');
     await ann.page.goto(group.url('other'));
     await boxHas(ann, '');

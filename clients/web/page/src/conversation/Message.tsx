@@ -2,7 +2,7 @@
 
 import { type Entry, isDirect, type Outgoing, text } from '@throng/client';
 import { useClient } from '@throng/client/react';
-import { CornerUpRight, Ellipsis, SmilePlus } from 'lucide-react';
+import { Clock, CornerUpRight, Ellipsis, SmilePlus } from 'lucide-react';
 import { type MouseEvent, memo, type ReactElement } from 'react';
 import { restoreText } from '../composer/drafts.ts';
 import { EDITED } from '../composer/sending.ts';
@@ -160,6 +160,11 @@ export function PendingMessage({ message, isContinued, isNext, scope }: PendingP
       <div className="content">
         <Content body={body} text={isText(contentType) ? text(body) : ''} contentType={contentType} mentions={mentions} scope={scope} />
       </div>
+      {!refused && (
+        <small className="unsent">
+          <Clock size={12} /> Sending…
+        </small>
+      )}
       {!refused && <Delay place={scope.place} isNext={isNext} onCancel={() => cancel().catch(showError)} />}
       {refused && (
         <div className="refusal" role="alert">
