@@ -1,4 +1,4 @@
-// The snippets of docs/clients/web-api.md against the SDK's types.
+// The snippets of docs/clients/web-api.md against the SDK's types, and its service worker beside that of the web app.
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -22,18 +22,39 @@ test('the snippets of the API guide compile', (t) => {
   assert.equal(status, 0, stdout);
 });
 
-test('the service worker of the API guide shows a notification for every push', async () => {
-  const [snippet] = /\/\/ In the service worker[\s\S]*?(?=```)/.exec(guide) ?? [];
-  const shown: { body: string; silent: boolean }[] = [];
-  const registration = { getNotifications: async () => shown.slice(-1), showNotification: async (_: string, one: (typeof shown)[0]) => shown.push(one) };
-  const message = (seq: number) => ({ id: 'n1', group: 'town', channel: 'hall', epoch: 1, seq, body: `Message ${seq}` });
+/** Delivers pushes in a browser that ignores tags, as Safari does. Returns the notifications on screen after each one. */
+async function screensOf(start: (registration: object) => (event: object) => Promise<unknown>): Promise<string[]> {
+  const screen = new Set<{ body: string; silent?: boolean; close(): unknown }>();
+  const showNotification = async (_: string, options: { body: string }): Promise<void> => {
+    const notification = { ...options, close: () => screen.delete(notification) };
+    screen.add(notification);
+  };
+  const deliver = start({ getNotifications: async () => [...screen], showNotification });
+  const message = (seq: number, id = 'n1') => ({ id, group: 'town', channel: 'hall', epoch: 1, seq, body: `Message ${seq}` });
   const removal = (seq: number) => ({ ...message(seq), body: 'Removed', withdraw: 'removed' });
-  for (const payload of [removal(1), message(2), removal(1), removal(2), {}]) {
-    const event = { data: { text: () => JSON.stringify(payload) } };
-    await runInNewContext(`(async () => {${snippet}})()`, { event, registration, parsePush, withdraws });
+  const screens: string[] = [];
+  for (const payload of [removal(1), message(2), message(3, 'n2'), removal(1), removal(2), {}]) {
+    await deliver({ data: { text: () => JSON.stringify(payload) } });
+    screens.push([...screen].map(({ body, silent }) => (silent ? `${body} (silent)` : body)).join(', '));
   }
-  assert.deepEqual(
-    shown.map(({ body, silent }) => (silent ? `${body} (silent)` : body)),
-    ['Removed (silent)', 'Message 2', 'Message 2 (silent)', 'Removed (silent)', ''],
-  );
+  return screens;
+}
+
+const SCREENS = ['Removed (silent)', 'Message 2', 'Message 2, Message 3', 'Message 3, Message 2 (silent)', 'Message 3, Removed (silent)'];
+
+test('the service worker of the API guide shows every push, and one notification per tag', async () => {
+  const [snippet] = /\/\/ In the service worker[\s\S]*?(?=```)/.exec(guide) ?? [];
+  const screens = await screensOf((registration) => (event) => runInNewContext(`(async () => {${snippet}})()`, { event, registration, parsePush, withdraws }));
+  assert.deepEqual(screens, [...SCREENS, `${SCREENS.at(-1)}, `]);
+});
+
+test('and so does that of the web app', async () => {
+  const screens = await screensOf((registration) => {
+    const handlers = new Map<string, (event: object) => void>();
+    const addEventListener = (type: string, handler: (event: object) => void): unknown => handlers.set(type, handler);
+    const self = { registration, addEventListener, clients: { matchAll: async () => [] }, navigator: { locks: { query: async () => ({}) } } };
+    runInNewContext(readFileSync('page/dist/service-worker.js', 'utf8'), { self, TextEncoder });
+    return (event) => new Promise((waitUntil) => handlers.get('push')?.({ ...event, waitUntil }));
+  });
+  assert.deepEqual(screens, [...SCREENS, `${SCREENS.at(-1)}, You may have new messages.`]);
 });

@@ -38,20 +38,28 @@ async function receive(push: Push | undefined): Promise<void> {
   await broadcast({ kind: 'shown' });
 }
 
-/** Shows a push in place of the notification with its id. */
-function show(push: Push | undefined, manner: 'alert' | 'silent'): Promise<void> {
+/** Safari ignores tags: it neither filters nor replaces by them. */
+const tagged = async (tag: string): Promise<Notification[]> => (await self.registration.getNotifications()).filter((one) => one.tag === tag);
+
+async function close(tag: string): Promise<void> {
+  for (const notification of await tagged(tag)) notification.close();
+}
+
+/** Shows a push in place of all notifications with its id. */
+async function show(push: Push | undefined, manner: 'alert' | 'silent'): Promise<void> {
   const { id, title, body } = push ?? FALLBACK;
   const options = { tag: id, body, data: push, icon: '/icon.svg', ...(manner === 'alert' ? { renotify: true } : { silent: true }) };
+  // A push must show something, whatever else fails.
+  await close(id).catch(() => {});
   return self.registration.showNotification(title || FALLBACK.title, options);
 }
 
 async function withdraw(push: Push): Promise<void> {
-  const find = async (): Promise<Notification | undefined> => (await self.registration.getNotifications({ tag: push.id }))[0];
-  const shown: Push | undefined = (await find())?.data;
-  // A withdrawal must show something too. If it is not about the shown message, that is shown again.
-  if (shown && !withdraws(push, shown)) return show(shown, 'silent');
-  await show(push, 'silent');
-  if (push.withdrawal === 'read') (await find())?.close();
+  const shown: (Push | null)[] = (await tagged(push.id)).map(({ data }) => data);
+  const other = shown.findLast((one) => one && !withdraws(push, one));
+  // A withdrawal must show something too. If it is not about the shown message, that one takes its own place.
+  await show(other ?? push, 'silent');
+  if (!other && push.withdrawal === 'read') await close(push.id);
 }
 
 /** The windows of the user who gets the pushes, most recently focused first. */
