@@ -57,6 +57,7 @@ export async function pageFiles() {
   return {
     'index.html': readFileSync('page/src/index.html'),
     'icon.svg': readFileSync('page/src/icon.svg'),
+    'manifest.json': readFileSync('page/src/manifest.json'),
     // Terser's variable names compress 2% better than esbuild's.
     'app.js': (await minify(app.outputFiles[0].text, { module: true, compress: false, format: { ascii_only: true } })).code,
     'worker.js': worker.outputFiles[0].contents,

@@ -79,6 +79,11 @@ test('push notifications', async (context) => {
   await submit(user, 'name', ann);
   await user.placed();
 
+  await context.test('may go to an installed app', async () => {
+    const devTools = await user.page.createCDPSession();
+    assert.deepEqual((await devTools.send('Page.getInstallabilityErrors')).installabilityErrors, []);
+  });
+
   await context.test('cannot be turned on without browser support, a server key, permission or a push service', async () => {
     const isRefused = async (reason: string): Promise<void> => {
       await openAccount(user, 'Notifications');

@@ -26,8 +26,12 @@ interface Edges {
 
 const KEY = 'throng key';
 
+/** The manifest is public, so its `start_url` has no key. An installed app uses that of its installation. */
+const installedKey = matchMedia('(display-mode: standalone)').matches ? localStorage.getItem(KEY) : null;
+addEventListener('appinstalled', () => localStorage.setItem(KEY, key));
+
 /** The key that authorizes requests. It follows the # of the link, so it never appears in a request line. */
-export const key: string = notified?.key || location.hash.slice(1).split('/')[0] || (sessionStorage.getItem(KEY) ?? '');
+export const key: string = notified?.key || location.hash.slice(1).split('/')[0] || sessionStorage.getItem(KEY) || (installedKey ?? '');
 sessionStorage.setItem(KEY, key);
 
 /** A failure whose message is a sentence for people. */

@@ -62,13 +62,15 @@ const FILES: &[(&str, &str, &[u8])] = &[
     ),
     page_file!("/app.css", "text/css; charset=utf-8", "app.css"),
     page_file!("/icon.svg", "image/svg+xml", "icon.svg"),
+    page_file!("/manifest.json", "application/manifest+json", "manifest.json"),
     page_file!("/emoji.json", "application/json", "emoji.json"),
     page_file!("/licenses.txt", TEXT, "licenses.txt"),
 ];
 
 /// Nothing but the page's own files, and no text of a user that becomes a script. The page talks to edges on this machine.
 const POLICY: &str = "default-src 'none'; script-src 'self'; worker-src 'self'; style-src 'self'; img-src 'self' blob:; \
-                      connect-src 'self' https://127.0.0.1:* ws://127.0.0.1:*; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+                      manifest-src 'self'; connect-src 'self' https://127.0.0.1:* ws://127.0.0.1:*; \
+                      base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 /// The page while it is served.
 #[derive(Debug)]
