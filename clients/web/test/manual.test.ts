@@ -99,9 +99,10 @@ async function open(context: TestContext, url: string, addresses?: object): Prom
 
 const assertQuiet = ({ log }: Window): void => assert.doesNotMatch(log.text, /^(warn|error)/m);
 
-test('the archive has licences, source maps and types that pass under bundler and nodenext', async () => {
+test('the archive has its own README, licences, source maps and types that pass under bundler and nodenext', async () => {
   const installed = join(root, 'node_modules/@throng/client');
   for (const file of ['LICENSE-MIT', 'LICENSE-APACHE']) assert.ok(existsSync(join(installed, file)), file);
+  assert.equal(readFileSync(join(installed, 'README.md'), 'utf8'), readFileSync('README.md', 'utf8'));
   for (const bundle of ['index', 'node', 'notifications', 'push', 'react', 'worker']) {
     const { sources, sourcesContent } = JSON.parse(readFileSync(join(installed, `dist/${bundle}.js.map`), 'utf8'));
     assert.ok(sources.length > 0 && sourcesContent.length === sources.length, bundle);
@@ -112,7 +113,7 @@ test('the archive has licences, source maps and types that pass under bundler an
 });
 
 test('the first program runs for two users, in development and built', async (context) => {
-  const mount = "createRoot(document.querySelector('div')).render(createElement(App, { user: 'bob' }));";
+  const mount = "createRoot(document.querySelector('div')).render(createElement(App, { user: 'gil' }));";
   const imports = "import { createElement } from 'react'; import { createRoot } from 'react-dom/client'; import { App } from './App.tsx';";
   writeFileSync(join(first, 'react.html'), `<!doctype html><div></div><script type="module">${imports} ${mount}</script>`);
   await run(first, NODE, [VITE, 'build']);
@@ -131,11 +132,12 @@ test('the first program runs for two users, in development and built', async (co
     await ann.shows('pre', 'cy: Hello from Node');
   });
 
-  await context.test('and the component for React', async (context) => {
+  await context.test('and the component for React, which joins and shows errors', async (context) => {
     const { page, shows } = await open(context, `http://localhost:${firstDev}/react.html`);
     await shows('p', 'ann: Has anybody read it?');
     await page.click('button');
-    await ann.shows('pre', 'bob: I have!');
+    await ann.shows('pre', 'gil: I have!');
+    await (await open(context, page.url(), {})).shows('[role=alert]', 'invalid `addresses`');
   });
 
   await context.test('WebTransport needs the hashes of cluster.json, and names them', async (context) => {
