@@ -20,7 +20,15 @@ export const isRecord = (value: unknown): boolean => Object(value) === value && 
 export function ensureKeys<T extends object>(field: string, value: T, known: readonly (keyof T)[]): void {
   const list = known.join(', ');
   ensure(isRecord(value) && !/Date|Promise|AbortSignal|Function/.test(Object.prototype.toString.call(value)), field, `an object with any of ${list}`);
-  for (const key of Object.keys(value)) ensure(known.includes(key as keyof T), field, `without ${key}: the known keys are ${list}`);
+  for (const key of Object.keys(value)) {
+    // Programs convert JSON as in `{ ...json, userGroups: json.user_groups }`, which loses nothing.
+    const converted = key.replace(/_([a-z])/g, (_, letter: string) => letter.toUpperCase());
+    ensure(
+      [key, converted].some((one) => known.includes(one as keyof T) && one in value),
+      field,
+      `without ${key}: the known keys are ${list}`,
+    );
+  }
 }
 
 export const must =

@@ -23,6 +23,7 @@ test('a wrong argument is refused by name, and nothing is sent', LIMIT, async (t
     ['mentions', send({ mentions: 'dan' })],
     ['mentions', send({ mentions: new Set(['dan']) })],
     ['mentions', client.modify('town', 'a', at, 'hi', { mentions: wrong('dan') })],
+    ['mentions', send({ mentions: { user_groups: ['crew'] } })],
     ['roles', send({ mentions: { roles: 'staff' } })],
     ['quote', send({ quote: 1 })],
     ['users', client.signal('town', 'a', 'call', '', { users: wrong('dan') })],

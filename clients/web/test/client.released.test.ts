@@ -13,7 +13,7 @@ test('ask takes any object, and its response has the type that the caller expect
   assert.deepEqual([page.groups, ((await forward('ReadGroups', {})) as typeof page).groups], [['town'], ['town']]);
 });
 
-test('bound methods are callbacks of map, and the mentions of a draft are an array', async (t) => {
+test('bound methods are callbacks of map, and the mentions of a draft are an array or converted JSON', async (t) => {
   const seen: string[] = [];
   edge(({ name, fields }, say) => {
     if (name === 'CreateGroup' || name === 'Join' || name === 'Leave') say('Done', { request: fields.request });
@@ -30,7 +30,9 @@ test('bound methods are callbacks of map, and the mentions of a draft are an arr
   const draft: Draft = { mentions: [] };
   draft.mentions?.push('bob');
   await channel.send('hello', draft);
-  assert.deepEqual(seen, ['CreateGroup', 'Join', 'Leave', 'Change', 'Send bob']);
+  const json = { users: ['cy'], user_groups: [] };
+  await channel.send('hello', { mentions: { ...json, userGroups: json.user_groups } });
+  assert.deepEqual(seen, ['CreateGroup', 'Join', 'Leave', 'Change', 'Send bob', 'Send cy']);
 });
 
 test('a long reaction keeps its key, and counts once whichever method has set it', async (t) => {
