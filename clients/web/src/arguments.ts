@@ -44,15 +44,17 @@ export const optional =
   (value, field) =>
     value == null ? undefined : check(value, field);
 
-/** UTF-8 cannot encode a lone surrogate: it would silently become another character. */
-export const isText = (value: unknown, bytesMax?: number): value is string =>
-  typeof value === 'string' && !/\p{Cs}/u.test(value) && !(bytesMax && bytes(value).length > bytesMax);
+/** A text may have lone surrogates, as `slice` leaves them. The encoder replaces each with U+FFFD. */
+export const isText = (value: unknown, bytesMax?: number): value is string => typeof value === 'string' && !(bytesMax && bytes(value).length > bytesMax);
 
-export const text = (bytesMax?: number): Check =>
-  must(`a string${bytesMax ? ` of at most ${bytesMax} bytes` : ''} without lone surrogates`, (value) => isText(value, bytesMax));
+export const text = (bytesMax?: number): Check => must(`a string${bytesMax ? ` of at most ${bytesMax} bytes` : ''}`, (value) => isText(value, bytesMax));
 
+/** Replacing a lone surrogate would silently select another name or key. */
 export const identifier = (bytesMax: number): Check =>
-  must(`a string of 1 to ${bytesMax} bytes without control characters or lone surrogates`, (value) => isText(value, bytesMax) && /^\P{Cc}+$/u.test(value));
+  must(
+    `a string of 1 to ${bytesMax} bytes without control characters or lone surrogates`,
+    (value) => isText(value, bytesMax) && /^[^\p{Cc}\p{Cs}]+$/u.test(value),
+  );
 
 /** The name of a group, a channel, a user, a role or a device. */
 export const name = identifier(64);

@@ -46,7 +46,7 @@ const EVENTS = ['state', 'rateLimits', 'list', 'signal', 'outgoing', 'dropped', 
 const converted: Check = (value) => value;
 const [epoch, seq, seqOrZero] = [integer(1, EPOCH_MAX), integer(1), integer(0)];
 const contentType = text(64);
-const body = must('a string without lone surrogates, or a Uint8Array', (value) => isText(value) || isBytes(value));
+const body = must('a string or a Uint8Array', (value) => isText(value) || isBytes(value));
 const reaction = identifier(VALUE_BYTES_MAX);
 
 /** A negative id stands for its two's complement. */

@@ -50,6 +50,8 @@ test('a wrong argument is refused by name, and nothing is sent', LIMIT, async (t
     ['update', client.setChannelProfile('town', 'a', wrong({ title: 'A', private: true }))],
     ['displayName', client.setProfile({ displayName: 'two\nlines' })],
     ['group', client.join('x'.repeat(65))],
+    ['group', client.join('half \ud83d')],
+    ['a key of expansion', send({ expansion: { '\ud83d': '' } })],
     ['channel', client.channel('town', '').send('hi')],
     ['contentType', send({ contentType: 'x'.repeat(65) })],
     ['expansion', send({ expansion: new Map([['a', 'b']]) })],
@@ -67,7 +69,7 @@ test('a wrong argument is refused by name, and nothing is sent', LIMIT, async (t
     ['body', client.request('Signal', { group: 'town', body: wrong({ text: 'hi' }) })],
     ['epoch', client.ask('Sync', { group: 'town', channel: 'a', epoch: -1 })],
   ];
-  for (const body of [{ text: 'hi' }, new ArrayBuffer(3), new Uint16Array(3), 5, null, undefined, 'half \ud83d'].map(wrong)) {
+  for (const body of [{ text: 'hi' }, new ArrayBuffer(3), new Uint16Array(3), 5, null, undefined].map(wrong)) {
     cases.push(['body', client.send('town', 'a', body)], ['body', client.channel('town', 'a').send(body)], ['body', client.modify('town', 'a', at, body)]);
   }
   for (const position of [5, undefined, null, { epoch: 1, head: 5 }, { seq: 5 }, { epoch: 1, seq: -1 }, { epoch: 1, seq: 1.5 }].map(wrong)) {

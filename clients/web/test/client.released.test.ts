@@ -1,8 +1,10 @@
-// Programs written for release 524a827. The type checker is part of each test.
+// Programs written for releases 524a827 and c1c21dc. The type checker is part of each test.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Draft, reactionKey, reactions } from '../src/index.ts';
+import { type Draft, reactionKey, reactions, text } from '../src/index.ts';
 import { connect, edge } from './edge.ts';
+
+const PROFILE_REQUESTS = [68, 70, 71, 73, 74, 76];
 
 test('ask takes any object, and its response has the type that the caller expects', async (t) => {
   edge(({ name, fields }, say) => name === 'ReadGroups' && say('Groups', { request: fields.request, groups: ['town'] }));
@@ -54,4 +56,22 @@ test('a long reaction keeps its key, and counts once whichever method has set it
   assert.deepEqual(reactions(expansion, 'ann'), [{ reaction: family, count: 1, isOwn: true }]);
   await client.unreact('town', 'a', target, family);
   assert.equal(expansion.size, 0);
+});
+
+test('a lone surrogate in a text becomes U+FFFD', async (t) => {
+  const seen: string[] = [];
+  edge(({ name, fields }, say) => {
+    if (name === 'Send') seen.push(text(fields.body), fields.push_text, ...fields.values);
+    else if (name === 'KeepChannel') seen.push(text(fields.draft));
+    else if (name === 'SetProfile') seen.push(fields.display_name, fields.data);
+    else return;
+    say(name === 'Send' ? 'Ack' : 'Done', { request: fields.request, channel: 5n, epoch: 3, seq: 2n });
+  }, PROFILE_REQUESTS);
+  const client = connect();
+  t.after(() => client.close());
+  const cut = 'a👍'.slice(0, 2);
+  await client.send('town', 'a', cut, { pushText: cut, expansion: { key: cut } });
+  await client.keepDraft('town', 'a', cut);
+  await client.setProfile({ displayName: cut, data: cut });
+  assert.deepEqual(seen, Array(6).fill('a\ufffd'));
 });

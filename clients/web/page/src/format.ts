@@ -50,9 +50,6 @@ export const TOPIC_CHARS_MAX = 250;
 
 export const isName = (name: string): boolean => name !== '' && byteLength(name) <= NAME_BYTES_MAX && !/[\p{Cc}\p{Cs}]/u.test(name);
 
-/** Replaces lone surrogates, which a paste may contain and the SDK refuses. */
-export const wellFormed = (text: string): string => text.replace(/\p{Cs}/gu, '\ufffd');
-
 export const isSameName = (one: string, other: string): boolean => one.toLowerCase() === other.toLowerCase();
 
 /** Control characters and invisible ones, except the joiners and selectors that emoji and some scripts need. */

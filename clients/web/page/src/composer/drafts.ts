@@ -1,6 +1,6 @@
 // Drafts. Every keystroke is saved in the browser, and the cluster gets a copy for the user's other devices.
 import type { Client, Position, ThrongError } from '@throng/client';
-import { byteLength, wellFormed } from '../format.ts';
+import { byteLength } from '../format.ts';
 import type { Place } from '../site.ts';
 import { hasAttention } from '../state/attention.ts';
 import { ChannelTable, placeOf } from '../state/session.ts';
@@ -39,7 +39,8 @@ export function updateDraft(place: Place, fields: Partial<Draft>): void {
 
 /** Sets the content of the text box, which is the edit if one is under way. */
 export function setText(place: Place, typed: string): void {
-  const text = wellFormed(typed);
+  // The cluster's copy has no lone surrogates, and would pass for the text of another device if it differed.
+  const text = typed.replace(/\p{Cs}/gu, '\ufffd');
   const { editing, edits, isShared } = draftOf(place);
   updateDraft(place, editing ? { edits: { ...edits, [editing.seq]: text } } : { text, isDirty: text !== '' || isShared });
 }

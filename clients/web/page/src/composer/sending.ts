@@ -4,7 +4,6 @@ import { loadCategories } from '../content/EmojiPicker.tsx';
 import { hasShortCodes, withEmoji } from '../content/emoji.ts';
 import { MENTIONS_MAX, mentionsAfterEdit, mentionsIn, withUserNames } from '../content/mentions.ts';
 import type { PictureData } from '../content/pictures.ts';
-import { wellFormed } from '../format.ts';
 import { ERASED_USER } from '../people/direct.ts';
 import { directoryOf, PROFILES_MAX } from '../people/directory.ts';
 import { shownLabel } from '../people/person.ts';
@@ -54,7 +53,7 @@ async function resolveText(
 ): Promise<{ text: string; mentions: Pick<Mentions, 'users' | 'all'> }> {
   const directory = directoryOf(client, place.group);
   const signal = AbortSignal.timeout(LOOKUP_WITHIN_MS);
-  let text = wellFormed(typed);
+  let text = typed;
   if (/[@＠]/.test(text)) {
     const isOpen = client.state.is === 'open';
     if (isOpen) await Promise.all([directory.isSampled || directory.sample(signal), directory.lookUp(text, signal)]);
