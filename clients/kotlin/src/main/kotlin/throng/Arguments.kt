@@ -17,9 +17,6 @@ internal fun Duration.millis(name: String): ULong {
     return inWholeMilliseconds.toULong()
 }
 
-/** Unlike `toByteArray`, it does not replace half of a surrogate pair with `?`. */
-internal fun String.utf8(name: String): ByteArray = wellFormed(name).toByteArray()
-
 /**
  * Refuses text with an unpaired surrogate, for which the bindings would throw an exception that names no argument. It descends into
  * collections and into the records of the bindings, whose fields are named like the arguments.

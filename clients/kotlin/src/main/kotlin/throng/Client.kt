@@ -232,7 +232,7 @@ class Client(
         expansion: Map<String, String> = emptyMap(),
         pushText: String = "",
         silent: Boolean = false,
-    ): Ack = send(group, channel, text.utf8("text"), id, contentType, quote, mentions, targets, uncounted, lowPriority, expansion, pushText, silent)
+    ): Ack = send(group, channel, text.toByteArray(), id, contentType, quote, mentions, targets, uncounted, lowPriority, expansion, pushText, silent)
 
     /** Returns the position of the user's message with this idempotency key, or null if none is stored. */
     suspend fun querySend(group: String, channel: String, id: Long): Place? =
@@ -244,7 +244,7 @@ class Client(
 
     /** Edits a text message. */
     suspend fun modify(group: String, channel: String, target: Place, text: String, mentions: Mentions? = null): Ack =
-        modify(group, channel, target, text.utf8("text"), mentions)
+        modify(group, channel, target, text.toByteArray(), mentions)
 
     /** Recalls (unsends) a message. */
     suspend fun recall(group: String, channel: String, target: Place): Ack = change(group, channel, target, MessageCommand.Recall)
@@ -364,7 +364,7 @@ class Client(
         contentType: String = "",
         users: List<String> = emptyList(),
         lowPriority: Boolean = false,
-    ): Unit = signal(group, channel, text.utf8("text"), contentType, users, lowPriority)
+    ): Unit = signal(group, channel, text.toByteArray(), contentType, users, lowPriority)
 
     /** Signals that the user is typing. Call it at every keystroke: at most one signal is sent every 3 seconds. */
     suspend fun typing(group: String, channel: String): Unit = perform(group, channel, ChannelCommand.Typing)
@@ -448,7 +448,7 @@ class Client(
     suspend fun unhideChannel(group: String, channel: String): Unit = perform(group, channel, ChannelCommand.UnhideChannel)
 
     /** Saves a draft for all devices; an empty text clears it. Call it when the user pauses typing. */
-    suspend fun keepDraft(group: String, channel: String, text: String): Unit = perform(group, channel, ChannelCommand.KeepDraft(text.utf8("text")))
+    suspend fun keepDraft(group: String, channel: String, text: String): Unit = perform(group, channel, ChannelCommand.KeepDraft(text.toByteArray()))
 
     /** Returns the saved draft; empty if there is none. */
     suspend fun draft(group: String, channel: String): String =

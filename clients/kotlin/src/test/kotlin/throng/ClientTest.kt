@@ -275,12 +275,26 @@ class ClientTest {
         }
 
     @Test
+    fun `an unpaired surrogate in a message or a draft becomes a question mark`() =
+        test {
+            client("lou").use { lou ->
+                lou.createGroup("halves")
+                lou.createChannel("halves", "general")
+                val cut = "a👍".take(2)
+                lou.send("halves", "general", cut)
+                lou.keepDraft("halves", "general", cut)
+                assertEquals(listOf("a?"), lou.history("halves", "general").entries.map { it.text })
+                assertEquals("a?", lou.draft("halves", "general"))
+            }
+        }
+
+    @Test
     fun `a refusal names the argument`() =
         test {
             val half = "👍".take(1)
             val cases =
                 listOf<Pair<String, suspend Client.() -> Any>>(
-                    "text" to { send("g", "c", half) },
+                    "pushText" to { send("g", "c", "x", pushText = half) },
                     "group" to { join(half) },
                     "channel" to { chat("g", half) },
                     "targets" to { send("g", "c", "x", targets = listOf(half)) },
