@@ -16,15 +16,15 @@ export function ensure(isValid: boolean, field: string, expected: string): void 
 /** Whether a value is an object, but not an array or another collection. */
 export const isRecord = (value: unknown): boolean => Object(value) === value && !(Symbol.iterator in (value as object));
 
-/** Throws unless an argument is an object that has only known keys. A `Date`, a promise or a signal has no keys, and would pass for an empty one. */
-export function ensureKeys<T extends object>(field: string, value: T, known: readonly (keyof T)[]): void {
+/** Throws unless an argument is an object that has only known or ignored keys. A `Date`, a promise or a signal has no keys, and would pass for an empty one. */
+export function ensureKeys<T extends object>(field: string, value: T, known: readonly (keyof T)[], ignored: readonly string[] = []): void {
   const list = known.join(', ');
   ensure(isRecord(value) && !/Date|Promise|AbortSignal|Function/.test(Object.prototype.toString.call(value)), field, `an object with any of ${list}`);
   for (const key of Object.keys(value)) {
     // Programs convert JSON as in `{ ...json, userGroups: json.user_groups }`, which loses nothing.
     const converted = key.replace(/_([a-z])/g, (_, letter: string) => letter.toUpperCase());
     ensure(
-      [key, converted].some((one) => known.includes(one as keyof T) && one in value),
+      ignored.includes(key) || [key, converted].some((one) => known.includes(one as keyof T) && one in value),
       field,
       `without ${key}: the known keys are ${list}`,
     );
@@ -82,15 +82,16 @@ export const array =
     return Array.from(value, (one, at) => item(one, `${field}[${at}]`));
   };
 
-/** Copies an object whose keys are all optional. `null` counts as absent, except for the keys of `strict`. */
+/** Copies an object whose keys are all optional. `null` counts as absent, except for the keys of `strict`. The copy lacks the keys of `ignored`. */
 export const record =
-  (checks: Checks, strict: Checks = {}): Check =>
+  (checks: Checks, strict: Checks = {}, ignored?: readonly string[]): Check =>
   (value, field) => {
     const all = Object.entries({ ...checks, ...strict });
     ensureKeys(
       field,
       value,
       all.map(([key]) => key),
+      ignored,
     );
     const given = all.filter(([key]) => (key in strict ? value[key] !== undefined : value[key] != null));
     return Object.fromEntries(given.map(([key, check]) => [key, check(value[key], key)]));

@@ -23,8 +23,11 @@ import {
 } from './arguments.ts';
 import type { Channel } from './channel.ts';
 import type { Client } from './client.ts';
+import type { GroupChannel } from './groups.ts';
 import { SEQS_MAX } from './history.ts';
+import type { Listed } from './list.ts';
 import type { Mentions } from './model.ts';
+import type { Outgoing } from './store.ts';
 import { isBytes } from './wire/encoding.ts';
 import { fieldsOf } from './wire/flat.ts';
 import { REQUESTS } from './wire/schema.ts';
@@ -41,6 +44,14 @@ const KEY_BYTES_MAX = 32;
 const VALUE_BYTES_MAX = 4_096;
 const READS = /^(Read|Find|Query|History|Sync|Changes)/;
 const EVENTS = ['state', 'rateLimits', 'list', 'signal', 'outgoing', 'dropped', 'profiles', 'warning'];
+
+// The SDK's own types are assignable to those of some arguments. Their other keys are ignored there.
+const SEND_KEYS: (keyof SendOptions)[] = ['id', 'contentType', 'quote', 'targets', 'uncounted', 'lowPriority', 'expansion', 'pushText', 'silent'];
+const OUTGOING_KEYS: (keyof Outgoing)[] = ['group', 'channel', 'order', 'key', 'firstAttemptMs', 'body', 'groupMentions', 'refused', 'code', 'isTooOld'];
+const ROW_KEYS: (keyof Listed | keyof GroupChannel)[] = [
+  ...(['group', 'groupTitle', 'peer', 'channel', 'private', 'archived', 'isDefault', 'pinned', 'hidden', 'draft', 'stale', 'unconfirmed', 'last'] as const),
+  ...(['epoch', 'head', 'oldest', 'read', 'counted', 'generation', 'unread', 'mentions', 'named', 'badge', 'level', 'rule', 'until'] as const),
+];
 
 /** For an argument that the method checks while it converts it. */
 const converted: Check = (value) => value;
@@ -87,8 +98,11 @@ const extensions =
 const keys = extensions(1, (value, field) => (value === undefined ? value : text(VALUE_BYTES_MAX)(value, field)));
 
 const signal = must('an AbortSignal', (value) => typeof value.throwIfAborted === 'function');
-const optionsWith = (checks: Checks, strict?: Checks): Check => optional(record({ ...checks, signal }, strict));
+/** Programs share one `{ signal, limit }` between calls. */
+const optionsWith = (checks: Checks, strict?: Checks, ignored: string[] = []): Check => optional(record({ ...checks, signal }, strict, ['limit', ...ignored]));
 const options = optionsWith({});
+/** A read without pages also takes the options of a paged one. A write does not, since they would seem to restrict it. */
+const readOptions = optionsWith({}, {}, ['before', 'after', 'cursor']);
 /** As a callback of `map`, a bound method gets an index in place of its options. */
 const boundOptions: Check = (value, field) => (typeof value === 'number' ? undefined : options(value, field));
 const withRule =
@@ -113,12 +127,13 @@ const sendOptions = withRule(
     },
     // `null` must not turn a targeted message into one for everybody.
     { targets: array(name, RECIPIENTS_MAX) },
+    OUTGOING_KEYS,
   ),
   'without mentions of all, roles or user groups if there are targets',
   ({ targets, mentions }: SendOptions & { mentions?: Partial<Mentions> } = {}) =>
     !(targets?.length && (mentions?.all || mentions?.roles?.length || mentions?.userGroups?.length)),
 );
-const modifyOptions = optionsWith({ mentions });
+const modifyOptions = optionsWith({ mentions }, {}, [...SEND_KEYS, ...OUTGOING_KEYS]);
 const limit = integer(0, SEQS_MAX);
 const historyOptions = withRule(
   optionsWith({ before: orDate(seqOrZero), after: orDate(seqOrZero), limit }),
@@ -141,7 +156,8 @@ const avatarUrl = profileField(1_024, 'an http:// or https:// URL', /^(https?:\/
 const topic = profileField(1_024, 'without control characters other than \\n and \\t', /^([\n\t]|[^\p{Cc}\u2028-\u202e\u2066-\u2069])*$/u);
 /** With `user`, so that a profile that was read is a valid update. */
 const profileUpdate = record({ user: converted }, { displayName: line, avatarUrl, data: (value, field) => text(1_024)(value ?? '', field) });
-const headingUpdate = record({}, { title: line, topic });
+/** Only a whole row may have other keys: a `private` or a `channel` alone is meant to have an effect. */
+const headingUpdate: Check = (value, field) => record({}, { title: line, topic }, value?.channel && 'private' in value ? ROW_KEYS : [])(value, field);
 
 const shown: Check = (value, field) => {
   array(
@@ -209,28 +225,28 @@ export const CLIENT_THROWING: Signatures = {
 export const CLIENT_REJECTING: Signatures<Exclude<AsyncMethod<Client>, 'askInOrder' | 'attempt'> | 'subscribe'> = {
   opened: { options },
   createGroup: { ...GROUP, options: boundOptions },
-  createChannel: { ...PLACE, options },
+  createChannel: { ...PLACE, options: boundOptions },
   join: { ...GROUP, options: boundOptions },
   leave: { ...GROUP, options: boundOptions },
-  groups: { options },
-  groupChannels: { ...GROUP, options },
-  channelsOf: { ...GROUP, options },
-  rights: { ...GROUP, options },
+  groups: { options: readOptions },
+  groupChannels: { ...GROUP, options: readOptions },
+  channelsOf: { ...GROUP, options: readOptions },
+  rights: { ...GROUP, options: readOptions },
   kick: { ...GROUP, ...USER },
   mute: { ...GROUP, user: name, until: orDate(must('a Date or milliseconds', (value) => typeof value === 'number' && Math.abs(value) < 2 ** 63)), options },
   unmute: { ...GROUP, ...USER },
   openDirect: USER,
   block: USER,
   unblock: USER,
-  blocked: { options },
+  blocked: { options: readOptions },
   inbox: { options: optionsWith({ from: converted }) },
   send: { ...PLACE, body, options: sendOptions },
-  querySend: { ...PLACE, id, options },
+  querySend: { ...PLACE, id, options: readOptions },
   modify: { ...MESSAGE, body, options: modifyOptions },
   recall: { ...MESSAGE, options },
   delete: { ...MESSAGE, options },
   expand: { ...MESSAGE, keys, options },
-  expansion: { ...MESSAGE, options },
+  expansion: { ...MESSAGE, options: readOptions },
   react: { ...MESSAGE, reaction, options },
   unreact: { ...MESSAGE, reaction, options },
   history: { ...PLACE, options: historyOptions },
@@ -239,7 +255,7 @@ export const CLIENT_REJECTING: Signatures<Exclude<AsyncMethod<Client>, 'askInOrd
   changes: rangeOf(SEQS_MAX),
   versions: rangeOf(),
   hide: { ...PLACE, epoch, seqs: array(seq), options },
-  hidden: { ...PLACE, options },
+  hidden: { ...PLACE, options: readOptions },
   mentions: { ...GROUP, options: mentionOptions },
   newMentions: { ...GROUP, options: mentionOptions },
   subscribe: (args) => (args[4] ? {} : { ...PLACE, options: optionsWith({ from: start, allowSkip: flag }) }),
@@ -253,30 +269,30 @@ export const CLIENT_REJECTING: Signatures<Exclude<AsyncMethod<Client>, 'askInOrd
   markRead: { ...PLACE, position: positionFrom(1, 0), options },
   markUnread: { ...PLACE, position: positionFrom(1, 0), options },
   markAllRead: { options },
-  unreadChannels: { ...GROUP, options },
-  unreadGroups: { options },
+  unreadChannels: { ...GROUP, options: readOptions },
+  unreadGroups: { options: readOptions },
   pin: { ...PLACE, pinned: flag, options },
   hideChannel: { ...PLACE, upTo: optional(position), options },
   unhideChannel: { ...PLACE, options },
   keepDraft: { ...PLACE, text: (value = '', field) => text()(value, field), options },
-  draft: { ...PLACE, options },
+  draft: { ...PLACE, options: readOptions },
   members: { ...GROUP, options: optionsWith({ channel: anyChannel, cursor: text(512), limit: integer(0, 100) }) },
-  memberCount: { ...GROUP, options },
-  findMembers: { ...GROUP, users: array(name), options },
-  online: { ...GROUP, users: array(name), options },
-  profile: USER,
-  profiles: { users: array(name), options },
+  memberCount: { ...GROUP, options: readOptions },
+  findMembers: { ...GROUP, users: array(name), options: readOptions },
+  online: { ...GROUP, users: array(name), options: readOptions },
+  profile: { user: name, options: readOptions },
+  profiles: { users: array(name), options: readOptions },
   setProfile: { update: profileUpdate, options },
-  groupProfile: { ...GROUP, options },
-  channelProfile: { ...PLACE, options },
+  groupProfile: { ...GROUP, options: readOptions },
+  channelProfile: { ...PLACE, options: readOptions },
   setGroupProfile: { ...GROUP, update: headingUpdate, options },
   setChannelProfile: { ...PLACE, update: headingUpdate, options },
-  notifications: { scope: converted, options },
+  notifications: { scope: converted, options: readOptions },
   setNotifications: { scope: converted, setting: converted, options },
   setDefaultNotifications: { ...GROUP, channel: converted, level: converted, options },
   setQuietHours: { hours: converted, options },
   registerDevice: { device: converted, options },
-  devices: { options },
+  devices: { options: readOptions },
   removeDevice: { name, options },
   signOut: { options },
   reviewNotifications: { shown, options },

@@ -45,6 +45,7 @@ test('a wrong argument is refused by name, and nothing is sent', LIMIT, async (t
     ['upTo', client.hideChannel('town', 'a', wrong(0))],
     ['options', client.createChannel('town', 'a', wrong(AbortSignal.abort()))],
     ['options', client.history('town', 'a', wrong({ before: 1, after: 1 }))],
+    ['options', client.markAllRead(wrong({ before: new Date() }))],
     ['options', client.subscribe('town', 'a', wrong(at))],
     ['options', send({ targets: ['dan'], mentions: { all: true } })],
     ['update', client.setChannelProfile('town', 'a', wrong({ title: 'A', private: true }))],

@@ -1,8 +1,8 @@
 // Programs written for releases 524a827 and c1c21dc. The type checker is part of each test.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Draft, reactionKey, reactions, text } from '../src/index.ts';
-import { connect, edge } from './edge.ts';
+import { type Draft, reactionKey, reactions, text, type Wire } from '../src/index.ts';
+import { connect, edge, until } from './edge.ts';
 
 const PROFILE_REQUESTS = [68, 70, 71, 73, 74, 76];
 
@@ -74,4 +74,40 @@ test('a lone surrogate in a text becomes U+FFFD', async (t) => {
   await client.keepDraft('town', 'a', cut);
   await client.setProfile({ displayName: cut, data: cut });
   assert.deepEqual(seen, Array(6).fill('a\ufffd'));
+});
+
+test('the SDK’s own types are options and updates', async (t) => {
+  const seen: string[] = [];
+  edge(({ name, fields }, say) => {
+    if (name === 'ReadList') {
+      const rows = Buffer.from('0000046368617401ac020100000000', 'hex');
+      say('List', {
+        request: fields.request,
+        version: Uint8Array.of(1),
+        groups: [{ group: 'town', whole: true, rows: new Uint8Array(rows) } as Wire.ListGroup],
+      });
+    } else if (name === 'Send' && !seen.includes(name)) say('Error', { request: fields.request, code: 307, class: 'Fatal' });
+    else if (name === 'Send' || name === 'Change') say('Ack', { request: fields.request, channel: 5n, epoch: 3, seq: 2n });
+    else if (name === 'History') say('Page', { request: fields.request, epoch: 3 });
+    else if (name === 'ReadRights') say('Rights', { request: fields.request });
+    else if (name === 'SetGroupProfile' || name === 'CreateChannel') say('Done', { request: fields.request });
+    if (/^(Send|Change|SetGroupProfile|CreateChannel)$/.test(name)) seen.push(name);
+  }, PROFILE_REQUESTS);
+  const client = connect();
+  t.after(() => client.close());
+  const channel = client.channel('town', 'chat');
+  const draft: Draft = { contentType: 'text/markdown', quote: { epoch: 3, seq: 1 } };
+  await channel.send('refused', draft);
+  for (const one of channel.outgoing) await channel.send(one.body, one);
+  await channel.modify({ epoch: 3, seq: 2 }, 'edited', draft);
+  const shared = { signal: new AbortController().signal, limit: 10, before: 5 };
+  await Promise.all([client.history('town', 'chat', shared), client.rights('town', shared)]);
+  await until(
+    (listener) => client.on('list', listener),
+    () => client.list.all.length,
+  );
+  for (const row of client.list.all) await client.setChannelProfile(row.group, row.channel, { ...row, topic: 'new' });
+  const create: (channel: string) => Promise<void> = client.createChannel.bind(client, 'town');
+  await Promise.all(['b'].map(create));
+  assert.deepEqual(seen, ['Send', 'Send', 'Change', 'SetGroupProfile', 'CreateChannel']);
 });
