@@ -171,8 +171,27 @@ const shown: Check = (value, field) => {
   )(value, field);
   return value;
 };
+/** The fields of a `ListRead`, which go straight into the list. */
+const read: Check = (value, field) => {
+  const checks = { group: name, channel: name, epoch: integer(0, EPOCH_MAX), seq: seqOrZero, generation: integer(0, EPOCH_MAX) };
+  return { stored: value.stored, ...Object.fromEntries(Object.entries(checks).map(([key, check]) => [key, check(value[key], `${field}.${key}`)])) };
+};
 const request = must('the name of a request', (value) => REQUESTS.includes(value));
 const deadline = must('a number of milliseconds', (value) => typeof value === 'number' && !Number.isNaN(value));
+
+/** Throws if a table, or one within it, has an unknown field. The encoder checks the types. */
+function ensureFields(field: string, value: Record<string, unknown>, table: string): void {
+  const fields = fieldsOf(table);
+  ensureKeys(
+    field,
+    value,
+    fields.map(([key]) => key),
+  );
+  for (const [key, type] of fields) {
+    const inner = type?.split('@')[1];
+    if (inner) for (const one of [value[key]].flat()) if (one != null) ensureFields(key, one as typeof value, inner);
+  }
+}
 
 const GROUP = { group: name };
 const PLACE = { group: name, channel: name };
@@ -215,7 +234,7 @@ export const CLIENT_THROWING: Signatures = {
   chat: { ...VIEW, options: optional(record({ allowSkip: flag })) },
   channel: VIEW,
   typing: PLACE,
-  hasRead: (args) => (args.length === 1 && isRecord(args[0]) ? {} : { ...PLACE, position }),
+  hasRead: ([first]) => (isRecord(first) ? { read } : { ...PLACE, position }),
   signals: { options },
   channelList: { options },
   profileChanges: { options },
@@ -301,7 +320,7 @@ export const CLIENT_REJECTING: Signatures<Exclude<AsyncMethod<Client>, 'askInOrd
     fields(value, field) {
       // Programs pass whole rows and messages to reads, where an ignored field does no damage.
       if (READS.test(kind as string)) optional(must('an object', isRecord))(value, field);
-      else ensureKeys(field, value ?? {}, fieldsOf(kind as string));
+      else ensureFields(field, value ?? {}, kind as string);
       return value;
     },
     options: (value, field) => (typeof value === 'number' ? deadline : options)(value, field),

@@ -67,6 +67,9 @@ test('a wrong argument is refused by name, and nothing is sent', LIMIT, async (t
     ['before', client.history('town', 'a', { before: new Date('never') })],
     ['name', client.ask('Hello', {})],
     ['fields', client.request('CreateChannel', wrong({ group: 'town', channel: 'a', private: true }))],
+    ['qualities', client.request('Send', { group: 'town', channel: 'a', qualities: wrong({ target: ['bob'] }) })],
+    ['quote', client.request('Send', { group: 'town', channel: 'a', qualities: wrong({ quote: { position: at } }) })],
+    ['news', client.request('MarkAllRead', { news: wrong([{ shard: 1, seq: 1 }]) })],
     ['body', client.request('Signal', { group: 'town', body: wrong({ text: 'hi' }) })],
     ['epoch', client.ask('Sync', { group: 'town', channel: 'a', epoch: -1 })],
   ];
@@ -90,6 +93,26 @@ test('an unknown option is named, with the known ones', LIMIT, async (t) => {
   assert.throws(() => client.chat('town', 'a', wrong({ allow_skip: false })), { message: /without allow_skip: the known keys are allowSkip$/ });
   assert.throws(() => connect({ storage: 'chat' } as object), { code: 'invalid_field', message: /without storage: .*storeName/ });
   assert.throws(() => client.on(wrong('message'), () => {}), { code: 'invalid_field', message: /^name must be one of state, / });
+});
+
+test('hasRead with one object takes only the fields of a ListRead', LIMIT, (t) => {
+  edge(() => {});
+  const client = connect();
+  t.after(() => client.close());
+  const applied = t.mock.method(client.list, 'hasRead');
+  const place = { group: 'town', channel: 'a' };
+  const read = { ...place, epoch: 1, seq: 5n, generation: 0 };
+  const cases = {
+    group: { ...read, group: 5 },
+    epoch: { ...place, position: { epoch: 1, seq: 5 } },
+    seq: { ...place, epoch: 1, head: 5, generation: 0 },
+    generation: { ...place, epoch: 1, seq: 5 },
+  };
+  for (const [field, value] of Object.entries(cases)) {
+    assert.throws(() => client.hasRead(wrong(value)), { code: 'invalid_field', message: new RegExp(`^read.${field} must be`) });
+  }
+  client.hasRead(read);
+  assert.equal(applied.mock.callCount(), 1);
 });
 
 test('a view with an invalid name has an error, and stays out of the handshake', LIMIT, async (t) => {

@@ -4,7 +4,7 @@ import { ENUMS, TABLES } from './schema.ts';
 
 type Fields = Record<string, unknown>;
 /** A type is a letter for a scalar or a string, or `#` (enum), `@` (table) or `[` (vector) followed by the inner type. The default is a ulong. */
-type Field = [name: string, type?: string];
+export type Field = [name: string, type?: string];
 
 const DEPTH_MAX = 8;
 const TABLES_MAX = 1024;
@@ -28,7 +28,7 @@ TABLES.forEach((text, isNested) => {
   });
 });
 
-export const fieldsOf = (table: string): string[] => (tables.get(table) as Field[]).map(([field]) => field);
+export const fieldsOf = (table: string): Field[] => tables.get(table) as Field[];
 
 /** The value of a field that is left out. */
 function absent(type: string): unknown {
