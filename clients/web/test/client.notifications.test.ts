@@ -2,11 +2,12 @@
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { type TestContext, test } from 'node:test';
+import { withQuietHours } from '../page/src/notifications/quiet.ts';
 import { defaultDevice } from '../src/device.ts';
-import { ChannelList, type Client, type Options } from '../src/index.ts';
+import { ChannelList, type Client, type Options, type Preferences } from '../src/index.ts';
 import { IDLE_AFTER_MS } from '../src/notifications/activity.ts';
 import { decide, localTime, notifier, type QuietHours } from '../src/notifications/index.ts';
-import type { List, ListNews, Messages } from '../src/wire/schema.ts';
+import type { Fields, List, ListNews, Messages } from '../src/wire/schema.ts';
 import { ANN, connect, edge, type Say, until } from './edge.ts';
 
 const REQUESTS = [78, 80, 81, 82, 83, 85, 86];
@@ -147,21 +148,42 @@ test('the decision function refuses an unknown kind of message, and unknown pref
   assert.throws(() => decide({ app_default: 'none' } as never, 'ordinary'), { code: 'invalid_field', message: /^preferences must be without app_default/ });
 });
 
+test('a direct chat ignores `mentions` and `named`, unless the user has chosen them for it', () => {
+  for (const level of ['none', 'named', 'mentions', 'all'] as const) {
+    const quietHours: QuietHours = { days: ['thu'], start: '00:00', end: '00:00', zone: 'UTC', level };
+    const notifies = (preferences: Preferences): boolean => decide({ ...preferences, direct: true }, 'ordinary', new Date(0)).notify;
+    const general = [{ channelDefault: level }, { groupDefault: level }, { appDefault: level }, { global: { level } }, { quietHours }];
+    assert.deepEqual(general.map(notifies), Array(5).fill(level !== 'none'), level);
+    assert.deepEqual([{ channel: { level } }, { group: { level } }].map(notifies), Array(2).fill(level === 'all'), level);
+  }
+  assert.deepEqual(decide({ direct: true, groupDefault: 'named', appDefault: 'none' }, 'named'), { notify: false, rule: 'app_default' });
+  assert.deepEqual(decide({ direct: true, appDefault: 'all' }, 'ordinary'), { notify: true, rule: 'app_default' });
+});
+
 test('in a direct chat, the decision function agrees with the level that the cluster reports', async (t) => {
-  let result = { level: 4, rule: 0, global_level: 3 };
-  edge(
-    ({ name, fields }, say) => void (name === 'ReadNotifications' && say('Notifications', { request: fields.request, app_default: 3, ...result })),
-    REQUESTS,
-  );
+  let result: Fields<Messages['Notifications']> = { level: 4, rule: 0 };
+  edge(({ name, fields }, say) => void (name === 'ReadNotifications' && say('Notifications', { request: fields.request, ...result })), REQUESTS);
   const client = connect();
   t.after(() => client.close());
   const decision = async (): Promise<object> => decide(await client.notifications({ group: '~direct~7~8', channel: 'chat' }), 'ordinary');
   assert.deepEqual(await decision(), { notify: true, rule: 'small_group' });
   result = { level: 1, rule: 7, global_level: 1 };
   assert.deepEqual(await decision(), { notify: false, rule: 'global_level' });
-  // Before cluster version 4.
-  result = { level: 3, rule: 2, global_level: 0 };
+  result = { level: 1, rule: 2, app_default: 1 };
   assert.deepEqual(await decision(), { notify: false, rule: 'app_default' });
+  // Before cluster version 4.
+  result = { level: 3, rule: 2, app_default: 3 };
+  assert.deepEqual(await decision(), { notify: false, rule: 'app_default' });
+  result = { level: 3, rule: 8, quiet_hours: { days: 127, start: 0, end: 0, zone: 'UTC', level: 3 } };
+  assert.deepEqual(await decision(), { notify: false, rule: 'quiet_hours' });
+});
+
+test('the app announces a direct message in quiet hours, unless their level is `none`', () => {
+  const notifies = (group: string, level: QuietHours['level']): boolean => {
+    const hours: QuietHours = { days: ['thu'], start: '00:00', end: '00:00', zone: 'UTC', level };
+    return decide(withQuietHours(group, { level: 'all' }, hours), 'ordinary', new Date(0)).notify;
+  };
+  assert.deepEqual([notifies('~direct~7~8', 'named'), notifies('~direct~7~8', 'none'), notifies('town', 'named')], [true, false, false]);
 });
 
 test('a PushSubscription is registered as it is, or as JSON', async (t) => {

@@ -19,7 +19,7 @@ export interface Preferences {
   appDefault?: Level | undefined;
   /** Whether the group has ever had more than 500 members. */
   largeGroup?: boolean | undefined;
-  /** Whether it is a direct chat, to which no default applies, and of the global levels only `none`. */
+  /** Whether it is a direct chat. There a default, the global level or quiet hours count as unset if their level is `mentions` or `named`. */
   direct?: boolean | undefined;
   /** An upper bound for all groups. */
   global?: Setting | undefined;
@@ -44,6 +44,9 @@ const checked = (level: Level): Level => oneOf(LEVELS)(level, 'level') as Level;
 
 const isBelow = (level: Level, other: Level): boolean => LEVELS.indexOf(level) < LEVELS.indexOf(other);
 
+/** Whether a level admits only some messages. */
+export const isSelective = (level: Level | undefined): boolean => level === 'mentions' || level === 'named';
+
 /** Decides whether a message notifies. `local` is `now` in the zone of the quiet hours, by default from {@link localTime}. */
 export function decide(preferences: Preferences, message: Relevance, now = new Date(), local?: LocalTime): Decision {
   ensure(['uncounted', 'named', 'mention', 'ordinary'].includes(message), 'message', 'uncounted, named, mention or ordinary');
@@ -57,18 +60,19 @@ export function decide(preferences: Preferences, message: Relevance, now = new D
 /** The effective level. Quiet hours apply only if `local` is given: list rows and badges ignore them. */
 export function effectiveLevel(preferences: Preferences, now = new Date(), local?: LocalTime): EffectiveLevel {
   ensureKeys<Preferences & { current?: unknown }>('preferences', preferences, KEYS);
-  const fixed = (level: Level | undefined, rule: Rule): EffectiveLevel | undefined => level && { level: checked(level), rule, until: undefined };
+  const { quietHours, direct, global } = preferences;
+  const applies = (level: Level | undefined): boolean => !(direct && isSelective(level));
+  const fixed = (level: Level | undefined, rule: Rule): EffectiveLevel | undefined =>
+    level && applies(level) ? { level: checked(level), rule, until: undefined } : undefined;
   const chosen = (setting: Setting | undefined, rule: Rule): EffectiveLevel | undefined =>
     setting && !(setting.until && setting.until <= now) ? { level: checked(setting.level), rule, until: setting.until } : undefined;
-  const { quietHours, direct, global } = preferences;
   const base = chosen(preferences.channel, 'channel_setting') ??
     chosen(preferences.group, 'group_setting') ??
-    fixed(direct ? 'all' : undefined, DEFAULT_LEVEL.rule) ??
     fixed(preferences.channelDefault, 'channel_default') ??
     fixed(preferences.groupDefault, 'group_default') ??
     fixed(preferences.appDefault, 'app_default') ??
     fixed(preferences.largeGroup ? 'mentions' : undefined, 'large_group') ?? { ...DEFAULT_LEVEL };
   const quiet = quietHours && local && isQuiet(quietHours, local) ? fixed(quietHours.level, 'quiet_hours') : undefined;
   const lower = (result: EffectiveLevel, bound: EffectiveLevel | undefined): EffectiveLevel => (bound && isBelow(bound.level, result.level) ? bound : result);
-  return lower(lower(base, chosen(direct && global?.level !== 'none' ? undefined : global, 'global_level')), quiet);
+  return lower(lower(base, chosen(applies(global?.level) ? global : undefined, 'global_level')), quiet);
 }

@@ -3,7 +3,7 @@ import { ensure, ensureKeys, isRecord, name } from '../arguments.ts';
 import { isDirect } from '../inbox/direct.ts';
 import { DATE_MS_MAX, type EffectiveLevel, expiryOf, LEVELS, type Level, levelOf } from '../levels.ts';
 import type { Fields, Notifications, SetNotifications } from '../wire/schema.ts';
-import { effectiveLevel, type Preferences, type Setting } from './decide.ts';
+import { isSelective, type Preferences, type Setting } from './decide.ts';
 import { hoursFromWire, levelNumber } from './quiet.ts';
 
 /** Where a setting applies: everywhere, in a group, or in one of its channels. A row of the list is the scope of its channel. */
@@ -66,8 +66,7 @@ export function settingsFromWire(wire: Notifications, group = ''): NotificationS
     quietHours: wire.quiet_hours ? hoursFromWire(wire.quiet_hours) : undefined,
     current: { ...levelOf(wire) },
   };
-  // Before cluster version 4 a direct chat is like any group, which shows in the cluster's own result. Expired settings are omitted, so any past time does.
-  const direct = { ...settings, direct: true };
-  const { level, rule } = settings.current;
-  return isDirect(group) && (rule === 'quiet_hours' || effectiveLevel(direct, new Date(0)).level === level) ? direct : settings;
+  // From version 4 the cluster omits the levels that a direct chat ignores. One that reports any still treats it like a group.
+  const levels = [settings.channelDefault, settings.groupDefault, settings.appDefault, settings.global?.level, settings.quietHours?.level];
+  return isDirect(group) && !levels.some(isSelective) ? { ...settings, direct: true } : settings;
 }

@@ -11,7 +11,7 @@ import { useStore } from '../state/store.ts';
 import { countsOf, readHere } from '../state/unread.ts';
 import { badgeOf, levelOf } from './levels.ts';
 import { localMutes } from './mutes.ts';
-import { quietHoursReader } from './quiet.ts';
+import { quietHoursReader, withQuietHours } from './quiet.ts';
 
 /** The part of a row's badge that is meant for the user: mentions, and all of a direct chat. */
 const personalOf = (row: Listed): number => Math.min(badgeOf(row), countsOf(row)[row.peer ? 'unread' : 'mentions']);
@@ -85,7 +85,7 @@ function arrivalOf(row: Listed, old: Pick<Listed, 'unread' | 'mentions' | 'gener
 }
 
 async function announce(client: Client, { row, mentions }: Arrival, quietHours: QuietHours | undefined): Promise<void> {
-  const admits = (message: Relevance): boolean => decide({ channel: levelOf(row), quietHours }, message, new Date(client.now)).notify;
+  const admits = (message: Relevance): boolean => decide(withQuietHours(row.group, levelOf(row), quietHours), message, new Date(client.now)).notify;
   const isNamed = async (): Promise<boolean> => {
     const newest = (await client.mentions(row.group)).mentions.filter(({ channel }) => channel === row.channel);
     return newest.slice(0, mentions).some(({ user }) => user);

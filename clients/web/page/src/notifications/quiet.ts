@@ -1,5 +1,5 @@
 // The user's quiet hours, as far as this browser can read and evaluate them.
-import type { QuietHours } from '@throng/client';
+import { isDirect, type Preferences, type QuietHours, type Setting } from '@throng/client';
 
 export function isKnownZone(timeZone: string): boolean {
   try {
@@ -9,6 +9,13 @@ export function isKnownZone(timeZone: string): boolean {
     return false;
   }
 }
+
+/** Combines the effective level of a channel in a group with quiet hours, which apply differently to a direct chat. */
+export const withQuietHours = (group: string, level: Setting, quietHours: QuietHours | undefined): Preferences => ({
+  channel: level,
+  quietHours,
+  direct: isDirect(group),
+});
 
 type Read = () => Promise<QuietHours | undefined>;
 
