@@ -56,6 +56,8 @@ export class Outbox {
   /** Replaces the lock of a channel where there are no Web Locks. */
   private readonly turns = new Queues<string>();
   private waiters = new Map<bigint, (fate: Fate) => void>();
+  /** The keys of the messages that were in the store at the start. */
+  private restored = new Set<bigint>();
   private tabs: BroadcastChannel | undefined;
   /** The messages of this tick, which are appended to the store together. */
   private batch: { messages: Outgoing[]; stored: Promise<void> } | undefined;
@@ -71,7 +73,7 @@ export class Outbox {
     if (typeof BroadcastChannel === 'undefined' || !name) return;
     this.tabs = new BroadcastChannel(`throng ${name}`);
     this.tabs.onmessage = ({ data }: MessageEvent<Outgoing | { key: bigint; fate: Fate; isDropped?: boolean }>) => {
-      if ('fate' in data) this.met(data.key, data.fate, data.isDropped);
+      if ('fate' in data) this.met(data.key, data.fate, data.isDropped && !this.reclaim(data.key, data.fate));
       // Whoever comes after that tab finds nothing, unless it was closed before it was done.
       else void this.send(data);
     };
@@ -85,6 +87,7 @@ export class Outbox {
       if (defect) void this.drop(one, defect);
       else left.push(one);
     }
+    this.restored = new Set(left.map((one) => one.key));
     const known = new Set(this.all.map((one) => one.key));
     this.all = [...left.filter((one) => !known.has(one.key)).map((one) => serializable({ ...one })), ...this.all];
     this.changed();
@@ -271,9 +274,9 @@ export class Outbox {
         return false;
       }
       const code = why.code === 'frame_too_large' ? 'message_too_large' : (why.code ?? 'invalid_field');
-      // No retry can succeed. A caller that still waits gets the refusal as usual, and may let the user edit the message.
+      // No retry can succeed. Only an earlier page's message is dropped: any other may have a caller, also in another tab, who lets the user edit it.
       const isHopeless = why instanceof ThrongError && (code === 'invalid_field' || code === 'message_too_large');
-      if (code === 'malformed_frame' || (isHopeless && !this.waiters.has(message.key))) {
+      if (code === 'malformed_frame' || (isHopeless && this.restored.has(message.key) && !this.waiters.has(message.key))) {
         await this.drop(message, new ThrongError(code, why.message));
         return true;
       }
@@ -289,6 +292,14 @@ export class Outbox {
     await this.store.remove(message.key);
     this.settle(message.key, { refused: why.message || why.code, code: why.code, isTooOld: false }, true);
     this.dropped(message, why);
+  }
+
+  /** Keeps a message as refused if its caller waits here. A tab that opened after the call has taken it for an earlier page's, and dropped it. */
+  private reclaim(key: bigint, fate: Fate): boolean {
+    const message = this.all.find((one) => one.key === key);
+    if (!message || !this.waiters.has(key) || 'stored' in fate || fate.code === 'malformed_frame') return false;
+    void this.store.put({ ...message, ...fate });
+    return true;
   }
 
   private settle(key: bigint, fate: Fate, isDropped = false): void {

@@ -245,6 +245,27 @@ test('a stored message that can never be sent is reported and dropped, and the o
   assert.deepEqual([stored.sort(), await store.outgoing(), client.outbox.all], [['bystander', 'later', 'later'], [], []]);
 });
 
+for (const isLate of [false, true]) {
+  test(`an invalid message stays refused if a tab that opened ${isLate ? 'later' : 'earlier'} sends it`, LIMIT, async (t) => {
+    edge(({ name, fields }, say) => void (name === 'Send' && say('Error', { request: fields.request, code: 105, class: 'Fatal' })));
+    const shared = { store: memoryStore(), storeName: `tabs ${isLate}` };
+    const offline = connect({ ...shared, token: () => new Promise(() => {}) });
+    t.after(() => offline.close());
+    const early = isLate ? undefined : connect(shared);
+    const sent = offline.channel('town', 'a').send('invalid');
+    await new Promise(setImmediate);
+    const online = early ?? connect(shared);
+    t.after(() => online.close());
+    await sent;
+    const codes = async (): Promise<unknown[]> => (await shared.store.outgoing()).map(({ code }) => code);
+    assert.deepEqual([offline.outbox.all.map(({ code }) => code), await codes()], [['invalid_field'], ['invalid_field']]);
+    // A retry has no waiting caller.
+    await online.outbox.again(offline.outbox.all[0]?.key as bigint);
+    while ((await codes()).includes(undefined)) await new Promise(setImmediate);
+    assert.deepEqual(await codes(), ['invalid_field']);
+  });
+}
+
 test('messages, pending ones and members are JSON, but a store gets their real types', LIMIT, async (t) => {
   edge(
     ({ name, fields }, say) => {
