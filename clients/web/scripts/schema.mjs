@@ -74,7 +74,9 @@ export const ENUMS: Record<string, string[]> = ${JSON.stringify(Object.fromEntri
  * The table of each frame type, at the index of its number, and the tables that occur only within others. A table is its name, and the fields with
  * their types. The default name is request, the default type ulong.
  */
-export const TABLES: [frames: string, nested: string] = [
+export type Tables = [frames: string, nested: string];
+
+export const TABLES: Tables = [
 ${literal(frames)},
 ${literal(nested)},
 ];

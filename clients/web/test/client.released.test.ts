@@ -111,3 +111,7 @@ test('the SDK’s own types are options and updates', async (t) => {
   await Promise.all(['b'].map(create));
   assert.deepEqual(seen, ['Send', 'Send', 'Change', 'SetGroupProfile', 'CreateChannel']);
 });
+
+test('Wire.Tables is a type', () => {
+  assert.equal((['', ''] satisfies Wire.Tables).length, 2);
+});

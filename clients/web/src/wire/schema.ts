@@ -1073,7 +1073,9 @@ export const ENUMS: Record<string, string[]> = {"Start":["Resumed","Head","FullE
  * The table of each frame type, at the index of its number, and the tables that occur only within others. A table is its name, and the fields with
  * their types. The default name is request, the default type ulong.
  */
-export const TABLES: [frames: string, nested: string] = [
+export type Tables = [frames: string, nested: string];
+
+export const TABLES: Tables = [
 `;\
 Hello,versions:[h,client:s;\
 HelloOk,version:h,edge:s,server_time_ms;\
