@@ -1,5 +1,6 @@
 // The shell of the web app: sign-in, groups, channels, people, the sidebar, addresses and the keyboard.
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { after, before, type TestContext, test } from 'node:test';
 import type { Browser } from 'puppeteer-core';
 import { Group, PHONE, User, unique, WIDTHS } from './app.ts';
@@ -598,4 +599,8 @@ scene('the keyboard', async ({ context, width, ann, group }) => {
     else await go(ann, link);
     await has(ann, `${other}:focus-within`);
   });
+});
+
+test('the manifest has no start URL, which would replace the link and its key', () => {
+  assert.equal('start_url' in JSON.parse(readFileSync('page/dist/manifest.json', 'utf8')), false);
 });

@@ -26,7 +26,7 @@ interface Edges {
 
 const KEY = 'throng key';
 
-/** The manifest is public, so its `start_url` has no key. An installed app uses that of its installation. */
+/** The public manifest has no `start_url`, so an installed app starts at the link, with its key. This copy is for a browser that drops the fragment. */
 const installedKey = matchMedia('(display-mode: standalone)').matches ? localStorage.getItem(KEY) : null;
 addEventListener('appinstalled', () => localStorage.setItem(KEY, key));
 
