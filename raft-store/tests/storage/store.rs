@@ -67,14 +67,14 @@ fn a_newer_format_and_a_foreign_file_are_refused_by_name() {
     drop(HeedStore::open(dir.path(), MAP).unwrap());
     let format = dir.path().join("FORMAT");
     assert_eq!(fs::read_to_string(&format).unwrap(), "throng-store 1\n");
-    fs::write(&format, "throng-store 4\n").unwrap();
+    fs::write(&format, "throng-store 5\n").unwrap();
     let refused = HeedStore::open(dir.path(), MAP).unwrap_err();
     assert!(
         matches!(
             refused,
             OpenError::NewerFormat {
-                found: 4,
-                known: 3,
+                found: 5,
+                known: 4,
                 ..
             }
         ),
