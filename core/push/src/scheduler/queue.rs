@@ -36,6 +36,8 @@ struct GroupRounds {
     read_error: Option<String>,
     /// The pushes beyond the running round's position that are done: at most those of the batches that have partly failed.
     ahead: BTreeSet<Target>,
+    /// How often each channel was moved out of a round since its last one.
+    deferrals: BTreeMap<ChannelNumber, u32>,
 }
 
 impl GroupRounds {
@@ -271,10 +273,14 @@ impl RoundQueue {
         }
     }
 
-    /// Moves half of the running round's channels to the waiting round, or the newer half of its only one. The longest spans stay, so
-    /// no channel starves. A round that has reached users stays whole.
+    /// Moves half of the running round's channels to the waiting round, or the newer half of its only one. Those that were deferred most
+    /// often stay, so no channel starves. A round that has reached users stays whole.
     pub fn halve(&mut self, key: &RoundKey) -> bool {
-        let Some(GroupRounds { rounds, .. }) = self.change(key).filter(|group| group.ahead.is_empty()) else {
+        let group = self.change(key).filter(|group| group.ahead.is_empty());
+        let Some(GroupRounds {
+            rounds, deferrals, ..
+        }) = group
+        else {
             return false;
         };
         let Some(running) = &mut rounds.running else {
@@ -290,10 +296,13 @@ impl RoundQueue {
             }
             [] | [_] => return false,
             _ => {
-                sort::sort_by_key(&mut moved, |(_, span)| length(span));
+                sort::sort_by_key(&mut moved, |(channel, _)| {
+                    deferrals.get(channel).copied().unwrap_or(0)
+                });
                 moved.truncate(moved.len() / 2);
                 for (channel, _) in &moved {
                     running.spans.remove(channel);
+                    *deferrals.entry(*channel).or_default() += 1;
                 }
             }
         }
@@ -323,6 +332,9 @@ impl RoundQueue {
             End::Finished if rounds.waiting.is_none() && rounds.window_ms == 0 => return self.remove(key),
             End::Finished => {
                 group.ahead.clear();
+                for channel in rounds.running.iter().flat_map(|round| round.spans.keys()) {
+                    group.deferrals.remove(channel);
+                }
                 (rounds.running, rounds.opens_ms) = (None, now_ms + rounds.window_ms);
                 if let Some(waiting) = &mut rounds.waiting {
                     waiting.due_ms = rounds.opens_ms;

@@ -73,6 +73,35 @@ fn later_messages_merge_and_wait_for_the_window_after_the_running_round() {
 }
 
 #[test]
+fn every_channel_gets_a_round_although_each_round_is_split() {
+    let (mut scheduler, mut served) = (scheduler(&["a"]), Vec::new());
+    for round in 0..4 {
+        // Channel 0 has one message, and the others keep posting.
+        for channel in u64::from(round > 0)..4 {
+            let activity = ChannelActivity {
+                app: app(),
+                group: GroupId::new("g").expect("valid"),
+                channel: ChannelNumber(channel),
+                after: Seq(round * 10),
+                through: Seq(round * 10 + 1 + channel),
+                kinds: vec![RoundKind::Wide],
+            };
+            scheduler.observe(SHARD, &activity, 0);
+        }
+        let mut turn = scheduler.next_turn(0).expect("due");
+        while turn.spans.len() > 1 {
+            assert!(scheduler.halve(&turn));
+            scheduler.end(0, &turn, &End::Yielded, 0);
+            turn = scheduler.next_turn(0).expect("due");
+        }
+        served.extend(turn.spans.keys().map(|channel| channel.0));
+        scheduler.end(0, &turn, &End::Finished, 0);
+    }
+    served.sort_unstable();
+    assert_eq!(served, [0, 1, 2, 3]);
+}
+
+#[test]
 fn only_rounds_that_outlast_a_save_are_stored() {
     let mut scheduler = scheduler(&["a"]);
     post(&mut scheduler, "short", RoundKind::Ordinary, 1, 0);
