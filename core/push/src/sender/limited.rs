@@ -27,6 +27,8 @@ pub(super) struct LimitedUsers {
     streak: BTreeSet<UserNumber>,
     /// The length of `streak` at the last pause.
     paused_at: usize,
+    /// The users of `known` who were accepted since the last call of `refused`.
+    recovered: usize,
 }
 
 impl LimitedUsers {
@@ -35,21 +37,25 @@ impl LimitedUsers {
         extend(&mut self.known, take(&mut self.streak));
         self.paused_at = 0;
         for user in users {
-            self.known.remove(&user);
+            self.recovered += usize::from(self.known.remove(&user));
         }
     }
 
     /// Records the refused users of a call. Returns the upper bound of the provider's pause, or `None` if only their devices wait.
     pub fn refused(&mut self, users: &BTreeSet<UserNumber>, has_accepted: bool) -> Option<Duration> {
+        // So the refusals were a throttle of the whole service, not limits of single devices.
+        if take(&mut self.recovered) >= OUTAGE_USERS {
+            self.known.clear();
+        }
         let unknown: BTreeSet<UserNumber> = users.difference(&self.known).copied().collect();
-        // Many refusals after an accepted push may be the start of an outage.
-        if unknown.is_empty() || (has_accepted && unknown.len() < OUTAGE_USERS) {
+        if unknown.is_empty() || has_accepted {
+            // Many refusals beside an accepted push may be a throttle.
+            let pause_max = (unknown.len() >= OUTAGE_USERS).then_some(SUSPICION_PAUSE_MAX);
             extend(&mut self.known, unknown);
-            return None;
+            return pause_max;
         }
         extend(&mut self.streak, unknown);
         let pause_max = match self.streak.len() {
-            _ if has_accepted => return None,
             OUTAGE_USERS.. => Duration::MAX,
             count if count >= self.paused_at + SUSPICION_USERS => SUSPICION_PAUSE_MAX,
             _ => return None,

@@ -2,8 +2,10 @@
 
 use std::ops::Range;
 
+use throng_protocol::ids::UserNumber;
+
 use super::*;
-use crate::sender::limited::{OUTAGE_USERS, SUSPICION_PAUSE_MAX, SUSPICION_USERS};
+use crate::sender::limited::{LimitedUsers, OUTAGE_USERS, SUSPICION_PAUSE_MAX, SUSPICION_USERS};
 
 /// A sender whose service accepts only user 0, and requests a delay of 600 s for all others.
 async fn limiting() -> Sender {
@@ -68,4 +70,18 @@ async fn many_limited_users_pause_the_provider_until_it_accepts_a_push() {
     }
     assert_eq!(send(&sender, 1).await, [Verdict::Accepted]);
     assert_refused(&sender, many, &Verdict::Retry).await;
+}
+
+#[test]
+fn a_throttle_that_admits_part_of_each_batch_pauses_until_all_are_accepted() {
+    let (mut limited, admitted) = (LimitedUsers::default(), OUTAGE_USERS as u64);
+    let mut call = |accepted: Range<u64>, refused: Range<u64>| {
+        limited.succeeded(accepted.map(UserNumber));
+        limited.refused(&refused.map(UserNumber).collect(), true)
+    };
+    for batch in 0..3 {
+        let (start, end) = (batch * admitted, (batch + 1) * admitted);
+        assert_eq!(call(start..end, end..10 * admitted), Some(SUSPICION_PAUSE_MAX));
+    }
+    assert_eq!(call(0..1, 3 * admitted..10 * admitted), None, "they stay refused");
 }
