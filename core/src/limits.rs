@@ -485,6 +485,9 @@ pub const DEBITS_MISSED_HEARTBEATS: u32 = 8;
 /// Charged messages with an unknown outcome whose retry is free. They arise only from a lost quorum or connection.
 pub const UNRESOLVED_ATTEMPTS_MAX: usize = 16_384;
 
+/// How long the payment for a refused message covers its repeat. It exceeds an edge's deadline, and bounds the tokens that a user can save up.
+pub const REFUSED_PAYMENT_TTL: Duration = Duration::from_secs(30);
+
 /// Apps with their own label in the metrics of rate limits.
 pub const APP_LABELS_MAX: usize = 100;
 

@@ -101,10 +101,9 @@ async fn admit_and_commit(
             false
         }
     };
-    let (was_paid, version) = (attempt.is_paid, demand.grant_version);
-    // The edge repeats a refused request if the grant was outdated, as after an unmute or a promotion.
-    demand.has_user_paid = attempt.was_refused_under.is_some_and(|refused| refused < version);
-    let charges_user = !is_free && !demand.has_user_paid;
+    let was_paid = attempt.is_paid;
+    demand.has_user_paid = attempt.previous_payment.is_some_and(|paid| paid.covers(&demand));
+    let payment = (!is_free && !demand.has_user_paid).then(|| attempts::Payment::new(&demand));
     let ticket = match is_free {
         true => None,
         false => {
@@ -144,7 +143,7 @@ async fn admit_and_commit(
         ) => attempt.is_paid = was_paid,
         _ => attempt.is_paid = false,
     }
-    attempt.is_refused_under = (charges_user && outcome == Outcome::Failed).then_some(version);
+    attempt.refused_payment = payment.filter(|_| outcome == Outcome::Failed);
     if let Some(ticket) = ticket {
         ticket.settle(outcome);
     }

@@ -9,11 +9,12 @@ use parking_lot::Mutex;
 use throng_protocol::cluster::Refusal;
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelNumber, ClientMessageId, UserNumber};
+use throng_protocol::rate_limit::Kind;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::rate_limits::Demand;
-use crate::limits::{PROPOSE_TIMEOUT, UNRESOLVED_ATTEMPTS_MAX};
+use crate::limits::{PROPOSE_TIMEOUT, REFUSED_PAYMENT_TTL, UNRESOLVED_ATTEMPTS_MAX};
 use crate::refusal::refused;
 
 type Key = (ClientMessageId, Option<ChannelNumber>, Option<UserNumber>, AppId);
@@ -24,8 +25,34 @@ enum State {
     Running(Option<CancellationToken>),
     /// Charged, with an unknown outcome.
     Unresolved,
-    /// Refused and charged to its user, under a grant of this version.
-    Refused(u64),
+    Refused(Payment),
+}
+
+/// A user's payment for an attempt that was refused.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Payment {
+    grant_version: u64,
+    kind: Kind,
+    is_mass_mention: bool,
+    at: Instant,
+}
+
+impl Payment {
+    pub fn new(demand: &Demand<'_>) -> Self {
+        Self {
+            grant_version: demand.grant_version,
+            kind: demand.kind,
+            is_mass_mention: demand.is_mass_mention,
+            at: Instant::now(),
+        }
+    }
+
+    /// Whether a demand is the edge's repeat with a newer grant, as after an unmute or a promotion.
+    pub fn covers(&self, demand: &Demand<'_>) -> bool {
+        self.grant_version < demand.grant_version
+            && (self.kind, self.is_mass_mention) == (demand.kind, demand.is_mass_mention)
+            && self.at.elapsed() < REFUSED_PAYMENT_TTL
+    }
 }
 
 #[derive(Debug, Default)]
@@ -46,10 +73,10 @@ pub(super) struct Attempt<'a> {
     key: Key,
     /// Whether the key is charged and its outcome is open. If that holds when the attempt is dropped, the next one inherits it.
     pub is_paid: bool,
-    /// The version of the grant under which the previous attempt was refused and charged to its user.
-    pub was_refused_under: Option<u64>,
+    /// The payment of the previous attempt, if that was refused.
+    pub previous_payment: Option<Payment>,
     /// The same for this attempt, for the next one.
-    pub is_refused_under: Option<u64>,
+    pub refused_payment: Option<Payment>,
 }
 
 impl Attempts {
@@ -85,11 +112,11 @@ impl Attempts {
             attempts: self,
             key: key.clone(),
             is_paid: matches!(previous, Some(State::Unresolved)),
-            was_refused_under: match previous {
-                Some(State::Refused(version)) => Some(version),
+            previous_payment: match previous {
+                Some(State::Refused(payment)) => Some(payment),
                 _ => None,
             },
-            is_refused_under: None,
+            refused_payment: None,
         })
     }
 }
@@ -100,9 +127,9 @@ impl Drop for Attempt<'_> {
         if let Some(State::Running(Some(ended))) = table.states.remove(&self.key) {
             ended.cancel();
         }
-        let state = match self.is_refused_under {
+        let state = match self.refused_payment {
             _ if self.is_paid => State::Unresolved,
-            Some(version) => State::Refused(version),
+            Some(payment) => State::Refused(payment),
             None => return,
         };
         if table.unresolved.len() >= UNRESOLVED_ATTEMPTS_MAX
