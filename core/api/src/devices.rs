@@ -62,6 +62,9 @@ pub struct Devices {
     devices: Vec<Device>,
     /// Whether a connected client of the user has reported input within the last minute.
     active: bool,
+    /// Only after a removal: whether the device existed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    existed: Option<bool>,
 }
 
 /// A device's registration.
@@ -273,13 +276,17 @@ pub async fn remove_device(
     Caller { app }: Caller,
     Names((user, name)): Names<(UserId, DeviceId)>,
 ) -> Result<Json<Devices>, ApiError> {
-    let request = DeviceRequest {
+    let mut request = DeviceRequest {
         number: existing_number(&api, &app, &user).await?,
         app,
         user,
-        operation: DeviceOperation::Remove { name },
+        operation: DeviceOperation::List,
     };
-    change(&api, request).await
+    let Json(before) = list(&api, request.clone()).await?;
+    let existed = Some(before.devices.iter().any(|device| device.name == name.as_str()));
+    request.operation = DeviceOperation::Remove { name };
+    let Json(after) = change(&api, request).await?;
+    Ok(Json(Devices { existed, ..after }))
 }
 
 /// Sign a user out everywhere
@@ -333,6 +340,7 @@ async fn list(api: &Api, request: DeviceRequest) -> Result<Json<Devices>, ApiErr
         Reply::Devices(DeviceReply::Devices { devices, active }) => Ok(Json(Devices {
             devices: devices.into_iter().map(Device::from).collect(),
             active,
+            existed: None,
         })),
         other => Err(unexpected(&other)),
     }

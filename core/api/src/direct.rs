@@ -9,7 +9,7 @@ use throng_protocol::cluster::{
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, UserId, UserNumber};
-use throng_protocol::placement::Plane;
+use throng_protocol::placement::{PlacementKey, Plane};
 
 use crate::caller::Caller;
 use crate::error::ApiError;
@@ -37,6 +37,9 @@ pub struct DirectChat {
 pub struct BlockState {
     /// Whether the block exists.
     blocked: bool,
+    /// Only after unblocking: whether the block existed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    existed: Option<bool>,
 }
 
 /// Pagination of blocks.
@@ -156,7 +159,10 @@ pub async fn block_user(
 ) -> Result<Json<BlockState>, ApiError> {
     let pair = resolve(&api, &app, users, true).await?;
     api.ask(pair.set_block(&app, true)).await?;
-    Ok(Json(BlockState { blocked: true }))
+    Ok(Json(BlockState {
+        blocked: true,
+        existed: None,
+    }))
 }
 
 /// Unblock a user
@@ -178,10 +184,33 @@ pub async fn unblock_user(
     Names(users): Names<(UserId, UserId)>,
 ) -> Result<Json<BlockState>, ApiError> {
     let pair = resolve(&api, &app, users, false).await?;
+    let mut existed = false;
     if ![pair.user.1, pair.other.1].contains(&UserNumber::default()) {
+        existed = is_blocked(&api, &app, &pair).await?;
         api.ask(pair.set_block(&app, false)).await?;
     }
-    Ok(Json(BlockState { blocked: false }))
+    Ok(Json(BlockState {
+        blocked: false,
+        existed: Some(existed),
+    }))
+}
+
+/// Whether the first of two existing users has blocked the other.
+async fn is_blocked(api: &Api, app: &AppId, pair: &UserPair) -> Result<bool, ApiError> {
+    let map = api.map().await?;
+    let Some(shard) = map.shard_of(PlacementKey::Group(app, &pair.group())) else {
+        return Ok(false);
+    };
+    let query = BlocksQuery {
+        app: app.clone(),
+        number: pair.user.1,
+        after: UserNumber(pair.other.1.0 - 1),
+        limit: 1,
+    };
+    match api.ask(ShardRequest::Blocks(query).to(shard.id)).await? {
+        Reply::Blocks(page) => Ok(page.iter().any(|(number, _)| *number == pair.other.1)),
+        other => Err(unexpected(&other)),
+    }
 }
 
 /// List the users that a user has blocked

@@ -105,10 +105,11 @@ async fn devices_are_validated_bounded_and_never_reveal_their_tokens() {
         phones,
         "the 21st device evicts the least recently seen"
     );
-    for _ in 0..2 {
-        world
+    for existed in [true, false] {
+        let removed = world
             .done("DELETE", "/v1/users/ann/devices/phone-10", Value::Null)
             .await;
+        assert_eq!(removed["existed"], existed);
         assert_eq!(names(&world, "ann").await, phones[1..]);
     }
     world.node.stop().await;

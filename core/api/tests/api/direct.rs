@@ -99,8 +99,9 @@ async fn one_call_opens_a_chat_and_a_block_stops_the_other_users_messages() {
         json!({"users": [], "next": null})
     );
     assert_eq!(call("PUT", "/v1/direct/bob/ann").await["created"], false);
-    for other in ["bob", "bob", "nobody"] {
-        call("DELETE", &format!("/v1/users/ann/blocks/{other}")).await;
+    for (other, existed) in [("bob", true), ("bob", false), ("nobody", false)] {
+        let state = call("DELETE", &format!("/v1/users/ann/blocks/{other}")).await;
+        assert_eq!(state["existed"], existed, "{other}");
     }
 
     let messages = format!("{chat}/channels/chat/messages");
