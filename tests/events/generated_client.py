@@ -45,7 +45,9 @@ def use(show: Show, api: Generated) -> None:
     numbers = {member.user: member.user_number for member in api.call("members.list_members", "town").members}
     show.equal("bob's number", api.call("users.get_user", "bob").user_number, numbers["bob"])
     show.equal("an error", api.call("members.list_members", "village").error.name, "group_unknown")
-    ack = api.call("messages.send_message", "town", "hall", body=models.NewMessage(sender="ann", text="Lunch?"))
+    options = models.MessageOptions(mentions=models.MessageMentions(all_=True, users=["bob"]))
+    message = models.NewMessage(sender="ann", text="Lunch?", qualities=options)
+    ack = api.call("messages.send_message", "town", "hall", body=message)
     page = api.call("events.list_events", since="oldest", types="message.created", wait=30)
     messages = [(event.data.place, event.data.message.text) for event in page.events]
     show.equal("events", messages, [(ack.place, "Lunch?")])

@@ -142,7 +142,7 @@ fn limits(schema: &str, field: &str) -> Value {
     match (schema, field) {
         (_, "by" | "sender" | "creator" | "user" | "channel" | "device") => name(),
         (_, "place") => json!({"pattern": "^[1-9][0-9]*-[1-9][0-9]*$"}),
-        ("Mentioned", _) => list(MENTIONS_MAX, name()),
+        ("Mentioned", "roles" | "user_groups" | "users") => list(MENTIONS_MAX, name()),
         ("Said", "targets") | ("NewSignal", "users") => list(TARGETS_MAX, name()),
         ("NewMembers" | "Removal", "users") => list(500, name()),
         ("PresenceQuery" | "ProfileQuery", "users")
