@@ -209,7 +209,7 @@ pub(super) async fn read<T>(
 pub(super) fn channel_unknown(channel: ChannelNumber) -> Refusal {
     refused(
         Code::ChannelUnknown,
-        format!("there is no channel {channel} on this shard"),
+        format!("there is no channel with the number {channel} on this shard"),
     )
 }
 

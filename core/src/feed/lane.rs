@@ -258,7 +258,7 @@ impl Lane<'_> {
         let step = match step {
             Ok(Some(step)) => step,
             Ok(None) => {
-                let refusal = refused(Code::ChannelUnknown, format!("channel {channel} was deleted"));
+                let refusal = refused(Code::ChannelUnknown, "the channel was deleted");
                 return Some(self.refuse(channel, refusal));
             }
             Err(refusal) => return Some(self.refuse(channel, refusal)),
@@ -435,6 +435,6 @@ fn fence_table(
 fn unknown(channel: ChannelNumber) -> Refusal {
     refused(
         Code::ChannelUnknown,
-        format!("there is no channel {channel} on this shard"),
+        format!("there is no channel with the number {channel} on this shard"),
     )
 }

@@ -58,7 +58,7 @@ impl Writing<'_> {
     pub fn admit(&self, view: &dyn View, level: Level) -> Outcome<Admitted> {
         let channel = self.channel;
         let Some(log) = read::<LogRecord>(view, &keys::log(channel))? else {
-            let text = format!("there is no channel {channel} here");
+            let text = format!("there is no channel with the number {channel} here");
             return Err(Stop::refused(Code::ChannelUnknown, text));
         };
         let claims = self.claims;

@@ -39,7 +39,7 @@ pub(crate) fn judge(
         None => None,
         Some(channel) => match read::<LogRecord>(view, &keys::log(channel))? {
             None => {
-                let text = format!("there is no channel {channel} here");
+                let text = format!("there is no channel with the number {channel} here");
                 return Err(Stop::refused(Code::ChannelUnknown, text));
             }
             log => log,
