@@ -117,9 +117,7 @@ impl Requests {
             return Ok(());
         }
         // Raising the cluster version changes the levels of direct chats.
-        let has_settings =
-            read.levels && (state.reads.settings.global.is_some() || state.app_default.is_some());
-        let is_raised = has_settings && self.shared.upstream.level().notifies_direct_chats();
+        let is_raised = read.levels && self.shared.upstream.level().notifies_direct_chats();
         let basis = Basis {
             revision: state.reads.all_changed | u64::from(is_raised) << 63,
             titles: read.titles,
