@@ -97,6 +97,10 @@ const ALLOWED: &[(&str, &str)] = &[
         "paces the polls of files, commands and health checks, each before a deadline",
     ),
     (
+        "tests/cluster/whole/row_requests.rs",
+        "a time without changes and without clients is the scenario",
+    ),
+    (
         "tests/cluster/whole/monitoring.rs",
         "polls metrics before a deadline, as Prometheus does",
     ),
