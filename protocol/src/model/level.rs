@@ -248,6 +248,12 @@ impl Level {
         self.0 >= Self::FOURTH.0
     }
 
+    /// Whether an erasure also removes the extension keys with which the user sent a message.
+    #[inline]
+    pub fn erases_initial_extensions(self) -> bool {
+        self.0 >= Self::FOURTH.0
+    }
+
     /// Whether a mention that an edit restores does not notify again.
     #[inline]
     pub fn notifies_mentions_once(self) -> bool {

@@ -111,6 +111,9 @@ impl Scrub<'_> {
                     effects.delete(sent);
                 }
                 expansion::scrub(view, sender, channel, &mut after, effects)?;
+                if entry.kind == EntryKind::Message && effects.level().erases_initial_extensions() {
+                    expansion::scrub_initial(view, sender.subject.user.as_str(), channel, seq, effects)?;
+                }
             }
             if let Some(qualities) = after.qualities.as_deref_mut()
                 && let Some(app) = app_of(view, channel, log.as_ref())?

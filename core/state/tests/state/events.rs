@@ -398,6 +398,31 @@ fn an_erasure_has_an_event_for_each_message_of_others_that_it_rewrites() {
 }
 
 #[test]
+fn an_erasure_removes_the_name_from_the_initial_extensions_of_a_message_that_stays() {
+    let (mut shard, name) = (message_shard(1), user(2).to_string());
+    shard.reply(&Command::Raise { level: 4 });
+    let kept = ("colour".to_owned(), "red".to_owned());
+    let mut own = message(2, 1, "mine");
+    own.expansion = vec![
+        ("author".to_owned(), name.clone()),
+        kept.clone(),
+        (format!("like/{name}"), "1".to_owned()),
+    ];
+    shard.reply(&append(&own));
+    let [mark, scrub] = [Task::Mark, Task::Scrub].map(|task| {
+        let mut command = erase(task);
+        if let Command::Erase(step) = &mut command {
+            step.subjects[0].messages = false;
+        }
+        command
+    });
+    shard.reply(&mark);
+    assert_eq!(caused(&mut shard, &scrub), ["message.expanded c1 1 of 1"]);
+    let message = messages(&shard, START).remove(0).message.expect("it stays");
+    assert_eq!(message.expansion, [kept]);
+}
+
+#[test]
 fn the_events_of_a_deleted_group_keep_its_names_until_they_expire() {
     let mut shard = raised(message_shard(1));
     shard.reply(&recorded(&append(&message(1, 1, "gone"))));

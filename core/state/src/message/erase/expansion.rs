@@ -2,7 +2,8 @@
 //!
 //! Other keys stay: an extension has no owner, and a key such as `likes` is shared.
 
-use throng_protocol::ids::ChannelNumber;
+use throng_protocol::ids::{ChannelNumber, Seq};
+use throng_protocol::limits::EXPANSION_KEYS_MAX;
 use throng_protocol::model::EntryKind;
 
 use crate::effect::Effects;
@@ -36,9 +37,7 @@ pub(super) fn scrub(
             && (names(key, name) || value == name)
         {
             effects.delete(stored);
-            let bytes = u32::try_from(key.len() + value.len()).unwrap_or(u32::MAX);
-            changed.keys = changed.keys.saturating_sub(1);
-            changed.keys_bytes = changed.keys_bytes.saturating_sub(bytes);
+            uncount(&mut changed, key, &value);
         }
     }
     if changed != before {
@@ -53,6 +52,41 @@ pub(super) fn scrub(
         change.body = Touched { keys: touched }.encode(effects.level());
     }
     Ok(())
+}
+
+/// Removes the keys with which the user sent the message `seq` and that name the user. A key that a change touched is no longer such a key.
+pub(super) fn scrub_initial(
+    view: &dyn View,
+    name: &str,
+    channel: ChannelNumber,
+    seq: Seq,
+    effects: &mut Effects,
+) -> Result<(), ApplyError> {
+    let changed_key = keys::changed(channel, seq);
+    let before: ChangedRecord = read(view, &changed_key)?.unwrap_or_default();
+    if before.keys == 0 {
+        return Ok(());
+    }
+    let touched = touched_since(view, channel, &before, 0)?;
+    let (mut changed, (from, to)) = (before.clone(), keys::expansion_after(channel, seq, ""));
+    for (stored, value) in view.scan(&from, &to, EXPANSION_KEYS_MAX)? {
+        let ExpansionRecord { value } = ExpansionRecord::decode(&stored, &value)?;
+        let key = keys::expansion_key(&stored).unwrap_or_default();
+        if (has_word(key, name) || value == name) && !touched.iter().any(|other| other == key) {
+            uncount(&mut changed, key, &value);
+            effects.delete(stored);
+        }
+    }
+    if changed != before {
+        effects.put(changed_key, &changed);
+    }
+    Ok(())
+}
+
+fn uncount(changed: &mut ChangedRecord, key: &str, value: &str) {
+    let bytes = u32::try_from(key.len() + value.len()).unwrap_or(u32::MAX);
+    changed.keys = changed.keys.saturating_sub(1);
+    changed.keys_bytes = changed.keys_bytes.saturating_sub(bytes);
 }
 
 /// The keys that an entry touched; none for other kinds, and for a tombstone of retention.
