@@ -103,14 +103,15 @@ impl Sources<'_> {
         let channel_title = self.group.channel_titles.get(at).and_then(Option::as_ref);
         let sender = name_or(self.names.get(&message.sender), message.sender.as_str());
         let direct = direct_users(&self.key.group).is_some();
-        let untitled = match direct {
+        let shown = match direct {
             true => direct_title(sender, message.sender.as_str()),
-            false => self.key.group.to_string(),
+            false => sender.to_owned(),
         };
+        let untitled = if direct { &shown } else { self.key.group.as_str() };
         let values = Values {
-            sender,
+            sender: &shown,
             direct,
-            group: name_or(Some(&self.group.title), &untitled),
+            group: name_or(Some(&self.group.title), untitled),
             channel: name_or(channel_title, channel.name.as_str()),
             text: Some(message.text.as_str()).filter(|text| previews && !text.trim().is_empty()),
             mention: notice.mention,
@@ -136,7 +137,7 @@ impl Sources<'_> {
                 },
                 at_ms: message.ts.millis(),
                 sender: message.sender.clone(),
-                sender_name: values.sender.to_owned(),
+                sender_name: sender.to_owned(),
                 content_type: message.content_type.clone(),
                 text: values.text.map(str::to_owned),
                 covers_more: notice.covers_more,

@@ -179,9 +179,10 @@ fn substitute(template: Option<&str>, values: &Values<'_>) -> String {
     text
 }
 
-/// The title of a direct chat that has none. Users choose their display names, so one that could pass for `GROUP #CHANNEL` follows the user id.
+/// The sender in a direct chat, who is also its title. Users choose their display names, so one that could pass for `GROUP #CHANNEL` or for
+/// another user's id follows the user id.
 pub(crate) fn direct_title(name: &str, user: &str) -> String {
-    match name.contains(['#', '＃', '﹟', '♯', '⋕', '⌗']) {
+    match name.contains(['#', '＃', '﹟', '♯', '⋕', '⌗']) || name.starts_with('@') {
         true if name == user => format!("@{user}"),
         true => format!("@{user} ({name})"),
         false => name.to_owned(),

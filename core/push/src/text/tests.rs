@@ -165,6 +165,9 @@ fn a_display_name_neither_hides_the_sender_nor_imitates_a_channel() {
             .all(is_blank)
     );
     assert!(!["安", "\u{200b}.", "🌹"].into_iter().any(is_blank));
-    let titles = ["Eve", "town #hall", "town ＃hall"].map(|name| direct_title(name, "eve"));
-    assert_eq!(titles, ["Eve", "@eve (town #hall)", "@eve (town ＃hall)"]);
+    let titles = ["Eve", "town #hall", "town ＃hall", "@ann"].map(|name| direct_title(name, "eve"));
+    assert_eq!(
+        titles,
+        ["Eve", "@eve (town #hall)", "@eve (town ＃hall)", "@eve (@ann)"]
+    );
 }
