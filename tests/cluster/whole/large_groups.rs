@@ -148,7 +148,7 @@ fn interrupt_an_import(dir: &Path) {
 /// Adds 1,100 users from a file with a title, a duplicate and two invalid names.
 fn import_a_raid(dir: &Path) {
     let rows: Vec<String> = (0..1_100).map(|n| format!("{n};raider-{n}\r\n")).collect();
-    let (rows, long) = (rows.concat(), "=".repeat(65));
+    let (rows, long) = (rows.concat(), format!("={}", "x".repeat(64)));
     let file =
         format!("\u{feff}Report;\r\n\r\nNo;User\r\n1;{long}\r\n2;(erased user)\r\n3;raider-7\r\n{rows}");
     fs::write(dir.join("raid.csv"), &file).expect("written");

@@ -4,7 +4,8 @@
 use std::net::Ipv4Addr;
 
 /// How databases, data frames and scripts print a missing value.
-const MISSING: [&str; 14] = [
+const MISSING: [&str; 15] = [
+    "(blank)",
     "NULL",
     "null",
     "\\N",
@@ -267,7 +268,7 @@ mod tests {
                 "2024-01-02;1/2/24;01.02.2024;2-Jan;Mar-01;02-Jan-24;1月2日;2024-01-02 00:00:00;3:04;3:04:00 AM",
                 "date",
             ),
-            ("NULL;\\N;NaN;None", "missing"),
+            ("NULL;\\N;NaN;None;(blank)", "missing"),
             ("TRUE;#NUM!;#WERT!;#NV;#####;Err:502", "error value"),
             ("=\"007\";=TEXT(A1)", "formula"),
             ("'007;'ann';b'ann';('ann',)", "quotes"),

@@ -7,7 +7,7 @@ use std::io::Write;
 /// Characters that start a formula. Tab and CR are handled as padding.
 const FORMULA: [char; 8] = ['=', '+', '-', '@', '＝', '＋', '－', '＠'];
 
-const TOTALS: [&str; 3] = ["total", "totals", "grand total"];
+const TOTALS: [&str; 7] = ["total", "totals", "grand total", "gesamt", "合计", "总计", "合計"];
 
 const ERRORS: [&str; 6] = ["#N/A", "#NAME?", "#REF!", "#VALUE!", "#DIV/0!", "#ERROR!"];
 

@@ -330,6 +330,21 @@ impl Sample<'_> {
                 .iter()
                 .find(|row| fold(row.first()) == fold(header.first()) && is_list_header(row));
             (first.unwrap_or(header), list_headings.as_slice())
+        } else if let Some(header) = self
+            .rows
+            .first()
+            .filter(|row| !row.find(&USER_HEADINGS).is_empty() && self.is_title_of_table(row))
+        {
+            // A title starts in the first column. An index column, as pandas writes it, has no heading.
+            if header.find(&USER_HEADINGS) == [0] {
+                let what = "this row may be the header or a title, because the next one has more cells";
+                return Err(self.error(
+                    header,
+                    what,
+                    "if it is the header, pass --column HEADING; otherwise delete it",
+                ));
+            }
+            (header, USER_HEADINGS.as_slice())
         } else {
             self.use_single_column(layout)?;
             return self.check_first_row(layout);

@@ -51,6 +51,7 @@ fn every_saved_form_gives_the_same_names() {
         "Club report,,\n,,\nuser,age,role\nann,1,user\nZoë,2,user\n007,3,\n",
         "User,\nuser,age\nann,1\nZoë,2\n007,3\n",
         "# Exported: 2026-06-02\n# Source: club\nuser,age\nann,1\nZoë,2\n007,3\n",
+        ",user\n0,ann\n1,Zoë\n2,007\n",
         "Person,,Club\nuser,age,role\nann,1,\nZoë,2,\n007,3,\n",
     ] {
         for ending in ["\n", "\r\n", "\r"] {
@@ -153,7 +154,8 @@ fn an_apostrophe_marks_an_artifact_as_a_name() {
 #[test]
 fn an_unreadable_or_ambiguous_file_is_an_error_that_names_the_cause() {
     let endless = format!("ann\n\"{}", "bob\n".repeat(300_000));
-    let cases: [(&[u8], &str, &str); 21] = [
+    let cases: [(&[u8], &str, &str); 22] = [
+        (b"user,\nann,note\n", "the header or a title", "line 1"),
         (b"PK\x03\x04\x14\0", "xlsx", "f.csv"),
         (b"user\rann\rZo\xeb\r", "neither UTF-8", "line 3"),
         (b"user,note\nann,\"a\nbob,b\n", "never closed", "line 2"),
