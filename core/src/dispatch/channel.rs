@@ -62,9 +62,7 @@ pub(super) async fn read(ctx: &Context, of: ShardChannel, request: ChannelReques
             let page = message::read(ctx, of, grant.as_ref(), |view, reader| {
                 query::messages(view, of.channel, epoch, &seqs, reader)
             });
-            page.await?
-                .map(Reply::Page)
-                .ok_or_else(|| wrong_epoch(of.channel))
+            page.await?.map(Reply::Page).ok_or_else(wrong_epoch)
         }
         ChannelRequest::Stretch { epoch, from, to } => {
             history_cache::stretch(ctx, of, epoch, (from, to)).await
@@ -128,7 +126,7 @@ async fn changes<T>(
         };
         what(view, of.channel, &wanted)
     });
-    found.await?.ok_or_else(|| wrong_epoch(of.channel))
+    found.await?.ok_or_else(wrong_epoch)
 }
 
 /// Keys of a message's expansion, confirmed by a quorum.

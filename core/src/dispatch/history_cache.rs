@@ -134,7 +134,7 @@ pub(super) async fn stretch(ctx: &Context, of: ShardChannel, epoch: Epoch, range
     let found = message::read(ctx, of, None, |view, _| {
         query::stretch(view, of.channel, epoch, range, STRETCH_BYTES_MAX)
     });
-    let stretch = found.await?.ok_or_else(|| wrong_epoch(of.channel))?;
+    let stretch = found.await?.ok_or_else(wrong_epoch)?;
     ctx.cluster.counters().count_page_read(&stretch.page);
     Ok(Reply::Stretch(stretch))
 }

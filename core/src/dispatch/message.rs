@@ -213,9 +213,8 @@ pub(super) fn channel_unknown(channel: ChannelNumber) -> Refusal {
     )
 }
 
-pub(super) fn wrong_epoch(channel: ChannelNumber) -> Refusal {
-    let text = format!("the log of the channel with the number {channel} has a different epoch");
-    refused(Code::TargetUnknown, text)
+pub(super) fn wrong_epoch() -> Refusal {
+    refused(Code::TargetUnknown, "the channel's log has a different epoch")
 }
 
 /// Applies consecutive outbox records, up to the first one that is not accepted.

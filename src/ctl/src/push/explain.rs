@@ -54,13 +54,7 @@ pub async fn run(args: ExplainArgs) -> Result<Exit, Failure> {
         let info = admin
             .channel(app.as_str(), group.as_str(), channel.as_str())
             .await?;
-        let checked = admin.check_epoch(&info, Position { epoch, seq }).await;
-        // The shard knows the channel only by its number.
-        let (number, name) = (format!("channel {} ", info.number), format!("channel {channel} "));
-        checked.map_err(|failure| Failure {
-            what: failure.what.replace(&number, &name),
-            ..failure
-        })?;
+        admin.check_epoch(&info, Position { epoch, seq }).await?;
     }
     let explanation = admin.explain_push(app, user, group, channel, seq).await?;
     let details = details(&explanation);

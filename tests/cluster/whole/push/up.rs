@@ -163,7 +163,7 @@ async fn options_and_opaque_bodies_shape_the_preview(cluster: &Cluster, relay: &
     ];
     let (_, printed) = until(async || cluster.ctl(&args), |(code, _)| *code == 2).await;
     assert!(
-        printed.contains("channel hall has a different epoch"),
+        printed.contains("the channel's log has a different epoch"),
         "{printed}"
     );
 }
