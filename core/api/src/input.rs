@@ -10,7 +10,6 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use serde::de::{DeserializeOwned, Error as _, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
-use throng_protocol::ids::UserId;
 
 use crate::Api;
 use crate::body::Text;
@@ -219,9 +218,9 @@ pub fn limit(given: Option<u32>, default: u32, max: u32) -> Result<u32, ApiError
     Err(ApiError::invalid(format!("`limit` is 1 to {max}, not {limit}")))
 }
 
-/// Deserializes an optional user. `null` is rejected, because omitting the field means acting as the app.
-pub fn named<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<UserId>, D::Error> {
-    UserId::deserialize(deserializer).map(Some)
+/// Deserializes an optional field and rejects `null`, where omitting the field has a far-reaching meaning, such as acting as the app.
+pub fn named<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<Option<T>, D::Error> {
+    T::deserialize(deserializer).map(Some)
 }
 
 /// Deserializes a field of a `PATCH`, in which `null` resets the value and only omitting the field keeps it.

@@ -13,7 +13,7 @@ use crate::changes::{place, position};
 use crate::error::ApiError;
 #[cfg(test)]
 use crate::error::ErrorBody;
-use crate::input::{Names, Spoken};
+use crate::input::{Names, Spoken, named};
 use crate::people::{grant, known_number};
 use crate::{Api, found, unexpected};
 
@@ -23,7 +23,8 @@ use crate::{Api, found, unexpected};
 #[serde(deny_unknown_fields)]
 pub struct NewReadPosition {
     /// The id of the last message that was read; by default the channel's last entry.
-    #[cfg_attr(test, schema(example = "1-42"))]
+    #[cfg_attr(test, schema(value_type = String, required = false, example = "1-42"))]
+    #[serde(default, deserialize_with = "named")]
     place: Option<String>,
 }
 

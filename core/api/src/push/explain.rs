@@ -203,7 +203,7 @@ fn summary(explanation: &Explanation) -> String {
 fn level_and_rule(effective: notify::EffectiveLevel) -> String {
     let rule = match effective.rule {
         NotifyRule::SmallGroup => {
-            &format!("the default of groups of up to {SMALL_GROUP_MEMBERS_MAX} members")
+            &format!("the default of direct chats and of groups of up to {SMALL_GROUP_MEMBERS_MAX} members")
         }
         NotifyRule::LargeGroup => {
             &format!("the default of groups that have had over {SMALL_GROUP_MEMBERS_MAX} members")

@@ -123,7 +123,7 @@ async fn explain_a_held_message(world: &World) {
     let explained = world.until(EXPLAIN, has_stage("waiting")).await;
     assert_eq!(
         explained["summary"],
-        "Push: the level `all` (the default of groups of up to 500 members) admits a message that does not mention the user."
+        "Push: the level `all` (the default of direct chats and of groups of up to 500 members) admits a message that does not mention the user."
     );
     assert!(
         explained["notifies"] == true && explained["devices"][0]["progress"]["paused"] == true,
