@@ -69,6 +69,8 @@ fn check_allowed(journal: &Journal, slot: &Slot<'_>, withdrawal: &Attempt, talli
         .any(|shown| shown.attempt.worker == withdrawal.worker && overtakes(shown));
     tallies.check("order of withdrawals", at, !is_overtaken, describe);
 
+    // A push that has failed leaves the earlier notification on the device.
+    let known = known.filter(|shown| shown.attempt.is_accepted());
     let newest_at = known
         .clone()
         .map(|shown| shown.attempt.at)
@@ -77,10 +79,9 @@ fn check_allowed(journal: &Journal, slot: &Slot<'_>, withdrawal: &Attempt, talli
     let withdrawn = known
         .filter(|shown| Some(shown.attempt.at) == newest_at)
         .find(|shown| {
-            let is_same = notification.message.as_ref().is_some_and(|message| {
+            notification.message.as_ref().is_some_and(|message| {
                 (&message.channel, message.position) == (&shown.pushed.channel, shown.pushed.position)
-            });
-            is_same && shown.attempt.is_accepted()
+            })
         });
     tallies.check(
         "withdrawals of the newest push",
@@ -90,8 +91,9 @@ fn check_allowed(journal: &Journal, slot: &Slot<'_>, withdrawal: &Attempt, talli
     );
     let Some(shown) = withdrawn else { return };
 
-    let is_repeat =
-        |other: &&Attempt| other.worker == withdrawal.worker && (shown.attempt.at..at).contains(&other.at);
+    let is_repeat = |other: &&Attempt| {
+        other.is_accepted() && other.worker == withdrawal.worker && (shown.attempt.at..at).contains(&other.at)
+    };
     tallies.check(
         "single withdrawals",
         at,
