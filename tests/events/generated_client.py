@@ -1,4 +1,4 @@
-"""Generates a client from a cluster's OpenAPI document with openapi-python-client, and uses it. Usage: generated_client.py THRONG"""
+"""Generates a client with openapi-python-client, and uses it against a cluster. Usage: generated_client.py THRONG"""
 
 import json
 import ssl
