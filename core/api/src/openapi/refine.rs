@@ -138,16 +138,31 @@ fn limits(schema: &str, field: &str) -> Value {
     };
     let base64 =
         |max: usize| json!({"maxLength": max.div_ceil(3) * 4, "pattern": "^[A-Za-z0-9+/_-]*={0,2}$"});
+    let not_empty = |mut list: Value| {
+        list["minItems"] = 1.into();
+        list
+    };
     let key = json!({"type": "string", "minLength": 1, "maxLength": EXPANSION_KEY_BYTES_MAX, "pattern": name()["pattern"]});
     match (schema, field) {
         (_, "by" | "sender" | "creator" | "user" | "channel" | "device") => name(),
         (_, "place") => json!({"pattern": "^[1-9][0-9]*-[1-9][0-9]*$"}),
         ("Mentioned", "roles" | "user_groups" | "users") => list(MENTIONS_MAX, name()),
-        ("Said", "targets") | ("NewSignal", "users") => list(TARGETS_MAX, name()),
+        ("Said", "targets") => list(TARGETS_MAX, name()),
+        ("NewSignal", "users") => not_empty(list(TARGETS_MAX, name())),
+        (_, "groups") => not_empty(list(100, name())),
+        (_, "types") => {
+            not_empty(json!({"items": {"type": "string", "pattern": r"^(\*|[a-z]+\.(\*|[a-z_]+))$"}}))
+        }
+        (_, "days") => not_empty(json!({})),
+        (_, "permissions") => json!({"items": {"type": "string", "pattern": "^[a-z_]+$"}}),
+        (_, "provider") => json!({"pattern": "^[a-z0-9_-]{0,32}$"}),
+        (_, "language") => json!({"pattern": "^[A-Za-z0-9_-]*$"}),
+        (_, "p256dh") => base64(65),
+        (_, "auth") => base64(16),
         ("NewMembers" | "Removal", "users") => list(500, name()),
-        ("PresenceQuery" | "ProfileQuery", "users")
-        | ("NewAccess", "roles" | "user_groups")
-        | (_, "groups") => list(100, name()),
+        ("PresenceQuery" | "ProfileQuery", "users") | ("NewAccess", "roles" | "user_groups") => {
+            list(100, name())
+        }
         (_, "roles" | "sender_roles") => list(32, name()),
         (_, "content_types") => list(32, text(CONTENT_TYPE_BYTES_MAX)),
         (_, "profiles") => json!({"maxItems": 100}),

@@ -102,7 +102,10 @@ async fn groups_are_listed_over_all_shards_and_go_when_they_are_deleted() {
     );
     // Who did not hear the answer asks again; one that never was is another matter.
     let again = world.done("DELETE", "/v1/groups/town", Value::Null).await;
-    assert_eq!(again, deleted);
+    assert_eq!(
+        json!([again["version"], again["done"], again["existed"]]),
+        json!([deleted["version"], true, false])
+    );
     let (status, _) = world.refused("DELETE", "/v1/groups/nowhere", Value::Null).await;
     assert_eq!(status, 404);
     let anew = world

@@ -134,6 +134,7 @@ async fn the_stream_has_every_change_once_at_any_page_size() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_that_is_revoked_during_a_long_poll_or_an_upload_gets_nothing() {
     let world = recording().await;
+    world.town().await;
     let (key, (_, now)) = (&world.keys[0], read(&world, "now", "").await);
     let (next, path) = (
         Key::random(key.app().clone(), "next"),
@@ -154,7 +155,7 @@ async fn a_key_that_is_revoked_during_a_long_poll_or_an_upload_gets_nothing() {
         world.until_taken(key, false).await;
         revoked.send(()).unwrap();
         world
-            .with_key(&next, "PUT", "/v1/groups/town", json!({"creator": "ann"}))
+            .with_key(&next, "PUT", "/v1/groups/village", json!({"creator": "ann"}))
             .await
     };
     let (poll, upload, _) = tokio::join!(

@@ -24,9 +24,10 @@ async fn profiles_are_patched_alone_and_in_batches_and_belong_to_one_app() {
         .done("PATCH", ann, json!({"display_name": "Ann", "data": "1"}))
         .await;
     let patched = world.done("PATCH", ann, json!({"data": null})).await;
+    let number = &world.done("GET", "/v1/users/ann", Value::Null).await["user_number"];
     assert_eq!(
         patched,
-        json!({"user": "ann", "display_name": "Ann", "avatar_url": "", "data": ""})
+        json!({"user": "ann", "user_number": number, "display_name": "Ann", "avatar_url": "", "data": ""})
     );
     assert_eq!(world.done("GET", ann, Value::Null).await, patched);
     assert_eq!(
@@ -40,12 +41,17 @@ async fn profiles_are_patched_alone_and_in_batches_and_belong_to_one_app() {
     let full =
         |user| json!({"user": user, "display_name": name, "avatar_url": url, "data": "d".repeat(1_024)});
     let batch = json!({"profiles": users.iter().map(full).collect::<Vec<_>>()});
-    assert_eq!(world.done("PATCH", "/v1/profiles", batch.clone()).await, batch);
+    let stored = world.done("PATCH", "/v1/profiles", batch.clone()).await;
+    let mut echoed = stored.clone();
+    for profile in echoed["profiles"].as_array_mut().unwrap() {
+        assert!(profile.as_object_mut().unwrap().remove("user_number").is_some());
+    }
+    assert_eq!(echoed, batch);
     assert_eq!(
         world
             .done("POST", "/v1/profiles/query", json!({"users": users}))
             .await,
-        batch
+        stored
     );
 
     for second in [

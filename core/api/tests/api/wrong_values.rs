@@ -141,7 +141,10 @@ fn admits(schema: &Value, value: &Value) -> bool {
 }
 
 /// Fields whose valid values depend on other fields, on the time or on a registry, so that a schema cannot state them.
-const DEPENDENT: [&str; 0] = [];
+const DEPENDENT: [&str; 3] = ["until_ms", "zone", "url"];
+
+/// Optional fields whose absence depends on another field.
+const PAIRED: [&str; 4] = ["text", "body", "provider", "token"];
 
 /// Values of every type, in and out of range. No field accepts a fraction.
 fn values() -> Vec<Value> {
@@ -228,8 +231,9 @@ async fn a_wrong_value_in_a_body_is_reported_with_its_path() {
                     value.is_array() && field.iter().rev().nth(1).is_some_and(|name| name == "mentions");
                 let name = field[..field.len() - usize::from(is_in_mentions)].join(".");
                 let is_named = |text: &str| text.contains(&format!("`{name}")) || text.starts_with(&name);
-                let is_unforeseen =
-                    admits(schema, &value) && !DEPENDENT.contains(&field[field.len() - 1].as_str());
+                let last = field[field.len() - 1].as_str();
+                let is_dependent = DEPENDENT.contains(&last) || (value.is_null() && PAIRED.contains(&last));
+                let is_unforeseen = admits(schema, &value) && !is_dependent;
                 let is_clear = |text: &str| {
                     let has_rust = ["u8", "u16", "u32", "u64", "sequence", "map", "struct", "variant"]
                         .map(|term| text.contains(&format!(" {term}")));
