@@ -16,15 +16,20 @@ fn generated_code_is_what_the_schema_gives() {
         return;
     };
     let committed = std::fs::read_to_string(tree::root().join(COMMITTED)).unwrap();
-    let line = 1 + committed
-        .lines()
-        .zip(written.lines())
-        .take_while(|(old, new)| old == new)
-        .count();
+    let (committed, written) = (significant(&committed), significant(&written));
+    let first = committed.iter().zip(&written).find(|(old, new)| old != new);
     assert!(
         committed == written,
-        "{COMMITTED} differs from line {line} on from what {SCHEMA} gives; docs/develop/recipes.md has the command that generates it"
+        "{COMMITTED} differs from what {SCHEMA} gives, first in {first:?}; docs/develop/recipes.md has the command that generates it"
     );
+}
+
+/// The release of `flatc` and the build of tools/flatc differ in blank lines, and in repeating one declaration.
+fn significant(code: &str) -> Vec<&str> {
+    let lines = code.lines();
+    lines
+        .filter(|line| !["", "extern crate alloc;"].contains(&line.trim()))
+        .collect()
 }
 
 #[test]
@@ -36,7 +41,8 @@ fn another_schema_gives_other_code() {
     let Some(written) = generate(&changed, "changed") else {
         return;
     };
-    assert!(written != std::fs::read_to_string(tree::root().join(COMMITTED)).unwrap());
+    let committed = std::fs::read_to_string(tree::root().join(COMMITTED)).unwrap();
+    assert!(significant(&written) != significant(&committed));
 }
 
 /// Runs the compiler on `schema`; nothing when this machine cannot build it.
