@@ -106,10 +106,8 @@ async fn devices_are_validated_bounded_and_never_reveal_their_tokens() {
         "the 21st device evicts the least recently seen"
     );
     for existed in [true, false] {
-        let removed = world
-            .done("DELETE", "/v1/users/ann/devices/phone-10", Value::Null)
-            .await;
-        assert_eq!(removed["existed"], existed);
+        let removed = world.done("DELETE", "/v1/users/ann/devices/phone-10", Value::Null);
+        assert_eq!(removed.await["existed"], existed);
         assert_eq!(names(&world, "ann").await, phones[1..]);
     }
     world.node.stop().await;

@@ -191,7 +191,16 @@ async fn the_document_is_sound_and_its_names_stay() {
     for reference in references(&document) {
         assert!(document.pointer(&reference[1..]).is_some(), "{reference}");
     }
-    // A generated client must survive later additions, and omit optional inputs instead of sending null.
+    assert!(document["components"]["securitySchemes"]["key"].is_object());
+    world.node.stop().await;
+}
+
+/// A generated client must survive later additions, and omit optional inputs instead of sending null.
+#[tokio::test]
+async fn responses_are_open_and_inputs_are_not_nullable() {
+    let world = World::start().await;
+    let document = document(&world).await;
+    let operations = operations(&document);
     let responses = operations
         .iter()
         .map(|one| &one.says["responses"])
@@ -221,7 +230,6 @@ async fn the_document_is_sound_and_its_names_stay() {
             "{path}"
         );
     }
-    assert!(document["components"]["securitySchemes"]["key"].is_object());
     world.node.stop().await;
 }
 
