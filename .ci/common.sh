@@ -28,6 +28,7 @@ long_tests=(
     kotlin::the_page_the_example_and_the_tests_of_the_library_run
     row_requests::an_idle_edge_replays_no_updates
     tokens::an_edge_takes_what_each_example_of_the_page_signs
+    web::a_browser_runs_the_web_apps_shell_and_message_log
     web::the_client_for_browsers_takes_every_vector_goes_on_and_is_small
     web::the_manual_and_the_examples_run_with_the_installed_client
     web::the_sdk_keeps_order_drops_removed_messages_and_crosses_slow_links

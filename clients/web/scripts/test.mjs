@@ -1,12 +1,15 @@
 // Bundles the tests and runs them. `node scripts/test.mjs page 'two people chat'` runs the one with this name in files that begin so.
+// Several prefixes are separated by commas, and `!` before one excludes its files.
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { build } from 'esbuild';
 
-const wanted = process.argv[2] ?? '';
+const prefixes = (process.argv[2] ?? '').split(',');
+/** @param {string} file */
+const isWanted = (file) => prefixes.some((prefix) => file.startsWith(prefix)) && !prefixes.some((prefix) => prefix !== '' && `!${file}`.startsWith(prefix));
 const out = mkdtempSync(join(process.cwd(), 'node_modules/.tests-'));
-const files = readdirSync('test').filter((file) => file.startsWith(wanted) && file.endsWith('.test.ts'));
+const files = readdirSync('test').filter((file) => isWanted(file) && file.endsWith('.test.ts'));
 await build({
   entryPoints: files.map((file) => join('test', file)),
   outdir: out,

@@ -83,7 +83,10 @@ test('push notifications', async (context) => {
     const devTools = await user.page.createCDPSession();
     const { installabilityErrors } = await devTools.send('Page.getInstallabilityErrors');
     // The manifest omits `start_url` on purpose. That only keeps Chromium from suggesting the installation.
-    assert.deepEqual(installabilityErrors.map((error) => error.errorId), ['start-url-not-valid']);
+    assert.deepEqual(
+      installabilityErrors.map((error) => error.errorId),
+      ['start-url-not-valid'],
+    );
   });
 
   await context.test('cannot be turned on without browser support, a server key, permission or a push service', async () => {

@@ -100,6 +100,15 @@ fn what_a_window_cannot_send_or_keep_is_not_lost() {
 
 #[test]
 fn a_browser_runs_the_web_app_at_desktop_and_phone_width() {
+    web_app("app,!app.log,!app.shell");
+}
+
+#[test]
+fn a_browser_runs_the_web_apps_shell_and_message_log() {
+    web_app("app.log,app.shell");
+}
+
+fn web_app(files: &str) {
     // Holding the port on one loopback address keeps it free on another, where the test's push service listens.
     let reserved = TcpListener::bind("127.0.0.1:0").expect("a port");
     let origin = format!(
@@ -112,7 +121,7 @@ fn a_browser_runs_the_web_app_at_desktop_and_phone_width() {
     std::fs::write(&file, provider).expect("it is written");
     let path = file.path().to_str().expect("a path in UTF-8");
     let flags = ["--web-push", "--push-providers", path];
-    in_a_browser_with("app", ".*", &flags, &[("PUSH_ORIGIN", &origin)]);
+    in_a_browser_with(files, ".*", &flags, &[("PUSH_ORIGIN", &origin)]);
 }
 
 #[test]
