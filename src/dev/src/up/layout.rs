@@ -30,7 +30,18 @@ pub struct LockedFolder {
     pub dir: PathBuf,
     /// The plan.
     pub layout: Layout,
-    _lock: File,
+    _lock: Lock,
+}
+
+/// Unlocks explicitly, because a child between its fork and its exec would keep a closed file locked.
+#[derive(Debug)]
+struct Lock(File);
+
+impl Drop for Lock {
+    fn drop(&mut self) {
+        // Closing the file releases the lock too.
+        let _ = self.0.unlock();
+    }
 }
 
 /// Which processes DIR runs, and where.
@@ -183,7 +194,7 @@ pub fn hold(dir: &Path, size: Size, fresh: bool) -> Result<LockedFolder, Failure
     Ok(LockedFolder {
         dir,
         layout,
-        _lock: lock,
+        _lock: Lock(lock),
     })
 }
 

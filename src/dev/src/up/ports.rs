@@ -204,6 +204,10 @@ fn has_predecessor(held: &LockedFolder) -> bool {
     pids.any(|pid| test_kill_process(pid).is_ok())
 }
 
+/// Held by tests that start a process or close and reuse ports. A child has copies of all sockets between its fork and its exec.
+#[cfg(test)]
+pub(super) static NO_FORK: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -218,6 +222,7 @@ mod tests {
 
     #[test]
     fn nobody_else_is_given_the_port_of_a_process_that_is_down() {
+        let _alone = NO_FORK.blocking_lock();
         let dir = tempfile::tempdir().expect("a folder");
         let held = layout::hold(dir.path(), layout::Size::of(1, 1), false).expect("held");
         let kept = keep(&held.layout);
@@ -240,6 +245,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_port_that_another_program_has_is_given_up_and_the_others_stay() {
+        let _alone = NO_FORK.lock().await;
         let dir = tempfile::tempdir().expect("a folder");
         let mut held = layout::hold(dir.path(), layout::Size::of(1, 1), false).expect("held");
         assert_eq!(settle(&mut held).await, Ok(Vec::new()));

@@ -234,6 +234,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_child_that_has_started_gets_sighup_before_it_is_ready() {
+        let _alone = crate::up::ports::NO_FORK.lock().await;
         let plan = Plan {
             name: "core-1".to_owned(),
             args: Vec::new(),
