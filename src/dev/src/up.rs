@@ -143,7 +143,9 @@ async fn run_up(args: UpArgs) -> Result<Exit, Failure> {
         }
         match failed.take() {
             // It was not for want of a port.
-            Some(failure) if moved.is_empty() => return Err(failure),
+            Some(failure) if moved.is_empty() && !supervisor::found_port_in_use(&failure) => {
+                return Err(failure);
+            }
             _ => {}
         }
         let _kept = ports::keep(&held.layout);

@@ -217,6 +217,11 @@ fn signal(child: &Child, signal: Signal) {
     }
 }
 
+/// Whether a child has failed over a port in use. The port may be free again, as when two `up`s chose it and both stopped.
+pub fn found_port_in_use(failure: &Failure) -> bool {
+    failure.next.contains("the address is in use")
+}
+
 /// The end of a child's log: usually the reason.
 fn last_words(plan: &Plan) -> String {
     let log = std::fs::read_to_string(&plan.log).unwrap_or_default();
@@ -231,6 +236,22 @@ fn last_words(plan: &Plan) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_port_in_use_is_recognised_in_a_childs_log() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let plan = Plan {
+            name: "core-1".to_owned(),
+            args: Vec::new(),
+            log: log.path().to_owned(),
+            threads: 1,
+        };
+        let failure = || Failure::new("core-1 did not start", "its log", last_words(&plan));
+        assert!(!found_port_in_use(&failure()));
+        let in_use = Failure::port_in_use("127.0.0.1:7101", "nodes.observe");
+        std::fs::write(&log, in_use.to_string()).unwrap();
+        assert!(found_port_in_use(&failure()));
+    }
 
     #[tokio::test]
     async fn a_child_that_has_started_gets_sighup_before_it_is_ready() {
