@@ -86,7 +86,14 @@ pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<
     } else {
         CORES - 1
     };
-    flush_at_rest(new, &cluster, folder, delaying)?;
+    let records_backups = orders.released.release.level >= Level::THIRD;
+    if records_backups {
+        // Each backup adds an entry to the meta shard, so its replicas are not flushed at one index. They are compared here instead.
+        let cluster = cluster.display().to_string();
+        let verified = blocking(|| new.run(["ctl", "verify", "--live", "--cluster", &cluster]))?;
+        ensure!(verified.status.success(), "the replicas differ: {verified:?}");
+    }
+    flush_at_rest(new, &cluster, folder, delaying, records_backups)?;
     system.kill_all()?;
 
     let nodes = blocking(|| logs::read(&system.stores()))?;
@@ -119,9 +126,20 @@ fn led_by(status: &Status, nodes: &[u64]) -> u64 {
 }
 
 /// Backs up the first `nodes` core nodes at the same applied indexes. A periodic purge may be committed between two backups.
-fn flush_at_rest(binary: &Binary, cluster: &Path, folder: &Path, nodes: usize) -> Result<()> {
+fn flush_at_rest(
+    binary: &Binary,
+    cluster: &Path,
+    folder: &Path,
+    nodes: usize,
+    skips_meta: bool,
+) -> Result<()> {
     let deadline = Instant::now() + PATIENCE;
-    let (mut before, mut round) = (await_level(binary, cluster)?, 0);
+    let indexes = || {
+        let mut indexes = await_level(binary, cluster)?;
+        indexes.retain(|(shard, _)| !(skips_meta && *shard == 0));
+        anyhow::Ok(indexes)
+    };
+    let (mut before, mut round) = (indexes()?, 0);
     loop {
         for id in 1..=nodes {
             let copy = folder.join(format!("copy-{round}-{id}")).display().to_string();
@@ -129,7 +147,7 @@ fn flush_at_rest(binary: &Binary, cluster: &Path, folder: &Path, nodes: usize) -
             let copied = blocking(|| binary.run(["ctl", "backup", "--cluster", &cluster, &node, &copy]))?;
             ensure!(copied.status.success(), "{node} gives no copy: {copied:?}");
         }
-        let after = await_level(binary, cluster)?;
+        let after = indexes()?;
         if after == before {
             return Ok(());
         }
