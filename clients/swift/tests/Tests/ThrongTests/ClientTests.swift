@@ -219,7 +219,8 @@ private func connect(
         edges: [variable("THRONG_EDGE")], ca: URL(fileURLWithPath: variable("THRONG_CA")), device: device,
         store: store, user: user
     ) {
-        if offline { throw CancellationError() }
+        // An error would close the client, so an offline one waits for its token.
+        if offline { try await Task.sleep(nanoseconds: 3_600_000_000_000) }
         return token
     }
 }
