@@ -482,7 +482,7 @@ pub const DEBITS_PENDING_MAX: usize = 8 * DEBITS_PER_HEARTBEAT_MAX;
 /// Node heartbeats that a peer may miss before its pending debits are dropped.
 pub const DEBITS_MISSED_HEARTBEATS: u32 = 8;
 
-/// Charged messages with an unknown outcome whose retry is free. They arise only from a lost quorum or connection.
+/// Charged messages whose retry is free: those with an unknown outcome, and refused ones. Beyond it, the oldest is charged again.
 pub const UNRESOLVED_ATTEMPTS_MAX: usize = 16_384;
 
 /// How long the payment for a refused message covers its repeat. It exceeds an edge's deadline, and bounds the tokens that a user can save up.
