@@ -13,11 +13,11 @@ use crate::answers::Fenced;
 use crate::caller::Caller;
 use crate::deciding::{Deciding, ask, change_by, is_listed, numbered, page, unlike};
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::fields;
 use crate::input::{Input, Names, Parameters, limit};
 use crate::members::{Members, MembersAfter, NewMembers};
+#[cfg(test)]
+use crate::openapi::responses::{Committed, NoChannel};
 use crate::people::known_number;
 
 /// A channel's access list, excluding individually listed members.
@@ -64,14 +64,9 @@ impl From<AccessList> for Access {
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/channels/{channel}/access",
-    tag = "access",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The channel"),
-    ),
     responses(
         (status = OK, description = "The access list, excluding individual members", body = Access),
-        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
+        NoChannel,
     ),
 ))]
 pub async fn get_access(
@@ -92,17 +87,9 @@ pub async fn get_access(
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/channels/{channel}/access",
-    tag = "access",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The channel"),
-        Deciding,
-    ),
+    params(Deciding),
     request_body = NewAccess,
-    responses(
-        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
-        (status = NOT_FOUND, description = "No such group, channel, role or user group", body = ErrorBody),
-    ),
+    responses(Committed, (status = NOT_FOUND, description = "No such group, channel, role or user group")),
 ))]
 pub async fn put_access(
     State(api): State<Api>,
@@ -129,16 +116,8 @@ pub async fn put_access(
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/channels/{channel}/access/members",
-    tag = "access",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The channel"),
-        MembersAfter,
-    ),
-    responses(
-        (status = OK, description = "A page of members, possibly short", body = Members),
-        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
-    ),
+    params(MembersAfter),
+    responses((status = OK, description = "A page of members, possibly short", body = Members), NoChannel),
 ))]
 pub async fn list_listed(
     State(api): State<Api>,
@@ -160,16 +139,11 @@ pub async fn list_listed(
 #[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/groups/{group}/channels/{channel}/access/members",
-    tag = "access",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The channel"),
-        Deciding,
-    ),
+    params(Deciding),
     request_body = NewMembers,
     responses(
-        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
-        (status = NOT_FOUND, description = "No such group or channel, or a user is not a member", body = ErrorBody),
+        Committed,
+        (status = NOT_FOUND, description = "No such group or channel, or a user is not a member"),
     ),
 ))]
 pub async fn let_in(
@@ -196,17 +170,8 @@ pub async fn let_in(
 #[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/groups/{group}/channels/{channel}/access/members/{user}",
-    tag = "access",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The channel"),
-        ("user" = String, Path, description = "The user"),
-        Deciding,
-    ),
-    responses(
-        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
-        (status = NOT_FOUND, description = "No such group, channel or user", body = ErrorBody),
-    ),
+    params(("user" = String, Path, description = "The user"), Deciding),
+    responses(Committed, (status = NOT_FOUND, description = "No such group, channel or user")),
 ))]
 pub async fn put_out(
     State(api): State<Api>,

@@ -13,8 +13,6 @@ use throng_protocol::listing::{ListRow, RowLevel};
 
 use crate::caller::Caller;
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::input::{Names, Parameters};
 use crate::limits::UNREAD_LISTED_MAX;
 use crate::memberships::memberships;
@@ -103,11 +101,10 @@ impl Badge {
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/users/{user}/unread",
-    tag = "users",
-    params(("user" = String, Path, description = "The user"), UnreadOptions),
+    params(UnreadOptions),
     responses(
         (status = OK, description = "The counts", body = Badge),
-        (status = SERVICE_UNAVAILABLE, description = "The cluster is being upgraded; retry", body = ErrorBody),
+        (status = SERVICE_UNAVAILABLE, description = "The cluster is being upgraded; retry"),
     ),
 ))]
 pub async fn count_unread(

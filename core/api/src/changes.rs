@@ -14,8 +14,6 @@ use throng_protocol::model::KeptChange;
 use crate::caller::Caller;
 use crate::content::{body, client_message_id};
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::fields;
 use crate::found::{self, found, written};
 use crate::input::{Input, Names, Parameters, Spoken, named, pairs};
@@ -132,21 +130,18 @@ type Target = (GroupId, ChannelId, String);
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/channels/{channel}/messages/{message}",
-    tag = "messages",
     params(
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The channel"),
         ("message" = String, Path, description = "The message id (`place`): epoch and seq, such as 1-42"),
         ("Idempotency-Key" = Option<String>, Header, description = "1 to 128 bytes; shares its namespace with the keys of messages"),
     ),
     request_body = NewBody,
     responses(
         (status = OK, description = "The message was edited", body = Changed),
-        (status = FORBIDDEN, description = "The member lacks permission or is muted", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such message, group, channel or member", body = ErrorBody),
-        (status = CONFLICT, description = "The idempotency key was used for a different request, or the channel is archived", body = ErrorBody),
-        (status = GONE, description = "The message was recalled or deleted", body = ErrorBody),
-        (status = PAYLOAD_TOO_LARGE, description = "The body exceeds 128 KiB", body = ErrorBody),
+        (status = FORBIDDEN, description = "The member lacks permission or is muted"),
+        (status = NOT_FOUND, description = "No such message, group, channel or member"),
+        (status = CONFLICT, description = "The idempotency key was used for a different request, or the channel is archived"),
+        (status = GONE, description = "The message was recalled or deleted"),
+        (status = PAYLOAD_TOO_LARGE, description = "The body exceeds 128 KiB"),
     ),
 ))]
 pub async fn modify_message(
@@ -180,20 +175,14 @@ pub async fn modify_message(
 #[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/groups/{group}/channels/{channel}/messages/{message}/recall",
-    tag = "messages",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The channel"),
-        ("message" = String, Path, description = "The message id (`place`)"),
-        ("Idempotency-Key" = Option<String>, Header, description = "1 to 128 bytes; shares its namespace with the keys of messages"),
-    ),
+    params(("Idempotency-Key" = Option<String>, Header, description = "1 to 128 bytes; shares its namespace with the keys of messages")),
     request_body = Option<Recalling>,
     responses(
         (status = OK, description = "The message was recalled", body = Changed),
-        (status = FORBIDDEN, description = "The member lacks permission", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such message, group, channel or member", body = ErrorBody),
-        (status = CONFLICT, description = "The idempotency key was used for a different request, or the channel is archived", body = ErrorBody),
-        (status = GONE, description = "The message was recalled or deleted", body = ErrorBody),
+        (status = FORBIDDEN, description = "The member lacks permission"),
+        (status = NOT_FOUND, description = "No such message, group, channel or member"),
+        (status = CONFLICT, description = "The idempotency key was used for a different request, or the channel is archived"),
+        (status = GONE, description = "The message was recalled or deleted"),
     ),
 ))]
 pub async fn recall_message(
@@ -210,20 +199,16 @@ pub async fn recall_message(
 #[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/groups/{group}/channels/{channel}/messages/{message}",
-    tag = "messages",
     params(
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The channel"),
-        ("message" = String, Path, description = "The message id (`place`)"),
         ("Idempotency-Key" = Option<String>, Header, description = "1 to 128 bytes; shares its namespace with the keys of messages"),
         Deleting,
     ),
     responses(
         (status = OK, description = "The message was deleted", body = Changed),
-        (status = FORBIDDEN, description = "The member lacks permission", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such message, group, channel or member", body = ErrorBody),
-        (status = CONFLICT, description = "The idempotency key was used for a different request, or the channel is archived", body = ErrorBody),
-        (status = GONE, description = "The message is already deleted", body = ErrorBody),
+        (status = FORBIDDEN, description = "The member lacks permission"),
+        (status = NOT_FOUND, description = "No such message, group, channel or member"),
+        (status = CONFLICT, description = "The idempotency key was used for a different request, or the channel is archived"),
+        (status = GONE, description = "The message is already deleted"),
     ),
 ))]
 pub async fn delete_message(
@@ -242,20 +227,14 @@ pub async fn delete_message(
 #[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/groups/{group}/channels/{channel}/messages/{message}/expansion",
-    tag = "messages",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The channel"),
-        ("message" = String, Path, description = "The message id (`place`)"),
-        ("Idempotency-Key" = Option<String>, Header, description = "1 to 128 bytes; shares its namespace with the keys of messages"),
-    ),
+    params(("Idempotency-Key" = Option<String>, Header, description = "1 to 128 bytes; shares its namespace with the keys of messages")),
     request_body = NewKeys,
     responses(
         (status = OK, description = "The extensions were updated", body = Changed),
-        (status = FORBIDDEN, description = "The member lacks permission or is muted", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such message, group, channel or member", body = ErrorBody),
-        (status = CONFLICT, description = "The message would exceed 300 keys, the idempotency key was used for a different request, or the channel is archived", body = ErrorBody),
-        (status = GONE, description = "The message was recalled or deleted", body = ErrorBody),
+        (status = FORBIDDEN, description = "The member lacks permission or is muted"),
+        (status = NOT_FOUND, description = "No such message, group, channel or member"),
+        (status = CONFLICT, description = "The message would exceed 300 keys, the idempotency key was used for a different request, or the channel is archived"),
+        (status = GONE, description = "The message was recalled or deleted"),
     ),
 ))]
 pub async fn expand_message(
@@ -278,16 +257,10 @@ pub async fn expand_message(
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/channels/{channel}/messages/{message}/expansion",
-    tag = "messages",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The channel"),
-        ("message" = String, Path, description = "The message id (`place`)"),
-        Behind,
-    ),
+    params(Behind),
     responses(
         (status = OK, description = "Keys and values, sorted bytewise by key", body = Expansion),
-        (status = NOT_FOUND, description = "No such message, group or channel", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such message, group or channel"),
     ),
 ))]
 pub async fn read_expansion(

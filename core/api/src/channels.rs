@@ -15,10 +15,10 @@ use crate::answers::{Fenced, fenced};
 use crate::caller::Caller;
 use crate::deciding::{Deciding, ask, change_by, unlike};
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::found::found;
 use crate::input::{Input, Names, Parameters, limit};
+#[cfg(test)]
+use crate::openapi::responses::{Committed, NoChannel, NoGroup};
 use crate::rate_limits::remove_deleted;
 use crate::retention::Kept;
 use crate::{Api, unexpected};
@@ -111,17 +111,12 @@ pub struct NewChannel {
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/channels/{channel}",
-    tag = "channels",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The name, 1 to 64 bytes"),
-        NewChannel,
-    ),
+    params(("channel" = String, Path, description = "The name, 1 to 64 bytes"), NewChannel),
     responses(
         (status = OK, description = "The channel", body = Channel),
-        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
-        (status = FORBIDDEN, description = "The group has reached its channel limit", body = ErrorBody),
-        (status = CONFLICT, description = "A private channel was requested, but a public one exists", body = ErrorBody),
+        NoGroup,
+        (status = FORBIDDEN, description = "The group has reached its channel limit"),
+        (status = CONFLICT, description = "A private channel was requested, but a public one exists"),
     ),
 ))]
 pub async fn put_channel(
@@ -146,12 +141,8 @@ pub async fn put_channel(
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/channels",
-    tag = "channels",
-    params(("group" = String, Path, description = "The group"), ChannelsAfter),
-    responses(
-        (status = OK, description = "A page of channels", body = Channels),
-        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
-    ),
+    params(ChannelsAfter),
+    responses((status = OK, description = "A page of channels", body = Channels), NoGroup),
 ))]
 pub async fn list_channels(
     State(api): State<Api>,
@@ -180,15 +171,7 @@ pub async fn list_channels(
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/channels/{channel}",
-    tag = "channels",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The channel"),
-    ),
-    responses(
-        (status = OK, description = "The channel", body = Listed),
-        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
-    ),
+    responses((status = OK, description = "The channel", body = Listed), NoChannel),
 ))]
 pub async fn get_channel(
     State(api): State<Api>,
@@ -208,15 +191,10 @@ pub async fn get_channel(
 #[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/groups/{group}/channels/{channel}",
-    tag = "channels",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The channel"),
-        Deciding,
-    ),
+    params(Deciding),
     responses(
-        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
-        (status = NOT_FOUND, description = "No such group, or no such channel for the acting member", body = ErrorBody),
+        Committed,
+        (status = NOT_FOUND, description = "No such group, or no such channel for the acting member"),
     ),
 ))]
 pub async fn delete_channel(
@@ -266,13 +244,9 @@ pub struct DefaultChannel {
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/default-channel",
-    tag = "channels",
-    params(("group" = String, Path, description = "The group"), Deciding),
+    params(Deciding),
     request_body = DefaultChannel,
-    responses(
-        (status = OK, description = "Committed", body = Fenced),
-        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
-    ),
+    responses((status = OK, description = "Committed", body = Fenced), NoChannel),
 ))]
 pub async fn set_default_channel(
     State(api): State<Api>,
@@ -294,20 +268,15 @@ pub async fn set_default_channel(
 /// Archive a channel
 ///
 /// The channel becomes read-only for members (`channel_archived`). The app can still write.
-#[cfg_attr(test, utoipa::path(
-    put,
-    path = "/v1/groups/{group}/channels/{channel}/archive",
-    tag = "channels",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The channel"),
-        Deciding,
-    ),
-    responses(
-        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
-        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
-    ),
-))]
+#[cfg_attr(
+    test,
+    utoipa::path(
+        put,
+        path = "/v1/groups/{group}/channels/{channel}/archive",
+        params(Deciding),
+        responses(Committed, NoChannel),
+    )
+)]
 pub async fn archive_channel(
     State(api): State<Api>,
     caller: Caller,
@@ -318,20 +287,15 @@ pub async fn archive_channel(
 }
 
 /// Unarchive a channel
-#[cfg_attr(test, utoipa::path(
-    delete,
-    path = "/v1/groups/{group}/channels/{channel}/archive",
-    tag = "channels",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The channel"),
-        Deciding,
-    ),
-    responses(
-        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
-        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
-    ),
-))]
+#[cfg_attr(
+    test,
+    utoipa::path(
+        delete,
+        path = "/v1/groups/{group}/channels/{channel}/archive",
+        params(Deciding),
+        responses(Committed, NoChannel),
+    )
+)]
 pub async fn reopen_channel(
     State(api): State<Api>,
     caller: Caller,

@@ -28,7 +28,6 @@ pub struct Deletion {
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/deletion",
-    tag = "groups",
     params(("group" = String, Path, description = "The group, which may be deleted")),
     responses((status = OK, description = "The status", body = Deletion)),
 ))]

@@ -9,14 +9,15 @@ use throng_protocol::model::{DeliveryMode, DeliveryPolicy};
 
 use crate::caller::Caller;
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::input::{Input, Names};
+#[cfg(test)]
+use crate::openapi::responses::{NeedsVersion3, NoChannel, NoGroup};
 use crate::routes::{Routes, routes};
 use crate::{Api, unexpected};
 
 /// The endpoints.
 pub const ROUTES: Routes = routes![
+    "delivery",
     get_group_delivery,
     set_group_delivery,
     reset_group_delivery,
@@ -123,14 +124,10 @@ pub struct EffectiveDelivery {
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/delivery",
-    tag = "delivery",
-    params(
-        ("group" = String, Path, description = "The group"),
-    ),
     responses(
         (status = OK, description = "The policy", body = Delivery),
-        (status = FORBIDDEN, description = "A core node runs an older release", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
+        (status = FORBIDDEN, description = "A core node runs an older release"),
+        NoGroup,
     ),
 ))]
 pub async fn get_group_delivery(
@@ -148,15 +145,11 @@ pub async fn get_group_delivery(
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/delivery",
-    tag = "delivery",
-    params(
-        ("group" = String, Path, description = "The group"),
-    ),
     request_body = NewDelivery,
     responses(
         (status = OK, description = "The policy after the change", body = Delivery),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
+        NeedsVersion3,
+        NoGroup,
     ),
 ))]
 pub async fn set_group_delivery(
@@ -178,14 +171,10 @@ pub async fn set_group_delivery(
 #[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/groups/{group}/delivery",
-    tag = "delivery",
-    params(
-        ("group" = String, Path, description = "The group"),
-    ),
     responses(
         (status = OK, description = "The policy after the change", body = Delivery),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
+        NeedsVersion3,
+        NoGroup,
     ),
 ))]
 pub async fn reset_group_delivery(
@@ -204,15 +193,10 @@ pub async fn reset_group_delivery(
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/channels/{channel}/delivery",
-    tag = "delivery",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The channel"),
-    ),
     responses(
         (status = OK, description = "The policy", body = Delivery),
-        (status = FORBIDDEN, description = "A core node runs an older release", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
+        (status = FORBIDDEN, description = "A core node runs an older release"),
+        NoChannel,
     ),
 ))]
 pub async fn get_channel_delivery(
@@ -232,16 +216,11 @@ pub async fn get_channel_delivery(
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/channels/{channel}/delivery",
-    tag = "delivery",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The channel"),
-    ),
     request_body = NewDelivery,
     responses(
         (status = OK, description = "The policy after the change", body = Delivery),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
+        NeedsVersion3,
+        NoChannel,
     ),
 ))]
 pub async fn set_channel_delivery(
@@ -263,15 +242,10 @@ pub async fn set_channel_delivery(
 #[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/groups/{group}/channels/{channel}/delivery",
-    tag = "delivery",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The channel"),
-    ),
     responses(
         (status = OK, description = "The policy after the change", body = Delivery),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
+        NeedsVersion3,
+        NoChannel,
     ),
 ))]
 pub async fn reset_channel_delivery(

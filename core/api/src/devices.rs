@@ -16,10 +16,10 @@ use tokio::time::sleep;
 use crate::caller::Caller;
 use crate::directory::UsersAfter;
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::input::{Names, Parameters, SecretInput};
 use crate::limits::{LOOKUPS_AT_ONCE, SIGN_OUT_WAIT_MAX};
+#[cfg(test)]
+use crate::openapi::responses::{NeedsVersion3, NoUser};
 use crate::people::{existing_number, number};
 use crate::{Api, now_ms, unexpected};
 
@@ -136,13 +136,7 @@ pub struct SignOut {
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/users/{user}/devices",
-    tag = "devices",
-    params(("user" = String, Path, description = "The user")),
-    responses(
-        (status = OK, description = "The devices", body = Devices),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "The user never existed, or was erased", body = ErrorBody),
-    ),
+    responses((status = OK, description = "The devices", body = Devices), NeedsVersion3, NoUser),
 ))]
 pub async fn list_devices(
     State(api): State<Api>,
@@ -165,15 +159,11 @@ pub async fn list_devices(
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/users/{user}/devices/{device}",
-    tag = "devices",
-    params(
-        ("user" = String, Path, description = "The user, who need not exist yet"),
-        ("device" = String, Path, description = "The name of the device"),
-    ),
+    params(("user" = String, Path, description = "The user, who need not exist yet")),
     request_body = NewDevice,
     responses(
         (status = OK, description = "The user's devices after the change", body = Devices),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
+        NeedsVersion3,
     ),
 ))]
 pub async fn register_device(
@@ -223,7 +213,6 @@ struct UserDevices {
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/devices",
-    tag = "devices",
     params(UsersAfter),
     responses((status = OK, description = "A page of users with their devices", body = AppDevices)),
 ))]
@@ -260,15 +249,10 @@ pub async fn list_app_devices(
 #[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/users/{user}/devices/{device}",
-    tag = "devices",
-    params(
-        ("user" = String, Path, description = "The user"),
-        ("device" = String, Path, description = "The name of the device"),
-    ),
     responses(
         (status = OK, description = "The user's devices after the change", body = Devices),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "The user never existed, or was erased", body = ErrorBody),
+        NeedsVersion3,
+        NoUser,
     ),
 ))]
 pub async fn remove_device(
@@ -296,12 +280,8 @@ pub async fn remove_device(
 #[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/users/{user}/sign-out",
-    tag = "devices",
     params(("user" = String, Path, description = "The user, who need not exist yet")),
-    responses(
-        (status = OK, description = "The time of the sign-out", body = SignOut),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-    ),
+    responses((status = OK, description = "The time of the sign-out", body = SignOut), NeedsVersion3),
 ))]
 pub async fn sign_out(
     State(api): State<Api>,

@@ -13,8 +13,6 @@ use throng_protocol::placement::{PlacementKey, Plane};
 
 use crate::caller::Caller;
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::input::{Names, Parameters, limit};
 use crate::people::{number, number_or_nobody};
 use crate::{Api, unexpected};
@@ -72,14 +70,13 @@ pub struct BlockedUsers {
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/direct/{user}/{other}",
-    tag = "direct chats",
     params(
         ("user" = String, Path, description = "One user"),
         ("other" = String, Path, description = "The other user"),
     ),
     responses(
         (status = OK, description = "The chat, ready for messages", body = DirectChat),
-        (status = CONFLICT, description = "A group from before cluster version 3 has the chat's name", body = ErrorBody),
+        (status = CONFLICT, description = "A group from before cluster version 3 has the chat's name"),
     ),
 ))]
 pub async fn put_direct_chat(
@@ -104,14 +101,13 @@ pub async fn put_direct_chat(
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/direct/{user}/{other}",
-    tag = "direct chats",
     params(
         ("user" = String, Path, description = "One user"),
         ("other" = String, Path, description = "The other user"),
     ),
     responses(
         (status = OK, description = "The chat", body = DirectChat),
-        (status = NOT_FOUND, description = "The users have no chat", body = ErrorBody),
+        (status = NOT_FOUND, description = "The users have no chat"),
     ),
 ))]
 pub async fn get_direct_chat(
@@ -142,14 +138,13 @@ pub async fn get_direct_chat(
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/users/{user}/blocks/{other}",
-    tag = "direct chats",
     params(
         ("user" = String, Path, description = "The blocking user"),
         ("other" = String, Path, description = "The blocked user"),
     ),
     responses(
         (status = OK, description = "The block is in effect", body = BlockState),
-        (status = FORBIDDEN, description = "The user has too many blocks", body = ErrorBody),
+        (status = FORBIDDEN, description = "The user has too many blocks"),
     ),
 ))]
 pub async fn block_user(
@@ -171,7 +166,6 @@ pub async fn block_user(
 #[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/users/{user}/blocks/{other}",
-    tag = "direct chats",
     params(
         ("user" = String, Path, description = "The blocking user"),
         ("other" = String, Path, description = "The blocked user"),
@@ -219,7 +213,6 @@ async fn is_blocked(api: &Api, app: &AppId, pair: &UserPair) -> Result<bool, Api
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/users/{user}/blocks",
-    tag = "direct chats",
     params(("user" = String, Path, description = "The blocking user"), BlocksPaging),
     responses((status = OK, description = "A page of users", body = BlockedUsers)),
 ))]

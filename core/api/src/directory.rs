@@ -12,9 +12,9 @@ use throng_protocol::sort;
 
 use crate::caller::Caller;
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::input::{Names, Parameters, limit};
+#[cfg(test)]
+use crate::openapi::responses::NoUser;
 use crate::people::existing_number;
 use crate::{Api, unexpected};
 
@@ -117,7 +117,6 @@ async fn of_shard(
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/users",
-    tag = "users",
     params(UsersAfter),
     responses((status = OK, description = "A page of users", body = Users)),
 ))]
@@ -137,12 +136,7 @@ pub async fn list_users(
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/users/{user}",
-    tag = "users",
-    params(("user" = String, Path, description = "The user")),
-    responses(
-        (status = OK, description = "The user", body = User),
-        (status = NOT_FOUND, description = "The user never existed, or was erased", body = ErrorBody),
-    ),
+    responses((status = OK, description = "The user", body = User), NoUser),
 ))]
 pub async fn get_user(
     State(api): State<Api>,
@@ -159,11 +153,10 @@ pub async fn get_user(
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/user-numbers/{number}",
-    tag = "users",
     params(("number" = u64, Path, description = "The user number")),
     responses(
         (status = OK, description = "The user", body = User),
-        (status = NOT_FOUND, description = "No user of the app has this number, or the user was erased", body = ErrorBody),
+        (status = NOT_FOUND, description = "No user of the app has this number, or the user was erased"),
     ),
 ))]
 pub async fn get_user_by_number(

@@ -9,10 +9,10 @@ use tokio::time::{sleep, timeout};
 
 use crate::caller::Caller;
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::input::{Names, Parameters};
 use crate::limits::{ERASURE_POLL, ERASURE_WAIT};
+#[cfg(test)]
+use crate::openapi::responses::NeedsVersion3;
 use crate::people::number_or_nobody;
 use crate::{Api, unexpected};
 
@@ -80,12 +80,11 @@ impl From<ErasureStatus> for Erasure {
 #[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/users/{user}",
-    tag = "users",
-    params(("user" = String, Path, description = "The user"), ErasureOptions),
+    params(ErasureOptions),
     responses(
         (status = OK, description = "The status of the job", body = Erasure),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "The user never existed", body = ErrorBody),
+        NeedsVersion3,
+        (status = NOT_FOUND, description = "The user never existed"),
     ),
 ))]
 pub async fn erase_user(
@@ -123,12 +122,11 @@ pub async fn erase_user(
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/users/{user}/erasure",
-    tag = "users",
     params(("user" = String, Path, description = "The erased user")),
     responses(
         (status = OK, description = "The status of the job", body = Erasure),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "No user of this name was erased", body = ErrorBody),
+        NeedsVersion3,
+        (status = NOT_FOUND, description = "No user of this name was erased"),
     ),
 ))]
 pub async fn get_erasure(

@@ -25,15 +25,13 @@ pub(crate) use json::parse_id;
 pub use reader::{Batch, ReadError, Reader};
 
 use crate::caller::{Caller, Credential};
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::error::{ApiError, ErrorDetail};
 use crate::input::{Parameters, limit};
 use crate::limits::{EVENTS_BATCH_MAX, EVENTS_WAIT_MAX};
 use crate::routes::{Routes, routes};
 use crate::{Api, profiles};
 
-pub(crate) const ROUTES: Routes = routes![list_events];
+pub(crate) const ROUTES: Routes = routes!["events", list_events];
 
 /// Query parameters for reading events.
 #[derive(Debug, Deserialize)]
@@ -88,12 +86,11 @@ struct EventGap {
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/events",
-    tag = "events",
     params(EventsQuery),
     responses(
         (status = OK, description = "A page of events", body = Events),
-        (status = BAD_REQUEST, description = "Invalid request, or a cursor that is damaged, from the future, or of another app or cluster", body = ErrorBody),
-        (status = FORBIDDEN, description = "Events are off and none follows the cursor, or the cluster version is below 3", body = ErrorBody),
+        (status = BAD_REQUEST, description = "Invalid request, or a cursor that is damaged, from the future, or of another app or cluster"),
+        (status = FORBIDDEN, description = "Events are off and none follows the cursor, or the cluster version is below 3"),
         (status = GONE, description = "Events after the cursor have expired, or the cluster was recovered", body = EventGap),
     ),
 ))]

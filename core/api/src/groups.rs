@@ -15,10 +15,10 @@ use throng_protocol::placement::{Plane, ShardInfo};
 use crate::answers::{Fenced, fenced};
 use crate::caller::Caller;
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::input::{self, Input, Names, Parameters, clearable};
 use crate::list_updates::ListUpdates;
+#[cfg(test)]
+use crate::openapi::responses::{Committed, NoGroup};
 use crate::people::number;
 use crate::presence::PresenceVisibility;
 use crate::rate_limits::remove_deleted;
@@ -224,12 +224,11 @@ impl From<Limits> for GroupLimits {
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}",
-    tag = "groups",
     params(("group" = String, Path, description = "The name, 1 to 64 bytes")),
     request_body = NewGroup,
     responses(
         (status = OK, description = "The group", body = Group),
-        (status = CONFLICT, description = "The group exists with a different creator", body = ErrorBody),
+        (status = CONFLICT, description = "The group exists with a different creator"),
     ),
 ))]
 pub async fn put_group(
@@ -261,13 +260,11 @@ pub async fn put_group(
 #[cfg_attr(test, utoipa::path(
     patch,
     path = "/v1/groups/{group}",
-    tag = "groups",
-    params(("group" = String, Path, description = "The group")),
     request_body = GroupPatch,
     responses(
         (status = OK, description = "The group", body = Group),
-        (status = FORBIDDEN, description = "The group is a direct chat, or has too many members or channels", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
+        (status = FORBIDDEN, description = "The group is a direct chat, or has too many members or channels"),
+        NoGroup,
     ),
 ))]
 pub async fn update_group(
@@ -287,12 +284,7 @@ pub async fn update_group(
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}",
-    tag = "groups",
-    params(("group" = String, Path, description = "The group")),
-    responses(
-        (status = OK, description = "The group", body = Group),
-        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
-    ),
+    responses((status = OK, description = "The group", body = Group), NoGroup),
 ))]
 pub async fn get_group(
     State(api): State<Api>,
@@ -310,12 +302,7 @@ pub async fn get_group(
 #[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/groups/{group}",
-    tag = "groups",
-    params(("group" = String, Path, description = "The group")),
-    responses(
-        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
-        (status = NOT_FOUND, description = "The group never existed", body = ErrorBody),
-    ),
+    responses(Committed, (status = NOT_FOUND, description = "The group never existed")),
 ))]
 pub async fn delete_group(
     State(api): State<Api>,
@@ -362,7 +349,6 @@ impl Groups {
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups",
-    tag = "groups",
     params(Paging),
     responses((status = OK, description = "A page of groups", body = Groups)),
 ))]
@@ -402,13 +388,8 @@ pub async fn list_groups(
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/limits",
-    tag = "groups",
-    params(("group" = String, Path, description = "The group")),
     request_body = Limits,
-    responses(
-        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
-        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
-    ),
+    responses(Committed, NoGroup),
 ))]
 pub async fn set_limits(
     State(api): State<Api>,
@@ -430,13 +411,8 @@ pub async fn set_limits(
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/policy",
-    tag = "groups",
-    params(("group" = String, Path, description = "The group")),
     request_body = Policy,
-    responses(
-        (status = OK, description = "Committed", body = Fenced),
-        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
-    ),
+    responses((status = OK, description = "Committed", body = Fenced), NoGroup),
 ))]
 pub async fn set_policy(
     State(api): State<Api>,

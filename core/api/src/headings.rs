@@ -9,9 +9,9 @@ use throng_protocol::ids::{ChannelId, GroupId};
 
 use crate::caller::Caller;
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::input::{Input, Names, clearable};
+#[cfg(test)]
+use crate::openapi::responses::{NeedsVersion3, NoChannel, NoGroup};
 use crate::profiles::execute;
 use crate::{Api, unexpected};
 
@@ -49,13 +49,7 @@ pub struct HeadingPatch {
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/profile",
-    tag = "profiles",
-    params(("group" = String, Path, description = "The group")),
-    responses(
-        (status = OK, description = "The title and topic", body = Heading),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
-    ),
+    responses((status = OK, description = "The title and topic", body = Heading), NeedsVersion3, NoGroup),
 ))]
 pub async fn get_group_profile(
     State(api): State<Api>,
@@ -71,13 +65,11 @@ pub async fn get_group_profile(
 #[cfg_attr(test, utoipa::path(
     patch,
     path = "/v1/groups/{group}/profile",
-    tag = "profiles",
-    params(("group" = String, Path, description = "The group")),
     request_body = HeadingPatch,
     responses(
         (status = OK, description = "The title and topic after the update", body = Heading),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
+        NeedsVersion3,
+        NoGroup,
     ),
 ))]
 pub async fn update_group_profile(
@@ -93,16 +85,7 @@ pub async fn update_group_profile(
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/channels/{channel}/profile",
-    tag = "profiles",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The channel"),
-    ),
-    responses(
-        (status = OK, description = "The title and topic", body = Heading),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
-    ),
+    responses((status = OK, description = "The title and topic", body = Heading), NeedsVersion3, NoChannel),
 ))]
 pub async fn get_channel_profile(
     State(api): State<Api>,
@@ -118,16 +101,11 @@ pub async fn get_channel_profile(
 #[cfg_attr(test, utoipa::path(
     patch,
     path = "/v1/groups/{group}/channels/{channel}/profile",
-    tag = "profiles",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The channel"),
-    ),
     request_body = HeadingPatch,
     responses(
         (status = OK, description = "The title and topic after the update", body = Heading),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
+        NeedsVersion3,
+        NoChannel,
     ),
 ))]
 pub async fn update_channel_profile(

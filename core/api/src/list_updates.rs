@@ -11,9 +11,9 @@ use crate::Api;
 use crate::answers::{Fenced, fenced};
 use crate::caller::Caller;
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::input::{Input, Names};
+#[cfg(test)]
+use crate::openapi::responses::NoGroup;
 
 /// How a group updates the live channel lists of its members.
 #[derive(Debug, Deserialize, Serialize)]
@@ -40,13 +40,8 @@ impl ListUpdates {
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/list-updates",
-    tag = "groups",
-    params(("group" = String, Path, description = "The group")),
     request_body = ListUpdates,
-    responses(
-        (status = OK, description = "Committed", body = Fenced),
-        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
-    ),
+    responses((status = OK, description = "Committed", body = Fenced), NoGroup),
 ))]
 pub async fn set_list_updates(
     State(api): State<Api>,

@@ -10,10 +10,10 @@ use throng_protocol::ids::{GroupId, RoleId, UserId, UserNumber};
 use crate::answers::{Fenced, fenced};
 use crate::caller::Caller;
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::input::{Input, Names, Parameters, limit};
 use crate::limits::MUTE_SECONDS_MAX;
+#[cfg(test)]
+use crate::openapi::responses::{Committed, NoGroup, NoMember};
 use crate::people::{known_number, numbers};
 use crate::{Api, now_ms, unexpected};
 
@@ -126,13 +126,8 @@ pub fn check_user_count(users: &[UserId]) -> Result<(), ApiError> {
 #[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/groups/{group}/members",
-    tag = "members",
-    params(("group" = String, Path, description = "The group")),
     request_body = NewMembers,
-    responses(
-        (status = OK, description = "All users are members", body = Joined),
-        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
-    ),
+    responses((status = OK, description = "All users are members", body = Joined), NoGroup),
 ))]
 pub async fn add_members(
     State(api): State<Api>,
@@ -161,12 +156,8 @@ pub async fn add_members(
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/members",
-    tag = "members",
-    params(("group" = String, Path, description = "The group"), MembersAfter),
-    responses(
-        (status = OK, description = "A page of members", body = Members),
-        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
-    ),
+    params(MembersAfter),
+    responses((status = OK, description = "A page of members", body = Members), NoGroup),
 ))]
 pub async fn list_members(
     State(api): State<Api>,
@@ -196,15 +187,7 @@ pub async fn list_members(
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/members/{user}",
-    tag = "members",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("user" = String, Path, description = "The member"),
-    ),
-    responses(
-        (status = OK, description = "The member", body = Member),
-        (status = NOT_FOUND, description = "No such group or member", body = ErrorBody),
-    ),
+    responses((status = OK, description = "The member", body = Member), NoMember),
 ))]
 pub async fn get_member(
     State(api): State<Api>,
@@ -233,20 +216,15 @@ pub async fn get_member(
 ///
 /// After `done`, the user can neither send nor receive in the group. A retry returns the result of the
 /// original removal if the user has not rejoined; with `since`, it does so even if the user has.
-#[cfg_attr(test, utoipa::path(
-    delete,
-    path = "/v1/groups/{group}/members/{user}",
-    tag = "members",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("user" = String, Path, description = "The member"),
-        Meant,
-    ),
-    responses(
-        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
-        (status = NOT_FOUND, description = "No such group or member", body = ErrorBody),
-    ),
-))]
+#[cfg_attr(
+    test,
+    utoipa::path(
+        delete,
+        path = "/v1/groups/{group}/members/{user}",
+        params(Meant),
+        responses(Committed, NoMember),
+    )
+)]
 pub async fn remove_member(
     State(api): State<Api>,
     caller: Caller,
@@ -268,16 +246,8 @@ pub async fn remove_member(
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/members/{user}/mute",
-    tag = "members",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("user" = String, Path, description = "The member"),
-    ),
     request_body = Mute,
-    responses(
-        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
-        (status = NOT_FOUND, description = "No such group or member", body = ErrorBody),
-    ),
+    responses(Committed, NoMember),
 ))]
 pub async fn mute_member(
     State(api): State<Api>,
@@ -294,19 +264,14 @@ pub async fn mute_member(
 }
 
 /// Unmute a member
-#[cfg_attr(test, utoipa::path(
-    delete,
-    path = "/v1/groups/{group}/members/{user}/mute",
-    tag = "members",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("user" = String, Path, description = "The member"),
-    ),
-    responses(
-        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
-        (status = NOT_FOUND, description = "No such group or member", body = ErrorBody),
-    ),
-))]
+#[cfg_attr(
+    test,
+    utoipa::path(
+        delete,
+        path = "/v1/groups/{group}/members/{user}/mute",
+        responses(Committed, NoMember),
+    )
+)]
 pub async fn unmute_member(
     State(api): State<Api>,
     caller: Caller,

@@ -9,8 +9,6 @@ use throng_protocol::placement::{Plane, ShardInfo};
 
 use crate::caller::Caller;
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::groups::{Groups, Paging};
 use crate::input::{Names, Parameters, limit};
 use crate::people::number_or_nobody;
@@ -22,11 +20,10 @@ use crate::{Api, unexpected};
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/users/{user}/groups",
-    tag = "users",
-    params(("user" = String, Path, description = "The user"), Paging),
+    params(Paging),
     responses(
         (status = OK, description = "A page of groups", body = Groups),
-        (status = SERVICE_UNAVAILABLE, description = "The cluster is being upgraded; retry", body = ErrorBody),
+        (status = SERVICE_UNAVAILABLE, description = "The cluster is being upgraded; retry"),
     ),
 ))]
 pub async fn list_memberships(

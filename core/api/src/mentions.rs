@@ -15,10 +15,10 @@ use throng_protocol::mentions::{Ask, Cursor};
 use crate::answers::extent;
 use crate::caller::Caller;
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::input::{Names, Parameters, limit};
 use crate::limits::LOOKUPS_AT_ONCE;
+#[cfg(test)]
+use crate::openapi::responses::NoMember;
 use crate::people::{grant, number_or_nobody};
 use crate::{Api, changes, unexpected};
 
@@ -104,16 +104,8 @@ pub struct Wanted {
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/members/{user}/mentions",
-    tag = "members",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("user" = String, Path, description = "The member"),
-        Wanted,
-    ),
-    responses(
-        (status = OK, description = "A page of mentions", body = Mentions),
-        (status = NOT_FOUND, description = "No such group or member", body = ErrorBody),
-    ),
+    params(Wanted),
+    responses((status = OK, description = "A page of mentions", body = Mentions), NoMember),
 ))]
 pub async fn list_mentions(
     State(api): State<Api>,

@@ -21,11 +21,11 @@ use crate::caller::Caller;
 use crate::changes;
 use crate::content::{body, client_message_id};
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::fields;
 use crate::found::{self, found, written};
 use crate::input::{Input, Names, Parameters, limit, named, pairs};
+#[cfg(test)]
+use crate::openapi::responses::NoChannel;
 use crate::people::by;
 use crate::qualities::{MessageQualities, expansion};
 use crate::{Api, now_ms, unexpected};
@@ -204,19 +204,14 @@ pub struct Wanted {
 #[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/groups/{group}/channels/{channel}/messages",
-    tag = "messages",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The channel"),
-        ("Idempotency-Key" = Option<String>, Header, description = "1 to 128 bytes, unique among the sender's messages in the channel"),
-    ),
+    params(("Idempotency-Key" = Option<String>, Header, description = "1 to 128 bytes, unique among the sender's messages in the channel")),
     request_body = NewMessage,
     responses(
         (status = OK, description = "The message is committed", body = Sent),
-        (status = NOT_FOUND, description = "No such group, channel or member", body = ErrorBody),
-        (status = FORBIDDEN, description = "The sender is muted, or has no permission to send", body = ErrorBody),
-        (status = CONFLICT, description = "The idempotency key was used for a different message, or the channel is archived", body = ErrorBody),
-        (status = PAYLOAD_TOO_LARGE, description = "The body exceeds 128 KiB", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group, channel or member"),
+        (status = FORBIDDEN, description = "The sender is muted, or has no permission to send"),
+        (status = CONFLICT, description = "The idempotency key was used for a different message, or the channel is archived"),
+        (status = PAYLOAD_TOO_LARGE, description = "The body exceeds 128 KiB"),
     ),
 ))]
 pub async fn send_message(
@@ -299,16 +294,8 @@ fn check_push_text(push_text: &str) -> Result<(), ApiError> {
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/channels/{channel}/messages",
-    tag = "messages",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The channel"),
-        Wanted,
-    ),
-    responses(
-        (status = OK, description = "A page of messages", body = Messages),
-        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
-    ),
+    params(Wanted),
+    responses((status = OK, description = "A page of messages", body = Messages), NoChannel),
 ))]
 pub async fn list_messages(
     State(api): State<Api>,
@@ -351,15 +338,9 @@ pub async fn list_messages(
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/channels/{channel}/messages/{message}",
-    tag = "messages",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The channel"),
-        ("message" = String, Path, description = "The message id (`place`)"),
-    ),
     responses(
         (status = OK, description = "The message", body = Message),
-        (status = NOT_FOUND, description = "No such message, group or channel", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such message, group or channel"),
     ),
 ))]
 pub async fn get_message(

@@ -20,6 +20,7 @@ use crate::{Api, profiles, unexpected};
 
 /// The endpoints.
 pub const ROUTES: Routes = routes![
+    "notifications",
     global::get_user_notifications,
     global::update_user_notifications,
     member::get_group_notifications,

@@ -6,6 +6,8 @@
 mod generate;
 #[cfg(test)]
 mod refine;
+#[cfg(test)]
+pub mod responses;
 
 use std::collections::HashMap;
 
@@ -57,7 +59,6 @@ pub fn operations() -> Vec<Operation> {
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/openapi.json",
-    tag = "api",
     security(()),
     responses((status = OK, description = "This document", body = Object)),
 ))]

@@ -14,16 +14,16 @@ use tokio::time::timeout;
 
 use crate::caller::Caller;
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::input::{Input, Names};
 use crate::limits::{LOOKUPS_AT_ONCE, PRESENCE_TIMEOUT};
+#[cfg(test)]
+use crate::openapi::responses::{NeedsVersion3, NoGroup};
 use crate::people::number_or_nobody;
 use crate::routes::{Routes, routes};
 use crate::{Api, unexpected};
 
 /// The endpoints.
-pub const ROUTES: Routes = routes![set_presence_visibility, query_presence];
+pub const ROUTES: Routes = routes!["presence", set_presence_visibility, query_presence];
 
 /// The visibility of presence in a group.
 #[derive(Debug, Deserialize, Serialize)]
@@ -82,13 +82,11 @@ pub struct Presence {
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/presence",
-    tag = "presence",
-    params(("group" = String, Path, description = "The group")),
     request_body = PresenceVisibility,
     responses(
         (status = OK, description = "The visibility after the change", body = PresenceVisibility),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
+        NeedsVersion3,
+        NoGroup,
     ),
 ))]
 pub async fn set_presence_visibility(
@@ -112,7 +110,6 @@ pub async fn set_presence_visibility(
 #[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/presence",
-    tag = "presence",
     request_body = PresenceQuery,
     responses((status = OK, description = "The state of each user", body = Presence)),
 ))]

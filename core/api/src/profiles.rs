@@ -15,10 +15,10 @@ use throng_protocol::ids::{AppId, UserId, UserNumber};
 
 use crate::caller::Caller;
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::input::{Input, Names, clearable};
 use crate::limits::{LOOKUPS_AT_ONCE, PROFILE_BATCH_MAX};
+#[cfg(test)]
+use crate::openapi::responses::{NeedsVersion3, NoUser};
 use crate::people::{existing_number, existing_users};
 use crate::{Api, unexpected};
 
@@ -117,13 +117,7 @@ pub struct Profiles {
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/users/{user}/profile",
-    tag = "profiles",
-    params(("user" = String, Path, description = "The user")),
-    responses(
-        (status = OK, description = "The profile", body = Profile),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "The user never existed, or was erased", body = ErrorBody),
-    ),
+    responses((status = OK, description = "The profile", body = Profile), NeedsVersion3, NoUser),
 ))]
 pub async fn get_profile(
     State(api): State<Api>,
@@ -141,13 +135,9 @@ pub async fn get_profile(
 #[cfg_attr(test, utoipa::path(
     patch,
     path = "/v1/users/{user}/profile",
-    tag = "profiles",
     params(("user" = String, Path, description = "The user, who need not exist yet")),
     request_body = ProfilePatch,
-    responses(
-        (status = OK, description = "The profile after the update", body = Profile),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-    ),
+    responses((status = OK, description = "The profile after the update", body = Profile), NeedsVersion3),
 ))]
 pub async fn update_profile(
     State(api): State<Api>,
@@ -172,12 +162,8 @@ pub async fn update_profile(
 #[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/profiles/query",
-    tag = "profiles",
     request_body = ProfileQuery,
-    responses(
-        (status = OK, description = "The profiles", body = Profiles),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-    ),
+    responses((status = OK, description = "The profiles", body = Profiles), NeedsVersion3),
 ))]
 pub async fn query_profiles(
     State(api): State<Api>,
@@ -195,12 +181,8 @@ pub async fn query_profiles(
 #[cfg_attr(test, utoipa::path(
     patch,
     path = "/v1/profiles",
-    tag = "profiles",
     request_body = ProfilePatches,
-    responses(
-        (status = OK, description = "The profiles after the updates", body = Profiles),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-    ),
+    responses((status = OK, description = "The profiles after the updates", body = Profiles), NeedsVersion3),
 ))]
 pub async fn update_profiles(
     State(api): State<Api>,

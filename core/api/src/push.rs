@@ -19,6 +19,7 @@ use crate::routes::{Routes, routes};
 
 /// The endpoints.
 pub(crate) const ROUTES: Routes = routes![
+    "push",
     policy::get_push_policy,
     policy::set_push_policy,
     policy::remove_push_policy,

@@ -14,10 +14,10 @@ use throng_protocol::rate_limit::{Rule, Scope, Target};
 use self::json::{AppRateLimits, RateLimits, RateLimitsPatch};
 use crate::caller::Caller;
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::found::found;
 use crate::input::{Input, Names};
+#[cfg(test)]
+use crate::openapi::responses::{NeedsVersion3, NoChannel, NoGroup};
 use crate::{Api, people, unexpected};
 
 /// Get the rate limits of the app
@@ -26,11 +26,7 @@ use crate::{Api, people, unexpected};
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/rate-limits",
-    tag = "rate limits",
-    responses(
-        (status = OK, description = "The limits of each scope", body = AppRateLimits),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-    ),
+    responses((status = OK, description = "The limits of each scope", body = AppRateLimits), NeedsVersion3),
 ))]
 pub async fn get_app_rate_limits(
     State(api): State<Api>,
@@ -44,12 +40,8 @@ pub async fn get_app_rate_limits(
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/rate-limits/defaults/{scope}",
-    tag = "rate limits",
     params(("scope" = String, Path, description = "`group`, `channel` or `user`")),
-    responses(
-        (status = OK, description = "The defaults in effect", body = RateLimits),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-    ),
+    responses((status = OK, description = "The defaults in effect", body = RateLimits), NeedsVersion3),
 ))]
 pub async fn get_default_rate_limits(
     State(api): State<Api>,
@@ -65,12 +57,11 @@ pub async fn get_default_rate_limits(
 #[cfg_attr(test, utoipa::path(
     patch,
     path = "/v1/rate-limits/defaults/{scope}",
-    tag = "rate limits",
     params(("scope" = String, Path, description = "`group`, `channel` or `user`")),
     request_body = RateLimitsPatch,
     responses(
         (status = OK, description = "The defaults in effect after the update", body = RateLimits),
-        (status = FORBIDDEN, description = "The cluster version is below 3, or the app has too many limits", body = ErrorBody),
+        (status = FORBIDDEN, description = "The cluster version is below 3, or the app has too many limits"),
     ),
 ))]
 pub async fn update_default_rate_limits(
@@ -88,13 +79,7 @@ pub async fn update_default_rate_limits(
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/rate-limits",
-    tag = "rate limits",
-    params(("group" = String, Path, description = "The group")),
-    responses(
-        (status = OK, description = "The limits in effect", body = RateLimits),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
-    ),
+    responses((status = OK, description = "The limits in effect", body = RateLimits), NeedsVersion3, NoGroup),
 ))]
 pub async fn get_group_rate_limits(
     State(api): State<Api>,
@@ -111,13 +96,11 @@ pub async fn get_group_rate_limits(
 #[cfg_attr(test, utoipa::path(
     patch,
     path = "/v1/groups/{group}/rate-limits",
-    tag = "rate limits",
-    params(("group" = String, Path, description = "The group")),
     request_body = RateLimitsPatch,
     responses(
         (status = OK, description = "The limits in effect after the update", body = RateLimits),
-        (status = FORBIDDEN, description = "The cluster version is below 3, or the app has too many limits", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
+        (status = FORBIDDEN, description = "The cluster version is below 3, or the app has too many limits"),
+        NoGroup,
     ),
 ))]
 pub async fn update_group_rate_limits(
@@ -144,15 +127,10 @@ pub async fn update_group_rate_limits(
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/channels/{channel}/rate-limits",
-    tag = "rate limits",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The channel"),
-    ),
     responses(
         (status = OK, description = "The limits in effect", body = RateLimits),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
+        NeedsVersion3,
+        NoChannel,
     ),
 ))]
 pub async fn get_channel_rate_limits(
@@ -170,16 +148,11 @@ pub async fn get_channel_rate_limits(
 #[cfg_attr(test, utoipa::path(
     patch,
     path = "/v1/groups/{group}/channels/{channel}/rate-limits",
-    tag = "rate limits",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The channel"),
-    ),
     request_body = RateLimitsPatch,
     responses(
         (status = OK, description = "The limits in effect after the update", body = RateLimits),
-        (status = FORBIDDEN, description = "The cluster version is below 3, or the app has too many limits", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
+        (status = FORBIDDEN, description = "The cluster version is below 3, or the app has too many limits"),
+        NoChannel,
     ),
 ))]
 pub async fn update_channel_rate_limits(
@@ -201,12 +174,7 @@ pub async fn update_channel_rate_limits(
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/users/{user}/rate-limits",
-    tag = "rate limits",
-    params(("user" = String, Path, description = "The user")),
-    responses(
-        (status = OK, description = "The limits in effect", body = RateLimits),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-    ),
+    responses((status = OK, description = "The limits in effect", body = RateLimits), NeedsVersion3),
 ))]
 pub async fn get_user_rate_limits(
     State(api): State<Api>,
@@ -224,12 +192,10 @@ pub async fn get_user_rate_limits(
 #[cfg_attr(test, utoipa::path(
     patch,
     path = "/v1/users/{user}/rate-limits",
-    tag = "rate limits",
-    params(("user" = String, Path, description = "The user")),
     request_body = RateLimitsPatch,
     responses(
         (status = OK, description = "The limits in effect after the update", body = RateLimits),
-        (status = FORBIDDEN, description = "The cluster version is below 3, or the app has too many limits", body = ErrorBody),
+        (status = FORBIDDEN, description = "The cluster version is below 3, or the app has too many limits"),
     ),
 ))]
 pub async fn update_user_rate_limits(

@@ -11,8 +11,6 @@ use throng_protocol::placement::PlacementKey;
 use crate::caller::Caller;
 use crate::changes::{place, position};
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::input::{Names, Spoken, named};
 use crate::people::{grant, known_number};
 use crate::{Api, found, unexpected};
@@ -42,16 +40,10 @@ pub struct ReadPosition {
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/users/{user}/groups/{group}/channels/{channel}/read",
-    tag = "users",
-    params(
-        ("user" = String, Path, description = "The member"),
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The channel"),
-    ),
     request_body = Option<NewReadPosition>,
     responses(
         (status = OK, description = "The position after the change", body = ReadPosition),
-        (status = NOT_FOUND, description = "No such group, member or message, or no such channel for the member", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group, member or message, or no such channel for the member"),
     ),
 ))]
 pub async fn mark_read(

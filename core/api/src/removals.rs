@@ -9,11 +9,11 @@ use throng_protocol::ids::{ChannelId, GroupId, UserId};
 
 use crate::caller::Caller;
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::input::{Input, Names};
 use crate::limits::UNIX_MS_MIN;
 use crate::members::check_user_count;
+#[cfg(test)]
+use crate::openapi::responses::NoGroup;
 use crate::people::existing_users;
 use crate::{Api, unexpected};
 
@@ -53,12 +53,10 @@ pub struct RemovalResult {
 #[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/groups/{group}/removals",
-    tag = "members",
-    params(("group" = String, Path, description = "The group")),
     request_body = Removal,
     responses(
         (status = OK, description = "Committed; see `done` and `pending`", body = RemovalResult),
-        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
+        NoGroup,
     ),
 ))]
 pub async fn remove_members(

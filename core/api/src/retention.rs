@@ -11,10 +11,10 @@ use crate::answers::{Fenced, fenced};
 use crate::caller::Caller;
 use crate::deciding::Deciding;
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::fields;
 use crate::input::{Input, Names, Parameters};
+#[cfg(test)]
+use crate::openapi::responses::{Committed, NoChannel};
 
 /// A channel's retention policy for entries (messages and changes). All bounds apply together.
 #[derive(Debug, Clone, Copy, Deserialize, Serialize)]
@@ -61,17 +61,9 @@ impl From<Kept> for Retention {
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/channels/{channel}/retention",
-    tag = "channels",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The channel"),
-        Deciding,
-    ),
+    params(Deciding),
     request_body = Kept,
-    responses(
-        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
-        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
-    ),
+    responses(Committed, NoChannel),
 ))]
 pub async fn set_retention(
     State(api): State<Api>,

@@ -11,10 +11,10 @@ use throng_protocol::ids::{GroupId, RoleId, UserId};
 use crate::answers::{Fenced, fenced};
 use crate::caller::Caller;
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::fields;
 use crate::input::{Input, Names, Parameters};
+#[cfg(test)]
+use crate::openapi::responses::{Committed, NoGroup};
 use crate::paging::NamesAfter;
 use crate::people::known_number;
 use crate::{Api, unexpected};
@@ -95,16 +95,11 @@ fn permissions(names: &[String]) -> Result<Permissions, ApiError> {
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/roles/{role}",
-    tag = "roles",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("role" = String, Path, description = "The role"),
-    ),
     request_body = NewRole,
     responses(
-        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
-        (status = FORBIDDEN, description = "The group has reached the limit of 250 roles", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
+        Committed,
+        (status = FORBIDDEN, description = "The group has reached the limit of 250 roles"),
+        NoGroup,
     ),
 ))]
 pub async fn put_role(
@@ -122,19 +117,14 @@ pub async fn put_role(
 ///
 /// Also removes the role from all members. Deleting `everyone` restores its defaults. A new role with the
 /// same name starts without members.
-#[cfg_attr(test, utoipa::path(
-    delete,
-    path = "/v1/groups/{group}/roles/{role}",
-    tag = "roles",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("role" = String, Path, description = "The role"),
-    ),
-    responses(
-        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
-        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
-    ),
-))]
+#[cfg_attr(
+    test,
+    utoipa::path(
+        delete,
+        path = "/v1/groups/{group}/roles/{role}",
+        responses(Committed, NoGroup),
+    )
+)]
 pub async fn remove_role(
     State(api): State<Api>,
     caller: Caller,
@@ -152,12 +142,8 @@ pub async fn remove_role(
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/roles",
-    tag = "roles",
-    params(("group" = String, Path, description = "The group"), NamesAfter),
-    responses(
-        (status = OK, description = "A page of roles", body = Roles),
-        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
-    ),
+    params(NamesAfter),
+    responses((status = OK, description = "A page of roles", body = Roles), NoGroup),
 ))]
 pub async fn list_roles(
     State(api): State<Api>,
@@ -186,16 +172,8 @@ pub async fn list_roles(
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/members/{user}/roles",
-    tag = "roles",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("user" = String, Path, description = "The member"),
-    ),
     request_body = MemberRoles,
-    responses(
-        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
-        (status = NOT_FOUND, description = "No such group, member or role", body = ErrorBody),
-    ),
+    responses(Committed, (status = NOT_FOUND, description = "No such group, member or role")),
 ))]
 pub async fn assign_roles(
     State(api): State<Api>,

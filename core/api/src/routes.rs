@@ -17,14 +17,16 @@ use crate::{
     user_groups, users, webhooks,
 };
 
-/// Declares a list of handlers.
+/// Declares a tag of the document and its handlers.
 macro_rules! routes {
-    ($($handler:path),+ $(,)?) => {
+    ($tag:literal, $($handler:path),+ $(,)?) => {
         $crate::routes::Routes {
             handlers: &[$($crate::routes::Handler {
                 name: stringify!($handler),
                 call: |request, api| axum::handler::Handler::call($handler, request, api),
             }),+],
+            #[cfg(test)]
+            tag: $tag,
             #[cfg(test)]
             document: || {
                 #[derive(utoipa::OpenApi)]
@@ -40,6 +42,8 @@ pub(crate) use routes;
 /// The handlers of one area of the API.
 pub struct Routes {
     pub handlers: &'static [Handler],
+    #[cfg(test)]
+    pub tag: &'static str,
     /// Generates their part of the OpenAPI document.
     #[cfg(test)]
     pub document: fn() -> utoipa::openapi::OpenApi,
@@ -74,140 +78,132 @@ pub fn router(operations: &[Operation]) -> Router<Api> {
     router
 }
 
-/// All handlers.
+/// All handlers, by their tag in the document.
 pub const ALL: &[Routes] = &[
-    GROUPS,
-    MEMBERS,
-    ACCESS,
-    MESSAGES,
-    USERS,
-    PROFILES,
-    RATE_LIMITS,
-    DEVICES,
+    routes![
+        "groups",
+        groups::list_groups,
+        groups::put_group,
+        groups::get_group,
+        groups::update_group,
+        groups::delete_group,
+        deletion::get_deletion,
+        groups::set_limits,
+        groups::set_policy,
+        list_updates::set_list_updates
+    ],
+    routes![
+        "channels",
+        channels::list_channels,
+        channels::put_channel,
+        channels::get_channel,
+        channels::delete_channel,
+        channels::set_default_channel,
+        channels::archive_channel,
+        channels::reopen_channel,
+        retention::set_retention
+    ],
+    routes![
+        "members",
+        members::list_members,
+        members::add_members,
+        members::get_member,
+        members::remove_member,
+        members::mute_member,
+        members::unmute_member,
+        removals::remove_members,
+        mentions::list_mentions
+    ],
+    routes![
+        "roles",
+        roles::list_roles,
+        roles::put_role,
+        roles::remove_role,
+        roles::assign_roles
+    ],
+    routes![
+        "access",
+        access::get_access,
+        access::put_access,
+        access::list_listed,
+        access::let_in,
+        access::put_out,
+        user_groups::list_user_groups,
+        user_groups::put_user_group,
+        user_groups::remove_user_group,
+        user_groups::list_user_group_members,
+        user_groups::fill,
+        user_groups::take_out
+    ],
+    routes![
+        "messages",
+        messages::list_messages,
+        messages::send_message,
+        messages::get_message,
+        changes::modify_message,
+        changes::delete_message,
+        changes::recall_message,
+        changes::expand_message,
+        changes::read_expansion,
+        signals::send_signal
+    ],
+    routes![
+        "users",
+        directory::list_users,
+        directory::get_user,
+        directory::get_user_by_number,
+        users::make_token,
+        erasure::erase_user,
+        erasure::get_erasure,
+        memberships::list_memberships,
+        badges::count_unread,
+        reading::mark_read
+    ],
+    routes![
+        "direct chats",
+        direct::get_direct_chat,
+        direct::put_direct_chat,
+        direct::list_blocks,
+        direct::block_user,
+        direct::unblock_user
+    ],
+    routes![
+        "profiles",
+        profiles::get_profile,
+        profiles::update_profile,
+        profiles::query_profiles,
+        profiles::update_profiles,
+        headings::get_group_profile,
+        headings::update_group_profile,
+        headings::get_channel_profile,
+        headings::update_channel_profile
+    ],
+    routes!["settings", settings::get_settings, settings::update_settings],
+    routes![
+        "rate limits",
+        rate_limits::get_app_rate_limits,
+        rate_limits::get_default_rate_limits,
+        rate_limits::update_default_rate_limits,
+        rate_limits::get_group_rate_limits,
+        rate_limits::update_group_rate_limits,
+        rate_limits::get_channel_rate_limits,
+        rate_limits::update_channel_rate_limits,
+        rate_limits::get_user_rate_limits,
+        rate_limits::update_user_rate_limits
+    ],
+    routes![
+        "devices",
+        devices::list_app_devices,
+        devices::list_devices,
+        devices::register_device,
+        devices::remove_device,
+        devices::sign_out
+    ],
     notifications::ROUTES,
     delivery::ROUTES,
     presence::ROUTES,
     push::ROUTES,
     events::ROUTES,
     webhooks::ROUTES,
-    routes![openapi::read_document],
-];
-
-/// The endpoints of groups and channels.
-const GROUPS: Routes = routes![
-    groups::list_groups,
-    groups::put_group,
-    groups::get_group,
-    groups::update_group,
-    groups::delete_group,
-    deletion::get_deletion,
-    groups::set_limits,
-    groups::set_policy,
-    list_updates::set_list_updates,
-    channels::list_channels,
-    channels::put_channel,
-    channels::get_channel,
-    channels::delete_channel,
-    channels::set_default_channel,
-    channels::archive_channel,
-    channels::reopen_channel,
-    retention::set_retention,
-];
-
-/// The endpoints of a group's members.
-const MEMBERS: Routes = routes![
-    members::list_members,
-    members::add_members,
-    members::get_member,
-    members::remove_member,
-    members::mute_member,
-    members::unmute_member,
-    removals::remove_members,
-];
-
-/// The endpoints of roles, access lists and user groups.
-const ACCESS: Routes = routes![
-    roles::list_roles,
-    roles::put_role,
-    roles::remove_role,
-    roles::assign_roles,
-    access::get_access,
-    access::put_access,
-    access::list_listed,
-    access::let_in,
-    access::put_out,
-    user_groups::list_user_groups,
-    user_groups::put_user_group,
-    user_groups::remove_user_group,
-    user_groups::list_user_group_members,
-    user_groups::fill,
-    user_groups::take_out,
-];
-
-/// The endpoints of messages, mentions and signals.
-const MESSAGES: Routes = routes![
-    messages::list_messages,
-    messages::send_message,
-    messages::get_message,
-    changes::modify_message,
-    changes::delete_message,
-    changes::recall_message,
-    changes::expand_message,
-    changes::read_expansion,
-    signals::send_signal,
-    mentions::list_mentions,
-];
-
-/// The endpoints of users, and their tokens, erasure, groups, unread counts, read positions, direct chats and blocks.
-const USERS: Routes = routes![
-    directory::list_users,
-    directory::get_user,
-    directory::get_user_by_number,
-    users::make_token,
-    erasure::erase_user,
-    erasure::get_erasure,
-    memberships::list_memberships,
-    badges::count_unread,
-    reading::mark_read,
-    direct::get_direct_chat,
-    direct::put_direct_chat,
-    direct::list_blocks,
-    direct::block_user,
-    direct::unblock_user,
-];
-
-/// The endpoints of profiles and app settings.
-const PROFILES: Routes = routes![
-    profiles::get_profile,
-    profiles::update_profile,
-    profiles::query_profiles,
-    profiles::update_profiles,
-    headings::get_group_profile,
-    headings::update_group_profile,
-    headings::get_channel_profile,
-    headings::update_channel_profile,
-    settings::get_settings,
-    settings::update_settings,
-];
-
-/// The endpoints of rate limits.
-const RATE_LIMITS: Routes = routes![
-    rate_limits::get_app_rate_limits,
-    rate_limits::get_default_rate_limits,
-    rate_limits::update_default_rate_limits,
-    rate_limits::get_group_rate_limits,
-    rate_limits::update_group_rate_limits,
-    rate_limits::get_channel_rate_limits,
-    rate_limits::update_channel_rate_limits,
-    rate_limits::get_user_rate_limits,
-    rate_limits::update_user_rate_limits,
-];
-
-/// The endpoints of devices and sign-out.
-const DEVICES: Routes = routes![
-    devices::list_app_devices,
-    devices::list_devices,
-    devices::register_device,
-    devices::remove_device,
-    devices::sign_out,
+    routes!["api", openapi::read_document],
 ];

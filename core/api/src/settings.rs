@@ -7,11 +7,11 @@ use throng_protocol::cluster::{AppSettingsUpdate, ProfileReply, ProfileRequest, 
 
 use crate::caller::Caller;
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::events::Reader;
 use crate::input::{Input, clearable};
 use crate::notifications::NotificationLevel;
+#[cfg(test)]
+use crate::openapi::responses::NeedsVersion3;
 use crate::profiles::execute;
 use crate::{Api, unexpected};
 
@@ -57,11 +57,7 @@ pub struct SettingsPatch {
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/settings",
-    tag = "settings",
-    responses(
-        (status = OK, description = "The settings", body = Settings),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-    ),
+    responses((status = OK, description = "The settings", body = Settings), NeedsVersion3),
 ))]
 pub async fn get_settings(State(api): State<Api>, caller: Caller) -> Result<Json<Settings>, ApiError> {
     settings(&api, ProfileRequest::Settings { app: caller.app }).await
@@ -73,12 +69,8 @@ pub async fn get_settings(State(api): State<Api>, caller: Caller) -> Result<Json
 #[cfg_attr(test, utoipa::path(
     patch,
     path = "/v1/settings",
-    tag = "settings",
     request_body = SettingsPatch,
-    responses(
-        (status = OK, description = "The settings after the update", body = Settings),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-    ),
+    responses((status = OK, description = "The settings after the update", body = Settings), NeedsVersion3),
 ))]
 pub async fn update_settings(
     State(api): State<Api>,

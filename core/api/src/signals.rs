@@ -13,8 +13,6 @@ use throng_transport::hedge;
 use crate::caller::Caller;
 use crate::content::body;
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::fields;
 use crate::found::{self, written};
 use crate::input::{Input, Names, named};
@@ -67,15 +65,13 @@ pub struct Passed {
 #[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/groups/{group}/signals",
-    tag = "messages",
-    params(("group" = String, Path, description = "The group")),
     request_body = NewSignal,
     responses(
         (status = OK, description = "The signal was forwarded", body = Passed),
-        (status = NOT_FOUND, description = "No such group, channel or member", body = ErrorBody),
-        (status = FORBIDDEN, description = "The sender is muted, or has no permission to send", body = ErrorBody),
-        (status = CONFLICT, description = "The channel is archived", body = ErrorBody),
-        (status = PAYLOAD_TOO_LARGE, description = "The body exceeds 1,024 bytes", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group, channel or member"),
+        (status = FORBIDDEN, description = "The sender is muted, or has no permission to send"),
+        (status = CONFLICT, description = "The channel is archived"),
+        (status = PAYLOAD_TOO_LARGE, description = "The body exceeds 1,024 bytes"),
     ),
 ))]
 pub async fn send_signal(

@@ -11,10 +11,10 @@ use crate::answers::Fenced;
 use crate::caller::Caller;
 use crate::deciding::{ask, change, is_listed, numbered, page, unlike};
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::input::{Input, Names, Parameters, limit};
 use crate::members::{Members, MembersAfter, NewMembers};
+#[cfg(test)]
+use crate::openapi::responses::{Committed, NoGroup};
 use crate::paging::NamesAfter;
 use crate::people::known_number;
 
@@ -51,12 +51,8 @@ impl From<UserGroupInfo> for UserGroup {
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/user-groups",
-    tag = "access",
-    params(("group" = String, Path, description = "The group"), NamesAfter),
-    responses(
-        (status = OK, description = "A page of user groups", body = UserGroups),
-        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
-    ),
+    params(NamesAfter),
+    responses((status = OK, description = "A page of user groups", body = UserGroups), NoGroup),
 ))]
 pub async fn list_user_groups(
     State(api): State<Api>,
@@ -80,15 +76,11 @@ pub async fn list_user_groups(
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/user-groups/{user_group}",
-    tag = "access",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("user_group" = String, Path, description = "The name, 1 to 64 bytes"),
-    ),
+    params(("user_group" = String, Path, description = "The name, 1 to 64 bytes")),
     responses(
         (status = OK, description = "The user group exists", body = Fenced),
-        (status = FORBIDDEN, description = "The group has reached the limit of 500 user groups", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
+        (status = FORBIDDEN, description = "The group has reached the limit of 500 user groups"),
+        NoGroup,
     ),
 ))]
 pub async fn put_user_group(
@@ -103,19 +95,14 @@ pub async fn put_user_group(
 ///
 /// It need not be empty. After `done`, it grants no access. A new user group with the same name is on no
 /// access list.
-#[cfg_attr(test, utoipa::path(
-    delete,
-    path = "/v1/groups/{group}/user-groups/{user_group}",
-    tag = "access",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("user_group" = String, Path, description = "The user group"),
-    ),
-    responses(
-        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
-        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
-    ),
-))]
+#[cfg_attr(
+    test,
+    utoipa::path(
+        delete,
+        path = "/v1/groups/{group}/user-groups/{user_group}",
+        responses(Committed, NoGroup),
+    )
+)]
 pub async fn remove_user_group(
     State(api): State<Api>,
     caller: Caller,
@@ -133,15 +120,10 @@ pub async fn remove_user_group(
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/user-groups/{user_group}/members",
-    tag = "access",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("user_group" = String, Path, description = "The user group"),
-        MembersAfter,
-    ),
+    params(MembersAfter),
     responses(
         (status = OK, description = "A page of members, possibly short", body = Members),
-        (status = NOT_FOUND, description = "No such group or user group", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group or user group"),
     ),
 ))]
 pub async fn list_user_group_members(
@@ -165,16 +147,11 @@ pub async fn list_user_group_members(
 #[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/groups/{group}/user-groups/{user_group}/members",
-    tag = "access",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("user_group" = String, Path, description = "The user group"),
-    ),
     request_body = NewMembers,
     responses(
         (status = OK, description = "All users are in the user group", body = Fenced),
-        (status = FORBIDDEN, description = "A user has reached the limit of 50 user groups", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group or user group, or a user is not a member", body = ErrorBody),
+        (status = FORBIDDEN, description = "A user has reached the limit of 50 user groups"),
+        (status = NOT_FOUND, description = "No such group or user group, or a user is not a member"),
     ),
 ))]
 pub async fn fill(
@@ -192,16 +169,7 @@ pub async fn fill(
 #[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/groups/{group}/user-groups/{user_group}/members/{user}",
-    tag = "access",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("user_group" = String, Path, description = "The user group"),
-        ("user" = String, Path, description = "The member"),
-    ),
-    responses(
-        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
-        (status = NOT_FOUND, description = "No such group, user group or user", body = ErrorBody),
-    ),
+    responses(Committed, (status = NOT_FOUND, description = "No such group, user group or user")),
 ))]
 pub async fn take_out(
     State(api): State<Api>,

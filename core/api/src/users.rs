@@ -9,8 +9,6 @@ use throng_protocol::ids::{UserId, UserNumber};
 
 use crate::caller::Caller;
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::input::{Names, Spoken};
 use crate::limits::{TOKEN_SECONDS, TOKEN_SECONDS_MAX};
 use crate::people::number_or_nobody;
@@ -43,12 +41,11 @@ pub struct Token {
 #[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/users/{user}/token",
-    tag = "users",
     params(("user" = String, Path, description = "The user, who need not exist yet")),
     request_body = Option<NewToken>,
     responses(
         (status = OK, description = "The token", body = Token),
-        (status = FORBIDDEN, description = "The app has no token key", body = ErrorBody),
+        (status = FORBIDDEN, description = "The app has no token key"),
     ),
 ))]
 pub async fn make_token(

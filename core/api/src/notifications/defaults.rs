@@ -11,9 +11,9 @@ use crate::Api;
 use crate::caller::Caller;
 use crate::deciding::Deciding;
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::input::{Input, Names, Parameters};
+#[cfg(test)]
+use crate::openapi::responses::{NeedsVersion3, NoChannel, NoGroup};
 
 /// The default level of a group or channel, which applies to members without a setting of their own.
 #[derive(Debug, Serialize)]
@@ -51,15 +51,7 @@ pub struct NewNotificationDefault {
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/notifications",
-    tag = "notifications",
-    params(
-        ("group" = String, Path, description = "The group"),
-    ),
-    responses(
-        (status = OK, description = "The default", body = NotificationDefault),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
-    ),
+    responses((status = OK, description = "The default", body = NotificationDefault), NeedsVersion3, NoGroup),
 ))]
 pub async fn get_group_notification_default(
     State(api): State<Api>,
@@ -76,16 +68,12 @@ pub async fn get_group_notification_default(
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/notifications",
-    tag = "notifications",
-    params(
-        ("group" = String, Path, description = "The group"),
-        Deciding,
-    ),
+    params(Deciding),
     request_body = NewNotificationDefault,
     responses(
         (status = OK, description = "The default after the change", body = NotificationDefault),
-        (status = FORBIDDEN, description = "The member in `by` lacks `manage`, or the cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
+        (status = FORBIDDEN, description = "The member in `by` lacks `manage`, or the cluster version is below 3"),
+        NoGroup,
     ),
 ))]
 pub async fn set_group_notification_default(
@@ -104,15 +92,11 @@ pub async fn set_group_notification_default(
 #[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/groups/{group}/notifications",
-    tag = "notifications",
-    params(
-        ("group" = String, Path, description = "The group"),
-        Deciding,
-    ),
+    params(Deciding),
     responses(
         (status = OK, description = "The default after the change", body = NotificationDefault),
-        (status = FORBIDDEN, description = "The member in `by` lacks `manage`, or the cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
+        (status = FORBIDDEN, description = "The member in `by` lacks `manage`, or the cluster version is below 3"),
+        NoGroup,
     ),
 ))]
 pub async fn remove_group_notification_default(
@@ -128,15 +112,10 @@ pub async fn remove_group_notification_default(
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/channels/{channel}/notifications",
-    tag = "notifications",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The channel"),
-    ),
     responses(
         (status = OK, description = "The default", body = NotificationDefault),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
+        NeedsVersion3,
+        NoChannel,
     ),
 ))]
 pub async fn get_channel_notification_default(
@@ -154,17 +133,12 @@ pub async fn get_channel_notification_default(
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/channels/{channel}/notifications",
-    tag = "notifications",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The channel"),
-        Deciding,
-    ),
+    params(Deciding),
     request_body = NewNotificationDefault,
     responses(
         (status = OK, description = "The default after the change", body = NotificationDefault),
-        (status = FORBIDDEN, description = "The member in `by` lacks `manage`, or the cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
+        (status = FORBIDDEN, description = "The member in `by` lacks `manage`, or the cluster version is below 3"),
+        NoChannel,
     ),
 ))]
 pub async fn set_channel_notification_default(
@@ -189,16 +163,11 @@ pub async fn set_channel_notification_default(
 #[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/groups/{group}/channels/{channel}/notifications",
-    tag = "notifications",
-    params(
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The channel"),
-        Deciding,
-    ),
+    params(Deciding),
     responses(
         (status = OK, description = "The default after the change", body = NotificationDefault),
-        (status = FORBIDDEN, description = "The member in `by` lacks `manage`, or the cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
+        (status = FORBIDDEN, description = "The member in `by` lacks `manage`, or the cluster version is below 3"),
+        NoChannel,
     ),
 ))]
 pub async fn remove_channel_notification_default(

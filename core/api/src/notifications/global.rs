@@ -11,9 +11,9 @@ use super::Owner;
 use super::json::{NotificationLevel, QuietHours, setting_fields};
 use crate::caller::Caller;
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::input::{Input, Names, clearable};
+#[cfg(test)]
+use crate::openapi::responses::{NeedsVersion3, NoUser};
 use crate::people::{existing_number, number};
 use crate::{Api, now_ms};
 
@@ -62,13 +62,7 @@ impl UserNotificationsPatch {
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/users/{user}/notifications",
-    tag = "notifications",
-    params(("user" = String, Path, description = "The user")),
-    responses(
-        (status = OK, description = "The settings", body = UserNotifications),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "The user never existed, or was erased", body = ErrorBody),
-    ),
+    responses((status = OK, description = "The settings", body = UserNotifications), NeedsVersion3, NoUser),
 ))]
 pub async fn get_user_notifications(
     State(api): State<Api>,
@@ -85,12 +79,11 @@ pub async fn get_user_notifications(
 #[cfg_attr(test, utoipa::path(
     patch,
     path = "/v1/users/{user}/notifications",
-    tag = "notifications",
     params(("user" = String, Path, description = "The user, who need not exist yet")),
     request_body = UserNotificationsPatch,
     responses(
         (status = OK, description = "The settings after the update", body = UserNotifications),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
+        NeedsVersion3,
     ),
 ))]
 pub async fn update_user_notifications(

@@ -11,9 +11,9 @@ use super::json::{EffectiveLevel, NotificationLevel, setting_fields};
 use super::{Owner, Resolved, Scope, app_default};
 use crate::caller::Caller;
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::input::{Input, Names, Parameters};
+#[cfg(test)]
+use crate::openapi::responses::{NeedsVersion3, NoMember};
 use crate::people::known_number;
 use crate::{Api, now_ms};
 
@@ -57,16 +57,11 @@ pub struct At {
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/users/{user}/groups/{group}/notifications",
-    tag = "notifications",
-    params(
-        ("user" = String, Path, description = "The member"),
-        ("group" = String, Path, description = "The group"),
-        At,
-    ),
+    params(At),
     responses(
         (status = OK, description = "The setting and the levels", body = MemberNotifications),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group or member", body = ErrorBody),
+        NeedsVersion3,
+        NoMember,
     ),
 ))]
 pub async fn get_group_notifications(
@@ -84,16 +79,11 @@ pub async fn get_group_notifications(
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/users/{user}/groups/{group}/notifications",
-    tag = "notifications",
-    params(
-        ("user" = String, Path, description = "The member"),
-        ("group" = String, Path, description = "The group"),
-    ),
     request_body = NewNotificationSetting,
     responses(
         (status = OK, description = "The setting and the levels after the change", body = MemberNotifications),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group or member", body = ErrorBody),
+        NeedsVersion3,
+        NoMember,
     ),
 ))]
 pub async fn set_group_notifications(
@@ -111,15 +101,10 @@ pub async fn set_group_notifications(
 #[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/users/{user}/groups/{group}/notifications",
-    tag = "notifications",
-    params(
-        ("user" = String, Path, description = "The member"),
-        ("group" = String, Path, description = "The group"),
-    ),
     responses(
         (status = OK, description = "The levels after the change", body = MemberNotifications),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group or member", body = ErrorBody),
+        NeedsVersion3,
+        NoMember,
     ),
 ))]
 pub async fn remove_group_notifications(
@@ -134,17 +119,11 @@ pub async fn remove_group_notifications(
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/users/{user}/groups/{group}/channels/{channel}/notifications",
-    tag = "notifications",
-    params(
-        ("user" = String, Path, description = "The member"),
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The channel"),
-        At,
-    ),
+    params(At),
     responses(
         (status = OK, description = "The setting and the levels", body = MemberNotifications),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group or member, or no channel that the member can access", body = ErrorBody),
+        NeedsVersion3,
+        (status = NOT_FOUND, description = "No such group or member, or no channel that the member can access"),
     ),
 ))]
 pub async fn get_channel_notifications(
@@ -162,17 +141,11 @@ pub async fn get_channel_notifications(
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/users/{user}/groups/{group}/channels/{channel}/notifications",
-    tag = "notifications",
-    params(
-        ("user" = String, Path, description = "The member"),
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The channel"),
-    ),
     request_body = NewNotificationSetting,
     responses(
         (status = OK, description = "The setting and the levels after the change", body = MemberNotifications),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group or member, or no channel that the member can access", body = ErrorBody),
+        NeedsVersion3,
+        (status = NOT_FOUND, description = "No such group or member, or no channel that the member can access"),
     ),
 ))]
 pub async fn set_channel_notifications(
@@ -190,16 +163,10 @@ pub async fn set_channel_notifications(
 #[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/users/{user}/groups/{group}/channels/{channel}/notifications",
-    tag = "notifications",
-    params(
-        ("user" = String, Path, description = "The member"),
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The channel"),
-    ),
     responses(
         (status = OK, description = "The levels after the change", body = MemberNotifications),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group or member, or no channel that the member can access", body = ErrorBody),
+        NeedsVersion3,
+        (status = NOT_FOUND, description = "No such group or member, or no channel that the member can access"),
     ),
 ))]
 pub async fn remove_channel_notifications(

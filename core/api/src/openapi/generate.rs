@@ -1,12 +1,13 @@
-//! Generates the OpenAPI document from the handlers and the shared parts: metadata, the security scheme and common error responses.
+//! Generates the OpenAPI document from the handlers and the shared parts: metadata, the security scheme, path parameters and error responses.
 
 use axum::http::Method;
 use serde_json::{Value, json};
-use utoipa::openapi::path::{Operation, ParameterIn};
+use utoipa::openapi::path::{Operation, ParameterBuilder, ParameterIn};
 use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
-use utoipa::openapi::{ContentBuilder, OpenApi as Document, PathItem, Ref, RefOr, ResponseBuilder};
+use utoipa::openapi::{OpenApi as Document, PathItem, RefOr, Required, Response};
 use utoipa::{Modify, OpenApi, PartialSchema as _, ToSchema as _};
 
+use super::responses::with_body;
 use super::{DOCUMENT, STALE, refine};
 use crate::error::{ErrorBody, ErrorDetail};
 use crate::{call_limit, routes, webhooks};
@@ -79,13 +80,18 @@ const RATE_LIMITED: (&str, &str) = (
 fn generated() -> String {
     let mut document = Base::openapi();
     for routes in routes::ALL {
-        document.merge((routes.document)());
-    }
-    for (route, item) in &mut document.paths.paths {
-        // An operation that needs no key has only its own responses.
-        for (method, operation) in operations(item).filter(|(_, operation)| operation.security.is_none()) {
-            with_any(operation, !call_limit::is_exempt(&method, route));
+        let mut part = (routes.document)();
+        for (route, item) in &mut part.paths.paths {
+            for (method, operation) in operations(item) {
+                operation.tags = Some(vec![routes.tag.to_owned()]);
+                add_path_parameters(operation, route);
+                // An operation that needs no key has only its own responses.
+                if operation.security.is_none() {
+                    add_errors(operation, !call_limit::is_exempt(&method, route));
+                }
+            }
         }
+        document.merge(part);
     }
     let schemas = &mut document.components.get_or_insert_default().schemas;
     schemas.insert(
@@ -111,19 +117,63 @@ fn operations(item: &mut PathItem) -> impl Iterator<Item = (Method, &mut Operati
     .filter_map(|(method, operation)| Some((method, operation.as_mut()?)))
 }
 
-fn with_any(operation: &mut Operation, is_limited: bool) {
+/// Lists the parameters of the path first and in its order, with the standard description unless the operation declares them.
+fn add_path_parameters(operation: &mut Operation, route: &str) {
+    let names = route
+        .split('/')
+        .filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'));
+    for (index, name) in names.enumerate() {
+        let parameters = operation.parameters.get_or_insert_default();
+        let declared = parameters
+            .iter()
+            .position(|one| matches!(one, RefOr::T(one) if one.name == name));
+        let parameter = match declared {
+            Some(position) => parameters.remove(position),
+            None => ParameterBuilder::new()
+                .name(name)
+                .parameter_in(ParameterIn::Path)
+                .required(Required::True)
+                .description(Some(standard_description(name, route)))
+                .schema(Some(String::schema()))
+                .build()
+                .into(),
+        };
+        parameters.insert(index, parameter);
+    }
+}
+
+fn standard_description(parameter: &str, route: &str) -> &'static str {
+    match parameter {
+        "channel" => "The channel",
+        "device" => "The name of the device",
+        "group" => "The group",
+        "message" => "The message id (`place`)",
+        "name" if route.starts_with("/v1/webhooks/") => "The webhook",
+        "role" => "The role",
+        "user" if route.contains("{group}") => "The member",
+        "user" => "The user",
+        "user_group" => "The user group",
+        _ => panic!("declare `{parameter}` in the `params` of {route}"),
+    }
+}
+
+/// Adds the common error responses, and [`ErrorBody`] to each error response that declares no body.
+fn add_errors(operation: &mut Operation, is_limited: bool) {
     let by = query_parameters(operation).any(|name| name == "by");
     let optional = [by.then_some(BY_MEMBER), is_limited.then_some(RATE_LIMITED)];
+    let responses = &mut operation.responses.responses;
     for (status, description) in ANY.into_iter().chain(optional.into_iter().flatten()) {
-        let content = ContentBuilder::new()
-            .schema(Some(Ref::from_schema_name(ErrorBody::name())))
-            .build();
-        let response = ResponseBuilder::new()
-            .description(description)
-            .content("application/json", content)
-            .build();
-        let responses = &mut operation.responses.responses;
-        responses.entry(status.to_owned()).or_insert(response.into());
+        responses
+            .entry(status.to_owned())
+            .or_insert(Response::new(description).into());
+    }
+    for (status, response) in responses {
+        if let RefOr::T(response) = response
+            && status.starts_with(['4', '5'])
+            && response.content.is_empty()
+        {
+            *response = with_body(response.clone(), &ErrorBody::name());
+        }
     }
 }
 

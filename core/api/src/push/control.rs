@@ -13,9 +13,9 @@ use super::{PushStatus, execute, unexpected};
 use crate::Api;
 use crate::caller::Caller;
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::input::{Names, Spoken};
+#[cfg(test)]
+use crate::openapi::responses::NeedsVersion3;
 use crate::people::existing_number;
 
 /// The state of an app's pushes.
@@ -120,11 +120,7 @@ impl From<Vec<TestResult>> for PushTest {
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/push/status",
-    tag = "push",
-    responses(
-        (status = OK, description = "The state", body = AppPushStatus),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-    ),
+    responses((status = OK, description = "The state", body = AppPushStatus), NeedsVersion3),
 ))]
 pub async fn get_push_status(
     State(api): State<Api>,
@@ -142,12 +138,11 @@ pub async fn get_push_status(
 #[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/push/pause",
-    tag = "push",
     request_body = Option<PushPauseScope>,
     responses(
         (status = OK, description = "The pauses after the change", body = PushPause),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "The provider is not configured", body = ErrorBody),
+        NeedsVersion3,
+        (status = NOT_FOUND, description = "The provider is not configured"),
     ),
 ))]
 pub async fn pause_push(
@@ -173,12 +168,11 @@ pub async fn pause_push(
 #[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/push/resume",
-    tag = "push",
     request_body = Option<PushPauseScope>,
     responses(
         (status = OK, description = "The pauses after the change", body = PushPause),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "The provider is neither configured nor paused", body = ErrorBody),
+        NeedsVersion3,
+        (status = NOT_FOUND, description = "The provider is neither configured nor paused"),
     ),
 ))]
 pub async fn resume_push(
@@ -212,13 +206,11 @@ pub async fn resume_push(
 #[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/users/{user}/push/test",
-    tag = "push",
-    params(("user" = String, Path, description = "The user")),
     request_body = Option<NewPushTest>,
     responses(
         (status = OK, description = "The result for each device", body = PushTest),
-        (status = FORBIDDEN, description = "Push is not configured, or the cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such user, or no such device with a push token", body = ErrorBody),
+        (status = FORBIDDEN, description = "Push is not configured, or the cluster version is below 3"),
+        (status = NOT_FOUND, description = "No such user, or no such device with a push token"),
     ),
 ))]
 pub async fn test_push(

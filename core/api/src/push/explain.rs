@@ -12,8 +12,6 @@ use super::{execute, unexpected};
 use crate::caller::Caller;
 use crate::devices::Device;
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::input::Names;
 use crate::notifications::EffectiveLevel;
 use crate::people::existing_number;
@@ -121,17 +119,11 @@ impl From<Explanation> for PushExplanation {
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/users/{user}/groups/{group}/channels/{channel}/messages/{message}/push/explain",
-    tag = "push",
-    params(
-        ("user" = String, Path, description = "The user"),
-        ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "The channel"),
-        ("message" = String, Path, description = "The message id (`place`)"),
-    ),
+    params(("user" = String, Path, description = "The user")),
     responses(
         (status = OK, description = "The decision, the devices and the progress of the round", body = PushExplanation),
-        (status = FORBIDDEN, description = "Push is not configured, or the cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such user, group, channel or message", body = ErrorBody),
+        (status = FORBIDDEN, description = "Push is not configured, or the cluster version is below 3"),
+        (status = NOT_FOUND, description = "No such user, group, channel or message"),
     ),
 ))]
 pub async fn explain_push(

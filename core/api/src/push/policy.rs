@@ -12,10 +12,10 @@ use super::{execute, unexpected};
 use crate::Api;
 use crate::caller::Caller;
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::input::{Input, Names};
 use crate::notifications::is_direct;
+#[cfg(test)]
+use crate::openapi::responses::{NeedsVersion3, NoGroup};
 
 /// A push policy and its effect.
 #[derive(Debug, Serialize)]
@@ -31,11 +31,7 @@ pub struct PushPolicyView {
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/push/policy",
-    tag = "push",
-    responses(
-        (status = OK, description = "The policy", body = PushPolicyView),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-    ),
+    responses((status = OK, description = "The policy", body = PushPolicyView), NeedsVersion3),
 ))]
 pub async fn get_push_policy(
     State(api): State<Api>,
@@ -50,11 +46,10 @@ pub async fn get_push_policy(
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/push/policy",
-    tag = "push",
     request_body = PushPolicy,
     responses(
         (status = OK, description = "The policy after the change", body = PushPolicyView),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
+        NeedsVersion3,
     ),
 ))]
 pub async fn set_push_policy(
@@ -71,10 +66,9 @@ pub async fn set_push_policy(
 #[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/push/policy",
-    tag = "push",
     responses(
         (status = OK, description = "The policy after the change", body = PushPolicyView),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
+        NeedsVersion3,
     ),
 ))]
 pub async fn remove_push_policy(
@@ -88,13 +82,7 @@ pub async fn remove_push_policy(
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/push/policy",
-    tag = "push",
-    params(("group" = String, Path, description = "The group")),
-    responses(
-        (status = OK, description = "The policy", body = PushPolicyView),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
-    ),
+    responses((status = OK, description = "The policy", body = PushPolicyView), NeedsVersion3, NoGroup),
 ))]
 pub async fn get_group_push_policy(
     State(api): State<Api>,
@@ -110,13 +98,11 @@ pub async fn get_group_push_policy(
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/push/policy",
-    tag = "push",
-    params(("group" = String, Path, description = "The group")),
     request_body = PushPolicy,
     responses(
         (status = OK, description = "The policy after the change", body = PushPolicyView),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
+        NeedsVersion3,
+        NoGroup,
     ),
 ))]
 pub async fn set_group_push_policy(
@@ -134,12 +120,10 @@ pub async fn set_group_push_policy(
 #[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/groups/{group}/push/policy",
-    tag = "push",
-    params(("group" = String, Path, description = "The group")),
     responses(
         (status = OK, description = "The policy after the change", body = PushPolicyView),
-        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
-        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
+        NeedsVersion3,
+        NoGroup,
     ),
 ))]
 pub async fn remove_group_push_policy(

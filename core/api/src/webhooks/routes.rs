@@ -15,16 +15,17 @@ use super::status::{WebhookStatus, next_event};
 use crate::Api;
 use crate::caller::Caller;
 use crate::error::ApiError;
-#[cfg(test)]
-use crate::error::ErrorBody;
 use crate::events::{self, Reader, parse_filter, parse_id};
 use crate::input::{Input, Names, Spoken};
 use crate::limits::{ROTATION_OVERLAP_S, ROTATION_OVERLAP_S_MAX, WEBHOOK_URL_BYTES_MAX};
+#[cfg(test)]
+use crate::openapi::responses::NoWebhook;
 use crate::routes::{Routes, routes};
 
 type Status = Result<Json<WebhookStatus>, ApiError>;
 
 pub const ROUTES: Routes = routes![
+    "webhooks",
     list_webhooks,
     put_webhook,
     get_webhook,
@@ -167,7 +168,6 @@ struct WebhookRotation {
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/webhooks",
-    tag = "webhooks",
     responses((status = OK, description = "The webhooks", body = Webhooks)),
 ))]
 async fn list_webhooks(State(api): State<Api>, Caller { app }: Caller) -> Result<Json<Webhooks>, ApiError> {
@@ -183,14 +183,12 @@ async fn list_webhooks(State(api): State<Api>, Caller { app }: Caller) -> Result
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/webhooks/{name}",
-    tag = "webhooks",
-    params(("name" = String, Path, description = "The webhook")),
     request_body = NewWebhook,
     responses(
         (status = OK, description = "The webhook, with its secret", body = WebhookStatus),
-        (status = FORBIDDEN, description = "Events are off, or the app has 8 webhooks", body = ErrorBody),
-        (status = CONFLICT, description = "The webhook exists with another secret", body = ErrorBody),
-        (status = GONE, description = "Events after `since` have expired", body = ErrorBody),
+        (status = FORBIDDEN, description = "Events are off, or the app has 8 webhooks"),
+        (status = CONFLICT, description = "The webhook exists with another secret"),
+        (status = GONE, description = "Events after `since` have expired"),
     ),
 ))]
 async fn put_webhook(State(api): State<Api>, webhook: Addressed, Input(new): Input<NewWebhook>) -> Status {
@@ -230,12 +228,7 @@ async fn put_webhook(State(api): State<Api>, webhook: Addressed, Input(new): Inp
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/webhooks/{name}",
-    tag = "webhooks",
-    params(("name" = String, Path, description = "The webhook")),
-    responses(
-        (status = OK, description = "The webhook", body = WebhookStatus),
-        (status = NOT_FOUND, description = "No such webhook", body = ErrorBody),
-    ),
+    responses((status = OK, description = "The webhook", body = WebhookStatus), NoWebhook),
 ))]
 async fn get_webhook(webhook: Addressed) -> Status {
     webhook.status(webhook.get().await?).await
@@ -247,8 +240,6 @@ async fn get_webhook(webhook: Addressed) -> Status {
 #[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/webhooks/{name}",
-    tag = "webhooks",
-    params(("name" = String, Path, description = "The webhook")),
     responses((status = OK, description = "The webhook does not exist any more", body = DeletedWebhook)),
 ))]
 async fn delete_webhook(webhook: Addressed) -> Result<Json<DeletedWebhook>, ApiError> {
@@ -269,12 +260,7 @@ async fn delete_webhook(webhook: Addressed) -> Result<Json<DeletedWebhook>, ApiE
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/webhooks/{name}/pause",
-    tag = "webhooks",
-    params(("name" = String, Path, description = "The webhook")),
-    responses(
-        (status = OK, description = "The webhook", body = WebhookStatus),
-        (status = NOT_FOUND, description = "No such webhook", body = ErrorBody),
-    ),
+    responses((status = OK, description = "The webhook", body = WebhookStatus), NoWebhook),
 ))]
 async fn pause_webhook(webhook: Addressed) -> Status {
     webhook
@@ -288,12 +274,7 @@ async fn pause_webhook(webhook: Addressed) -> Status {
 #[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/webhooks/{name}/pause",
-    tag = "webhooks",
-    params(("name" = String, Path, description = "The webhook")),
-    responses(
-        (status = OK, description = "The webhook", body = WebhookStatus),
-        (status = NOT_FOUND, description = "No such webhook", body = ErrorBody),
-    ),
+    responses((status = OK, description = "The webhook", body = WebhookStatus), NoWebhook),
 ))]
 async fn resume_webhook(webhook: Addressed) -> Status {
     webhook
@@ -307,13 +288,11 @@ async fn resume_webhook(webhook: Addressed) -> Status {
 #[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/webhooks/{name}/seek",
-    tag = "webhooks",
-    params(("name" = String, Path, description = "The webhook")),
     request_body = WebhookSeek,
     responses(
         (status = OK, description = "The webhook", body = WebhookStatus),
-        (status = NOT_FOUND, description = "No such webhook", body = ErrorBody),
-        (status = GONE, description = "Events after `since` have expired", body = ErrorBody),
+        NoWebhook,
+        (status = GONE, description = "Events after `since` have expired"),
     ),
 ))]
 async fn seek_webhook(webhook: Addressed, Input(seek): Input<WebhookSeek>) -> Status {
@@ -329,13 +308,8 @@ async fn seek_webhook(webhook: Addressed, Input(seek): Input<WebhookSeek>) -> St
 #[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/webhooks/{name}/skip",
-    tag = "webhooks",
-    params(("name" = String, Path, description = "The webhook")),
     request_body = WebhookSkip,
-    responses(
-        (status = OK, description = "The webhook", body = WebhookStatus),
-        (status = NOT_FOUND, description = "No such webhook", body = ErrorBody),
-    ),
+    responses((status = OK, description = "The webhook", body = WebhookStatus), NoWebhook),
 ))]
 async fn skip_webhook_event(webhook: Addressed, Input(skip): Input<WebhookSkip>) -> Status {
     let has_passed = async |stored: &Webhook| {
@@ -382,12 +356,10 @@ async fn skip_webhook_event(webhook: Addressed, Input(skip): Input<WebhookSkip>)
 #[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/webhooks/{name}/rotate",
-    tag = "webhooks",
-    params(("name" = String, Path, description = "The webhook")),
     request_body = Option<WebhookRotation>,
     responses(
         (status = OK, description = "The webhook, with its new secret", body = WebhookStatus),
-        (status = NOT_FOUND, description = "No such webhook", body = ErrorBody),
+        NoWebhook,
     ),
 ))]
 async fn rotate_webhook_secret(webhook: Addressed, Spoken(rotation): Spoken<WebhookRotation>) -> Status {
