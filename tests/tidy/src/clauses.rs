@@ -34,7 +34,7 @@ struct Tests {
 }
 
 impl Tests {
-    fn omissions(&self) -> impl Iterator<Item = &'static str> {
+    fn problems(&self) -> impl Iterator<Item = &'static str> {
         let explained = !self.unobservable.trim().is_empty();
         let unjudged = self.cases.is_empty();
         [
@@ -48,6 +48,10 @@ impl Tests {
             ),
             (unjudged && self.positive.is_empty(), "names no positive test"),
             (unjudged && self.negative.is_empty(), "names no negative test"),
+            (
+                !unjudged && self.positive.len() + self.negative.len() > 0,
+                "has `cases`; remove `positive` and `negative`",
+            ),
         ]
         .into_iter()
         .filter_map(|(applies, text)| applies.then_some(text))
@@ -76,7 +80,7 @@ pub fn findings(tree: &Tree) -> anyhow::Result<Vec<Finding>> {
             None => found.push(format!(
                 "{TABLE}: {id} is a MUST of {SPEC} without an entry; name its tests"
             )),
-            Some(tests) => found.extend(tests.omissions().map(|text| format!("{TABLE}: {id} {text}"))),
+            Some(tests) => found.extend(tests.problems().map(|text| format!("{TABLE}: {id} {text}"))),
         }
     }
     for (id, tests) in &table {
@@ -107,25 +111,6 @@ pub fn findings(tree: &Tree) -> anyhow::Result<Vec<Finding>> {
     }
     found.extend(unnumbered(spec));
     Ok(found)
-}
-
-/// MUSTs whose positive and negative test are one function. Such a test may hold both sides; two
-/// say more about what broke.
-///
-/// # Errors
-/// As [`findings`].
-pub fn doubled(tree: &Tree) -> anyhow::Result<Vec<Finding>> {
-    let table = tree
-        .text(TABLE)
-        .with_context(|| format!("{TABLE} does not exist"))?;
-    let table: BTreeMap<String, Tests> = toml::from_str(table).with_context(|| format!("reading {TABLE}"))?;
-    let both = |tests: &Tests| tests.positive.iter().all(|name| tests.negative.contains(name));
-    let doubled = table
-        .iter()
-        .filter(|(_, tests)| !tests.positive.is_empty() && both(tests));
-    Ok(doubled
-        .map(|(id, _)| format!("{TABLE}: {id} names one test as positive and as negative"))
-        .collect())
 }
 
 /// The ids that begin a clause, and findings about ids that do so twice.
@@ -288,6 +273,11 @@ mod tests {
             ("internal", "", "neither `cases` nor a reason"),
             ("[\"a/b.rs::brief_is_taken\"]", "[]", "names no positive test"),
             ("[\"a/c.py::check_long\"]", "[]", "names no negative test"),
+            (
+                "unobservable = \"internal\"",
+                "cases = [\"a\"]",
+                "remove `positive`",
+            ),
             ("brief_is_taken", "brief_is", "does not define"),
             ("brief_is_taken", "helper", "no test"),
             ("check_long", "check", "does not define"),
@@ -305,13 +295,6 @@ mod tests {
                 .iter()
                 .any(|found| found.contains("ZZ-9.9-M1 is no clause"))
         );
-    }
-
-    #[test]
-    fn one_test_for_both_sides_is_told() {
-        let table = GOOD_TABLE.replace("a/c.py::check_long", "a/b.rs::brief_is_taken");
-        assert_eq!(doubled(&Tree::of(&[(TABLE, &table)])).unwrap().len(), 1);
-        assert!(doubled(&Tree::of(&[(TABLE, GOOD_TABLE)])).unwrap().is_empty());
     }
 
     #[test]

@@ -110,11 +110,7 @@ fn documented_metrics_exist() {
 
 #[test]
 fn every_must_has_a_positive_and_a_negative_test() {
-    let files = files();
-    for one in clauses::doubled(&files).unwrap() {
-        println!("note: {one}");
-    }
-    none(clauses::findings(&files).unwrap());
+    none(clauses::findings(&files()).unwrap());
 }
 
 #[test]
