@@ -138,14 +138,15 @@ fn empty_and_largest_bodies(t: &Server) -> Check {
         "Welcome allows larger bodies than §9",
     )?;
     let bodies: [Vec<u8>; 2] = [Vec::new(), (0..=250).cycle().take(largest as usize).collect()];
+    let subscribed = alice.subscribe(&room)?;
     for body in &bodies {
         alice.accepted(THIS, room.message(body))?;
     }
-    t.fields(
-        THIS,
-        &alice.history(&room)?.to_value(),
-        bodies.map(|body| table! { body }).to_value(),
-    )
+    let expected = bodies.map(|body| table! { body }).to_value();
+    for entries in [alice.delivered(THIS, &subscribed, 2)?, alice.history(&room)?] {
+        t.fields(THIS, &entries.to_value(), expected.clone())?;
+    }
+    Ok(())
 }
 
 fn oversized_body(t: &Server) -> Check {

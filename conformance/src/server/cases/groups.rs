@@ -179,7 +179,9 @@ fn creator_is_a_member(t: &Server) -> Check {
 
 fn name_is_taken(t: &Server) -> Check {
     let (_alice, bob, room) = pair(t)?;
-    bob.rejected(THIS, room.at(frame!(CreateGroup)), "already_exists")?;
+    for other in [bob, t.user("carol")?] {
+        other.rejected(THIS, room.at(frame!(CreateGroup)), "already_exists")?;
+    }
     Ok(())
 }
 
@@ -255,6 +257,7 @@ fn leave_ends_all_subscriptions(t: &Server) -> Check {
         )?;
     }
     bob.rejected(THIS, room.message("too late"), "not_member")?;
+    bob.accepted(THIS, room.at(frame!(Leave)))?;
     Ok(())
 }
 

@@ -110,8 +110,8 @@ fn change_is_delivered_as_an_entry(t: &Scene) -> Check {
         (
             3,
             2,
-            t.expand(&message, &["a"], "1"),
-            table! { keys: ["a"], values: ["1"] },
+            t.expand(&message, &["a"], "1").with("removed", ["ключ"]),
+            table! { keys: ["a"], values: ["1"], removed: ["ключ"] },
         ),
         (4, 3, t.room.change(RECALL, &message), table! { hole: 1 }),
         (5, 4, t.room.change(DELETE, &message), table! { hole: 2 }),
@@ -185,7 +185,9 @@ fn repeated_change_gets_the_first_ack(t: &Scene) -> Check {
     let first = t.ok(change.clone())?;
     t.ok(t.modify(&message, "three"))?;
     t.repeats(&t.user("owner")?, change, &first)?;
-    t.log_is(&[1, 2, 3, 4].map(|seq| table! { seq, body: "three" }))
+    t.log_is(&[1, 2, 3, 4].map(|seq| table! { seq, body: "three" }))?;
+    let recall = t.room.change(RECALL, &message);
+    t.repeats(&t.owner, recall.clone(), &t.ok(recall)?)
 }
 
 fn repeat_may_reorder_its_keys(t: &Scene) -> Check {

@@ -159,11 +159,12 @@ fn sync_ignores_the_epoch(t: &Scene) -> Check {
 }
 
 fn sync_from_the_head_on_is_empty(t: &Scene) -> Check {
-    let epoch = &t.post()?["epoch"];
-    for seq in [1, 2, u64::MAX] {
+    let ack = t.post()?;
+    let (own, other) = (ack.u64("epoch"), other_epoch(&ack));
+    for (epoch, seq) in [(own, 1), (own, 2), (own, u64::MAX), (other, 2)] {
         t.responds(
             frame!(Sync { epoch, seq }),
-            table! { prev: 1, head: 1, entries: EMPTY },
+            table! { epoch: own, prev: 1, head: 1, entries: EMPTY },
         )?;
     }
     Ok(())

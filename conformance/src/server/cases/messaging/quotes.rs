@@ -73,12 +73,14 @@ fn updates(t: &Scene, original: &Frame, rooms: &[Room], count: usize) -> Check {
         };
         pipeline(&t.owner, &[original, original, &sentinel].map(reply))?;
     }
+    let subscriptions = rooms.iter().map(|room| t.owner.subscribe(room));
+    let subscriptions = subscriptions.collect::<Check<Vec<_>>>()?;
     let change = t.ok(t.modify(original, "new"))?;
-    t.ok(t.room.change(RECALL, &sentinel))?;
+    let recall = t.ok(t.room.change(RECALL, &sentinel))?;
     let qualities = quoting(&t.room.channel, original).with("quote.number", &original["channel"]);
     let expected = vec![table! { version: change["seq"], sender_number: 0, body: "", qualities }; count];
-    for room in rooms {
-        let found = t.eventually(THIS, "the entries of kind 6", || {
+    for (room, subscribed) in rooms.iter().zip(&subscriptions) {
+        let (last, found) = t.eventually(THIS, "the entries of kind 6", || {
             let updates = t
                 .owner
                 .history(room)?
@@ -86,9 +88,12 @@ fn updates(t: &Scene, original: &Frame, rooms: &[Room], count: usize) -> Check {
                 .filter(|entry| entry["kind"] == QUOTE_UPDATE);
             let (last, found): (Vec<_>, Vec<_>) =
                 updates.partition(|entry| entry["qualities.quote.seq"] == sentinel["seq"]);
-            Ok((!last.is_empty() && found.len() >= count).then_some(found))
+            Ok((!last.is_empty() && found.len() >= count).then_some((last, found)))
         })?;
         t.entries(&found, &expected)?;
+        let delivered = t.owner.delivered(THIS, subscribed, last[0].u64("seq"))?.pop();
+        let expected = table! { kind: QUOTE_UPDATE, version: recall["seq"] };
+        t.fields(THIS, &delivered.unwrap_or_default(), expected)?;
     }
     Ok(())
 }

@@ -88,7 +88,14 @@ fn archive_stops_only_channel_signals(t: &Scene) -> Check {
 fn signal_is_not_stored(t: &Scene) -> Check {
     let bob = t.member("bob")?;
     let subscribed = bob.subscribe(&t.room)?;
-    reach(t, &t.owner, &frame!(Signal), &bob)?;
+    let first = message_id();
+    let signal = reach(t, &t.owner, &frame!(Signal), &bob)?;
+    let intact = (first..message_id()).any(|id| id.to_string().as_bytes() == signal.bytes("body"));
+    t.check(
+        "SG-5.6-M4",
+        intact,
+        format_args!("the body of {signal} was not sent"),
+    )?;
     t.post()?;
     let log = [table! { seq: 1, body: "text" }];
     t.log_is(&log)?;

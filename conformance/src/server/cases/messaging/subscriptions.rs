@@ -373,6 +373,8 @@ fn ends_every_subscription(t: &Scene, end: &dyn Fn(&Session) -> Check) -> Check 
     for (session, subscribed, seq) in &subscriptions {
         session.barrier()?;
         complete(t, session, subscribed, *seq)?;
+        let channel = &subscribed["channel"];
+        session.rejected("SU-6.1-M5", frame!(Unsubscribe { channel }), "not_subscribed")?;
     }
     Ok(())
 }

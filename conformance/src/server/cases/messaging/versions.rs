@@ -51,7 +51,13 @@ fn changes_are_selected_by_range_and_version(t: &Scene) -> Check {
     t.entries(&changed(2, 4, 0)?, &all[..2])?;
     t.entries(&changed(3, 5, 5)?, &all[1..])?;
     t.entries(&changed(1, 5, 7)?, &all[2..])?;
-    t.entries(&changed(1, 5, 8)?, &[])
+    let none = frame!(Changes {
+        epoch: acks[0]["epoch"],
+        from: 1,
+        to: 5,
+        since: 8
+    });
+    t.responds(none, table! { head: 8, entries: EMPTY })
 }
 
 fn changes_of_targeted_messages_reach_only_readers(t: &Scene) -> Check {

@@ -10,6 +10,7 @@ const AUTH: &str = "sixteen-byte-key";
 
 pub fn cases(cases: &mut Cases) {
     let point = unhex(POINT);
+    let off_curve = [&point[..64], &[point[64] ^ 1]].concat();
     for (field, values) in [
         ("provider", ["", "FCM", &"p".repeat(33)].to_value()),
         (
@@ -24,7 +25,13 @@ pub fn cases(cases: &mut Cases) {
         ),
         (
             "p256dh",
-            [Vec::new(), point[..64].to_vec(), [&[2], &point[1..]].concat()].to_value(),
+            [
+                Vec::new(),
+                point[..64].to_vec(),
+                [&[2], &point[1..]].concat(),
+                off_curve,
+            ]
+            .to_value(),
         ),
         ("auth", ["", &AUTH[1..]].to_value()),
         ("language", ["en_US", &"l".repeat(36)].to_value()),
@@ -38,6 +45,8 @@ pub fn cases(cases: &mut Cases) {
         });
     }
     cases.server("DV-5.12-M1/registration-replaces-the-device", replaces);
+    cases.server("DV-5.12-M1/empty-name-is-the-device-of-the-session", own_device);
+    cases.server("DV-5.12-M4/short-token-has-no-hint", short_token);
     cases.server("DV-5.12-M2/least-recently-registered-device-is-evicted", eviction);
     cases.server("DV-5.12-M3/token-moves-to-its-last-registration", token_moves);
     cases.server("DV-5.12-M3/only-hexadecimal-tokens-ignore-case", letter_case);
@@ -109,6 +118,33 @@ fn replaces(t: &Server) -> Check {
             }),
         )?;
         let devices = [table! { name: "phone", provider, language, hide_previews }];
+        t.fields(THIS, &bob.ok(frame!(ReadDevices))?.fields, table! { devices })?;
+    }
+    Ok(())
+}
+
+fn own_device(t: &Server) -> Check {
+    let bob = t.user("bob")?;
+    bob.accepted(THIS, browser(t).with("name", ""))?;
+    let devices = [table! { name: "conformance", provider: "webpush" }];
+    t.fields(THIS, &bob.ok(frame!(ReadDevices))?.fields, table! { devices })?;
+    bob.ok(frame!(RegisterDevice { name: "conformance" }))?;
+    let devices = [table! { name: "conformance", provider: "", token_hint: "" }];
+    t.fields(THIS, &bob.ok(frame!(ReadDevices))?.fields, table! { devices })?;
+    bob.ok(frame!(SetActivity { active: true }))?;
+    for _ in 0..2 {
+        bob.accepted(THIS, frame!(RemoveDevice))?;
+        expect_names(t, &bob, &[])?;
+    }
+    Ok(())
+}
+
+fn short_token(t: &Server) -> Check {
+    let bob = t.user("bob")?;
+    for (length, token_hint) in [(15, ""), (16, "zzzz")] {
+        let token = format!("{:z<length$}", &t.name("")[1..12]);
+        bob.ok(phone("phone", &token))?;
+        let devices = [table! { token_hint }];
         t.fields(THIS, &bob.ok(frame!(ReadDevices))?.fields, table! { devices })?;
     }
     Ok(())

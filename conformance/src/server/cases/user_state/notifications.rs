@@ -47,6 +47,7 @@ pub fn cases(cases: &mut Cases) {
         ] {
             s.bob.rejected(THIS, request, "forbidden")?;
         }
+        expect(s, table! { channel_default: 0, group_default: 0 })?;
         s.give_role("manager", &["manage"])?;
         s.bob.rejected(THIS, absent, "channel_unknown")?;
         s.bob.accepted(THIS, s.room.at(default(NONE))).map(drop)
@@ -102,12 +103,14 @@ fn validation(cases: &mut Cases) {
     for (name, request) in invalid {
         cases.server(format!("NT-5.11-M5/{name}"), move |t| {
             let ann = t.user("ann")?;
-            ann.rejected(
+            let room = t.room(&ann, &[])?;
+            ann.rejected(THIS, room.at(request(server_time(&ann))), "invalid_field")?;
+            let unchanged = table! { channel_level: 0, channel_default: 0, quiet_hours: Value::Null };
+            t.fields(
                 THIS,
-                t.room(&ann, &[])?.at(request(server_time(&ann))),
-                "invalid_field",
+                &ann.ok(room.at(frame!(ReadNotifications)))?.fields,
+                unchanged,
             )
-            .map(drop)
         });
     }
     cases.server("NT-5.11-M5/zone-ignores-letter-case", |t| {
@@ -116,7 +119,7 @@ fn validation(cases: &mut Cases) {
         t.fields(
             THIS,
             &bob.ok(frame!(ReadNotifications))?["quiet_hours"],
-            table! { zone: "Europe/Berlin", level: NONE },
+            table! { days: EVERY_DAY, start: 0, end: 0, zone: "Europe/Berlin", level: NONE },
         )
     });
 }
@@ -174,6 +177,13 @@ fn precedence(_: &Server, s: &Scene) -> Check {
         session.ok(s.room.at(request.clone()))?;
         decides(rule, request)?;
     }
+    let until_ms = &rules[2].2["until_ms"];
+    let inputs = table! {
+        group_default: NAMED, channel_default: MENTIONS, group_level: NONE, group_until_ms: until_ms, channel_level: ALL
+    };
+    expect(s, inputs)?;
+    let of_group = s.bob.ok(s.room.at(for_group(frame!(ReadNotifications))))?;
+    s.t.fields(THIS, &of_group, table! { rule: 5, level: NONE, until_ms })?;
     for (rule, session, request) in rules.iter().rev() {
         decides(rule, request)?;
         session.ok(s.room.at(request.clone().with("level", 0).with("until_ms", 0)))?;
@@ -239,6 +249,7 @@ fn quiet_level(t: &Server, s: &Scene) -> Check {
         level: MENTIONS,
         until_ms
     }))?;
+    expect(s, table! { channel_until_ms: until_ms })?;
     let effective = table! { level: MENTIONS, rule: 6, until_ms };
     s.as_bob(quiet(NAMED))?;
     expect(s, table! { level: NAMED, rule: 8, until_ms: 0 })?;
@@ -334,5 +345,6 @@ fn listed_levels(s: &Scene, live: bool) -> Check {
         session.ok(request)?;
         shows_level(s, &mut list, &expected)?;
     }
-    Ok(())
+    let unrequested = table! { level: 0, rule: 0, until_ms: 0 };
+    s.t.fields("LI-5.10-M18", &s.list()?.group(&s.room), unrequested)
 }
