@@ -15,7 +15,7 @@ from aioquic.quic.events import ConnectionTerminated, StreamDataReceived
 from framing import FrameReader, decode_message, encode_message
 
 PATIENCE = 10.0
-LIVE, BULK, VOLATILE = 1, 2, 3
+LIVE, BULK = 1, 2
 
 
 class Closed(Exception):
@@ -31,13 +31,12 @@ def _part(value) -> bytes:
     return base64.urlsafe_b64encode(text).rstrip(b"=")
 
 
-def make_token(app: str, user: str, secret: str, lifetime: int = 600, kid: str = "1", alg: str = "HS256") -> str:
+def make_token(app: str, user: str, secret: str) -> str:
     """A JWT by hand: HMAC-SHA256 over the first two parts."""
     now = int(time.time())
-    claims = {"app": app, "sub": user, "iat": now - max(0, -lifetime) - 1, "exp": now + lifetime}
-    signed = _part({"alg": alg, "kid": kid, "typ": "JWT"}) + b"." + _part(claims)
-    seal = hmac.new(secret.encode(), signed, hashlib.sha256).digest() if alg == "HS256" else b""
-    return (signed + b"." + _part(seal)).decode()
+    claims = {"app": app, "sub": user, "iat": now - 1, "exp": now + 600}
+    signed = _part({"alg": "HS256", "kid": "1", "typ": "JWT"}) + b"." + _part(claims)
+    return (signed + b"." + _part(hmac.new(secret.encode(), signed, hashlib.sha256).digest())).decode()
 
 
 class Protocol(QuicConnectionProtocol):
@@ -83,11 +82,6 @@ class Client:
         # The request types above 66 that the edge has listed.
         self.served: set[int] = set()
 
-    def write(self, data: bytes, end: bool = False):
-        """Bytes on the control stream."""
-        self.protocol._quic.send_stream_data(self.control, data, end)
-        self.protocol.transmit()
-
     def write_elsewhere(self, data: bytes):
         """Bytes on another bidirectional stream than the control stream."""
         quic = self.protocol._quic
@@ -96,7 +90,8 @@ class Client:
 
     def post(self, name: str, /, **fields):
         """A message, without waiting for anything."""
-        self.write(encode_message(self.schema, name, fields))
+        self.protocol._quic.send_stream_data(self.control, encode_message(self.schema, name, fields))
+        self.protocol.transmit()
 
     async def expect(self, what):
         """The first message, of those kept and those to come, that `what(stream, name, fields)` accepts."""
@@ -162,10 +157,10 @@ class Client:
 
 
 @asynccontextmanager
-async def connected(schema, edge: str, ca: str, alpn: str = "throng/1"):
+async def connected(schema, edge: str, ca: str):
     """A connection whose handshake is done."""
     host, _, port = edge.rpartition(":")
-    configuration = QuicConfiguration(is_client=True, alpn_protocols=[alpn])
+    configuration = QuicConfiguration(is_client=True, alpn_protocols=["throng/1"])
     configuration.load_verify_locations(cafile=ca)
 
     def protocol(*args, **kwargs):

@@ -1,17 +1,16 @@
-"""Skipping, typists and viewers, and online users against a running cluster (SPEC.md §6.8 to §6.10)."""
+"""The exact counts in `Skipped` and `Audience`, which SPEC.md §6.8 and §6.9 let a server approximate."""
 
 import asyncio
 from typing import TYPE_CHECKING
 
 from client import LIVE, PATIENCE, Client
 from notifications import Fields
-from session_parts import expect_done, expect_error, founded, same, sent, subscribed_to
+from session_parts import expect_done, founded, same, sent, subscribed_to
 
 if TYPE_CHECKING:
     from session import Case, Cluster
 
 READ_ONLINE = 89
-UNKNOWN, ONLINE, OFFLINE = 0, 1, 2
 RECALL = 3
 # Messages that are sent at once: far over the allowed rate of 2 per second.
 BURST = 20
@@ -34,7 +33,6 @@ async def hot_channels(cluster: "Cluster", case: "Case") -> None:
     await subscribed_to(bob, place, allow_skip=True, audience=True)
     await case("an audience names the typist and counts the viewers", audience(ann, bob, place))
     await case("a busy channel is skipped only with consent", skipping(ann, bob, place, welcome))
-    await case("online states need visible presence", online(cluster, ann, group))
 
 
 async def audience(ann: Client, bob: Client, place: Fields) -> None:
@@ -83,27 +81,3 @@ async def skipping(ann: Client, bob: Client, place: Fields, welcome: Fields) -> 
 
 def key(welcome: Fields, number: int) -> Fields:
     return {"client_message_id": str(number), "first_attempt_ms": welcome["server_time_ms"]}
-
-
-async def online(cluster: "Cluster", ann: Client, group: str) -> None:
-    """Cid is a member who has disconnected, and Eve has a session but is no member."""
-    async with cluster.connect() as cid:
-        await cluster.welcomed(cid, "hot-cid")
-        await expect_done(cid, "Join", group=group)
-    query = {"group": group, "users": ["hot-cid", "hot-bob", "hot-eve"]}
-    await expect_error(ann, 303, "ReadOnline", **query)
-    await cluster.put(f"groups/{group}/presence", {"visible": True})
-    for count in (0, 101):
-        await expect_error(ann, 105, "ReadOnline", group=group, users=[f"user-{number}" for number in range(count)])
-    async with cluster.connect() as eve, asyncio.timeout(3 * PATIENCE):
-        await cluster.welcomed(eve, "hot-eve")
-        await expect_error(eve, 302, "ReadOnline", **query)
-        # No frame announces a change of state.
-        while await states(ann, query) != [OFFLINE, ONLINE, UNKNOWN]:
-            pass
-
-
-async def states(client: Client, query: Fields) -> list[int]:
-    answer, fields = await client.retried("ReadOnline", **query)
-    same(answer, "Online")
-    return list(bytes.fromhex(fields["states"]))

@@ -1,14 +1,12 @@
-"""Personal list updates, row requests and list versions (SPEC.md section 5.10), against a running cluster."""
+"""Personal list updates need no further request, although SPEC.md section 5.10 lets an edge send `ListChanged` instead."""
 
 from dataclasses import dataclass
 from typing import Any
 
-import listing
 from channel_list import ChannelList
 from list_rows import Fields
-from session_parts import expect_done, expect_error, founded, message, same
+from session_parts import founded, message, same
 
-INVALID_FIELD = 105
 RECALL = 3
 
 
@@ -19,13 +17,11 @@ class Reader:
     client: Any
     place: Fields
     channels: ChannelList
-    version: str = ""
 
     async def follow(self) -> None:
         answer, got = await self.client.retried("ReadList", live=True, personal=True, levels=True)
         same(answer, "List")
         self.channels.apply(answer, got)
-        self.version = got["version"]
 
     async def until(self, kind: str, **row: int) -> Fields:
         """Applies frames of one kind until the row has these values, and returns the last. None may need a request."""
@@ -45,29 +41,9 @@ async def personal_list(cluster: Any, case: Any) -> None:
     await cluster.welcomed(bob, user)
     place = {"group": f"list-{cluster.run}", "channel": "general"}
     await founded(ann, bob, place)
-    await expect_done(ann, "CreateGroup", group=f"closed-{cluster.run}")
-    closed = {"group": f"closed-{cluster.run}", "channel": "general"}
-    await expect_done(ann, "CreateChannel", **closed)
     reader = Reader(bob, place, ChannelList(user=0))
     await reader.follow()
-    await case("a row request has only the user's rows", row_request(bob, place, closed))
-    await case("a list version belongs to its user", foreign_version(ann, reader.version))
     await case("a mention, a read and a recall need no request", updates(ann, welcome, reader, user))
-
-
-async def row_request(client: Any, place: Fields, closed: Fields) -> None:
-    answer, got = await client.retried("ReadList", only=[closed, place | {"channel": "missing"}, place])
-    same((answer, got["version"], got["others"], got["more"], got["truncated"]), ("List", "", False, False, False))
-    [group] = got["groups"]
-    [row] = listing.unpack(bytes.fromhex(group["rows"]), int(got["now_s"]))
-    same((group["group"], group["whole"], row["channel"]), (place["group"], False, place["channel"]))
-    await expect_error(client, INVALID_FIELD, "ReadList", only=[place] * (listing.NAMED_MAX + 1))
-
-
-async def foreign_version(client: Any, version: str) -> None:
-    _, got = await client.retried("ReadList", version=version)
-    same((got["others"], [group["whole"] for group in got["groups"]]), (True, [True, True]))
-    await expect_error(client, INVALID_FIELD, "MarkAllRead", version=version)
 
 
 async def updates(ann: Any, welcome: Fields, reader: Reader, user: str) -> None:

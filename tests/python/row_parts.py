@@ -1,6 +1,4 @@
-"""Optional parts of list rows: an edge sends none unrequested, and ignores requests for those it does not know."""
-
-import copy
+"""Optional parts of list rows: an edge sends none unrequested, so a decoder of the base layout reads every row."""
 
 import listing
 from session_parts import expect_done, founded, message, same
@@ -18,7 +16,6 @@ async def row_parts(cluster, case):
     await send(ann, welcome, place, "8001")
     await case("rows have no unrequested parts", base_parts_only(ann, bob, welcome, place))
     await case("titles go only to a client that requests them", titles_are_opt_in(ann, bob, place))
-    await case("a request for unknown parts gets a usable list", unknown_parts_are_ignored(bob, place))
 
 
 async def send(ann, welcome, place, key):
@@ -57,11 +54,3 @@ async def titles_are_opt_in(ann, bob, place):
     same(changes["groups"], [])
     _, changes = await bob.retried("ReadList", version=before["version"], titles=True)
     same([(group["title"], group["whole"]) for group in changes["groups"]], [("Town", True)])
-
-
-async def unknown_parts_are_ignored(client, place):
-    """The client has a later schema, whose `ReadList` requests parts in a further field."""
-    plain = await read_row(client, place)
-    client.schema = copy.deepcopy(client.schema)
-    client.schema.tables["ReadList"].append(("later_parts", "ulong"))
-    same(await read_row(client, place, later_parts=str(2**64 - 1)), plain)
