@@ -1,4 +1,7 @@
-"""The conformance adapter of the Python SDK (docs/conformance-adapters.md): maps JSON lines to the public API."""
+"""The conformance adapter of the Python SDK (docs/conformance-adapters.md): maps JSON lines to the public API.
+
+The scenario driver imports some of its functions.
+"""
 
 import asyncio
 import json
@@ -32,12 +35,7 @@ class App:
         self.tasks.append(asyncio.create_task(work))
 
     def follow(self, events: AsyncIterable[T], handle: Callable[[T], None]) -> None:
-        async def run() -> None:
-            with suppress(Error):
-                async for event in events:
-                    handle(event)
-
-        self.start(run())
+        self.start(consume(events, handle))
 
     async def close(self) -> None:
         for task in self.tasks:
@@ -72,10 +70,7 @@ class App:
                 inbox = await client.inbox(after=c.get("cursor"), beginning=c.get("from_beginning", False))
                 self.follow(inbox, report_inbox)
             case "review_notifications":
-                pushes = [json.loads(payload) for payload in c["shown"]]
-                shown = [throng.PushedMessage(push["group"], push["channel"], place(push)) for push in pushes]
-                review = await client.review_notifications(shown)
-                return [pushes[shown.index(one)]["id"] for one in review.obsolete]
+                return (await review(client, c["shown"]))["obsolete"]
             case _:
                 return await self.in_channel(c, (c["group"], c["channel"]))
 
@@ -116,6 +111,20 @@ class App:
                 await client.signal(*key, content_type=c["content_type"], body=c["text"])
             case op:
                 raise ValueError(f"unknown operation {op}")
+
+
+async def consume(events: AsyncIterable[T], handle: Callable[[T], None]) -> None:
+    with suppress(Error):
+        async for event in events:
+            handle(event)
+
+
+async def review(client: Client, shown: list[str]) -> Json:
+    """Reviews the notifications with these payloads. Only those of a message can become obsolete."""
+    pushes = [push for push in map(json.loads, shown) if "group" in push]
+    messages = [throng.PushedMessage(push["group"], push["channel"], place(push)) for push in pushes]
+    result = await client.review_notifications(messages)
+    return {"obsolete": [pushes[messages.index(one)]["id"] for one in result.obsolete], "badge": result.badge}
 
 
 def given(command: Json, *names: str) -> Json:
@@ -197,4 +206,5 @@ async def main() -> None:
             emit(id=command["id"], ok=None)
 
 
-asyncio.run(main())
+if __name__ == "__main__":
+    asyncio.run(main())

@@ -6,15 +6,16 @@ import json
 import os
 import sys
 from collections.abc import AsyncIterable, Callable
-from contextlib import suppress
 from dataclasses import asdict, is_dataclass
 from datetime import UTC, datetime, timedelta
 from datetime import time as clock
 from pathlib import Path
 from typing import Any, TypeVar
 
+from adapter import consume, place, read, review
+
 import throng
-from throng import Chat, Client, Entries, Entry, Error, Gone, Kind, Listed, Mention, Mentions, NotLoaded, Place, Quote
+from throng import Chat, Client, Entries, Entry, Error, Gone, Kind, Listed, Mention, Mentions, NotLoaded, Quote
 
 T = TypeVar("T")
 
@@ -30,10 +31,6 @@ GONE = {None: None, Gone.RECALLED: "recalled", Gone.DELETED: "deleted"}
 
 def time(ms: int) -> datetime:
     return datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=ms)
-
-
-def place(value: Any) -> Place:
-    return Place(**value)
 
 
 def millis(at: datetime | None) -> int | None:
@@ -181,12 +178,7 @@ class Driver:
         self.follow(client.profile_changes(), lambda change: emit(event="profiles", **asdict(change)))
 
     def follow(self, events: AsyncIterable[T], handle: Callable[[T], None]) -> None:
-        async def run() -> None:
-            with suppress(Error):
-                async for event in events:
-                    handle(event)
-
-        self.tasks.create_task(run())
+        self.tasks.create_task(consume(events, handle))
 
     async def handle(self, request: dict[str, Any]) -> Any:
         op = request.pop("op")
@@ -213,10 +205,7 @@ class Driver:
         await self.client.set_quiet_hours(hours)
 
     async def review_notifications(self, shown: list[str]) -> dict[str, Any]:
-        payloads = [one for one in map(json.loads, shown) if "group" in one]
-        messages = [throng.PushedMessage(p["group"], p["channel"], Place(p["epoch"], p["seq"])) for p in payloads]
-        review = await self.client.review_notifications(messages)
-        return {"obsolete": [payloads[messages.index(one)]["id"] for one in review.obsolete], "badge": review.badge}
+        return await review(self.client, shown)
 
     async def set_active(self, active: bool) -> None:
         self.client.set_active(active)
@@ -307,9 +296,9 @@ async def main(cluster: dict[str, Any], user: str, token: str) -> None:
     async with asyncio.TaskGroup() as tasks:
         driver = Driver(client, tasks)
         emit(ready=True)
-        while line := await asyncio.to_thread(sys.stdin.buffer.readline):
+        while request := await read():
             try:
-                emit(ok=await driver.handle(json.loads(line)))
+                emit(ok=await driver.handle(request))
             except Error as error:
                 emit_error(error)
         await client.close()

@@ -1,4 +1,5 @@
 // The conformance adapter of the Kotlin SDK (docs/conformance-adapters.md): maps JSON lines to the public API.
+// The scenario driver shares its `internal` items.
 
 package throng.adapter
 
@@ -45,7 +46,7 @@ fun main() =
     runBlocking {
         emit("adapter" to 1, "name" to "throng-kotlin", "transports" to listOf("quic"), "features" to FEATURES)
         while (true) {
-            val open = read() ?: break
+            val open = Command(read() ?: break)
             val client = Client(open.list("edges"), Path.of(open.string("ca_file"))) { open.string("token") }
             val close = coroutineScope { App(client, this).serve(open).also { coroutineContext.cancelChildren() } }
             client.disconnect()
@@ -53,13 +54,20 @@ fun main() =
         }
     }
 
-private suspend fun read() = withContext(Dispatchers.IO) { input.readLine() }?.let { Command(Json.parseToJsonElement(it).jsonObject) }
+internal suspend fun read() = withContext(Dispatchers.IO) { input.readLine() }?.let(::parse)
+
+internal fun parse(text: String) = Json.parseToJsonElement(text).jsonObject
+
+/** Handles events until the flow ends or the SDK fails it. */
+internal fun <T> CoroutineScope.follow(events: Flow<T>, handle: (T) -> Unit) {
+    launch(start = CoroutineStart.UNDISPATCHED) { events.catch { if (it !is ThrongException) throw it }.collect(handle) }
+}
 
 /** The state of one case. Runs on the single thread of `runBlocking`. */
 private class App(
     private val client: Client,
-    private val scope: CoroutineScope,
-) {
+    scope: CoroutineScope,
+) : CoroutineScope by scope {
     private val subscriptions = mutableMapOf<Pair<String, String>, Subscription>()
     private val chats = mutableMapOf<Pair<String, String>, Chat>()
 
@@ -68,9 +76,9 @@ private class App(
         follow(client.signals) { report("signal", it.group to it.channel, "sender" to it.sender, "text" to it.text) }
         open.reply("ok" to null)
         while (true) {
-            val command = read()
+            val command = read()?.let(::Command)
             if (command == null || command.op == "close") return command
-            scope.launch {
+            launch {
                 try {
                     command.reply("ok" to command.execute())
                 } catch (failure: ThrongException) {
@@ -78,10 +86,6 @@ private class App(
                 }
             }
         }
-    }
-
-    private fun <T> follow(events: Flow<T>, handle: (T) -> Unit) {
-        scope.launch(start = CoroutineStart.UNDISPATCHED) { events.catch { if (it !is ThrongException) throw it }.collect(handle) }
     }
 
     private suspend fun Command.execute(): Any? =
@@ -97,15 +101,15 @@ private class App(
             "chat" -> chat()
             "load_older" -> chats.getValue(key).run { lastGap()?.let { loadOlder(it) } }
             "load_newer" -> chats.getValue(key).run { lastGap()?.let { loadNewer(it) } }
-            "hide" -> client.hide(group, channel, epoch, list("seqs").map { it.toLong() })
+            "hide" -> client.hide(group, channel, epoch, seqs)
             "channel_list" -> follow(client.channelList(includeHidden = true)) { rows -> emit("event" to "list", "rows" to rows.map { it.fields() }) }
             "mark_read" -> client.markRead(group, channel, place)
             "mark_unread" -> client.markUnread(group, channel, place)
             "mark_all_read" -> client.markAllRead()
             "badge" -> client.badge()
             "mentions" -> client.mentions(group, cursor).run { mapOf("seqs" to mentions.map { it.place.seq }, "next" to next, "more" to more) }
-            "inbox" -> inbox(cursor?.let(InboxStart::After) ?: if (flag("from_beginning")) InboxStart.Beginning else InboxStart.Now)
-            "signal" -> client.signal(group, channel, text, string("content_type"))
+            "inbox" -> inbox(inboxStart)
+            "signal" -> client.signal(group, channel, text, contentType)
             "parse_push" -> Push.parse(text)?.run { mapOf("id" to id, "seq" to message?.place?.seq?.toString(), "withdrawal" to withdrawal) }
             "withdraws" -> Push.parse(text)?.withdraws(Push.parse(string("shown"))) == true
             "review_notifications" -> client.reviewNotifications(list("shown").mapNotNull { Push.parse(it) }).obsolete.map { it.id }
@@ -113,12 +117,12 @@ private class App(
         }
 
     private suspend fun Command.send() =
-        client.send(group, channel, text, null, string("content_type"), expansion = pairs, pushText = string("push_text"), silent = flag("silent"))
+        client.send(group, channel, text, null, contentType, expansion = map("expansion"), pushText = string("push_text"), silent = flag("silent"))
 
     private suspend fun Command.subscribe() {
         val subscription = client.subscribe(group, channel, if (number("seq") == null) From.Now else From.After(place), flag("allow_skip"))
         subscriptions[key] = subscription
-        scope.launch {
+        launch {
             subscription.events.collect {
                 when (it) {
                     is Entry -> report("entry", key, *it.place.fields(), "text" to it.text)
@@ -152,8 +156,8 @@ private class App(
         }
 }
 
-private class Command(
-    private val json: JsonObject,
+internal open class Command(
+    protected val json: JsonObject,
 ) {
     val op = string("op")
     val group = string("group")
@@ -162,7 +166,9 @@ private class Command(
     val text = string("text")
     val cursor = optional("cursor")
     val limit = number("limit")?.toInt() ?: 0
-    val pairs = (json["expansion"] as? JsonObject).orEmpty().mapValues { it.value.jsonPrimitive.content }
+    val contentType = string("content_type")
+    val seqs = list("seqs").map { it.toLong() }
+    val inboxStart = cursor?.let(InboxStart::After) ?: if (flag("from_beginning")) InboxStart.Beginning else InboxStart.Now
     val epoch get() = string("epoch").toUInt().toInt()
     val place get() = Place(epoch, string("seq").toLong())
 
@@ -175,6 +181,8 @@ private class Command(
     fun flag(name: String) = optional(name).toBoolean()
 
     fun list(name: String) = (json[name] as? JsonArray).orEmpty().map { it.jsonPrimitive.content }
+
+    fun map(name: String) = (json[name] as? JsonObject).orEmpty().mapValues { it.value.jsonPrimitive.content }
 
     fun reply(result: Pair<String, Any?>) = emit("id" to number("id"), result)
 }
@@ -193,19 +201,20 @@ private fun ListedChannel.fields() =
 private fun report(event: String, key: Pair<String, String?>, vararg fields: Pair<String, Any?>) =
     emit("event" to event, "group" to key.first, "channel" to key.second, *fields)
 
-private fun emit(vararg fields: Pair<String, Any?>) {
-    System.out.write("${encode(fields.toMap())}\n".toByteArray())
+/** Prints a line. `plain` converts any value that has no JSON form. */
+internal fun emit(vararg fields: Pair<String, Any?>, plain: (Any) -> Any = { error("cannot encode $it") }) {
+    System.out.write("${encode(fields.toMap(), plain)}\n".toByteArray())
     System.out.flush()
 }
 
-private fun encode(value: Any?): JsonElement =
+private fun encode(value: Any?, plain: (Any) -> Any): JsonElement =
     when (value) {
         null, Unit -> JsonNull
         is String -> JsonPrimitive(value)
         is Number -> JsonPrimitive(value)
         is Boolean -> JsonPrimitive(value)
         is Enum<*> -> JsonPrimitive(value.name.lowercase())
-        is List<*> -> JsonArray(value.map(::encode))
-        is Map<*, *> -> JsonObject(value.entries.associate { it.key as String to encode(it.value) })
-        else -> error("cannot encode $value")
+        is List<*> -> JsonArray(value.map { encode(it, plain) })
+        is Map<*, *> -> JsonObject(value.entries.associate { it.key as String to encode(it.value, plain) })
+        else -> encode(plain(value), plain)
     }

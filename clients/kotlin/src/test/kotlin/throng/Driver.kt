@@ -4,23 +4,12 @@ package throng.driver
 
 import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.CoroutineStart
-import kotlinx.coroutines.Dispatchers
 import kotlinx.coroutines.cancelAndJoin
-import kotlinx.coroutines.flow.Flow
-import kotlinx.coroutines.flow.catch
 import kotlinx.coroutines.flow.first
 import kotlinx.coroutines.flow.onCompletion
 import kotlinx.coroutines.launch
 import kotlinx.coroutines.runBlocking
-import kotlinx.coroutines.withContext
-import kotlinx.serialization.json.Json
-import kotlinx.serialization.json.JsonArray
-import kotlinx.serialization.json.JsonElement
-import kotlinx.serialization.json.JsonNull
 import kotlinx.serialization.json.JsonObject
-import kotlinx.serialization.json.JsonPrimitive
-import kotlinx.serialization.json.jsonObject
-import kotlinx.serialization.json.jsonPrimitive
 import throng.Ack
 import throng.ChannelUnread
 import throng.Chat
@@ -32,7 +21,6 @@ import throng.GroupChannel
 import throng.GroupUnread
 import throng.Heading
 import throng.InboxEvent
-import throng.InboxStart
 import throng.Kind
 import throng.ListedChannel
 import throng.ListedDevice
@@ -58,6 +46,11 @@ import throng.Row
 import throng.State
 import throng.Subscription
 import throng.ThrongException
+import throng.adapter.Command
+import throng.adapter.emit
+import throng.adapter.follow
+import throng.adapter.parse
+import throng.adapter.read
 import java.nio.file.Path
 import java.time.DayOfWeek
 import java.time.Instant
@@ -68,9 +61,8 @@ import kotlin.time.Duration.Companion.seconds
 
 fun main(args: Array<String>) {
     val (file, user, token) = args
-    val cluster = Arguments.parse(Path.of(file).readText())
+    val cluster = Arguments(parse(Path.of(file).readText()))
     val ca = Path.of(cluster.text("ca_cert")).takeUnless { System.getenv("THRONG_SYSTEM_CA") == "1" }
-    val input = System.`in`.bufferedReader()
     try {
         runBlocking {
             val client = Client(cluster.list("edges"), ca, device = user, user = user) { token }
@@ -78,7 +70,7 @@ fun main(args: Array<String>) {
             val driver = Driver(client, this)
             report("ready" to true)
             while (true) {
-                val request = Arguments.parse(withContext(Dispatchers.IO) { input.readLine() } ?: break)
+                val request = Arguments(read() ?: break)
                 try {
                     report("ok" to driver.handle(request))
                 } catch (failure: ThrongException) {
@@ -96,8 +88,8 @@ fun main(args: Array<String>) {
 /** Runs on the single thread of `runBlocking`. */
 private class Driver(
     private val client: Client,
-    private val scope: CoroutineScope,
-) {
+    scope: CoroutineScope,
+) : CoroutineScope by scope {
     private val subscriptions = mutableMapOf<Pair<String, String>, Subscription>()
     private val chats = mutableMapOf<Pair<String, String>, Chat>()
     private val gaps = mutableMapOf<Pair<String, String>, Row.NotLoaded?>()
@@ -110,13 +102,9 @@ private class Driver(
         follow(client.profileChanges) { report("event" to "profiles", "users" to it.users, "groups" to it.groups, "all" to it.all) }
     }
 
-    private fun <T> follow(events: Flow<T>, handle: (T) -> Unit) {
-        scope.launch(start = CoroutineStart.UNDISPATCHED) { events.catch { if (it !is ThrongException) throw it }.collect(handle) }
-    }
-
     suspend fun handle(request: Arguments): Any? =
         with(request) {
-            when (text("op")) {
+            when (op) {
                 "create_group" -> client.createGroup(group)
                 "join" -> client.join(group)
                 "leave" -> client.leave(group)
@@ -124,21 +112,21 @@ private class Driver(
                 "group_channels" -> client.groupChannels(group)
                 "rights" -> client.rights(group)
                 "kick" -> client.kick(group, text("user"))
-                "mute" -> client.mute(group, text("user"), number("seconds").seconds)
+                "mute" -> client.mute(group, text("user"), long("seconds").seconds)
                 "unmute" -> client.unmute(group, text("user"))
-                "signal" -> client.signal(group, optional("channel"), body, contentType, list("users"), flag("low_priority"))
-                "mentions" -> client.mentions(group, optional("cursor"))
-                "new_mentions" -> client.newMentions(group, optional("cursor").orEmpty())
+                "signal" -> client.signal(group, optional("channel"), text, contentType, list("users"), flag("low_priority"))
+                "mentions" -> client.mentions(group, cursor)
+                "new_mentions" -> client.newMentions(group, cursor.orEmpty())
                 "unread_channels" -> client.unreadChannels(group)
                 "unread_groups" -> client.unreadGroups()
                 "channel_list" -> follow(client.channelList()) { report("event" to "list", "rows" to it) }
                 "mark_all_read" -> client.markAllRead()
                 "state" -> client.state.first()
                 "rate_limits" -> client.rateLimits.first()
-                "members" -> client.members(group, optional("channel"), optional("cursor"), limit)
+                "members" -> client.members(group, optional("channel"), cursor, limit)
                 "member_count" -> client.memberCount(group)
                 "find_members" -> client.findMembers(group, list("users"))
-                "online" -> client.online(group, list("users")).let { states -> list("users").map { states.getValue(it).name.lowercase() } }
+                "online" -> client.online(group, list("users")).let { states -> list("users").map { states.getValue(it) } }
                 "profile" -> client.profile(text("user"))
                 "profiles" -> client.profiles(list("users"))
                 "set_profile" -> client.setProfile(optional("display_name"), optional("avatar_url"), optional("data"))
@@ -149,7 +137,7 @@ private class Driver(
         }
 
     private suspend fun Arguments.direct(): Any? =
-        when (text("op")) {
+        when (op) {
             "open_direct" -> client.openDirect(text("user")).let { mapOf("group" to it.group, "channel" to it.channel) }
             "block" -> client.block(text("user"))
             "unblock" -> client.unblock(text("user"))
@@ -159,8 +147,7 @@ private class Driver(
         }
 
     private suspend fun Arguments.followInbox(name: Pair<String, String>) {
-        val start = optional("cursor")?.let(InboxStart::After) ?: if (flag("from_beginning")) InboxStart.Beginning else InboxStart.Now
-        follow(client.inbox(start).events) {
+        follow(client.inbox(inboxStart).events) {
             when (it) {
                 is InboxEvent.Entry -> report("event" to "inbox_entry", name, "group" to it.group, "channel" to it.channel, "entry" to it.entry)
                 is InboxEvent.Cursor -> report("event" to "inbox_cursor", name, "cursor" to it.cursor)
@@ -171,7 +158,7 @@ private class Driver(
     }
 
     private suspend fun Arguments.notifications(): Any? =
-        when (text("op")) {
+        when (op) {
             "notifications" -> client.notifications(optional("group"), optional("channel"))
             "set_notifications" -> setNotifications(optional("group"), optional("channel"))
             "set_default_notifications" -> client.setDefaultNotifications(group, optional("channel"), level)
@@ -191,19 +178,19 @@ private class Driver(
     private suspend fun Arguments.setNotifications(group: String?, channel: String?) =
         when (optional("seconds")) {
             null -> client.setNotifications(group, channel, level, time("until_ms"))
-            else -> client.setNotifications(group, channel, checkNotNull(level), number("seconds").seconds)
+            else -> client.setNotifications(group, channel, checkNotNull(level), long("seconds").seconds)
         }
 
     private suspend fun Arguments.registerDevice() =
         client.registerDevice(text("provider"), text("token"), text("language"), flag("hide_previews"), bytes("p256dh"), bytes("auth"))
 
     private suspend fun Arguments.inChannel(channel: String): Any? =
-        when (val op = text("op")) {
+        when (op) {
             "create_channel" -> client.createChannel(group, channel)
             "send" -> send(channel)
-            "send_cancelled" -> scope.launch(start = CoroutineStart.UNDISPATCHED) { send(channel) }.cancelAndJoin()
-            "query_send" -> client.querySend(group, channel, number("id"))
-            "modify" -> client.modify(group, channel, place("target"), body, mentions).let {}
+            "send_cancelled" -> launch(start = CoroutineStart.UNDISPATCHED) { send(channel) }.cancelAndJoin()
+            "query_send" -> client.querySend(group, channel, long("id"))
+            "modify" -> client.modify(group, channel, place("target"), text, mentions).let {}
             "recall" -> client.recall(group, channel, place("target")).let {}
             "delete" -> client.delete(group, channel, place("target")).let {}
             "expand" -> client.expand(group, channel, place("target"), map("set"), list("remove")).let {}
@@ -212,8 +199,8 @@ private class Driver(
             "unreact" -> client.unreact(group, channel, place("target"), text("reaction")).let {}
             "history" -> history(channel)
             "sync" -> time("after_ms")?.let { client.sync(group, channel, it, limit) } ?: client.sync(group, channel, place("after"), limit)
-            "messages" -> client.messages(group, channel, number("epoch").toInt(), seqs)
-            "changes" -> client.changes(group, channel, place("from"), number("to"), number("since"))
+            "messages" -> client.messages(group, channel, epoch, seqs)
+            "changes" -> client.changes(group, channel, place("from"), long("to"), long("since"))
             "versions" -> versions(channel)
             "subscribe" -> subscribe(channel)
             "unsubscribe" -> subscriptions.remove(group to channel)?.unsubscribe()
@@ -222,7 +209,7 @@ private class Driver(
             "load_older" -> gaps[group to channel]?.let { chats.getValue(group to channel).loadOlder(it) }
             "load_newer" -> gaps[group to channel]?.let { chats.getValue(group to channel).loadNewer(it) }
             "typing" -> client.typing(group, channel)
-            "hide" -> client.hide(group, channel, number("epoch").toInt(), seqs)
+            "hide" -> client.hide(group, channel, epoch, seqs)
             "hidden" -> client.hidden(group, channel).seqs
             "has_read" -> client.hasRead(group, channel, place("position"))
             "mark_read" -> client.markRead(group, channel, place("position"))
@@ -230,7 +217,7 @@ private class Driver(
             "pin" -> client.pin(group, channel, flag("pinned"))
             "hide_channel" -> client.hideChannel(group, channel, place("up_to"))
             "unhide_channel" -> client.unhideChannel(group, channel)
-            "keep_draft" -> client.keepDraft(group, channel, body)
+            "keep_draft" -> client.keepDraft(group, channel, text)
             "draft" -> client.draft(group, channel)
             "channel_profile" -> client.channelProfile(group, channel)
             "set_channel_profile" -> client.setChannelProfile(group, channel, optional("title"), optional("topic"))
@@ -241,7 +228,7 @@ private class Driver(
         client.send(
             group,
             channel,
-            body,
+            text,
             id = optional("id")?.toULong()?.toLong(),
             contentType = contentType,
             quote = nested("quote")?.run { Quote(place("position"), optional("channel")) },
@@ -260,7 +247,7 @@ private class Driver(
             ?: client.history(group, channel, optional("before")?.toLong(), optional("after")?.toLong(), limit)
 
     private suspend fun Arguments.versions(channel: String): Any {
-        val versions = client.versions(group, channel, place("from"), number("to"), number("since"))
+        val versions = client.versions(group, channel, place("from"), long("to"), long("since"))
         return versions.changed.map { (block, version) -> mapOf("block" to block, "version" to version) }
     }
 
@@ -287,7 +274,7 @@ private class Driver(
     private fun reportSkip(gap: Missing, source: Array<Pair<String, String>>) {
         val skip = gap.skip ?: return
         val range = arrayOf("after" to gap.after.seq, "up_to" to gap.upTo.seq)
-        report("event" to "skipped", *source, *range, "reason" to skip.reason.name.lowercase(), "messages" to skip.messages)
+        report("event" to "skipped", *source, *range, "reason" to skip.reason, "messages" to skip.messages)
     }
 
     private fun chat(group: String, channel: String, allowSkip: Boolean) {
@@ -308,60 +295,29 @@ private class Driver(
 }
 
 private class Arguments(
-    private val json: JsonObject,
-) {
-    val group get() = text("group")
-    val body get() = optional("text").orEmpty()
-    val contentType get() = optional("content_type").orEmpty()
-    val limit get() = optional("limit")?.toInt() ?: 0
-    val seqs get() = list("seqs").map { it.toLong() }
+    json: JsonObject,
+) : Command(json) {
     val mentions get() = nested("mentions")?.run { Mentions(list("users"), list("roles"), list("user_groups"), flag("all")) }
     val level get() = optional("level")?.let { NotifyLevel.valueOf(it.uppercase()) }
     val days get() = list("days").map { DayOfWeek.of(it.toInt() + 1) }.toSet()
     val quietHours get() = QuietHours(clock("start"), clock("end"), text("zone"), days, checkNotNull(level))
 
-    fun clock(key: String): LocalTime = LocalTime.MIDNIGHT.plusMinutes(number(key))
+    fun clock(key: String): LocalTime = LocalTime.MIDNIGHT.plusMinutes(long(key))
 
     fun bytes(key: String) = list(key).map { it.toInt().toByte() }.toByteArray()
 
-    fun optional(key: String) = (json[key] as? JsonPrimitive)?.takeIf { it != JsonNull }?.content
-
     fun text(key: String) = requireNotNull(optional(key)) { "$key is missing in $json" }
 
-    fun number(key: String) = text(key).toULong().toLong()
-
-    fun flag(key: String) = optional(key).toBoolean()
+    fun long(key: String) = text(key).toULong().toLong()
 
     fun time(key: String) = optional(key)?.let { Instant.ofEpochMilli(it.toLong()) }
 
-    fun list(key: String) = (json[key] as? JsonArray).orEmpty().map { it.jsonPrimitive.content }
-
-    fun map(key: String) = (json[key] as? JsonObject).orEmpty().mapValues { it.value.jsonPrimitive.content }
-
     fun nested(key: String) = (json[key] as? JsonObject)?.let(::Arguments)
 
-    fun place(key: String) = requireNotNull(nested(key)) { "$key is missing in $json" }.run { Place(number("epoch").toInt(), number("seq")) }
-
-    companion object {
-        fun parse(text: String) = Arguments(Json.parseToJsonElement(text).jsonObject)
-    }
+    fun place(key: String) = requireNotNull(nested(key)) { "$key is missing in $json" }.place
 }
 
-private fun report(vararg fields: Pair<String, Any?>) {
-    System.out.write("${encode(fields.toMap())}\n".toByteArray())
-    System.out.flush()
-}
-
-private fun encode(value: Any?): JsonElement =
-    when (value) {
-        null, Unit -> JsonNull
-        is String -> JsonPrimitive(value)
-        is Number -> JsonPrimitive(value)
-        is Boolean -> JsonPrimitive(value)
-        is List<*> -> JsonArray(value.map(::encode))
-        is Map<*, *> -> JsonObject(value.entries.associate { it.key as String to encode(it.value) })
-        else -> encode(value.plain())
-    }
+private fun report(vararg fields: Pair<String, Any?>) = emit(*fields) { it.plain() }
 
 private fun Any.plain(): Any =
     when (this) {
@@ -387,7 +343,6 @@ private fun Any.plain(): Any =
         is Member -> mapOf("user" to user, "roles" to roles)
         is Profile -> mapOf("display_name" to displayName, "avatar_url" to avatarUrl, "data" to data)
         is Heading -> mapOf("title" to title, "topic" to topic)
-        is NotifyLevel -> name.lowercase()
         is NotifySetting -> mapOf("level" to level, "until_ms" to until?.toEpochMilli())
         is NotificationSettings -> fields()
         is NotificationReview -> mapOf("obsolete" to obsolete.map { it.id }, "badge" to badge)
