@@ -5,15 +5,14 @@ use throng_protocol::cluster::{
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{Badge, ChannelNumber, Epoch, GroupRef, Seq, ShardId, UserNumber};
-use throng_protocol::model::{AccessChange, Fence, FenceKind, Level, Permissions};
+use throng_protocol::model::{Fence, FenceKind, Level, Permissions};
 use throng_protocol::placement::Plane;
-use throng_state::command::{ManagementCommand, MessageCommand};
-use throng_state::limits::{OUTBOX_PENDING_MAX, PURGED_MAX};
+use throng_state::command::MessageCommand;
+use throng_state::limits::PURGED_MAX;
 use throng_state::outbox::Delivery;
-use throng_state::query::{self, FeedPosition, FeedStep, Right};
-use throng_state::record::{OutboxRecord, Record};
+use throng_state::query::{self, FeedStep, Right};
 use throng_state::testing::MapView;
-use throng_state::{Command, Outgoing, Reply, View, keys};
+use throng_state::{Command, Reply, View, keys};
 
 use crate::changes::{change, command, modify};
 use crate::mentions::{WHOLE, mentioning, naming, to_all};
@@ -30,22 +29,14 @@ fn shards() -> (MapView, MapView) {
     management.reply(&create_channel("g", "c", 1));
     management.reply(&put_role("r", Permissions::NONE));
     management.reply(&put_user_group("t"));
-    assert_eq!(version(&management), 7);
+    assert_eq!(group_version(&management), 7);
     let mut message = MapView::new(Plane::Message);
     hand_over(&mut management, &mut message, 100);
     (management, message)
 }
 
 fn delete(name: &str) -> Command {
-    access(AccessChange::DeleteChannel {
-        channel: channel(name),
-        number: NUMBER,
-    })
-}
-
-fn version(management: &MapView) -> u64 {
-    let info = query::group_info(management, &app(), &group("g")).expect("readable");
-    info.expect("it is there").version
+    delete_channel(name, NUMBER)
 }
 
 fn right(message: &MapView, management: &MapView, number: u64) -> Option<Right> {
@@ -53,27 +44,13 @@ fn right(message: &MapView, management: &MapView, number: u64) -> Option<Right> 
     query::right_in(message, NUMBER, &claims).expect("readable")
 }
 
-fn told(management: &MapView) -> Vec<Delivery> {
-    let pending = query::outbox_pending(management, MESSAGE, 0, 100).expect("readable");
-    pending.into_iter().map(|pending| pending.delivery).collect()
-}
-
 #[test]
 fn a_change_of_a_list_tells_the_channels_shard_alone_and_a_repeat_waits_for_it() {
     let (mut management, _) = shards();
     let close = set_list("c", true, &["r"], &["t"]);
-    let sent = |number| {
-        let target = MESSAGE;
-        vec![Outgoing { number, target }]
-    };
-    let made = |version, changed, sent| Reply::Fenced {
-        version,
-        changed,
-        sent,
-    };
-    assert_eq!(management.reply(&close), made(8, true, sent(2)));
+    assert_eq!(management.reply(&close), fenced(8, true, &[(MESSAGE, 2)]));
     assert_eq!(
-        told(&management),
+        deliveries(&management, MESSAGE),
         [Delivery::Access {
             app: app(),
             group: group("g"),
@@ -85,15 +62,21 @@ fn a_change_of_a_list_tells_the_channels_shard_alone_and_a_repeat_waits_for_it()
             at_ms: NOW,
         }]
     );
-    unchanged(&mut management, &close, &made(8, false, vec![]));
+    unchanged(&mut management, &close, &fenced(8, false, &[]));
     let waits = query::fence_waits(&management, &app(), &group("g"), 8).expect("readable");
-    assert_eq!(waits, sent(2));
-    assert_eq!(management.reply(&let_in("c", &[2, 2, 3])), made(9, true, sent(3)));
-    unchanged(&mut management, &let_in("c", &[3, 2]), &made(9, false, vec![]));
-    assert_eq!(management.reply(&put_out("c", 2)), made(10, true, sent(4)));
-    unchanged(&mut management, &put_out("c", 2), &made(10, false, vec![]));
+    assert_eq!(waits, [outgoing(MESSAGE, 2)]);
+    assert_eq!(
+        management.reply(&let_in("c", &[2, 2, 3])),
+        fenced(9, true, &[(MESSAGE, 3)])
+    );
+    unchanged(&mut management, &let_in("c", &[3, 2]), &fenced(9, false, &[]));
+    assert_eq!(
+        management.reply(&put_out("c", 2)),
+        fenced(10, true, &[(MESSAGE, 4)])
+    );
+    unchanged(&mut management, &put_out("c", 2), &fenced(10, false, &[]));
     let listed = query::listed(&management, &app(), &group("g"), &channel("c"), UserNumber(0), 9);
-    let (listed, next) = listed.expect("readable").expect("it is there");
+    let (listed, next) = listed.present();
     assert_eq!((listed.len(), &listed[0].user, next), (1, &user(3), None));
 }
 
@@ -103,10 +86,7 @@ fn writing_and_changing_is_for_those_on_the_list_and_what_was_acked_before_is_an
     let mut said = message(2, 1, "before");
     said.channel = NUMBER;
     said.claims = grant_now(&management, 2).expect("a member");
-    assert!(matches!(
-        message_shard.reply(&append(&said)),
-        Reply::Appended { .. }
-    ));
+    appends(&mut message_shard, &said);
     management.reply(&set_list("c", true, &["r"], &[]));
     hand_over(&mut management, &mut message_shard, 9);
     assert!(
@@ -129,20 +109,14 @@ fn writing_and_changing_is_for_those_on_the_list_and_what_was_acked_before_is_an
     unchanged(&mut message_shard, &command(&modified), &Reply::NoAccess);
     // What is gained tells no shard: the next grant says it.
     management.reply(&assign(2, &["r"]));
-    assert_eq!(told(&management), []);
+    assert_eq!(deliveries(&management, MESSAGE), []);
     said.claims = grant_now(&management, 2).expect("a member");
-    assert!(matches!(
-        message_shard.reply(&append(&said)),
-        Reply::Appended { repeat: false, .. }
-    ));
+    appends(&mut message_shard, &said);
     // The app itself is in all of its channels.
     let mut by_app = message(1, 9, "from the app");
     by_app.channel = NUMBER;
     by_app.claims.number = UserNumber(0);
-    assert!(matches!(
-        message_shard.reply(&append(&by_app)),
-        Reply::Appended { .. }
-    ));
+    appends(&mut message_shard, &by_app);
 }
 
 #[test]
@@ -153,13 +127,17 @@ fn who_loses_a_role_or_a_user_group_is_fenced_where_there_are_private_channels_a
             Delivery::Fence { fence, .. } => Some((fence.number.0, fence.kind)),
             _ => None,
         };
-        told(management).iter().filter_map(fence).collect()
+        deliveries(management, MESSAGE).iter().filter_map(fence).collect()
     };
     management.reply(&assign(2, &["r"]));
     management.reply(&fill("t", &[2, 3]));
     management.reply(&take_out("t", 2));
     management.reply(&assign(2, &[]));
-    assert_eq!(told(&management), [], "nobody could lose a channel");
+    assert_eq!(
+        deliveries(&management, MESSAGE),
+        [],
+        "nobody could lose a channel"
+    );
     let early = grant_now(&management, 3).expect("a member");
     management.reply(&set_list("c", true, &["r"], &["t"]));
     management.reply(&assign(2, &["r"]));
@@ -202,12 +180,7 @@ fn what_a_list_loses_is_a_fence_for_everybody_at_its_place_in_the_feed() {
     management.reply(&set_list("c", true, &["r"], &["t"]));
     management.reply(&set_list("c", false, &[], &[]));
     hand_over(&mut management, &mut message_shard, 9);
-    let mut at = FeedPosition {
-        epoch: Epoch(1),
-        sent: Seq(0),
-        oldest: Seq(1),
-        fenced: 0,
-    };
+    let mut at = FEED_START;
     let mut fences = Vec::new();
     loop {
         match query::feed_step(&message_shard, NUMBER, &at).expect("readable") {
@@ -272,10 +245,7 @@ fn a_channel_made_private_is_nobodys_and_its_name_is_not_told() {
     );
     refused(&mut management, &create_channel("g", "d", 2), Code::Forbidden);
     management.reply(&let_in("d", &[2]));
-    assert!(matches!(
-        management.reply(&create_channel("g", "d", 2)),
-        Reply::Channel { created: false, .. }
-    ));
+    assert!(!creates(&mut management, &create_channel("g", "d", 2)));
 }
 
 #[test]
@@ -287,13 +257,8 @@ fn a_deleted_channel_is_gone_at_once_and_its_records_in_steps() {
         said.claims = grant_now(&management, 1).expect("a member");
         message_shard.reply(&append(&said));
     }
-    management.reply(&access(AccessChange::SetDefault {
-        channel: Some(channel("c")),
-    }));
-    assert!(matches!(
-        management.reply(&delete("c")),
-        Reply::Fenced { changed: true, .. }
-    ));
+    management.reply(&set_default(Some("c")));
+    decides(&mut management, &delete("c"));
     assert!(matches!(
         management.reply(&delete("c")),
         Reply::Fenced { changed: false, .. }
@@ -303,26 +268,17 @@ fn a_deleted_channel_is_gone_at_once_and_its_records_in_steps() {
     assert_eq!((info.channels, info.default_channel), (0, None));
     management.reply(&create_channel("g", "c", 1));
     hand_over(&mut management, &mut message_shard, 9);
-    let gone = query::feed_step(
-        &message_shard,
-        NUMBER,
-        &FeedPosition {
-            epoch: Epoch(1),
-            sent: Seq(0),
-            oldest: Seq(1),
-            fenced: 0,
-        },
-    );
+    let gone = query::feed_step(&message_shard, NUMBER, &FEED_START);
     assert_eq!(gone.expect("readable"), None);
     let anew = ChannelNumber(NUMBER.0 + 1);
     assert!(
         query::channel(&message_shard, anew).expect("readable").is_some(),
         "the name has another channel"
     );
-    let purge = Command::Message(MessageCommand::Purge);
+    let step = Command::Message(MessageCommand::Purge);
     let (mut steps, mut removed) = (0, 0);
     loop {
-        let (reply, effects) = message_shard.run(&purge);
+        let (reply, effects) = message_shard.run(&step);
         assert!(
             effects.len() <= PURGED_MAX + 1,
             "{} effects of one step",
@@ -337,8 +293,7 @@ fn a_deleted_channel_is_gone_at_once_and_its_records_in_steps() {
     for (from, to) in keys::of_channel(NUMBER, Level::NEWEST) {
         assert_eq!(message_shard.scan(&from, &to, 1).expect("readable"), []);
     }
-    while management.reply(&Command::Management(ManagementCommand::Purge)) == (Reply::Purged { more: true }) {
-    }
+    purge(&mut management);
     assert!(!query::is_doomed(&management, management.plane).expect("readable"));
 }
 
@@ -367,12 +322,7 @@ fn what_is_not_there_or_too_much_is_refused() {
         (fill("q", &[2]), Code::UserGroupUnknown),
         (fill("t", &[9]), Code::NotMember),
         (take_out("q", 2), Code::UserGroupUnknown),
-        (
-            access(AccessChange::SetDefault {
-                channel: Some(channel("d")),
-            }),
-            Code::ChannelUnknown,
-        ),
+        (set_default(Some("d")), Code::ChannelUnknown),
     ] {
         refused(&mut management, &command, code);
     }
@@ -383,13 +333,7 @@ fn what_is_not_there_or_too_much_is_refused() {
         assert_eq!(matches!(filled, Reply::Fenced { .. }), fits, "{place}");
     }
     refused(&mut management, &put_user_group("one-too-many"), Code::Forbidden);
-    let full = OutboxRecord {
-        last: OUTBOX_PENDING_MAX + 5,
-        acked: 5,
-    };
-    management
-        .records
-        .insert(keys::outbox(MESSAGE), full.encode(Level::FIRST));
+    fill_outbox(&mut management, MESSAGE, 0);
     for command in [set_list("c", true, &[], &[]), let_in("c", &[2]), delete("c")] {
         refused(&mut management, &command, Code::Unavailable);
     }
@@ -432,7 +376,7 @@ fn whoever_does_not_get_in_neither_signals_there_nor_is_mentioned() {
     let kept = |shard: &MapView| shard.scan(&from, &to, 9).expect("readable").len();
     assert_eq!(kept(&shard), 2);
     hand_over(&mut management, &mut shard, 9);
-    while shard.reply(&Command::Message(MessageCommand::Purge)) == (Reply::Purged { more: true }) {}
+    purge(&mut shard);
     assert_eq!(kept(&shard), 0);
 }
 
@@ -444,16 +388,10 @@ fn a_channel_that_is_made_anew_has_other_places_and_is_not_hit_by_a_repeat() {
     hand_over(&mut management, &mut message_shard, 9);
     let anew = ChannelNumber(NUMBER.0 + 1);
     let wanted = entries_at(Anchor::Seq(Seq(0)), Direction::After, 1, 1);
-    let begun = query::page(&message_shard, anew, &wanted)
-        .expect("readable")
-        .expect("open");
+    let begun = query::page(&message_shard, anew, &wanted).present();
     assert_eq!(begun.epoch, Epoch(2), "no place is one of the channel before");
-    let version = version(&management);
-    let again = Reply::Fenced {
-        version,
-        changed: false,
-        sent: vec![],
-    };
+    let version = group_version(&management);
+    let again = fenced(version, false, &[]);
     unchanged(&mut management, &delete("c"), &again);
 }
 
@@ -530,8 +468,7 @@ fn members_are_in_a_channel_since_it_let_them_in_also_when_it_is_public_again() 
             group: &group,
         };
         let of_member = |number| {
-            let open = query::open_channels(management, of, UserNumber(number), None, 9);
-            let open = open.expect("readable").expect("a member");
+            let open = query::open_channels(management, of, UserNumber(number), None, 9).present();
             let place = open.channels.first();
             place.map(|place| place.since_ms.saturating_sub(NOW) / 1_000)
         };

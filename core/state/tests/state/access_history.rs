@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 use throng_protocol::ids::{GroupRef, UserNumber};
-use throng_protocol::model::{AccessChange, Level, Permissions};
+use throng_protocol::model::{Level, Permissions};
 use throng_protocol::placement::Plane;
 use throng_state::limits::ACCESS_SPANS_MAX;
 use throng_state::testing::MapView;
@@ -73,11 +73,6 @@ impl Town {
         let (from, to) = keys::access_histories(&app(), &group("g"));
         self.shard.scan(&from, &to, 9).expect("readable").len()
     }
-}
-
-fn remove_user_group(name: &str) -> Command {
-    let user_group = user_group(name);
-    access(AccessChange::RemoveUserGroup { user_group })
 }
 
 fn any_change() -> impl Strategy<Value = Command> {
@@ -182,7 +177,7 @@ fn histories_exist_from_the_third_level_on_and_end_with_the_membership_or_the_gr
         let steps = [
             vec![take_out("a", 2), remove_role("b")],
             vec![leave("g", 2)],
-            vec![access(AccessChange::DeleteGroup { since: 1 })],
+            vec![delete_group(1)],
         ];
         let found = steps.map(|commands| {
             town.run(commands);

@@ -5,10 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
 use throng_protocol::ids::ChannelNumber;
-use throng_protocol::model::{AccessChange, GrantClaims, Level, Permissions};
+use throng_protocol::model::{GrantClaims, Level, Permissions};
 use throng_protocol::placement::Plane;
-use throng_state::command::{ManagementCommand, MessageCommand};
-use throng_state::limits::Bounds;
 use throng_state::query::{self, Right};
 use throng_state::testing::MapView;
 use throng_state::{Command, Reply, View, keys};
@@ -229,9 +227,7 @@ fn command(management: &MapView, op: &Op) -> Option<Command> {
         Op::RemoveRole(role) => remove_role(ROLES[*role]),
         Op::Assign(user, roles) => assign(*user, &names(ROLES, roles)),
         Op::PutUserGroup(name) => put_user_group(USER_GROUPS[*name]),
-        Op::RemoveUserGroup(name) => access(AccessChange::RemoveUserGroup {
-            user_group: user_group(USER_GROUPS[*name]),
-        }),
+        Op::RemoveUserGroup(name) => remove_user_group(USER_GROUPS[*name]),
         Op::Fill(name, users) => fill(USER_GROUPS[*name], &numbers(users)),
         Op::TakeOut(name, user) => take_out(USER_GROUPS[*name], *user),
         Op::SetList(name, private, roles, user_groups) => set_list(
@@ -243,10 +239,8 @@ fn command(management: &MapView, op: &Op) -> Option<Command> {
         Op::LetIn(name, users) => let_in(CHANNELS[*name], &numbers(users)),
         Op::PutOut(name, user) => put_out(CHANNELS[*name], *user),
         Op::Delete(name) => {
-            let channel = channel(CHANNELS[*name]);
-            let found = query::channel_by_name(management, &app(), &group("g"), &channel).expect("readable");
-            let number = found.map_or(ChannelNumber(0), |info| info.number);
-            access(AccessChange::DeleteChannel { channel, number })
+            let number = channel_number(management, CHANNELS[*name]);
+            delete_channel(CHANNELS[*name], number.unwrap_or(ChannelNumber(0)))
         }
         Op::Create(name, private) => create_private("g", CHANNELS[*name], *private),
         Op::Grant | Op::Deliver(_) | Op::Settle => return None,
@@ -259,13 +253,7 @@ impl World {
         management.reply(&create_group("g", 1));
         Self {
             management,
-            message: MapView {
-                bounds: Bounds {
-                    fences_per_group,
-                    ..Bounds::default()
-                },
-                ..MapView::new(Plane::Message)
-            },
+            message: with_fence_bound(fences_per_group, MapView::new(Plane::Message)),
             model: Model::default(),
             grants: Vec::new(),
             deleted: Vec::new(),
@@ -274,8 +262,7 @@ impl World {
     }
 
     fn number(&self, name: usize) -> Option<ChannelNumber> {
-        let info = query::channel_by_name(&self.management, &app(), &group("g"), &channel(CHANNELS[name]));
-        info.expect("readable").map(|info| info.number)
+        channel_number(&self.management, CHANNELS[name])
     }
 
     fn step(&mut self, op: &Op) -> Result<(), TestCaseError> {
@@ -340,15 +327,8 @@ impl World {
 
     /// In the end nothing is left of what was deleted.
     fn purge(&mut self) {
-        let purges = [
-            (
-                &mut self.management,
-                Command::Management(ManagementCommand::Purge),
-            ),
-            (&mut self.message, Command::Message(MessageCommand::Purge)),
-        ];
-        for (shard, purge) in purges {
-            while shard.reply(&purge) == (Reply::Purged { more: true }) {}
+        for shard in [&mut self.management, &mut self.message] {
+            purge(shard);
             assert!(!query::is_doomed(shard, shard.plane).expect("readable"));
         }
         for number in &self.deleted {

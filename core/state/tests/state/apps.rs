@@ -9,7 +9,7 @@ use throng_state::limits::APP_KEYS_MAX;
 use throng_state::testing::MapView;
 use throng_state::{Command, Reply, query};
 
-use crate::support::{add_api_key, app, app_key, put_app, refused, unchanged};
+use crate::support::{add_api_key, app, app_key, put_app, refused, shard_at, unchanged};
 
 fn command(change: AppChange) -> Command {
     Command::Meta(MetaCommand::ChangeApp { app: app(), change })
@@ -38,8 +38,7 @@ fn stays(shard: &mut MapView, change: AppChange, outcome: AppOutcome) {
 }
 
 fn with_app() -> MapView {
-    let mut shard = MapView::new(Plane::Meta);
-    shard.reply(&Command::Raise { level: 3 });
+    let mut shard = shard_at(Plane::Meta, 3);
     stays(&mut shard, add("2", 32), AppOutcome::UnknownApp);
     stays(&mut shard, AppChange::Delete, AppOutcome::UnknownApp);
     changes(&mut shard, create(32, false));

@@ -5,11 +5,9 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, Ts, UserNumber};
 use throng_protocol::model::Change;
 use throng_protocol::placement::Plane;
-use throng_state::limits::OUTBOX_PENDING_MAX;
+use throng_state::Reply;
 use throng_state::query;
-use throng_state::record::{OutboxRecord, Record};
 use throng_state::testing::MapView;
-use throng_state::{Outgoing, Reply, keys};
 
 use crate::changes::{change, command, modify};
 use crate::support::*;
@@ -23,18 +21,8 @@ fn one_channel() -> MapView {
 }
 
 fn decided(version: u64, changed: bool, sent: &[u64]) -> Reply {
-    let target = MESSAGE;
-    Reply::Fenced {
-        version,
-        changed,
-        sent: sent
-            .iter()
-            .map(|number| Outgoing {
-                number: *number,
-                target,
-            })
-            .collect(),
-    }
+    let sent: Vec<_> = sent.iter().map(|number| (MESSAGE, *number)).collect();
+    fenced(version, changed, &sent)
 }
 
 fn is_archived(shard: &MapView) -> bool {
@@ -50,13 +38,7 @@ fn a_decision_tells_the_channels_shard_once_and_in_order() {
     assert!(is_archived(&shard));
     unchanged(&mut shard, &archive("c", true), &decided(3, false, &[]));
     let waits = query::fence_waits(&shard, &app(), &group("g"), 3).expect("readable");
-    assert_eq!(
-        waits,
-        [Outgoing {
-            number: 2,
-            target: MESSAGE
-        }]
-    );
+    assert_eq!(waits, [outgoing(MESSAGE, 2)]);
     assert_eq!(shard.reply(&archive("c", false)), decided(4, true, &[3]));
     assert!(!is_archived(&shard));
     let told = query::outbox_pending(&shard, MESSAGE, 1, 9).expect("readable");
@@ -67,10 +49,7 @@ fn a_decision_tells_the_channels_shard_once_and_in_order() {
         [archive_told(number, true, 3), archive_told(number, false, 4)]
     );
     // Who creates it again finds it as it is.
-    assert!(matches!(
-        shard.reply(&create_channel("g", "c", 1)),
-        Reply::Channel { created: false, .. }
-    ));
+    assert!(!creates(&mut shard, &create_channel("g", "c", 1)));
 }
 
 #[test]
@@ -79,13 +58,7 @@ fn what_cannot_be_archived_is_refused() {
     refused(&mut none, &archive("c", true), Code::GroupUnknown);
     let mut shard = one_channel();
     refused(&mut shard, &archive("d", true), Code::ChannelUnknown);
-    let full = OutboxRecord {
-        last: OUTBOX_PENDING_MAX + 5,
-        acked: 5,
-    };
-    shard
-        .records
-        .insert(keys::outbox(MESSAGE), full.encode(Level::FIRST));
+    fill_outbox(&mut shard, MESSAGE, 0);
     refused(&mut shard, &archive("c", true), Code::Unavailable);
 }
 
@@ -110,28 +83,15 @@ fn members_write_nothing_to_an_archived_channel_until_it_is_opened_again() {
     }
     let mut elsewhere = message(1, 2, "another channel");
     elsewhere.channel = ChannelNumber(2);
-    assert!(matches!(shard.reply(&append(&elsewhere)), Reply::Appended { .. }));
+    appends(&mut shard, &elsewhere);
     let mut by_app = message(1, 4, "closed");
     by_app.claims.number = UserNumber(0);
-    assert!(matches!(shard.reply(&append(&by_app)), Reply::Appended { .. }));
+    appends(&mut shard, &by_app);
     // What was delivered before comes again and opens nothing.
-    let opening = delivered(
-        1,
-        match deliver(1, info(1)) {
-            throng_state::Command::Message(throng_state::command::MessageCommand::Deliver {
-                delivery,
-                ..
-            }) => delivery,
-            other => panic!("{other:?}"),
-        },
-    );
-    assert_eq!(shard.reply(&opening), Reply::Done);
+    assert_eq!(shard.reply(&deliver(1, info(1))), Reply::Done);
     refused(&mut shard, &append(&message(1, 2, "late")), Code::ChannelArchived);
     take(&mut shard, archive_told(ChannelNumber(1), false, 4));
-    assert!(matches!(
-        shard.reply(&append(&message(1, 2, "late"))),
-        Reply::Appended { repeat: false, .. }
-    ));
+    appends(&mut shard, &message(1, 2, "late"));
 }
 
 #[test]

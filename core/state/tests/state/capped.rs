@@ -1,17 +1,13 @@
 //! Capped groups on a management shard: the cap, the membership indexes, and the roster in the outbox.
 
-use throng_protocol::cluster::{CAPPED_CHANNELS_MAX, HeadingUpdate, Selection};
+use throng_protocol::cluster::{CAPPED_CHANNELS_MAX, Selection};
 use throng_protocol::code::Code;
 use throng_protocol::ids::UserNumber;
-use throng_protocol::model::{AccessChange, Permissions};
+use throng_protocol::model::Permissions;
 use throng_protocol::notify::NotifyLevel;
 use throng_protocol::placement::Plane;
-use throng_state::command::{
-    CappedChange, CappedCommand, ManagementCommand, RemoveMembers, SetHeading, SetNotifyDefault,
-};
-use throng_state::limits::OUTBOX_PENDING_MAX;
+use throng_state::command::{CappedChange, CappedCommand, ManagementCommand};
 use throng_state::outbox::{Delivery, RosterChange, RosterMember};
-use throng_state::record::{OutboxRecord, Record as _};
 use throng_state::testing::MapView;
 use throng_state::{Command, Reply, keys, query};
 
@@ -42,8 +38,7 @@ pub fn set_cap(name: &str, members_max: Option<u32>) -> Command {
 
 /// A management shard at level 3 after some commands.
 pub fn shard_after(commands: &[Command]) -> MapView {
-    let mut shard = MapView::new(Plane::Management);
-    shard.reply(&Command::Raise { level: 3 });
+    let mut shard = shard_at(Plane::Management, 3);
     for command in commands {
         sent(&mut shard, command);
     }
@@ -83,8 +78,7 @@ fn show(delivery: &Delivery) -> String {
 pub fn groups(shard: &MapView, number: u64, select: &Selection) -> String {
     let mut all = Vec::new();
     loop {
-        let page = query::memberships(shard, &app(), UserNumber(number), select, all.last(), 2);
-        let page = page.expect("readable").expect("indexed");
+        let page = query::memberships(shard, &app(), UserNumber(number), select, all.last(), 2).present();
         if page.is_empty() {
             return all.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ");
         }
@@ -93,16 +87,7 @@ pub fn groups(shard: &MapView, number: u64, select: &Selection) -> String {
 }
 
 fn set_title() -> Command {
-    Command::Management(ManagementCommand::SetHeading(SetHeading {
-        app: app(),
-        group: group("g"),
-        channel: None,
-        by: None,
-        update: HeadingUpdate {
-            title: Some("Crew".to_owned()),
-            topic: None,
-        },
-    }))
+    set_heading(None, None, Some("Crew"), None)
 }
 
 #[test]
@@ -144,21 +129,7 @@ fn every_change_reaches_the_roster_before_its_fence() {
         put_role("mod", Permissions::KICK),
         put_user_group("staff"),
     ]);
-    let default = ManagementCommand::SetNotifyDefault(SetNotifyDefault {
-        app: app(),
-        group: group("g"),
-        channel: None,
-        by: None,
-        level: Some(NotifyLevel::Named),
-    });
-    let removal = ManagementCommand::Remove(RemoveMembers {
-        app: app(),
-        group: group("g"),
-        members: vec![(user(5), UserNumber(5))],
-        joined_after_ms: None,
-        proposed_ms: NOW,
-    });
-    let user_group = user_group("staff");
+    let default = set_notify_default(None, None, Some(NotifyLevel::Named));
     for (command, expected) in [
         (join("g", 2), ""),
         (create_private("g", "c", true), "Cap 1/0 2/0 in 0, OpenChannel"),
@@ -172,21 +143,18 @@ fn every_change_reaches_the_roster_before_its_fence() {
         (take_out("staff", 3), "Put 3/0, Access 3"),
         (let_in("c", &[3]), "LetIn"),
         (remove_role("mod"), "Revoke, Access 0"),
-        (
-            access(AccessChange::RemoveUserGroup { user_group }),
-            "Revoke, Access 0",
-        ),
+        (remove_user_group("staff"), "Revoke, Access 0"),
         (set_title(), "Touch"),
         (set_title(), ""),
-        (Command::Management(default), "Touch"),
+        (default, "Touch"),
         (leave("g", 3), "Left 3"),
         (kick("g", 4, None), "Kick 4"),
-        (Command::Management(removal), "Kick 5"),
+        (remove(&[5], None), "Kick 5"),
         (set_cap("g", Some(5)), ""),
         (set_cap("g", None), "Uncap"),
         (join("g", 6), ""),
         (set_cap("g", Some(5)), "Cap 1/0 2/0 6/0 in 2"),
-        (access(AccessChange::DeleteGroup { since: 1 }), "DeleteGroup"),
+        (delete_group(1), "DeleteGroup"),
         (create_capped("g", 2), "Cap 1/0 in 0"),
         (create_channel("g", "d", 1), "OpenChannel"),
     ] {
@@ -208,13 +176,7 @@ fn a_change_that_does_not_fit_into_the_outbox_has_no_effect() {
         put_role("mod", Permissions::KICK),
         assign(1, &["mod"]),
     ]);
-    let one_free = OutboxRecord {
-        last: OUTBOX_PENDING_MAX - 1,
-        acked: 0,
-    };
-    shard
-        .records
-        .insert(keys::outbox(MESSAGE), one_free.encode(Level::THIRD));
+    fill_outbox(shard, MESSAGE, 1);
     for needs_two in [assign(1, &[]), open([1, 2])] {
         refused(shard, &needs_two, Code::Unavailable);
     }

@@ -9,7 +9,7 @@ use throng_protocol::model::{Change, EntryKind, Hole, Permissions};
 use throng_state::Reply;
 use throng_state::testing::MapView;
 
-use crate::changes::{change, command, expand, modify, shown};
+use crate::changes::{change, command, expand, modify};
 use crate::support::*;
 
 #[derive(Debug, Clone)]

@@ -1,10 +1,9 @@
 //! Changes to messages: who may make which, what they leave, and what readers are shown.
 
 use bytes::Bytes;
-use throng_protocol::cluster::{Anchor, Direction, Entry};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{ChannelNumber, ClientMessageId, Epoch, Position, Seq, UserNumber};
-use throng_protocol::limits::{EXPANSION_INLINE_BYTES_MAX, EXPANSION_KEYS_MAX, PAGE_ENTRIES_MAX};
+use throng_protocol::ids::{ChannelNumber, ClientMessageId, Epoch, Seq, UserNumber};
+use throng_protocol::limits::{EXPANSION_INLINE_BYTES_MAX, EXPANSION_KEYS_MAX};
 use throng_protocol::model::{Change, EntryKind, FenceKind, Hole, Permissions};
 use throng_state::command::{ChangeMessage, MessageCommand};
 use throng_state::query::{self, ChangesWanted};
@@ -17,25 +16,9 @@ const CHANNEL: ChannelNumber = ChannelNumber(1);
 const ANN: u64 = 1;
 const BOB: u64 = 2;
 
-fn at_seq(seq: u64) -> Position {
-    Position {
-        epoch: Epoch(1),
-        seq: Seq(seq),
-    }
-}
-
 /// A change by `sender` to an entry of channel 1, first tried and proposed at [`NOW`].
 pub fn change(sender: u64, id: u64, target: u64, change: Change) -> ChangeMessage {
-    let message = message(sender, id, "");
-    ChangeMessage {
-        channel: message.channel,
-        claims: message.claims,
-        client_message_id: message.client_message_id,
-        first_attempt_ms: message.first_attempt_ms,
-        proposed_ms: message.proposed_ms,
-        target: at_seq(target),
-        change: change.into(),
-    }
+    changing(message(sender, id, ""), at_seq(target), change.into())
 }
 
 pub fn command(change: &ChangeMessage) -> Command {
@@ -87,18 +70,6 @@ fn two_messages() -> MapView {
     shard.reply(&append(&message(ANN, 1, "from ann")));
     shard.reply(&append(&message(BOB, 2, "from bob")));
     shard
-}
-
-/// Everything that readers are shown of channel 1.
-pub fn shown(shard: &MapView) -> Vec<Entry> {
-    let wanted = entries_at(
-        Anchor::Seq(Seq(0)),
-        Direction::After,
-        PAGE_ENTRIES_MAX,
-        usize::MAX,
-    );
-    let page = query::page(shard, CHANNEL, &wanted).expect("readable");
-    page.expect("the channel is here").entries
 }
 
 fn body(shard: &MapView, seq: usize) -> (String, u64, Hole) {
@@ -317,9 +288,7 @@ fn nothing_of_a_message_is_shown_after_its_recall() {
         );
         assert_eq!(entry.hole, Hole::Recalled, "{entry:?}");
     }
-    let found = query::expansion(&shard, CHANNEL, at_seq(1), "", None)
-        .expect("readable")
-        .expect("there");
+    let found = query::expansion(&shard, CHANNEL, at_seq(1), "", None).present();
     assert_eq!((found.expansion, found.version), (vec![], Seq(5)));
 }
 
@@ -376,9 +345,7 @@ fn an_expansion_has_a_bounded_number_of_keys_and_stays_as_it_is_when_it_is_full(
     assert!(message.expansion.is_sorted());
     assert!(message.expansion.contains(&("k000".to_owned(), "v".to_owned())));
     made(&mut shard, &change(ANN, 93, 1, Change::Recall));
-    let left = query::expansion(&shard, CHANNEL, at_seq(1), "", None)
-        .expect("readable")
-        .expect("there");
+    let left = query::expansion(&shard, CHANNEL, at_seq(1), "", None).present();
     assert_eq!(left.expansion, vec![], "all of them are gone");
 }
 
@@ -400,9 +367,7 @@ fn a_large_expansion_is_read_by_itself_in_pages() {
     }
     let (mut read, mut after) = (Vec::new(), String::new());
     loop {
-        let page = query::expansion(&shard, CHANNEL, at_seq(1), &after, None)
-            .expect("readable")
-            .expect("there");
+        let page = query::expansion(&shard, CHANNEL, at_seq(1), &after, None).present();
         assert!(
             (1..=8).contains(&page.expansion.len()),
             "a page has a bounded size"
@@ -522,9 +487,7 @@ fn changes_since_an_entry_are_the_messages_changed_behind_it() {
             since: Seq(since),
             reader: Some(UserNumber(BOB)),
         };
-        let page = query::changes(&shard, CHANNEL, &wanted)
-            .expect("readable")
-            .expect("there");
+        let page = query::changes(&shard, CHANNEL, &wanted).present();
         assert_eq!(
             (page.epoch, page.prev, page.head),
             (Epoch(1), Seq(from - 1), Seq(9))
@@ -539,10 +502,7 @@ fn changes_since_an_entry_are_the_messages_changed_behind_it() {
     assert_eq!(changed(2, 2, 7), [(2, 9)]);
     assert_eq!(changed(7, 300, 0), []);
     let other_epoch = ChangesWanted {
-        from: Position {
-            epoch: Epoch(2),
-            seq: Seq(1),
-        },
+        from: in_epoch(2, 1),
         to: Seq(9),
         since: Seq(0),
         reader: None,

@@ -16,16 +16,6 @@ const C: ChannelNumber = ChannelNumber(1);
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
 
-fn raise(shard: &mut MapView) {
-    assert_eq!(shard.reply(&Command::Raise { level: 2 }), Reply::Done);
-}
-
-fn shard() -> MapView {
-    let mut shard = message_shard(1);
-    raise(&mut shard);
-    shard
-}
-
 /// Sends a message, or sends it again, at a time of the leader; returns its place and whether it was known.
 fn send(shard: &mut MapView, now_ms: u64, id: u64, first_attempt_ms: u64) -> (u64, bool) {
     let mut sent = at(now_ms, message(1, id, "text"));
@@ -39,7 +29,7 @@ fn send(shard: &mut MapView, now_ms: u64, id: u64, first_attempt_ms: u64) -> (u6
 #[test]
 fn whatever_the_clock_was_a_message_of_now_is_stored_and_retries_are_known() {
     for wrong in [NOW + 3 * DAY_MS, NOW + 9_000 * DAY_MS, NOW - 3 * DAY_MS, 0] {
-        let mut shard = shard();
+        let mut shard = message_shard_at(1, 2);
         assert_eq!(send(&mut shard, NOW, 1, NOW), (1, false));
         assert_eq!(send(&mut shard, wrong, 2, wrong), (2, false));
         assert_eq!(send(&mut shard, wrong, 1, NOW), (1, true), "from before, {wrong}");
@@ -80,7 +70,7 @@ fn pass(shard: &mut MapView, now_ms: &mut u64, ms: u64) -> usize {
 
 #[test]
 fn a_key_is_known_for_the_window_and_free_soon_after_it_also_where_nobody_writes() {
-    let (mut shard, mut now) = (shard(), NOW);
+    let (mut shard, mut now) = (message_shard_at(1, 2), NOW);
     assert_eq!(send(&mut shard, now, 1, now), (1, false));
     pass(&mut shard, &mut now, IDEMPOTENCY_WINDOW_MS);
     assert_eq!(send(&mut shard, now, 1, NOW), (1, true));
@@ -109,7 +99,7 @@ fn keys_from_before_the_level_are_known_after_it_and_forgotten_in_time() {
     }
     // A wrong clock has moved the time stamps of the log for good.
     send(&mut shard, now + 3 * DAY_MS, 4, now + 3 * DAY_MS);
-    raise(&mut shard);
+    raise(&mut shard, 2);
     now += HOUR_MS;
     // It has removed two keys as well, of which a retry is refused; messages of now are taken.
     for id in 1..=2 {
@@ -134,7 +124,7 @@ fn keys_from_before_the_level_are_known_after_it_and_forgotten_in_time() {
 
 #[test]
 fn a_quiet_channel_forgets_what_it_does_not_keep_by_sweeps_alone() {
-    let (mut shard, mut now) = (shard(), NOW);
+    let (mut shard, mut now) = (message_shard_at(1, 2), NOW);
     let short = Retention {
         max_age_ms: Some(HOUR_MS),
         ..Retention::FOREVER
@@ -192,8 +182,8 @@ proptest! {
 
     #[test]
     fn whatever_a_clock_does_and_for_how_long_messages_are_stored_once(steps in prop::collection::vec(step(), 1..80)) {
-        let (mut shard, mut now, mut wrong, mut leaps) = (shard(), NOW, 0_i64, 0_u64);
-        let short = Retention { max_entries: Some(3), ..Retention::FOREVER };
+        let (mut shard, mut now, mut wrong, mut leaps) = (message_shard_at(1, 2), NOW, 0_i64, 0_u64);
+        let short = last_entries(3);
         take(&mut shard, retention_told(C, short, 9));
         let mut log: Vec<Sent> = Vec::new();
         for Step { passes_ms, wrong_ms, again } in steps {

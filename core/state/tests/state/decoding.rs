@@ -152,12 +152,7 @@ fn commands_and_replies_and_deliveries_are_read_as_they_were_written() {
     }
     let reply = Reply::OutOfOrder { expected: 7 };
     assert_eq!(Reply::decode(&reply.encode()), Ok(reply));
-    let delivery = Delivery::OpenChannel {
-        private: 0,
-        info: info(1),
-        epoch: Epoch(1),
-        floor: 7,
-    };
+    let delivery = open_channel(info(1), 7);
     for delivery in [
         delivery,
         fence(5, 2, FenceKind::Left),
@@ -319,10 +314,8 @@ fn read_everything(shard: &MapView) {
     for seq in [Seq(0), Seq(1), Seq(9)] {
         let _ = query::fence_table(shard, ChannelNumber(1), seq);
         let at = FeedPosition {
-            oldest: Seq(1),
-            epoch: Epoch(1),
             sent: seq,
-            fenced: 0,
+            ..FEED_START
         };
         let _ = query::feed_step(shard, ChannelNumber(1), &at);
     }

@@ -15,19 +15,12 @@ use throng_state::{Command, Reply, View, keys, query};
 
 use crate::support::*;
 
-fn raise(shard: &mut MapView, level: Level) {
-    let level = level.number();
-    assert_eq!(shard.reply(&Command::Raise { level }), Reply::Done);
-}
-
 fn keep(of: u64, channel: u64) -> Command {
-    Command::Session(SessionCommand::Keep {
-        app: app(),
-        user: user(of),
-        channel: ChannelNumber(channel),
-        change: KeepChange::Draft(Bytes::from(format!("draft in {channel}"))),
-        inbox: None,
-    })
+    keep_for(
+        of,
+        ChannelNumber(channel),
+        KeepChange::Draft(Bytes::from(format!("draft in {channel}"))),
+    )
 }
 
 fn has_draft(shard: &MapView, of: u64, channel: u64) -> bool {
@@ -55,8 +48,7 @@ fn first_channel() -> ForgetStep {
 
 #[test]
 fn the_drafts_of_a_deleted_channel_go_in_steps_and_a_late_one_is_refused() {
-    let mut shard = MapView::new(Plane::Session);
-    raise(&mut shard, Level::THIRD);
+    let mut shard = shard_at(Plane::Session, 3);
     shard.reply(&keep(1, 2));
     let others = shard.records.len();
     for of in 0..=FORGOTTEN_RECORDS_MAX as u64 {
@@ -74,15 +66,14 @@ fn the_drafts_of_a_deleted_channel_go_in_steps_and_a_late_one_is_refused() {
 
 #[test]
 fn older_drafts_are_indexed_unless_their_channel_was_deleted_meanwhile() {
-    let mut shard = MapView::new(Plane::Session);
-    raise(&mut shard, Level::SECOND);
+    let mut shard = shard_at(Plane::Session, 2);
     let users = 0..FORGOTTEN_RECORDS_MAX as u64 / 2;
     for (of, channel) in users.clone().flat_map(|of| [(of, 1), (of, 2), (of, 3)]) {
         shard.reply(&keep(of, channel));
     }
     let kept = |shard: &MapView| query::kept_channels(shard, ChannelNumber(0), 9).expect("readable");
     assert_eq!(kept(&shard), [], "the older release has no index");
-    raise(&mut shard, Level::THIRD);
+    raise(&mut shard, 3);
     let phase = |shard: &MapView| query::forgetting(shard).expect("readable").backfill;
     forget(&mut shard, ForgetStep::Checked);
     assert_eq!(phase(&shard), Backfill::default());
@@ -101,12 +92,9 @@ fn older_drafts_are_indexed_unless_their_channel_was_deleted_meanwhile() {
 /// Deletes the group of a shard with these channels and messages; returns the shard and the number of purge steps.
 fn purged(channels: u64, messages: u64, body: &str) -> (MapView, usize) {
     let mut shard = message_shard(channels);
-    raise(&mut shard, Level::THIRD);
+    raise(&mut shard, 3);
     for id in 1..=messages {
-        assert!(matches!(
-            shard.reply(&append(&message(1, id, body))),
-            Reply::Appended { .. }
-        ));
+        appends(&mut shard, &message(1, id, body));
     }
     let delete = Delivery::DeleteGroup {
         app: app(),
@@ -138,9 +126,7 @@ fn a_purge_step_takes_many_small_records_or_channels_but_few_large_bodies() {
 #[test]
 fn a_deletion_is_pending_until_the_session_shards_have_followed_its_list() {
     let (shard, _) = purged(2, 1, "x");
-    let (index, channels) = query::deleted_channels(&shard, 0)
-        .expect("readable")
-        .expect("listed");
+    let (index, channels) = query::deleted_channels(&shard, 0).present();
     assert_eq!(channels, [ChannelNumber(1), ChannelNumber(2)]);
     assert_eq!(query::deleted_channels(&shard, index).expect("readable"), None);
     let is_deleting =

@@ -3,7 +3,7 @@
 use throng_protocol::cluster::DeliverySettings;
 use throng_protocol::code::Code;
 use throng_protocol::ids::{GroupRef, ShardId, UserNumber};
-use throng_protocol::model::{AccessChange, DeliveryMode, Level};
+use throng_protocol::model::{DeliveryMode, Level};
 use throng_protocol::placement::{META_SHARD, Plane};
 use throng_state::command::{ManagementCommand, SetDelivery};
 use throng_state::testing::MapView;
@@ -14,8 +14,7 @@ use crate::support::*;
 
 /// A group `g` with the members 1 to 3 and the channels `a` and `b`.
 fn town() -> MapView {
-    let mut shard = MapView::new(Plane::Management);
-    shard.reply(&Command::Raise { level: 3 });
+    let mut shard = shard_at(Plane::Management, 3);
     shard.reply(&create_group("g", 1));
     shard.reply(&join_all("g", &[2, 3]));
     shard.reply(&create_channel("g", "a", 1));
@@ -110,14 +109,11 @@ fn settings_end_with_their_channel_or_group() {
         panic!("the channel exists");
     };
     assert_eq!(effective(&shard, Some("a")), Ok((DeliveryMode::Auto, 9)));
-    shard.reply(&access(AccessChange::DeleteChannel {
-        channel: info.channel,
-        number: info.number,
-    }));
+    shard.reply(&delete_channel(info.channel.as_str(), info.number));
     shard.reply(&create_channel("g", "a", 1));
     assert_eq!(effective(&shard, Some("a")), Ok((DeliveryMode::Auto, 7)));
 
-    shard.reply(&access(AccessChange::DeleteGroup { since: 1 }));
+    shard.reply(&delete_group(1));
     refused(&mut shard, &set(None, None, Some(5)), Code::GroupUnknown);
     refused(&mut shard, &set_presence(true), Code::GroupUnknown);
     assert_eq!(visible(&shard, 1), Err(Code::GroupUnknown));
@@ -143,8 +139,7 @@ fn presence_is_visible_only_between_members_of_a_group_that_allows_it() {
 
 #[test]
 fn the_commands_need_cluster_version_3_and_older_records_have_the_defaults() {
-    let mut shard = MapView::new(Plane::Management);
-    shard.reply(&Command::Raise { level: 2 });
+    let mut shard = shard_at(Plane::Management, 2);
     shard.reply(&create_group("g", 1));
     for command in [set(None, None, Some(5)), set_presence(true)] {
         assert_eq!(command.since(), Level::THIRD);

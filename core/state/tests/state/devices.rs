@@ -1,6 +1,5 @@
 //! Devices, sign-outs and the transfer of push tokens, case by case.
 
-use bytes::Bytes;
 use throng_protocol::code::Code;
 use throng_protocol::device::{DEVICE_REFRESH_MS, DEVICES_MAX, Device};
 use throng_protocol::ids::{DeviceId, ShardId, UserNumber};
@@ -8,14 +7,12 @@ use throng_protocol::model::Level;
 use throng_protocol::placement::{ClusterMap, Plane};
 use throng_state::command::SessionCommand;
 use throng_state::devices::{DeviceChange, DeviceCommand, Registration};
-use throng_state::erasure::{Step, Subject, Task};
-use throng_state::limits::OUTBOX_PENDING_MAX;
+use throng_state::erasure::Task;
 use throng_state::query::{self, DeviceState, Pending};
-use throng_state::record::{OutboxRecord, Record as _};
 use throng_state::testing::MapView;
-use throng_state::{Command, Reply, keys};
+use throng_state::{Command, Reply};
 
-use crate::support::{NOW, app, user};
+use crate::support::{NOW, app, delivered_to_session, erase, fill_outbox, shard_at};
 
 /// The session shards of these tests.
 pub const SHARDS: [ShardId; 3] = [ShardId(201), ShardId(202), ShardId(203)];
@@ -33,8 +30,7 @@ pub struct Sessions {
 
 impl Sessions {
     pub fn new() -> Self {
-        let mut shard = MapView::new(Plane::Session);
-        shard.reply(&Command::Raise { level: 3 });
+        let shard = shard_at(Plane::Session, 3);
         Self {
             shards: SHARDS.map(|_| shard.clone()),
             now_ms: NOW,
@@ -62,18 +58,7 @@ impl Sessions {
     }
 
     pub fn erase(&mut self, number: u64) {
-        let subject = Subject {
-            app: app(),
-            user: user(number),
-            number: UserNumber(number),
-            messages: false,
-        };
-        let step = Command::Erase(Step {
-            task: Task::Mark,
-            subjects: vec![subject],
-            cursor: Bytes::new(),
-            proposed_ms: NOW,
-        });
+        let step = erase(Task::Mark, number);
         assert_eq!(self.home(number).reply(&step), Reply::Erased { next: None });
     }
 
@@ -84,11 +69,7 @@ impl Sessions {
     }
 
     pub fn deliver(&mut self, from: usize, to: usize, pending: &Pending) {
-        let command = Command::Session(SessionCommand::Deliver {
-            source: SHARDS[from],
-            number: pending.number,
-            delivery: pending.delivery.clone(),
-        });
+        let command = delivered_to_session(SHARDS[from], pending.number, pending.delivery.clone());
         assert_eq!(self.shards[to].reply(&command), Reply::Done);
     }
 
@@ -264,15 +245,8 @@ fn a_full_outbox_refuses_claims_but_never_releases() {
     }
     cluster.change(4, register("erased", "erased"));
     cluster.settle();
-    let full = OutboxRecord {
-        last: OUTBOX_PENDING_MAX,
-        acked: 0,
-    };
     for target in SHARDS {
-        cluster
-            .home(1)
-            .records
-            .insert(keys::outbox(target), full.encode(Level::THIRD));
+        fill_outbox(cluster.home(1), target, 0);
     }
     assert_eq!(
         code(cluster.change(1, register("removed", "new"))),
@@ -296,11 +270,7 @@ fn token_messages_wait_for_cluster_version_3_and_for_their_predecessors() {
     cluster.change(1, register("phone", "token"));
     let pending = (0..SHARDS.len()).find_map(|to| cluster.next_delivery(1, to, 1));
     let delivery = pending.unwrap().delivery;
-    let early = Command::Session(SessionCommand::Deliver {
-        source: SHARDS[1],
-        number: 2,
-        delivery,
-    });
+    let early = delivered_to_session(SHARDS[1], 2, delivery);
     assert_eq!(early.since(), Level::THIRD);
     let refused = (Reply::OutOfOrder { expected: 1 }, Vec::new());
     assert_eq!(cluster.shards[0].run(&early), refused);

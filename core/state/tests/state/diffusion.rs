@@ -5,15 +5,12 @@ use throng_protocol::cluster::inbox::{
     BATCH_ENTRY_BYTES_MAX, BATCH_REFERENCES_MAX, InboxRange, InboxRow, InboxState, JournalPosition,
     ReferenceBatch,
 };
-use throng_protocol::ids::{ChannelNumber, Position, Seq, ShardId, UserNumber};
+use throng_protocol::ids::{ChannelNumber, Seq, ShardId, UserNumber};
 use throng_protocol::limits::BODY_BYTES_MAX;
-use throng_protocol::model::{Change, KeptQuote, Qualities, Quote, Retention};
+use throng_protocol::model::{KeptQuote, Quote};
 use throng_protocol::placement::Plane;
-use throng_state::command::{
-    AppendMessage, CappedChange, CappedCommand, ChangeMessage, InboxCommand, ManagementCommand,
-    MessageCommand, SessionCommand,
-};
-use throng_state::erasure::{Step, Subject, Task};
+use throng_state::command::{AppendMessage, InboxCommand, MessageCommand, SessionCommand};
+use throng_state::erasure::Task;
 use throng_state::limits::JOURNAL_SCAN_MAX;
 use throng_state::outbox::Delivery;
 use throng_state::query::{self, MissedBudget, SelectedReferences};
@@ -21,11 +18,11 @@ use throng_state::record::{ChannelRecord, read};
 use throng_state::testing::MapView;
 use throng_state::{Command, Effect, Reply, keys};
 
+use crate::changes::{command, modify};
 use crate::support::*;
 
 pub fn set_cap(cap: Option<u32>) -> Command {
-    let (app, group, change) = (app(), group("g"), CappedChange::SetCap(cap));
-    Command::Management(ManagementCommand::Capped(CappedCommand { app, group, change }))
+    crate::capped::set_cap("g", cap)
 }
 
 /// A shard of each plane, with the capped group `g` and its channel `a`.
@@ -40,11 +37,7 @@ impl Planes {
     /// The members are the users from 1 on.
     pub fn new(members: u64) -> Self {
         let [management, message, session] =
-            [Plane::Management, Plane::Message, Plane::Session].map(|plane| {
-                let mut shard = MapView::new(plane);
-                shard.run(&Command::Raise { level: 3 });
-                shard
-            });
+            [Plane::Management, Plane::Message, Plane::Session].map(|plane| shard_at(plane, 3));
         let mut planes = Self {
             management,
             message,
@@ -83,12 +76,7 @@ impl Planes {
     /// `None` if the message is refused.
     pub fn send(&mut self, name: &str, sender: u64, targets: &[u64]) -> Option<Seq> {
         let mut message = self.draft(name, sender)?;
-        let targets = targets.iter().copied().map(user).collect();
-        message.qualities = kept(Qualities {
-            targets,
-            ..Qualities::default()
-        })
-        .boxed();
+        message.qualities = kept(for_users(targets)).boxed();
         match self.message.reply(&append(&message)) {
             Reply::Appended { seq, .. } => Some(seq),
             _ => None,
@@ -97,29 +85,10 @@ impl Planes {
 
     /// Edits a message of user 1 in channel `a`.
     fn edit(&mut self, seq: u64) {
-        let AppendMessage {
-            channel,
-            claims,
-            client_message_id,
-            body,
-            ..
-        } = self.draft("a", 1).expect("a member");
-        let epoch = query::channel_head(&self.message, channel)
-            .expect("readable")
-            .expect("open")
-            .epoch;
-        let reply = self
-            .message
-            .reply(&Command::Message(MessageCommand::Change(ChangeMessage {
-                channel,
-                claims,
-                client_message_id,
-                first_attempt_ms: NOW,
-                proposed_ms: NOW,
-                target: Position { epoch, seq: Seq(seq) },
-                change: Change::Modify { body, mentions: None }.into(),
-            })));
-        assert!(matches!(reply, Reply::Changed { .. }), "{reply:?}");
+        let by = self.draft("a", 1).expect("a member");
+        let epoch = query::channel_head(&self.message, by.channel).present().epoch;
+        let edit = changing(by, in_epoch(epoch.0, seq), modify("hello").into());
+        applies_change(&mut self.message, &command(&edit));
     }
 
     fn watermark(&self) -> JournalPosition {
@@ -170,8 +139,8 @@ impl Planes {
             after,
             UserNumber(user),
             &mut budget,
-        );
-        let missed = missed.expect("readable").expect("open");
+        )
+        .present();
         (
             missed.prev.0,
             missed.entries.iter().map(|entry| entry.seq.0).collect(),
@@ -312,11 +281,7 @@ fn archiving_and_changes_of_quoted_messages_write_references() {
         at_ms: NOW,
         channels: vec![number],
     };
-    planes.message.run(&Command::Message(MessageCommand::Deliver {
-        source: ShardId(102),
-        number: 1,
-        delivery,
-    }));
+    planes.message.run(&delivered_from(ShardId(102), 1, delivery));
     assert!(!planes.clone().diffuse().live[&number].touched);
     planes.manage(&archive("a", true));
     assert!(planes.diffuse().live[&number].touched);
@@ -340,10 +305,7 @@ fn catch_up_keeps_its_budget_and_reports_a_gap_only_if_retention_removed_unseen_
         (1, vec![], true)
     );
     // Below the minimum that management accepts.
-    let retention = Retention {
-        max_entries: Some(2),
-        ..Retention::FOREVER
-    };
+    let retention = last_entries(2);
     let delivery = retention_told(planes.number("a").unwrap(), retention, 9);
     take(&mut planes.message, delivery);
     swept(&mut planes.message, NOW);
@@ -361,19 +323,9 @@ fn an_erasure_updates_the_rows_of_the_others_and_leaves_no_name() {
         planes.send("a", 2, &[]);
         planes.manage(&kick("g", 2, None));
         planes.diffuse();
-        planes.message.run(&Command::Erase(Step {
-            task: Task::Scrub,
-            subjects: vec![Subject {
-                app: app(),
-                user: user(2),
-                number: UserNumber(2),
-                messages,
-            }],
-            cursor: Bytes::new(),
-            proposed_ms: NOW,
-        }));
+        let scrub = erasure(Task::Scrub, &[2], messages);
+        planes.message.run(&Command::Erase(scrub));
         assert_eq!(ranges(&planes.diffuse()), [(1, 2, head)]);
-        let mut stored = planes.message.records.values().flat_map(|value| value.windows(6));
-        assert!(stored.all(|bytes| bytes != b"user-2"));
+        assert!(!has_text(&planes.message, "user-2"));
     }
 }

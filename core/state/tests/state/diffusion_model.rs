@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::prelude::*;
 use throng_protocol::cluster::inbox::{InboxState, JournalPosition};
 use throng_protocol::ids::{ChannelNumber, Seq, ShardId, UserNumber};
-use throng_protocol::model::{AccessChange, Permissions};
+use throng_protocol::model::Permissions;
 use throng_protocol::placement::{META_SHARD, Plane, Slot};
 use throng_state::query::{self, Right};
 use throng_state::record::{GroupRecord, read};
@@ -55,9 +55,7 @@ fn op() -> impl Strategy<Value = Op> {
             22 => put_role("r", Permissions::SEND),
             23 => put_user_group("u"),
             24 if flag => remove_role("r"),
-            24 => access(AccessChange::RemoveUserGroup {
-                user_group: user_group("u"),
-            }),
+            24 => remove_user_group("u"),
             25 if user == 1 => return Op::Replace,
             25 => return Op::DeleteChannel(name),
             26..=29 => return Op::Batch(which),
@@ -89,17 +87,12 @@ fn commands(planes: &Planes, op: &Op) -> Vec<Command> {
     match op {
         Op::Manage(command) => vec![Command::clone(command)],
         Op::DeleteChannel(name) => {
-            let delete = |number| {
-                access(AccessChange::DeleteChannel {
-                    channel: channel(name),
-                    number,
-                })
-            };
+            let delete = |number| delete_channel(name, number);
             planes.number(name).map(delete).into_iter().collect()
         }
         Op::Replace => {
             let since = group_record(planes).expect("exists").since;
-            vec![access(AccessChange::DeleteGroup { since }), create_group("g", 1)]
+            vec![delete_group(since), create_group("g", 1)]
         }
         Op::Send(..) | Op::Batch(_) => Vec::new(),
     }
@@ -208,9 +201,7 @@ fn check_inboxes(planes: &mut Planes) {
             .iter()
             .filter(|row| row.state == InboxState::Active)
         {
-            let log = query::channel_head(&planes.message, row.channel.number)
-                .expect("readable")
-                .expect("open");
+            let log = query::channel_head(&planes.message, row.channel.number).present();
             assert_eq!((row.channel.epoch, row.head), (log.epoch, log.head));
             let mut budget = AMPLE;
             let missed = query::missed(

@@ -1,6 +1,5 @@
 //! Direct chats and blocks on a management shard.
 
-use bytes::Bytes;
 use throng_protocol::cluster::{
     BLOCKS_PER_SHARD_MAX, BlocksQuery, GroupKind, Selection, UserPair, erased_user,
 };
@@ -9,7 +8,7 @@ use throng_protocol::ids::{ChannelNumber, GroupRef, UserId, UserNumber};
 use throng_protocol::model::{AccessChange, Permissions};
 use throng_protocol::placement::Plane;
 use throng_state::command::{CappedChange, ManagementCommand};
-use throng_state::erasure::{Step, Subject, Task};
+use throng_state::erasure::Task;
 use throng_state::query::{self, Standing};
 use throng_state::testing::MapView;
 use throng_state::{Command, Reply};
@@ -68,7 +67,7 @@ fn permissions(shard: &MapView) -> [Permissions; 2] {
 fn peer(shard: &MapView, number: u64) -> UserId {
     let (app, group) = (&app(), &group(CHAT));
     let details = query::list_details(shard, GroupRef { app, group }, UserNumber(number));
-    details.expect("readable").expect("a group").peer.expect("a peer")
+    details.present().peer.expect("a peer")
 }
 
 /// A page of two blocked users.
@@ -87,11 +86,9 @@ fn blocked(shard: &MapView, number: u64, after: u64) -> Vec<UserId> {
 fn both_users_open_the_same_chat() {
     let shard = &mut shard_after(&[]);
     assert_eq!(sent(shard, &open([2, 1])), "Cap 1/0 2/0 in 0, OpenChannel");
-    let info = query::channel_by_name(shard, &app(), &group(CHAT), &channel("chat"));
-    let info = info.expect("readable").expect("a channel");
+    let info = query::channel_by_name(shard, &app(), &group(CHAT), &channel("chat")).present();
     unchanged(shard, &open([1, 2]), &Reply::Channel { info, created: false });
-    let chat = query::group_info(shard, &app(), &group(CHAT));
-    let chat = chat.expect("readable").expect("a group");
+    let chat = query::group_info(shard, &app(), &group(CHAT)).present();
     assert_eq!(
         (chat.kind, chat.creator, chat.members),
         (GroupKind::Direct, None, 2)
@@ -164,7 +161,7 @@ fn a_blocked_user_can_read_but_neither_write_nor_open() {
     refused(shard, &open([2, 1]), Code::Forbidden);
 
     // The block outlives the chat.
-    sent(shard, &in_chat(access(AccessChange::DeleteGroup { since: 1 })));
+    sent(shard, &in_chat(delete_group(1)));
     refused(shard, &open([2, 1]), Code::Forbidden);
     assert_eq!(sent(shard, &open([1, 2])), "Cap 1/0 2/0 in 0, OpenChannel");
     assert_eq!(permissions(shard), [USUAL, Permissions::NONE]);
@@ -198,31 +195,16 @@ fn erasure_removes_blocks_and_the_peers_name() {
         set_block([2, 3], true),
         set_block([1, 3], true),
     ]);
-    let erase = |task| {
-        let subject = Subject {
-            app: app(),
-            user: user(2),
-            number: UserNumber(2),
-            messages: false,
-        };
-        Command::Erase(Step {
-            task,
-            subjects: vec![subject],
-            cursor: Bytes::new(),
-            proposed_ms: NOW,
-        })
-    };
-    sent(shard, &erase(Task::Mark));
+    sent(shard, &erase(Task::Mark, 2));
     assert_eq!(blocked(shard, 1, 0), [user(3)]);
     refused(shard, &set_block([3, 2], true), Code::TargetUnknown);
     refused(shard, &open([2, 3]), Code::Forbidden);
-    assert_eq!(sent(shard, &erase(Task::Leave)), "Kick 2, Touch, Kick 2");
-    sent(shard, &erase(Task::Scrub));
+    assert_eq!(sent(shard, &erase(Task::Leave, 2)), "Kick 2, Touch, Kick 2");
+    sent(shard, &erase(Task::Scrub, 2));
     assert_eq!(peer(shard, 1), erased_user());
     assert_eq!(groups(shard, 2, &Selection::All), "");
     assert!(blocked(shard, 2, 0).is_empty());
     assert_eq!(blocked(shard, 1, 0), [user(3)]);
-    let has_name = |value: &Bytes| value.windows(6).any(|bytes| bytes == b"user-2");
-    assert!(!shard.records.values().any(has_name));
+    assert!(!has_text(shard, "user-2"));
     refused(shard, &join_all(CHAT, &[3]), Code::Forbidden);
 }

@@ -3,14 +3,13 @@
 use throng_protocol::cluster::{Anchor, Direction};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, Epoch, Seq, UserNumber};
-use throng_protocol::model::{AccessChange, GrantClaims};
+use throng_protocol::model::GrantClaims;
 use throng_protocol::placement::Plane;
-use throng_state::command::{ManagementCommand, MessageCommand};
-use throng_state::limits::{OUTBOX_PENDING_MAX, PURGED_SMALL_MAX};
+use throng_state::command::ManagementCommand;
+use throng_state::limits::PURGED_SMALL_MAX;
 use throng_state::query::{self, Right, Standing};
-use throng_state::record::OutboxRecord;
 use throng_state::testing::MapView;
-use throng_state::{Command, Effect, Reply, keys};
+use throng_state::{Command, Reply};
 
 use crate::mentions::{mentioning, to_all};
 use crate::support::*;
@@ -22,7 +21,7 @@ fn number(nth: u64) -> ChannelNumber {
 
 /// Deletes the group that began at version 1.
 fn delete() -> Command {
-    access(AccessChange::DeleteGroup { since: 1 })
+    delete_group(1)
 }
 
 /// Group `g` of user 1 with members 1 to 3 and the channels `a` and `b`, of which each has a message.
@@ -41,24 +40,19 @@ fn shards() -> (MapView, MapView) {
     for nth in [1, 2] {
         let mut said = mentioning(1, nth, to_all());
         said.channel = number(nth);
-        let stored = message_shard.reply(&append(&said));
-        assert!(matches!(stored, Reply::Appended { .. }), "{stored:?}");
+        appends(&mut message_shard, &said);
     }
     (management, message_shard)
 }
 
-fn standing(management: &MapView, user: u64) -> Standing {
-    query::standing(management, &app(), &group("g"), UserNumber(user)).expect("readable")
+/// Whether user 2 creates a new group `g`.
+fn creates_group(management: &mut MapView) -> bool {
+    let reply = management.reply(&create_group("g", 2));
+    matches!(reply, Reply::Group { created: true, .. })
 }
 
 fn right(shard: &MapView, nth: u64, claims: &GrantClaims) -> Option<Right> {
     query::right_in(shard, number(nth), claims).expect("readable")
-}
-
-fn purge_all(management: &mut MapView, message_shard: &mut MapView) {
-    while management.reply(&Command::Management(ManagementCommand::Purge)) == (Reply::Purged { more: true }) {
-    }
-    while message_shard.reply(&Command::Message(MessageCommand::Purge)) == (Reply::Purged { more: true }) {}
 }
 
 #[test]
@@ -80,18 +74,15 @@ fn nothing_is_left_of_a_group_but_that_its_name_was_used() {
     assert_eq!(found.expect("readable"), None);
     refused(&mut management, &join("g", 4), Code::GroupUnknown);
     // Who asks again waits for the same.
-    let again = Reply::Fenced {
-        version: *version,
-        changed: false,
-        sent: Vec::new(),
-    };
+    let again = fenced(*version, false, &[]);
     unchanged(&mut management, &delete(), &again);
     let waits = query::fence_waits(&management, &app(), &group("g"), *version).expect("readable");
     assert_eq!(&waits, sent);
 
     hand_over(&mut management, &mut shard, 9);
     assert_eq!(right(&shard, 1, &before), None, "there is no such channel");
-    purge_all(&mut management, &mut shard);
+    purge(&mut management);
+    purge(&mut shard);
     let kept: Vec<u8> = management.records.keys().map(|key| key[0]).collect();
     // The shards that were told of it, its name, channel numbers, the outbox.
     assert_eq!(kept, [0x25, 0x27, 0x30, 0x61]);
@@ -105,11 +96,7 @@ fn a_group_of_the_same_name_is_another_one() {
     let (mut management, mut shard) = shards();
     let before = grant_now(&management, 2).expect("a member");
     management.reply(&delete());
-    let created = management.reply(&create_group("g", 2));
-    assert!(
-        matches!(created, Reply::Group { created: true, .. }),
-        "{created:?}"
-    );
+    assert!(creates_group(&mut management));
     assert!(matches!(standing(&management, 1), Standing::NotMember { .. }));
     management.reply(&create_channel("g", "a", 2));
     hand_over(&mut management, &mut shard, 9);
@@ -118,11 +105,10 @@ fn a_group_of_the_same_name_is_another_one() {
     let now = grant_now(&management, 2).expect("its creator");
     assert_eq!(right(&shard, 3, &now), Some(Right::Held));
     let wanted = entries_at(Anchor::Seq(Seq(0)), Direction::After, 1, 1);
-    let page = query::page(&shard, number(3), &wanted)
-        .expect("readable")
-        .expect("open");
+    let page = query::page(&shard, number(3), &wanted).present();
     assert_eq!((page.epoch, page.entries.len()), (Epoch(2), 0));
-    purge_all(&mut management, &mut shard);
+    purge(&mut management);
+    purge(&mut shard);
     assert_eq!(right(&shard, 3, &now), Some(Right::Held));
     assert!(matches!(standing(&management, 2), Standing::Member { .. }));
     // Who has not heard that the first was deleted asks once more, and deletes nothing else.
@@ -134,16 +120,9 @@ fn a_group_of_the_same_name_is_another_one() {
 #[test]
 fn what_channels_have_left_does_not_hold_the_name_up() {
     let (mut management, _) = shards();
-    management.reply(&access(AccessChange::DeleteChannel {
-        channel: channel("a"),
-        number: number(1),
-    }));
+    management.reply(&delete_channel("a", number(1)));
     management.reply(&delete());
-    let created = management.reply(&create_group("g", 2));
-    assert!(
-        matches!(created, Reply::Group { created: true, .. }),
-        "{created:?}"
-    );
+    assert!(creates_group(&mut management));
 }
 
 #[test]
@@ -159,11 +138,7 @@ fn a_large_group_goes_in_steps_and_its_name_is_free_behind_them() {
     refused(&mut management, &create_group("g", 2), Code::Unavailable);
     let purge = Command::Management(ManagementCommand::Purge);
     assert_eq!(management.reply(&purge), Reply::Purged { more: true });
-    let created = management.reply(&create_group("g", 2));
-    assert!(
-        matches!(created, Reply::Group { created: true, .. }),
-        "{created:?}"
-    );
+    assert!(creates_group(&mut management));
     let members = query::members(&management, &app(), &group("g"), UserNumber(0), 9).expect("readable");
     assert_eq!(members.len(), 1);
 }
@@ -173,14 +148,7 @@ fn what_cannot_be_deleted_is_refused_and_stays() {
     let mut none = MapView::new(Plane::Management);
     refused(&mut none, &delete(), Code::GroupUnknown);
     let (mut management, _) = shards();
-    let full = OutboxRecord {
-        last: OUTBOX_PENDING_MAX + 9,
-        acked: 9,
-    };
-    let Effect::Put { key, value } = put(keys::outbox(MESSAGE), &full) else {
-        panic!("not a put")
-    };
-    management.records.insert(key, value);
+    fill_outbox(&mut management, MESSAGE, 0);
     refused(&mut management, &delete(), Code::Unavailable);
     assert!(matches!(standing(&management, 2), Standing::Member { .. }));
 }

@@ -7,18 +7,17 @@ use throng_protocol::cluster::{
     Anchor, Direction, ERASED_NAME, Entry, ErasurePhase, KeepChange, UnreadAsk, erased_user,
 };
 use throng_protocol::code::Code;
-use throng_protocol::ids::{ChannelNumber, ClientMessageId, Epoch, Position, Seq, ShardId, UserNumber};
+use throng_protocol::ids::{ChannelNumber, Seq, ShardId, UserNumber};
 use throng_protocol::model::{
-    AccessChange, Change, ChannelInfo, EntryKind, Hole, KeptQualities, Mentions, Permissions, Qualities,
+    AccessChange, Change, ChannelInfo, EntryKind, Hole, KeptQualities, Permissions,
 };
 use throng_protocol::placement::Plane;
-use throng_state::command::{
-    AppendMessage, ChangeMessage, ManagementCommand, MessageCommand, MetaCommand, SessionCommand,
-};
-use throng_state::erasure::{Checkpoint, JobCommand, Step, Subject, Task};
+use throng_state::command::{AppendMessage, ManagementCommand, MessageCommand, MetaCommand};
+use throng_state::erasure::{Checkpoint, JobCommand, Step, Task};
 use throng_state::testing::MapView;
 use throng_state::{Command, Reply, query};
 
+use crate::changes::{command, expand};
 use crate::support::*;
 
 const SESSION: ShardId = ShardId(201);
@@ -39,19 +38,13 @@ struct World {
     ids: u64,
 }
 
-fn shard(plane: Plane, level: u16) -> MapView {
-    let mut shard = MapView::new(plane);
-    assert_eq!(shard.reply(&Command::Raise { level }), Reply::Done);
-    shard
-}
-
 impl World {
     fn new() -> Self {
         let mut world = Self {
-            meta: shard(Plane::Meta, 3),
-            management: shard(Plane::Management, 3),
-            message: shard(Plane::Message, 3),
-            session: shard(Plane::Session, 3),
+            meta: shard_at(Plane::Meta, 3),
+            management: shard_at(Plane::Management, 3),
+            message: shard_at(Plane::Message, 3),
+            session: shard_at(Plane::Session, 3),
             channels: Vec::new(),
             ids: 0,
         };
@@ -82,12 +75,8 @@ impl World {
     fn deliver(&mut self) {
         hand_over(&mut self.management, &mut self.message, usize::MAX);
         for record in query::outbox_pending(&self.message, SESSION, 0, usize::MAX).expect("readable") {
-            let deliver = SessionCommand::Deliver {
-                source: MESSAGE,
-                number: record.number,
-                delivery: record.delivery,
-            };
-            assert_eq!(self.session.reply(&Command::Session(deliver)), Reply::Done);
+            let deliver = delivered_to_session(MESSAGE, record.number, record.delivery);
+            assert_eq!(self.session.reply(&deliver), Reply::Done);
             let (target, through) = (SESSION, record.number);
             self.message
                 .reply(&Command::Message(MessageCommand::OutboxAcked { target, through }));
@@ -115,46 +104,27 @@ impl World {
             return;
         };
         self.ids += 1;
+        let mut sent = message(by, self.ids, "");
+        (sent.channel, sent.claims) = (self.channels[channel].number, claims);
         self.message
-            .reply(&Command::Message(MessageCommand::Change(ChangeMessage {
-                channel: self.channels[channel].number,
-                claims,
-                client_message_id: ClientMessageId(self.ids),
-                first_attempt_ms: NOW,
-                proposed_ms: NOW,
-                target: Position {
-                    epoch: Epoch(1),
-                    seq: Seq(seq),
-                },
-                change: change.into(),
-            })));
+            .reply(&command(&changing(sent, at_seq(seq), change.into())));
     }
 
     fn draft(&mut self, name: u64, text: &str) {
-        self.session.reply(&Command::Session(SessionCommand::Keep {
-            app: app(),
-            user: user(name),
-            channel: self.channels[0].number,
-            change: KeepChange::Draft(Bytes::copy_from_slice(text.as_bytes())),
-            inbox: None,
-        }));
+        self.session.reply(&keep_for(
+            name,
+            self.channels[0].number,
+            KeepChange::Draft(Bytes::copy_from_slice(text.as_bytes())),
+        ));
     }
 
     /// Completes a task on the shard of a plane. Every step is applied twice, as after a lost reply. Returns the number of steps.
     fn complete(&mut self, task: Task, plane: Plane, messages: bool) -> usize {
         let (mut next, mut steps) = (Some(Bytes::new()), 0);
         while let Some(cursor) = next {
-            let subject = Subject {
-                app: app(),
-                user: user(GONE),
-                number: UserNumber(GONE),
-                messages,
-            };
             let step = Command::Erase(Step {
-                task,
-                subjects: vec![subject],
                 cursor,
-                proposed_ms: NOW,
+                ..erasure(task, &[GONE], messages)
             });
             let step = recorded(&step);
             let shard = match plane {
@@ -227,16 +197,9 @@ impl World {
     /// A member's unread messages and mentions in a channel; `None` if either is gone.
     fn unread(&self, number: u64, channel: ChannelNumber) -> Option<(u64, u64)> {
         let ask = UnreadAsk {
-            channel,
-            position: None,
             again: false,
-            all: 0,
-            since_ms: 0,
-            hidden_epoch: Epoch(0),
-            hidden: Vec::new(),
-            hidden_last: Vec::new(),
-            known: 0,
             last: false,
+            ..crate::unread::ask(channel, None)
         };
         let unread = query::unread(&self.message, &ask, &grant_now(&self.management, number)?, NOW);
         unread
@@ -247,65 +210,24 @@ impl World {
     fn perform(&mut self, action: &Action) {
         match action.clone() {
             Action::Send(sender, channel, mentions, targets, all) => {
-                let (users, targets) = (
-                    mentions.map(user).into_iter().collect(),
-                    targets.map(user).into_iter().collect(),
-                );
-                let mentions = Mentions {
-                    all,
-                    users,
-                    ..Mentions::default()
-                };
-                self.send(
-                    sender,
-                    channel,
-                    kept(Qualities {
-                        mentions,
-                        targets,
-                        ..Qualities::default()
-                    }),
-                );
+                let mut options = for_users(targets.as_slice());
+                options.mentions = mentions_of(all, &[], mentions.as_slice());
+                self.send(sender, channel, kept(options));
             }
             Action::Edit(by, channel, seq, mentions) => {
-                let users = mentions.map(user).into_iter().collect();
-                let mentions = Some(Box::new(Mentions {
-                    users,
-                    ..Mentions::default()
-                }));
-                self.change(
-                    by,
-                    channel,
-                    seq,
-                    Change::Modify {
-                        body: Bytes::from_static(b"edited"),
-                        mentions,
-                    },
-                );
+                let mentions = Some(Box::new(mentions_of(false, &[], mentions.as_slice())));
+                let body = Bytes::from_static(b"edited");
+                self.change(by, channel, seq, Change::Modify { body, mentions });
             }
             Action::Recall(by, channel, seq) => self.change(by, channel, seq, Change::Recall),
             Action::React(by, channel, seq) => {
-                let set = vec![(format!("like/{}", user(by)), String::new())];
-                self.change(
-                    by,
-                    channel,
-                    seq,
-                    Change::Expand {
-                        set,
-                        remove: Vec::new(),
-                    },
-                );
+                let key = format!("like/{}", user(by));
+                self.change(by, channel, seq, expand(&[(&key, "")], &[]));
             }
             Action::Draft(name) => self.draft(name, &format!("text of {name}")),
             Action::Hide(name) => {
-                let (channel, epoch, seqs) = (self.channels[0].number, Epoch(1), vec![Seq(1)]);
-                self.session.reply(&Command::Session(SessionCommand::Hide {
-                    app: app(),
-                    user: user(name),
-                    channel,
-                    epoch,
-                    seqs,
-                    inbox: None,
-                }));
+                let hide = crate::hidden::hide(name, self.channels[0].number.0, 1, &[1]);
+                self.session.reply(&hide);
             }
             Action::Manage(command) => drop(self.manage(&command)),
             Action::DeleteChannel => {
@@ -605,7 +527,7 @@ fn no_user_registers_under_the_anonymous_name() {
 #[test]
 fn a_kicked_creator_returns_as_an_ordinary_member_from_level_3_on() {
     for (level, after_kick) in [(2, Permissions::ALL), (3, Permissions::EVERYONE)] {
-        let mut management = shard(Plane::Management, level);
+        let mut management = shard_at(Plane::Management, level);
         management.reply(&create_group("g", 1));
         let mut rejoin_after = |removal: Command| {
             management.reply(&removal);

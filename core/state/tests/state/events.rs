@@ -8,25 +8,21 @@ use throng_protocol::cluster::events::{
     WebhookState,
 };
 use throng_protocol::code::Code;
-use throng_protocol::ids::{AppId, ChannelNumber, ClientMessageId, Epoch, Position, Seq, UserNumber};
+use throng_protocol::ids::{AppId, ChannelNumber, Seq, UserNumber};
 use throng_protocol::model::{AccessChange, Change, Hole, KeptQualities, Permissions, Qualities};
 use throng_protocol::placement::Plane;
-use throng_state::command::{ChangeMessage, EventsCommand, ManagementCommand, MessageCommand, RemoveMembers};
-use throng_state::erasure::{Step, Subject, Task};
+use throng_state::command::{EventsCommand, MessageCommand};
+use throng_state::erasure::Task;
 use throng_state::events::Stream;
 use throng_state::outbox::Delivery;
 use throng_state::record::{EventRecord, EventReference, Record};
 use throng_state::testing::MapView;
 use throng_state::{Command, Effect, Reply, keys, query};
 
+use crate::changes::{command, expand, modify};
 use crate::support::*;
 
 const START: EventStart = EventStart::At(EventPosition { index: 0, offset: 0 });
-
-fn raised(mut shard: MapView) -> MapView {
-    assert_eq!(shard.reply(&Command::Raise { level: 3 }), Reply::Done);
-    shard
-}
 
 fn read(shard: &MapView, start: EventStart, filter: &EventFilter, limit: u32) -> EventsReply {
     let query = EventQuery {
@@ -93,20 +89,7 @@ fn caused(shard: &mut MapView, command: &Command) -> Vec<String> {
 }
 
 fn change(id: u64, target: u64, change: Change) -> Command {
-    let mut claims = message(1, id, "").claims;
-    claims.permissions = Permissions::ALL;
-    Command::Message(MessageCommand::Change(ChangeMessage {
-        channel: ChannelNumber(1),
-        claims,
-        client_message_id: ClientMessageId(id),
-        first_attempt_ms: NOW,
-        proposed_ms: NOW,
-        target: Position {
-            epoch: Epoch(1),
-            seq: Seq(target),
-        },
-        change: change.into(),
-    }))
+    command(&moderation(id, target, change.into()))
 }
 
 fn messages(shard: &MapView, start: EventStart) -> Vec<MessageEvent> {
@@ -120,19 +103,9 @@ fn messages(shard: &MapView, start: EventStart) -> Vec<MessageEvent> {
         .collect()
 }
 
-fn erase(task: Task) -> Command {
-    let subject = Subject {
-        app: app(),
-        user: user(2),
-        number: UserNumber(2),
-        messages: true,
-    };
-    Command::Erase(Step {
-        task,
-        subjects: vec![subject],
-        cursor: Bytes::new(),
-        proposed_ms: NOW,
-    })
+/// A step that erases user 2 with all messages.
+fn erase_all(task: Task) -> Command {
+    Command::Erase(erasure(task, &[2], true))
 }
 
 fn trim(shard: &mut MapView, before_ms: u64) {
@@ -143,16 +116,8 @@ fn trim(shard: &mut MapView, before_ms: u64) {
 
 #[test]
 fn each_management_command_has_its_events_once() {
-    let mut shard = raised(MapView::new(Plane::Management));
-    let remove = Command::Management(ManagementCommand::Remove(RemoveMembers {
-        app: app(),
-        group: group("g"),
-        members: [5, 6, 9]
-            .map(|number| (user(number), UserNumber(number)))
-            .to_vec(),
-        joined_after_ms: None,
-        proposed_ms: NOW,
-    }));
+    let mut shard = shard_at(Plane::Management, 3);
+    let remove = remove(&[5, 6, 9], None);
     let joined = [2, 3, 4, 5, 6]
         .map(|number| format!("member.joined user-{number}"))
         .join(", ");
@@ -179,33 +144,16 @@ fn each_management_command_has_its_events_once() {
     ] {
         assert_eq!(caused(&mut shard, &command).join(", "), expected);
     }
-    let info = query::channel_by_name(&shard, &app(), &group("g"), &channel("c")).expect("readable");
-    let (channel, number) = (channel("c"), info.expect("it exists").number);
-    assert_eq!(
-        caused(
-            &mut shard,
-            &access(AccessChange::DeleteChannel { channel, number })
-        ),
-        ["channel.deleted c"]
-    );
-    assert_eq!(
-        caused(&mut shard, &access(AccessChange::DeleteGroup { since: 1 })),
-        ["group.deleted g"]
-    );
+    let deletion = delete_channel("c", channel_number(&shard, "c").expect("it exists"));
+    assert_eq!(caused(&mut shard, &deletion), ["channel.deleted c"]);
+    assert_eq!(caused(&mut shard, &delete_group(1)), ["group.deleted g"]);
     refused(&mut shard, &recorded(&join("g", 8)), Code::GroupUnknown);
 }
 
 #[test]
 fn an_event_shows_its_message_as_it_is_now() {
-    let mut shard = raised(message_shard(1));
-    let edit = Change::Modify {
-        body: Bytes::from_static(b"edited"),
-        mentions: None,
-    };
-    let expand = Change::Expand {
-        set: vec![("k".to_owned(), "v".to_owned())],
-        remove: Vec::new(),
-    };
+    let mut shard = message_shard_at(1, 3);
+    let (edit, expand) = (modify("edited"), expand(&[("k", "v")], &[]));
     for (command, expected) in [
         (append(&message(1, 1, "first")), "message.created c1 1 of 1"),
         (append(&message(1, 2, "secret")), "message.created c1 2 of 2"),
@@ -238,8 +186,8 @@ fn a_message_writes_one_more_record_of_at_most_64_bytes() {
         None,
         "with events off, the log entry is as before"
     );
-    let (_, off) = raised(message_shard(1)).run(&command);
-    let (_, on) = raised(message_shard(1)).run(&recorded(&command));
+    let (_, off) = message_shard_at(1, 3).run(&command);
+    let (_, on) = message_shard_at(1, 3).run(&recorded(&command));
     let (Some(Effect::Put { key, value }), rest) = (on.last(), &on[..on.len() - 1]) else {
         panic!("{on:?}")
     };
@@ -262,7 +210,7 @@ fn a_message_writes_one_more_record_of_at_most_64_bytes() {
 
 #[test]
 fn a_batch_of_members_is_one_reference() {
-    let mut shard = raised(MapView::new(Plane::Management));
+    let mut shard = shard_at(Plane::Management, 3);
     shard.reply(&create_group("g", 1));
     shard.reply(&recorded(&join_all("g", &(2..502).collect::<Vec<u64>>())));
     let key = keys::event(Stream::of(&app()), shard.index);
@@ -281,7 +229,7 @@ fn a_batch_of_members_is_one_reference() {
 
 #[test]
 fn an_app_reads_only_its_own_events() {
-    let mut shard = raised(message_shard(1));
+    let mut shard = message_shard_at(1, 3);
     shard.reply(&recorded(&append(&message(1, 1, "mine"))));
     let query = EventQuery {
         start: START,
@@ -297,7 +245,7 @@ fn an_app_reads_only_its_own_events() {
 
 #[test]
 fn an_erasure_has_events_and_removes_the_name_from_earlier_ones() {
-    let mut shard = raised(MapView::new(Plane::Management));
+    let mut shard = shard_at(Plane::Management, 3);
     for command in [
         add_range(1, 9),
         register(1),
@@ -309,23 +257,18 @@ fn an_erasure_has_events_and_removes_the_name_from_earlier_ones() {
     }
     let erased = throng_protocol::cluster::erased_user();
     assert_eq!(
-        caused(&mut shard, &erase(Task::Leave)),
+        caused(&mut shard, &erase_all(Task::Leave)),
         [format!("member.removed {erased}")]
     );
-    assert_eq!(caused(&mut shard, &erase(Task::Release)), ["user.erased 2"]);
+    assert_eq!(caused(&mut shard, &erase_all(Task::Release)), ["user.erased 2"]);
     let before_scrub = all(&shard, START, &EventFilter::default(), 2);
     assert_eq!(describe(&before_scrub[2]), format!("member.joined {erased}"));
     // Events are off by now.
-    shard.reply(&erase(Task::Scrub));
+    shard.reply(&erase_all(Task::Scrub));
     assert_eq!(all(&shard, START, &EventFilter::default(), 2), before_scrub);
-    assert!(
-        !shard
-            .records
-            .values()
-            .any(|value| value.windows(6).any(|part| part == b"user-2"))
-    );
+    assert!(!has_text(&shard, "user-2"));
 
-    let mut shard = raised(message_shard(2));
+    let mut shard = message_shard_at(2, 3);
     for (id, channel) in [(1, 1), (2, 2), (3, 1)] {
         let mut message = message(2, id, "mine");
         message.channel = ChannelNumber(channel);
@@ -336,7 +279,7 @@ fn an_erasure_has_events_and_removes_the_name_from_earlier_ones() {
         "message.deleted c1 4 of 2",
         "message.deleted c2 2 of 1",
     ];
-    assert_eq!(caused(&mut shard, &erase(Task::Scrub)), deleted);
+    assert_eq!(caused(&mut shard, &erase_all(Task::Scrub)), deleted);
 }
 
 #[test]
@@ -353,8 +296,7 @@ fn an_erasure_has_an_event_for_each_message_of_others_that_it_rewrites() {
             ],
         ),
     ] {
-        let mut shard = message_shard(1);
-        shard.reply(&Command::Raise { level });
+        let mut shard = message_shard_at(1, level);
         let mut said = [(); 3].map(|()| Qualities::default());
         (said[0].mentions.users, said[1].targets) = (vec![user(2)], vec![user(2)]);
         for (id, said) in (1..).zip(said) {
@@ -367,15 +309,8 @@ fn an_erasure_has_an_event_for_each_message_of_others_that_it_rewrites() {
             shard.reply(&append(&message));
         }
         let react = |id, target| {
-            let set = vec![(format!("like/{}", user(2)), "1".to_owned())];
-            let mut command = change(
-                id,
-                target,
-                Change::Expand {
-                    set,
-                    remove: Vec::new(),
-                },
-            );
+            let key = format!("like/{}", user(2));
+            let mut command = change(id, target, expand(&[(&key, "1")], &[]));
             if let Command::Message(MessageCommand::Change(change)) = &mut command {
                 (change.claims.user, change.claims.number) = (user(2), UserNumber(2));
             }
@@ -385,11 +320,11 @@ fn an_erasure_has_an_event_for_each_message_of_others_that_it_rewrites() {
             react(4, 3),
             append(&message(2, 5, "mine")),
             react(6, 5),
-            erase(Task::Mark),
+            erase_all(Task::Mark),
         ] {
             shard.reply(&command);
         }
-        assert_eq!(caused(&mut shard, &erase(Task::Scrub)), expected);
+        assert_eq!(caused(&mut shard, &erase_all(Task::Scrub)), expected);
         for event in messages(&shard, START) {
             let shown = format!("{:?}", event.message.expect("the current message"));
             assert!(event.by.is_none() && !shown.contains(user(2).as_str()), "{shown}");
@@ -409,13 +344,7 @@ fn an_erasure_removes_the_name_from_the_initial_extensions_of_a_message_that_sta
         (format!("like/{name}"), "1".to_owned()),
     ];
     shard.reply(&append(&own));
-    let [mark, scrub] = [Task::Mark, Task::Scrub].map(|task| {
-        let mut command = erase(task);
-        if let Command::Erase(step) = &mut command {
-            step.subjects[0].messages = false;
-        }
-        command
-    });
+    let [mark, scrub] = [Task::Mark, Task::Scrub].map(|task| erase(task, 2));
     shard.reply(&mark);
     assert_eq!(caused(&mut shard, &scrub), ["message.expanded c1 1 of 1"]);
     let message = messages(&shard, START).remove(0).message.expect("it stays");
@@ -424,7 +353,7 @@ fn an_erasure_removes_the_name_from_the_initial_extensions_of_a_message_that_sta
 
 #[test]
 fn the_events_of_a_deleted_group_keep_its_names_until_they_expire() {
-    let mut shard = raised(message_shard(1));
+    let mut shard = message_shard_at(1, 3);
     shard.reply(&recorded(&append(&message(1, 1, "gone"))));
     let channels = vec![ChannelNumber(1)];
     take(
@@ -459,7 +388,7 @@ fn the_events_of_a_deleted_group_keep_its_names_until_they_expire() {
 
 #[test]
 fn a_start_is_expired_exactly_if_an_event_after_it_was_trimmed() {
-    let mut shard = raised(message_shard(1));
+    let mut shard = message_shard_at(1, 3);
     for id in 0..3_000 {
         let command = append(&message(1, id + 1, "hi")).recording(|_| true, || NOW + id);
         shard.reply(&command.expect("it has events"));
@@ -497,7 +426,7 @@ fn a_start_is_expired_exactly_if_an_event_after_it_was_trimmed() {
 
 #[test]
 fn a_start_by_time_skips_nothing_if_proposals_were_reordered() {
-    let mut shard = raised(message_shard(1));
+    let mut shard = message_shard_at(1, 3);
     for (id, ms) in [(1, 100), (2, 95), (3, 101)] {
         let command = append(&message(1, id, "hi")).recording(|_| true, || NOW + ms);
         shard.reply(&command.expect("it has events"));
@@ -509,11 +438,11 @@ fn a_start_by_time_skips_nothing_if_proposals_were_reordered() {
 
 #[test]
 fn a_reference_never_shows_another_entry_with_its_seq() {
-    let mut old = raised(message_shard(1));
+    let mut old = message_shard_at(1, 3);
     old.reply(&recorded(&append(&message(1, 1, "old"))));
     let key = keys::event(Stream::of(&app()), old.index);
     // A recovery has restarted the log, and kept the reference.
-    let mut shard = raised(message_shard(1));
+    let mut shard = message_shard_at(1, 3);
     shard.index += 1_000;
     shard.records.insert(key.clone(), old.records[&key].clone());
     shard.reply(&append(&message(1, 1, "new")));
@@ -522,7 +451,7 @@ fn a_reference_never_shows_another_entry_with_its_seq() {
 
 #[test]
 fn a_page_is_bounded_in_bytes_and_in_examined_events() {
-    let mut shard = raised(message_shard(1));
+    let mut shard = message_shard_at(1, 3);
     for id in 1..=2_100 {
         let body = "x".repeat(if id <= 3 { 128 * 1024 } else { 1 });
         shard.reply(&recorded(&append(&message(1, id, &body))));
@@ -547,7 +476,7 @@ proptest! {
         groups in prop::sample::subsequence(vec![group("a"), group("b")], 0..2),
         limit in 1..8_u32,
     ) {
-        let mut shard = raised(MapView::new(Plane::Management));
+        let mut shard = shard_at(Plane::Management, 3);
         for (is_first, users, joins) in steps {
             let name = if is_first { "a" } else { "b" };
             shard.reply(&recorded(&create_group(name, 1)));
@@ -596,7 +525,7 @@ fn changed(shard: &mut MapView, change: WebhookChange) -> Webhook {
 
 #[test]
 fn the_progress_of_a_superseded_worker_is_ignored() {
-    let mut shard = raised(MapView::new(Plane::Management));
+    let mut shard = shard_at(Plane::Management, 3);
     let progress = |expected: &str, progress| WebhookChange::Progress {
         expected: expected.to_owned(),
         progress,
@@ -658,7 +587,7 @@ fn the_progress_of_a_superseded_worker_is_ignored() {
 
 #[test]
 fn progress_under_an_earlier_filter_is_ignored() {
-    let mut shard = raised(MapView::new(Plane::Management));
+    let mut shard = shard_at(Plane::Management, 3);
     let wide = changed(&mut shard, put_webhook("u"));
     let progress = WebhookProgress::Advanced {
         filter: EventFilter {
@@ -678,7 +607,7 @@ fn progress_under_an_earlier_filter_is_ignored() {
 
 #[test]
 fn an_app_has_at_most_eight_webhooks() {
-    let mut shard = raised(MapView::new(Plane::Management));
+    let mut shard = shard_at(Plane::Management, 3);
     for number in 0..WEBHOOKS_PER_APP_MAX {
         shard.reply(&webhook_command(&format!("w{number}"), put_webhook("u")));
     }

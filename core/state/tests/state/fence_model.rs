@@ -10,7 +10,6 @@ use throng_protocol::ids::{ChannelNumber, Epoch, Seq, UserNumber};
 use throng_protocol::model::{Fence, FenceKind, GrantClaims, Retention};
 use throng_state::Reply;
 use throng_state::command::AppendMessage;
-use throng_state::limits::Bounds;
 use throng_state::query::{self, FeedPosition, FeedStep, PageWanted, Right};
 use throng_state::testing::MapView;
 
@@ -81,13 +80,7 @@ struct World {
 impl World {
     fn new(fences_per_group: u64) -> Self {
         Self {
-            shard: MapView {
-                bounds: Bounds {
-                    fences_per_group,
-                    ..Bounds::default()
-                },
-                ..message_shard(CHANNELS as u64)
-            },
+            shard: with_fence_bound(fences_per_group, message_shard(CHANNELS as u64)),
             heads: [0; CHANNELS],
             gone: [0; CHANNELS],
             fences: Vec::new(),
@@ -152,11 +145,7 @@ impl World {
             Op::Tell { channel, steps } => self.tell(channel, steps).map(drop),
             Op::Sweep { channel, keep } => {
                 let number = ChannelNumber(channel as u64 + 1);
-                let kept = Retention {
-                    max_age_ms: None,
-                    max_entries: Some(keep),
-                    max_bytes: None,
-                };
+                let kept = last_entries(keep);
                 take(&mut self.shard, retention_told(number, kept, 9));
                 swept(&mut self.shard, NOW);
                 take(&mut self.shard, retention_told(number, Retention::FOREVER, 9));
@@ -259,9 +248,7 @@ impl World {
 
     fn open(&mut self, channel: usize, from: u64) -> Result<(), TestCaseError> {
         let number = ChannelNumber(channel as u64 + 1);
-        let table = query::fence_table(&self.shard, number, Seq(from))
-            .expect("readable")
-            .expect("open");
+        let table = query::fence_table(&self.shard, number, Seq(from)).present();
         prop_assert_eq!(&table, &self.table(channel, from));
         // An edge may report any version: below the floor, beyond `from`, or ahead of this replica.
         let newest = self.fences.last().map_or(0, |placed| placed.fence.version);
@@ -314,9 +301,7 @@ impl World {
         };
         let number = ChannelNumber(channel as u64 + 1);
         for _ in 0..steps {
-            let step = query::feed_step(&self.shard, number, &at)
-                .expect("readable")
-                .expect("open");
+            let step = query::feed_step(&self.shard, number, &at).present();
             // What is gone after the position is told first.
             let gone_first = at.sent.0 < self.gone[channel] && at.oldest.0 <= self.gone[channel];
             if at.fenced < self.floor() && !gone_first {
@@ -380,9 +365,7 @@ impl World {
                     ..entries_at(Anchor::Seq(anchor), direction, limit, 1 << 20)
                 };
                 let number = ChannelNumber(channel as u64 + 1);
-                let page = query::page(&self.shard, number, &wanted)
-                    .expect("readable")
-                    .expect("open");
+                let page = query::page(&self.shard, number, &wanted).present();
                 prop_assert_eq!(page.fenced, self.last());
                 let fences = page.fences.iter().map(|at| {
                     assert_eq!(at.user, user(at.number.0));

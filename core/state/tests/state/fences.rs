@@ -2,16 +2,15 @@
 //! and which shards are told.
 
 use throng_protocol::code::Code;
-use throng_protocol::ids::{Epoch, ShardId, UserNumber};
+use throng_protocol::ids::{ShardId, UserNumber};
 use throng_protocol::model::{Fence, FenceKind, Permissions};
 use throng_protocol::placement::Plane;
 use throng_state::command::ManagementCommand;
-use throng_state::limits::OUTBOX_PENDING_MAX;
 use throng_state::outbox::Delivery;
 use throng_state::query::{self, Standing};
-use throng_state::record::{GroupRecord, LedgerRecord, OutboxRecord, OutgoingRecord, Record};
+use throng_state::record::{GroupRecord, OutboxRecord, OutgoingRecord};
 use throng_state::testing::MapView;
-use throng_state::{Command, Effect, Outgoing, Reply, keys};
+use throng_state::{Command, Effect, keys};
 
 use crate::support::*;
 
@@ -27,67 +26,21 @@ fn members() -> MapView {
     shard
 }
 
-fn create_channel_on(target: ShardId, name: &str) -> Command {
-    Command::Management(ManagementCommand::CreateChannel {
-        configured: throng_protocol::cluster::GroupLimits::default(),
-        private: false,
-        app: app(),
-        group: group("g"),
-        channel: channel(name),
-        by: Some(UserNumber(1)),
-        issuer: MANAGEMENT,
-        target,
-    })
-}
-
 /// [`members`] with a channel on each of two shards, at version 5.
 fn two_shards() -> MapView {
     let mut shard = members();
     for (target, name) in [(MESSAGE, "c"), (OTHER, "d")] {
-        shard.reply(&create_channel_on(target, name));
+        shard.reply(&create_channel_on(target, name, Some(1)));
     }
     shard
-}
-
-fn fenced(version: u64, changed: bool, sent: &[(ShardId, u64)]) -> Reply {
-    let sent = sent.iter().map(|(target, number)| Outgoing {
-        number: *number,
-        target: *target,
-    });
-    Reply::Fenced {
-        version,
-        changed,
-        sent: sent.collect(),
-    }
-}
-
-fn standing(shard: &MapView, number: u64) -> Standing {
-    query::standing(shard, &app(), &group("g"), UserNumber(number)).expect("readable")
-}
-
-fn ledger(number: u64) -> LedgerRecord {
-    LedgerRecord {
-        name: user(number),
-        fenced: 0,
-        kicked: 0,
-        muted: 0,
-        muted_until: 0,
-    }
-}
-
-/// What each shard was told, in order.
-fn told(shard: &MapView, target: ShardId) -> Vec<Delivery> {
-    let pending = query::outbox_pending(shard, target, 0, 100).expect("readable");
-    pending.into_iter().map(|pending| pending.delivery).collect()
 }
 
 #[test]
 fn a_kick_ends_the_membership_and_tells_each_shard_with_channels_once() {
     let mut shard = two_shards();
     // A second channel there is no second record.
-    shard.reply(&create_channel_on(MESSAGE, "e"));
+    shard.reply(&create_channel_on(MESSAGE, "e", Some(1)));
     let fence = fence(7, 2, FenceKind::Kick);
-    let outgoing = |target, number| Outgoing { number, target };
     assert_eq!(
         shard.run(&kick("g", 2, Some(1))),
         (
@@ -102,32 +55,11 @@ fn a_kick_ends_the_membership_and_tells_each_shard_with_channels_once() {
                 put(
                     keys::group(&app(), &group("g")),
                     &GroupRecord {
-                        since: 1,
-                        limits: Default::default(),
-                        closed: false,
-                        creator_lists_members: false,
-                        list_interval_s: 0,
-                        delivery: Default::default(),
-                        presence_visible: false,
-                        kind: Default::default(),
-                        default_channel: None,
-                        epoch: Epoch(1),
-                        private: 0,
-                        creator: UserNumber(1),
-                        version: 7,
-                        members: 2,
-                        channels: 3,
                         fenced: 7,
+                        ..group_record(7, 2, 3)
                     }
                 ),
-                put(
-                    keys::ledger(&app(), &group("g"), UserNumber(2)),
-                    &LedgerRecord {
-                        fenced: 7,
-                        kicked: 7,
-                        ..ledger(2)
-                    }
-                ),
+                put(keys::ledger(&app(), &group("g"), UserNumber(2)), &ledger(2, 7, 7)),
                 put(
                     keys::outgoing(MESSAGE, 3),
                     &OutgoingRecord {
@@ -155,20 +87,8 @@ fn a_kick_asked_for_again_is_answered_the_same_until_the_user_comes_back() {
     shard.reply(&join("g", 3));
     unchanged(&mut shard, &kick("g", 2, None), &fenced(6, false, &[]));
     // Back, and gone of the user's own will: there is no kick to repeat.
-    assert_eq!(
-        shard.reply(&join("g", 2)),
-        Reply::Membership {
-            version: 7,
-            changed: true
-        }
-    );
-    assert_eq!(
-        shard.reply(&leave("g", 2)),
-        Reply::Membership {
-            version: 8,
-            changed: true
-        }
-    );
+    assert_eq!(shard.reply(&join("g", 2)), membership(7, true));
+    assert_eq!(shard.reply(&leave("g", 2)), membership(8, true));
     refused(&mut shard, &kick("g", 2, None), Code::NotMember);
     // Back again, muted, and kicked anew.
     shard.reply(&join("g", 2));
@@ -221,25 +141,16 @@ fn only_the_creator_and_operators_take_rights_away_and_the_app_alone_the_creator
         refused(&mut shard, &command("g", 2, Some(2)), Code::Forbidden);
         refused(&mut shard, &command("g", 1, Some(1)), Code::Forbidden);
         refused(&mut shard, &command("g", 4, None), Code::NotMember);
-        assert!(matches!(
-            shard.reply(&command("g", 2, Some(1))),
-            Reply::Fenced { version: 6, .. }
-        ));
-        assert!(matches!(
-            shard.reply(&command("g", 3, None)),
-            Reply::Fenced { version: 7, .. }
-        ));
-        assert!(matches!(
-            shard.reply(&command("g", 1, None)),
-            Reply::Fenced { version: 8, .. }
-        ));
+        assert_eq!(decides(&mut shard, &command("g", 2, Some(1))), 6);
+        assert_eq!(decides(&mut shard, &command("g", 3, None)), 7);
+        assert_eq!(decides(&mut shard, &command("g", 1, None)), 8);
     }
 }
 
 #[test]
 fn a_kick_out_of_one_membership_leaves_the_next_one_alone() {
     let mut shard = two_shards();
-    let since = |shard: &MapView| match query::standing(shard, &app(), &group("g"), UserNumber(2)).unwrap() {
+    let since = |shard: &MapView| match standing(shard, 2) {
         Standing::Member { since, .. } => since,
         other => panic!("{other:?}"),
     };
@@ -249,14 +160,7 @@ fn a_kick_out_of_one_membership_leaves_the_next_one_alone() {
         &kick_since("g", 2, None, Some(first + 1)),
         Code::NotMember,
     );
-    assert!(matches!(
-        shard.reply(&kick_since("g", 2, None, Some(first))),
-        Reply::Fenced {
-            version: 6,
-            changed: true,
-            ..
-        }
-    ));
+    assert_eq!(decides(&mut shard, &kick_since("g", 2, None, Some(first))), 6);
     unchanged(
         &mut shard,
         &kick_since("g", 2, None, Some(first)),
@@ -269,14 +173,7 @@ fn a_kick_out_of_one_membership_leaves_the_next_one_alone() {
         &fenced(6, false, &[]),
     );
     let second = since(&shard);
-    assert!(matches!(
-        shard.reply(&kick_since("g", 2, None, Some(second))),
-        Reply::Fenced {
-            version: 8,
-            changed: true,
-            ..
-        }
-    ));
+    assert_eq!(decides(&mut shard, &kick_since("g", 2, None, Some(second))), 8);
     // Who left by themselves was not kicked.
     shard.reply(&join("g", 2));
     let third = since(&shard);
@@ -321,24 +218,11 @@ fn a_name_that_is_not_the_numbers_is_no_member() {
 #[test]
 fn leaving_tells_the_shards_like_a_kick_does() {
     let mut shard = two_shards();
-    assert_eq!(
-        shard.reply(&leave("g", 2)),
-        Reply::Membership {
-            version: 6,
-            changed: true
-        }
-    );
+    assert_eq!(shard.reply(&leave("g", 2)), membership(6, true));
     for target in [MESSAGE, OTHER] {
-        assert_eq!(told(&shard, target)[1..], [fence(6, 2, FenceKind::Left)]);
+        assert_eq!(deliveries(&shard, target)[1..], [fence(6, 2, FenceKind::Left)]);
     }
-    unchanged(
-        &mut shard,
-        &leave("g", 2),
-        &Reply::Membership {
-            version: 6,
-            changed: false,
-        },
-    );
+    unchanged(&mut shard, &leave("g", 2), &membership(6, false));
 }
 
 #[test]
@@ -348,7 +232,7 @@ fn a_mute_outlives_the_membership_and_ends_without_a_fence() {
         shard.reply(&mute("g", 2, NOW + 5, Some(1))),
         fenced(6, true, &[(MESSAGE, 2), (OTHER, 2)])
     );
-    assert_eq!(told(&shard, MESSAGE)[1..], [fence(6, 2, FenceKind::Mute)]);
+    assert_eq!(deliveries(&shard, MESSAGE)[1..], [fence(6, 2, FenceKind::Mute)]);
     let member = |version, since, fenced, muted_until| Standing::Member {
         limits: Default::default(),
         roles: Vec::new(),
@@ -367,7 +251,7 @@ fn a_mute_outlives_the_membership_and_ends_without_a_fence() {
     shard.reply(&join("g", 2));
     assert_eq!(standing(&shard, 2), member(8, 8, 7, NOW + 5));
     assert_eq!(shard.reply(&mute("g", 2, 0, None)), fenced(9, true, &[]));
-    assert_eq!(told(&shard, MESSAGE).len(), 3, "an end of a mute was told");
+    assert_eq!(deliveries(&shard, MESSAGE).len(), 3, "an end of a mute was told");
     assert_eq!(standing(&shard, 2), member(9, 8, 7, 0));
     unchanged(&mut shard, &mute("g", 2, 0, None), &fenced(9, false, &[]));
     // Whoever was never muted has nothing to be given back.
@@ -378,41 +262,33 @@ fn a_mute_outlives_the_membership_and_ends_without_a_fence() {
 fn nothing_is_taken_away_while_one_shard_cannot_be_told() {
     let mut shard = two_shards();
     shard.reply(&mute("g", 3, NOW, None));
-    let waiting = |last| OutboxRecord { last, acked: 5 }.encode(Level::FIRST);
-    let full = |shard: &mut MapView, over| {
-        let record = waiting(OUTBOX_PENDING_MAX + over);
-        shard.records.insert(keys::outbox(OTHER), record);
-    };
-    full(&mut shard, 5);
+    fill_outbox(&mut shard, OTHER, 0);
     for command in [kick("g", 2, None), leave("g", 2), mute("g", 2, NOW, None)] {
         refused(&mut shard, &command, Code::Unavailable);
     }
     // Who was kicked before hears so, and a right is given back: neither tells any shard.
     assert_eq!(shard.reply(&mute("g", 3, 0, None)), fenced(7, true, &[]));
-    full(&mut shard, 4);
-    assert!(matches!(
-        shard.reply(&kick("g", 2, None)),
-        Reply::Fenced { changed: true, .. }
-    ));
+    fill_outbox(&mut shard, OTHER, 1);
+    decides(&mut shard, &kick("g", 2, None));
 }
 
 #[test]
 fn a_shard_that_hears_of_the_group_later_is_told_the_last_fence_as_a_floor() {
     let mut shard = members();
-    let floor = |shard: &MapView, target| match told(shard, target).last() {
+    let floor = |shard: &MapView, target| match deliveries(shard, target).last() {
         Some(Delivery::OpenChannel { floor, .. }) => *floor,
         other => panic!("{other:?}"),
     };
     assert_eq!(shard.reply(&kick("g", 2, None)), fenced(4, true, &[]));
     shard.reply(&join("g", 4));
-    shard.reply(&create_channel_on(MESSAGE, "c"));
+    shard.reply(&create_channel_on(MESSAGE, "c", Some(1)));
     assert_eq!(floor(&shard, MESSAGE), 4);
     shard.reply(&leave("g", 4));
     // The shard knows that fence by itself.
-    shard.reply(&create_channel_on(MESSAGE, "d"));
+    shard.reply(&create_channel_on(MESSAGE, "d", Some(1)));
     assert_eq!(floor(&shard, MESSAGE), 0);
-    assert_eq!(told(&shard, OTHER), []);
-    shard.reply(&create_channel_on(OTHER, "e"));
+    assert_eq!(deliveries(&shard, OTHER), []);
+    shard.reply(&create_channel_on(OTHER, "e", Some(1)));
     assert_eq!(floor(&shard, OTHER), 7);
 }
 
@@ -429,5 +305,5 @@ fn fences_of_one_group_are_told_to_no_other_groups_shards() {
         kind: FenceKind::Kick,
     };
     shard.reply(&kick("g", 2, None));
-    assert!(matches!(&told(&shard, OTHER)[1], Delivery::Fence { fence, .. } if *fence == kicked));
+    assert!(matches!(&deliveries(&shard, OTHER)[1], Delivery::Fence { fence, .. } if *fence == kicked));
 }

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use throng_protocol::ids::{ChannelNumber, Epoch, Seq, UserRef};
 use throng_protocol::placement::Plane;
 use throng_state::command::SessionCommand;
-use throng_state::limits::{Bounds, HIDDEN_BLOCK_SEQS};
+use throng_state::limits::HIDDEN_BLOCK_SEQS;
 use throng_state::testing::MapView;
 use throng_state::{Command, Reply, query};
 
@@ -85,13 +85,8 @@ fn of_very_many_the_newest_are_told_for_counts_and_for_the_last_message() {
 
 #[test]
 fn the_oldest_blocks_are_let_go_of_and_those_being_hidden_are_not() {
-    let mut shard = MapView {
-        bounds: Bounds {
-            hidden_blocks: 3,
-            ..Bounds::default()
-        },
-        ..MapView::new(Plane::Session)
-    };
+    let mut shard = MapView::new(Plane::Session);
+    shard.bounds.hidden_blocks = 3;
     let place = |block: u64| block * HIDDEN_BLOCK_SEQS + 7;
     shard.reply(&hide(2, 1, 1, &[place(9)]));
     shard.reply(&hide(2, 1, 2, &[place(4), place(5)]));

@@ -2,7 +2,6 @@
 
 use std::ops::Range;
 
-use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::{ProptestConfig, any, prop_assert_eq, proptest};
 use proptest::sample::select;
@@ -15,13 +14,13 @@ use throng_protocol::cluster::inbox::{
 use throng_protocol::ids::{ChannelNumber, Epoch, Position, Seq, ShardId, UserNumber};
 use throng_protocol::notify::NotifyLevel;
 use throng_state::command::{InboxCommand, SessionCommand, UserRead};
-use throng_state::erasure::{Step, Subject, Task};
+use throng_state::erasure::Task;
 use throng_state::limits::INBOX_BLOCK_ROWS;
 use throng_state::testing::MapView;
 use throng_state::{Command, Effect, Reply, keys, query};
 
 use crate::notification_settings::{session_shard, set};
-use crate::support::{NOW, app, channel, group, user};
+use crate::support::{NOW, app, channel, erase, group, user};
 
 pub const SOURCE: ShardId = ShardId(101);
 const ANN: u64 = 255;
@@ -266,17 +265,7 @@ fn erasure_removes_an_inbox_and_late_references_do_not_restore_it() {
     store(&mut shard, [refer(ANN, 1, 1..1, Removed)]);
     shard.reply(&purge);
     store(&mut shard, [refer(ANN, 2, 1..1, Removed)]);
-    let release = Command::Erase(Step {
-        task: Task::Release,
-        subjects: vec![Subject {
-            app: app(),
-            user: user(ANN),
-            number: UserNumber(ANN),
-            messages: false,
-        }],
-        cursor: Bytes::new(),
-        proposed_ms: NOW,
-    });
+    let release = erase(Task::Release, ANN);
     let mut is_done = false;
     while !is_done {
         is_done = shard.reply(&release) == Reply::Erased { next: None };

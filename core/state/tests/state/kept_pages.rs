@@ -9,7 +9,7 @@ use throng_protocol::block::Block;
 use throng_protocol::cluster::{Anchor, Direction, Entry, Page, PagePlace, STRETCH_BYTES_MAX, Stretch};
 use throng_protocol::ids::{ChannelNumber, Epoch, Seq, Ts, UserNumber};
 use throng_protocol::limits::{BODY_BYTES_MAX, PAGE_BYTES_TARGET};
-use throng_protocol::model::{Change, Qualities, Retention};
+use throng_protocol::model::Change;
 use throng_state::command::{AppendMessage, ChangeMessage};
 use throng_state::query;
 use throng_state::testing::MapView;
@@ -68,10 +68,7 @@ impl Log {
             now_ms: NOW,
         };
         if let Some(max_entries) = keep {
-            let retention = Retention {
-                max_entries: Some(max_entries),
-                ..Retention::FOREVER
-            };
+            let retention = last_entries(max_entries);
             take(&mut log.shard, retention_told(C, retention, 1));
         }
         for _ in 0..messages {
@@ -88,10 +85,7 @@ impl Log {
         self.now_ms += 1;
         match write {
             Write::Message { bytes, for_bob } => {
-                let bob = Qualities {
-                    targets: vec![user(BOB)],
-                    ..Qualities::default()
-                };
+                let bob = for_users(&[BOB]);
                 let message = AppendMessage {
                     qualities: kept(bob).boxed().filter(|_| *for_bob),
                     ..message(ANN, self.id, &"x".repeat(*bytes))
@@ -121,12 +115,9 @@ impl Log {
         let (mut beside, mut meanwhile) = (Vec::<Block>::new(), read.meanwhile.iter());
         for round in 0..ROUNDS {
             let mut wanted = entries_at(read.anchor, read.direction, read.limit, PAGE_BYTES_TARGET);
-            let place = query::page_place(&self.shard, C, &wanted, &beside);
-            let place = place.expect("readable").expect("the log is here");
+            let place = query::page_place(&self.shard, C, &wanted, &beside).present();
             wanted.reader = read.reader.map(UserNumber);
-            let expected = query::page(&self.shard, C, &wanted)
-                .expect("readable")
-                .expect("the log is here");
+            let expected = query::page(&self.shard, C, &wanted).present();
             if let Some(write) = meanwhile.next() {
                 self.write(write);
             }
@@ -202,7 +193,7 @@ impl Log {
 
     fn stretch(&self, range: (Seq, Seq)) -> Stretch {
         let found = query::stretch(&self.shard, C, Epoch(1), range, STRETCH_BYTES_MAX);
-        found.expect("readable").expect("the log is here")
+        found.present()
     }
 
     /// Puts the shard back to an earlier state. No edge runs meanwhile: it has only what was on disk, which is whole blocks.

@@ -1,7 +1,6 @@
 //! Limits that a group has of its own: who is judged by them, and from when on.
 
 use throng_protocol::code::Code;
-use throng_protocol::ids::Ts;
 use throng_protocol::model::GroupLimits;
 use throng_protocol::placement::Plane;
 use throng_state::command::{AppendMessage, ManagementCommand};
@@ -25,10 +24,6 @@ fn within(limits: GroupLimits, message: AppendMessage) -> AppendMessage {
     message
 }
 
-fn at_seq(seq: u64) -> Ts {
-    Ts(Ts::from_millis(NOW).0 + seq - 1)
-}
-
 fn set(limits: GroupLimits) -> Command {
     Command::Management(ManagementCommand::SetLimits {
         app: app(),
@@ -48,7 +43,7 @@ fn what_is_over_a_limit_of_its_group_is_refused() {
     );
     assert_eq!(
         shard.reply(&append(&within(small, message(1, 1, "1234")))),
-        appended(1, at_seq(1), false),
+        appended(1, stamp(1), false),
         "what was refused has used no key"
     );
     let mut changing = |id, becomes| {
@@ -56,15 +51,7 @@ fn what_is_over_a_limit_of_its_group_is_refused() {
         asked.claims.limits = Some(small);
         shard.reply(&command(&asked))
     };
-    let over = |reply: Reply| {
-        matches!(
-            reply,
-            Reply::Refused {
-                code: Code::GroupLimit,
-                ..
-            }
-        )
-    };
+    let over = |reply: Reply| is_refused(&reply, Code::GroupLimit);
     assert!(over(changing(2, modify("12345"))));
     assert!(!over(changing(3, expand(&[("a", "1")], &[]))));
     assert!(over(changing(4, expand(&[("b", "1")], &[]))));
@@ -77,12 +64,12 @@ fn a_limit_is_for_what_is_new_and_the_apps_own_messages_have_none() {
     let long = message(1, 1, "12345");
     shard.reply(&append(&long));
     let again = within(limits(4, 0), long);
-    assert_eq!(shard.reply(&append(&again)), appended(1, at_seq(1), true));
+    assert_eq!(shard.reply(&append(&again)), appended(1, stamp(1), true));
     // Two keys from before the limit become one, which is still more than it allows.
     shard.reply(&command(&change(1, 2, 1, expand(&[("a", "1"), ("b", "1")], &[]))));
     let mut fewer = change(1, 3, 1, expand(&[], &["a"]));
     fewer.claims.limits = Some(limits(4, 0));
-    assert!(matches!(shard.reply(&command(&fewer)), Reply::Changed { .. }));
+    applies_change(&mut shard, &command(&fewer));
 }
 
 fn channels(view: &mut MapView, names: &[&str]) -> Vec<bool> {
@@ -98,10 +85,7 @@ fn a_group_has_as_many_channels_as_it_is_allowed() {
         channels: Some(2),
         ..GroupLimits::default()
     };
-    assert!(matches!(
-        shard.reply(&set(two)),
-        Reply::Fenced { changed: true, .. }
-    ));
+    decides(&mut shard, &set(two));
     assert_eq!(
         channels(&mut shard, &["a", "b", "c", "a"]),
         [true, true, false, true]

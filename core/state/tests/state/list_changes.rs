@@ -1,11 +1,11 @@
 //! Management shards record whose channel lists each command affects, and answer the edges' membership checks.
 
-use throng_protocol::cluster::{Affected, HeadingUpdate};
+use throng_protocol::cluster::Affected;
 use throng_protocol::code::Code;
 use throng_protocol::ids::{Badge, GroupRef, UserNumber};
-use throng_protocol::model::{AccessChange, FenceKind, Permissions};
+use throng_protocol::model::{FenceKind, Permissions};
 use throng_protocol::placement::Plane;
-use throng_state::command::{ManagementCommand, SetHeading};
+use throng_state::command::ManagementCommand;
 use throng_state::testing::MapView;
 use throng_state::{Command, Effect, query};
 
@@ -13,29 +13,14 @@ use crate::support::*;
 
 /// A group `g` with the members 1 to 3.
 fn town() -> MapView {
-    let mut shard = MapView::new(Plane::Management);
-    shard.reply(&Command::Raise { level: 3 });
+    let mut shard = shard_at(Plane::Management, 3);
     shard.reply(&create_group("g", 1));
     shard.reply(&join_all("g", &[2, 3]));
     shard
 }
 
-fn version(shard: &MapView) -> u64 {
-    let info = query::group_info(shard, &app(), &group("g"));
-    info.expect("readable").expect("a group").version
-}
-
 fn heading(title: Option<&str>, topic: Option<&str>) -> Command {
-    Command::Management(ManagementCommand::SetHeading(SetHeading {
-        app: app(),
-        group: group("g"),
-        channel: None,
-        by: None,
-        update: HeadingUpdate {
-            title: title.map(str::to_owned),
-            topic: topic.map(str::to_owned),
-        },
-    }))
+    set_heading(None, None, title, topic)
 }
 
 #[test]
@@ -59,7 +44,7 @@ fn a_change_of_one_member_affects_only_that_member_and_only_once() {
         kick("g", 2, None),
     ] {
         let found = affected(&mut shard, &command);
-        let (number, version) = (UserNumber(2), version(&shard));
+        let (number, version) = (UserNumber(2), group_version(&shard));
         assert_eq!(found, [Affected::Member { number, version }], "{command:?}");
         assert_eq!(affected(&mut shard, &command), [], "{command:?} again");
     }
@@ -70,16 +55,12 @@ fn a_change_of_one_member_affects_only_that_member_and_only_once() {
 #[test]
 fn a_deleted_role_or_user_group_affects_its_holders() {
     let mut shard = town();
-    let user_group = user_group("team");
     for (create, delete) in [
         (put_role("mod", Permissions::NONE), remove_role("mod")),
-        (
-            put_user_group("team"),
-            access(AccessChange::RemoveUserGroup { user_group }),
-        ),
+        (put_user_group("team"), remove_user_group("team")),
     ] {
         shard.reply(&create);
-        let (badge, version) = (Badge(version(&shard)), version(&shard) + 1);
+        let (badge, version) = (Badge(group_version(&shard)), group_version(&shard) + 1);
         assert_eq!(
             affected(&mut shard, &delete),
             [Affected::Holders { badge, version }]
@@ -90,8 +71,7 @@ fn a_deleted_role_or_user_group_affects_its_holders() {
 #[test]
 fn the_fence_of_a_deleted_role_notifies_all_members_only_while_older_edges_may_run() {
     for (level, notifies) in [(2, true), (3, false)] {
-        let mut shard = message_shard(1);
-        shard.reply(&Command::Raise { level });
+        let mut shard = message_shard_at(1, level);
         let (_, effects) = shard.run(&delivered(2, fence(5, 0, FenceKind::Access)));
         assert!(
             effects
@@ -122,17 +102,17 @@ fn a_list_interval_raises_the_version_and_ends_with_its_group() {
     let interval = |shard: &MapView| {
         let (app, group) = (&app(), &group("g"));
         let details = query::list_details(shard, GroupRef { app, group }, UserNumber(1));
-        details.expect("readable").expect("a group").interval_s
+        details.present().interval_s
     };
     let mut shard = town();
     refused(&mut shard, &set(0), Code::InvalidField);
     refused(&mut shard, &set(61), Code::InvalidField);
     assert_eq!(affected(&mut shard, &set(1)), []);
-    let version = version(&shard) + 1;
+    let version = group_version(&shard) + 1;
     assert_eq!(affected(&mut shard, &set(60)), [Affected::All { version }]);
     assert_eq!(affected(&mut shard, &set(60)), []);
     assert_eq!(interval(&shard), 60);
-    shard.reply(&access(AccessChange::DeleteGroup { since: 1 }));
+    shard.reply(&delete_group(1));
     refused(&mut shard, &set(5), Code::GroupUnknown);
     shard.reply(&create_group("g", 1));
     assert_eq!(interval(&shard), 0);
@@ -141,7 +121,7 @@ fn a_list_interval_raises_the_version_and_ends_with_its_group() {
 #[test]
 fn a_membership_is_departed_after_a_leave_a_rejoin_or_the_end_of_the_group() {
     let mut shard = town();
-    let grants = [1, 2, 3, 9].map(|number| (UserNumber(number), version(&shard)));
+    let grants = [1, 2, 3, 9].map(|number| (UserNumber(number), group_version(&shard)));
     let departed = |shard: &MapView| -> Vec<u64> {
         let (app, group) = (&app(), &group("g"));
         let found = query::departed(shard, GroupRef { app, group }, &grants).expect("readable");
@@ -152,8 +132,8 @@ fn a_membership_is_departed_after_a_leave_a_rejoin_or_the_end_of_the_group() {
         shard.reply(&command);
     }
     assert_eq!(departed(&shard), [2, 3, 9]);
-    let version = version(&shard) + 1;
-    let delete = access(AccessChange::DeleteGroup { since: 1 });
+    let version = group_version(&shard) + 1;
+    let delete = delete_group(1);
     assert_eq!(affected(&mut shard, &delete), [Affected::All { version }]);
     assert_eq!(departed(&shard), [1, 2, 3, 9]);
     assert_eq!(

@@ -2,7 +2,7 @@
 
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, UserNumber};
-use throng_protocol::model::{AccessChange, Permissions, Retention};
+use throng_protocol::model::{AccessChange, Permissions};
 use throng_protocol::placement::Plane;
 use throng_state::command::ManagementCommand;
 use throng_state::testing::MapView;
@@ -45,22 +45,11 @@ fn of_member(number: u64, command: Command) -> Command {
 fn decisions(name: &str) -> [Command; 6] {
     [
         archive(name, true),
-        set_retention(
-            name,
-            Retention {
-                max_entries: Some(5_000),
-                ..Retention::FOREVER
-            },
-        ),
+        set_retention(name, last_entries(5_000)),
         set_list(name, true, &["keeper"], &[]),
         let_in(name, &[EVE]),
-        access(AccessChange::SetDefault {
-            channel: Some(channel(name)),
-        }),
-        access(AccessChange::DeleteChannel {
-            channel: channel(name),
-            number: ChannelNumber((3 << 40) | 1),
-        }),
+        set_default(Some(name)),
+        delete_channel(name, ChannelNumber((3 << 40) | 1)),
     ]
 }
 
@@ -68,11 +57,7 @@ fn decisions(name: &str) -> [Command; 6] {
 fn a_member_who_may_manage_decides_about_channels_like_the_app() {
     for decision in decisions("open") {
         let mut shard = town();
-        let made = shard.reply(&of_member(BOB, decision.clone()));
-        assert!(
-            matches!(made, Reply::Fenced { changed: true, .. }),
-            "{decision:?} {made:?}"
-        );
+        decides(&mut shard, &of_member(BOB, decision.clone()));
         refused(&mut town(), &of_member(EVE, decision.clone()), Code::Forbidden);
         refused(&mut town(), &of_member(9, decision), Code::NotMember);
     }
@@ -87,21 +72,14 @@ fn what_a_member_decided_they_take_back() {
         let_in("open", &[EVE]),
         put_out("open", EVE),
     ] {
-        let made = shard.reply(&of_member(BOB, decision.clone()));
-        assert!(
-            matches!(made, Reply::Fenced { changed: true, .. }),
-            "{decision:?} {made:?}"
-        );
+        decides(&mut shard, &of_member(BOB, decision.clone()));
     }
 }
 
 #[test]
 fn a_channel_that_is_closed_to_a_member_is_as_none() {
     let mut shard = town();
-    let too_few = Retention {
-        max_entries: Some(1),
-        ..Retention::FOREVER
-    };
+    let too_few = last_entries(1);
     let asked = |name| {
         let mut asked = decisions(name).to_vec();
         // What is wrong with a decision says nothing about the channel either.
@@ -122,19 +100,14 @@ fn a_channel_that_is_closed_to_a_member_is_as_none() {
 
 #[test]
 fn a_default_channel_that_is_closed_to_a_member_stays() {
-    let default = |name: Option<&str>| {
-        access(AccessChange::SetDefault {
-            channel: name.map(channel),
-        })
-    };
     let mut shard = town();
-    shard.reply(&default(Some("closed")));
+    shard.reply(&set_default(Some("closed")));
     let unset =
         |changed| move |reply: Reply| matches!(reply, Reply::Fenced { changed: is, .. } if is == changed);
-    assert!(unset(false)(shard.reply(&of_member(BOB, default(None)))));
-    shard.reply(&default(Some("open")));
-    assert!(unset(true)(shard.reply(&of_member(BOB, default(None)))));
-    refused(&mut shard, &of_member(EVE, default(None)), Code::Forbidden);
+    assert!(unset(false)(shard.reply(&of_member(BOB, set_default(None)))));
+    shard.reply(&set_default(Some("open")));
+    assert!(unset(true)(shard.reply(&of_member(BOB, set_default(None)))));
+    refused(&mut shard, &of_member(EVE, set_default(None)), Code::Forbidden);
 }
 
 #[test]

@@ -2,49 +2,23 @@
 
 use throng_protocol::cluster::{ListedChannel, MEMBERS_PAGE_MAX};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{AppId, ChannelNumber, Epoch, ShardId, UserNumber};
+use throng_protocol::ids::{AppId, ChannelNumber, ShardId, UserNumber};
 use throng_protocol::model::{AccessChange, CHANNELS_PER_GROUP_MAX, ChannelInfo, Permissions, Retention};
 use throng_protocol::placement::Plane;
 use throng_state::command::ManagementCommand;
-use throng_state::limits::{NUMBER_RANGES_MAX, OUTBOX_PENDING_MAX};
-use throng_state::outbox::Delivery;
+use throng_state::limits::NUMBER_RANGES_MAX;
 use throng_state::query::{NumberStock, Standing};
 use throng_state::record::{
-    ChannelCounterRecord, ChannelRecord, GroupRecord, GroupShardRecord, LedgerRecord, MemberRecord,
-    NumberRange, NumberStockRecord, OutboxRecord, OutgoingRecord, Record, UserRecord,
+    ChannelCounterRecord, ChannelRecord, GroupRecord, GroupShardRecord, MemberRecord, NumberRange,
+    NumberStockRecord, OutboxRecord, OutgoingRecord, Record, UserRecord,
 };
 use throng_state::testing::MapView;
-use throng_state::{Command, Effect, Outgoing, Reply, keys, query};
+use throng_state::{Command, Effect, Reply, keys, query};
 
 use crate::support::*;
 
 fn management() -> MapView {
     MapView::new(Plane::Management)
-}
-
-fn group_record(version: u64, members: u64, channels: u32) -> GroupRecord {
-    GroupRecord {
-        since: 1,
-        limits: Default::default(),
-        closed: false,
-        creator_lists_members: false,
-        list_interval_s: 0,
-        delivery: Default::default(),
-        presence_visible: false,
-        kind: Default::default(),
-        default_channel: None,
-        epoch: Epoch(1),
-        private: 0,
-        creator: UserNumber(1),
-        version,
-        members,
-        channels,
-        fenced: 0,
-    }
-}
-
-fn membership(version: u64, changed: bool) -> Reply {
-    Reply::Membership { version, changed }
 }
 
 #[test]
@@ -193,10 +167,7 @@ fn a_groups_creator_is_its_first_member() {
     assert_eq!(
         shard.run(&create_group("g", 1)),
         (
-            Reply::Group {
-                version: 1,
-                created: true
-            },
+            group_reply(1, true),
             vec![
                 put(keys::group(&app(), &group("g")), &group_record(1, 1, 0)),
                 put(
@@ -209,22 +180,9 @@ fn a_groups_creator_is_its_first_member() {
             ]
         )
     );
-    unchanged(
-        &mut shard,
-        &create_group("g", 1),
-        &Reply::Group {
-            version: 1,
-            created: false,
-        },
-    );
+    unchanged(&mut shard, &create_group("g", 1), &group_reply(1, false));
     refused(&mut shard, &create_group("g", 2), Code::AlreadyExists);
-    assert_eq!(
-        shard.reply(&create_group("other", 2)),
-        Reply::Group {
-            version: 1,
-            created: true
-        }
-    );
+    assert_eq!(shard.reply(&create_group("other", 2)), group_reply(1, true));
 }
 
 #[test]
@@ -266,22 +224,13 @@ fn joining_and_leaving_each_change_the_version_once() {
                         ..group_record(3, 1, 0)
                     }
                 ),
-                put(
-                    keys::ledger(&app(), &group("g"), UserNumber(2)),
-                    &LedgerRecord {
-                        name: user(2),
-                        fenced: 3,
-                        kicked: 0,
-                        muted: 0,
-                        muted_until: 0,
-                    }
-                ),
+                put(keys::ledger(&app(), &group("g"), UserNumber(2)), &ledger(2, 3, 0)),
             ]
         )
     );
     unchanged(&mut shard, &leave("g", 2), &membership(3, false));
     assert_eq!(shard.reply(&join("g", 2)), membership(4, true));
-    let standing = query::standing(&shard, &app(), &group("g"), UserNumber(2)).unwrap();
+    let standing = standing(&shard, 2);
     assert_eq!(
         standing,
         Standing::Member {
@@ -303,19 +252,11 @@ fn a_group_survives_its_last_member_and_its_creator_comes_back_by_joining_only()
     let mut shard = management();
     shard.reply(&create_group("g", 1));
     assert_eq!(shard.reply(&leave("g", 1)), membership(2, true));
-    unchanged(
-        &mut shard,
-        &create_group("g", 1),
-        &Reply::Group {
-            version: 2,
-            created: false,
-        },
-    );
-    let standing = |shard: &MapView| query::standing(shard, &app(), &group("g"), UserNumber(1)).unwrap();
-    assert_eq!(standing(&shard), Standing::NotMember { version: 2 });
+    unchanged(&mut shard, &create_group("g", 1), &group_reply(2, false));
+    assert_eq!(standing(&shard, 1), Standing::NotMember { version: 2 });
     assert_eq!(shard.reply(&join("g", 1)), membership(3, true));
     assert_eq!(
-        standing(&shard),
+        standing(&shard, 1),
         Standing::Member {
             limits: Default::default(),
             roles: Vec::new(),
@@ -336,7 +277,7 @@ fn a_group_that_does_not_exist_has_no_members_and_no_channels() {
     for command in [join("g", 1), leave("g", 1), create_channel("g", "c", 1)] {
         refused(&mut shard, &command, Code::GroupUnknown);
     }
-    let standing = query::standing(&shard, &app(), &group("g"), UserNumber(1)).unwrap();
+    let standing = standing(&shard, 1);
     assert_eq!(standing, Standing::GroupUnknown);
 }
 
@@ -355,12 +296,7 @@ fn a_channel_and_the_order_to_open_it_are_committed_together() {
     let mut shard = management();
     shard.reply(&create_group("g", 1));
     let info = first_channel();
-    let delivery = Delivery::OpenChannel {
-        private: 0,
-        info: info.clone(),
-        epoch: Epoch(1),
-        floor: 0,
-    };
+    let delivery = open_channel(info.clone(), 0);
     assert_eq!(
         shard.run(&create_channel("g", "c", 1)),
         (
@@ -394,10 +330,7 @@ fn a_channel_and_the_order_to_open_it_are_committed_together() {
                 ),
                 put(keys::outgoing(MESSAGE, 1), &OutgoingRecord { delivery }),
                 put(keys::outbox(MESSAGE), &OutboxRecord { last: 1, acked: 0 }),
-                Effect::Outbox(Outgoing {
-                    number: 1,
-                    target: MESSAGE
-                }),
+                Effect::Outbox(outgoing(MESSAGE, 1)),
             ]
         )
     );
@@ -517,28 +450,17 @@ fn a_group_has_at_most_so_many_channels() {
     shard.records.insert(key.clone(), full(CHANNELS_PER_GROUP_MAX));
     refused(&mut shard, &create_channel("g", "c", 1), Code::GroupLimit);
     shard.records.insert(key, full(CHANNELS_PER_GROUP_MAX - 1));
-    assert!(matches!(
-        shard.reply(&create_channel("g", "c", 1)),
-        Reply::Channel { created: true, .. }
-    ));
+    assert!(creates(&mut shard, &create_channel("g", "c", 1)));
 }
 
 #[test]
 fn no_channel_is_created_while_too_much_waits_for_its_shard() {
     let mut shard = management();
     shard.reply(&create_group("g", 1));
-    let waiting = |last| OutboxRecord { last, acked: 5 }.encode(Level::FIRST);
-    shard
-        .records
-        .insert(keys::outbox(MESSAGE), waiting(OUTBOX_PENDING_MAX + 5));
+    fill_outbox(&mut shard, MESSAGE, 0);
     refused(&mut shard, &create_channel("g", "c", 1), Code::Unavailable);
-    shard
-        .records
-        .insert(keys::outbox(MESSAGE), waiting(OUTBOX_PENDING_MAX + 4));
-    assert!(matches!(
-        shard.reply(&create_channel("g", "c", 1)),
-        Reply::Channel { created: true, .. }
-    ));
+    fill_outbox(&mut shard, MESSAGE, 1);
+    assert!(creates(&mut shard, &create_channel("g", "c", 1)));
 }
 
 #[test]
@@ -562,9 +484,7 @@ fn channel_numbers_are_issued_by_one_shard_and_do_not_wrap_around() {
         issuer: MANAGEMENT,
         last: (1 << 40) - 1,
     };
-    shard
-        .records
-        .insert(keys::channel_counter(), spent.encode(Level::FIRST));
+    overwrite(&mut shard, keys::channel_counter(), &spent);
     refused(&mut shard, &as_shard(MANAGEMENT.0), Code::Internal);
     refused(&mut shard, &as_shard(MANAGEMENT.0 + 1), Code::Internal);
 }
@@ -574,11 +494,7 @@ fn a_closed_group_gets_members_by_the_app_alone() {
     let mut shard = management();
     shard.reply(&create_group("g", 1));
     let close = |closed| access(AccessChange::SetClosed { closed });
-    let decided = |version, changed| Reply::Fenced {
-        version,
-        changed,
-        sent: Vec::new(),
-    };
+    let decided = |version, changed| fenced(version, changed, &[]);
     assert_eq!(shard.reply(&close(true)), decided(2, true));
     unchanged(&mut shard, &close(true), &decided(2, false));
     refused(&mut shard, &join("g", 2), Code::Forbidden);

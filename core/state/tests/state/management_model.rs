@@ -8,11 +8,10 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, Seq, UserNumber};
 use throng_protocol::model::{Fence, FenceKind, Permissions};
 use throng_protocol::placement::Plane;
-use throng_state::command::MessageCommand;
 use throng_state::query::{self, PageWanted, Standing};
 use throng_state::record::{GroupRecord, read};
 use throng_state::testing::MapView;
-use throng_state::{Command, Reply, keys};
+use throng_state::{Reply, keys};
 
 use crate::support::*;
 
@@ -139,23 +138,11 @@ impl World {
         let reply = self.management.reply(&create_group(name, user));
         match self.groups.get(name) {
             Some(group) if group.creator == user => {
-                prop_assert_eq!(
-                    reply,
-                    Reply::Group {
-                        version: group.version,
-                        created: false
-                    }
-                );
+                prop_assert_eq!(reply, group_reply(group.version, false));
             }
             Some(_) => prop_assert!(is_refused(&reply, Code::AlreadyExists), "{:?}", reply),
             None => {
-                prop_assert_eq!(
-                    reply,
-                    Reply::Group {
-                        version: 1,
-                        created: true
-                    }
-                );
+                prop_assert_eq!(reply, group_reply(1, true));
                 let members = BTreeMap::from([(user, 1)]);
                 let group = Group {
                     creator: user,
@@ -234,13 +221,7 @@ impl World {
             group.members.remove(&user);
             group.fence(user, FenceKind::Left);
         }
-        prop_assert_eq!(
-            reply,
-            Reply::Membership {
-                version: group.version,
-                changed
-            }
-        );
+        prop_assert_eq!(reply, membership(group.version, changed));
         Ok(())
     }
 
@@ -357,9 +338,7 @@ impl World {
                 fences: true,
                 ..entries_at(Anchor::Seq(Seq(0)), Direction::After, 1, 1)
             };
-            let page = query::page(&self.message, *number, &wanted)
-                .expect("readable")
-                .expect("open");
+            let page = query::page(&self.message, *number, &wanted).present();
             let found: Vec<Fence> = page
                 .fences
                 .iter()
@@ -405,13 +384,8 @@ impl World {
         let pending = query::outbox_pending(&self.management, MESSAGE, 0, limit).expect("readable");
         for _ in 0..times {
             for record in &pending {
-                let (number, delivery) = (record.number, record.delivery.clone());
-                let command = MessageCommand::Deliver {
-                    source: MANAGEMENT,
-                    number,
-                    delivery,
-                };
-                prop_assert_eq!(self.message.reply(&Command::Message(command)), Reply::Done);
+                let command = delivered(record.number, record.delivery.clone());
+                prop_assert_eq!(self.message.reply(&command), Reply::Done);
             }
         }
         Ok(())
@@ -421,9 +395,7 @@ impl World {
     fn check(&self) -> Result<(), TestCaseError> {
         for (name, model) in &self.groups {
             let id = group(name);
-            let record: GroupRecord = read(&self.management, &keys::group(&app(), &id))
-                .expect("readable")
-                .expect("kept");
+            let record: GroupRecord = read(&self.management, &keys::group(&app(), &id)).present();
             prop_assert_eq!(record.version, model.version);
             prop_assert_eq!(record.members, model.members.len() as u64);
             prop_assert_eq!(record.channels, model.channels.len() as u32);
@@ -482,10 +454,6 @@ fn fenced(reply: &Reply) -> Option<(u64, bool)> {
         Reply::Fenced { version, changed, .. } => Some((*version, *changed)),
         _ => None,
     }
-}
-
-fn is_refused(reply: &Reply, expected: Code) -> bool {
-    matches!(reply, Reply::Refused { code, .. } if *code == expected)
 }
 
 proptest! {

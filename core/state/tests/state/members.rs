@@ -4,7 +4,7 @@ use std::cell::Cell;
 
 use bytes::Bytes;
 use proptest::prelude::*;
-use throng_protocol::cluster::{AccessChange, CursorScope, MemberPage, MemberQuery, Refusal};
+use throng_protocol::cluster::{CursorScope, MemberPage, MemberQuery, Refusal};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{Badge, GroupRef, UserNumber};
 use throng_protocol::model::Permissions;
@@ -127,7 +127,7 @@ fn a_cursor_is_valid_only_for_its_own_list() {
     for malformed in ["x", &cursor[..31], &moved, &"€".repeat(11)] {
         assert_eq!(with(&shard, None, malformed), Err(Code::InvalidField));
     }
-    run(&mut shard, [access(AccessChange::DeleteGroup { since: 1 })]);
+    run(&mut shard, [delete_group(1)]);
     assert_eq!(with(&shard, None, &cursor), Err(Code::GroupUnknown));
     run(&mut shard, [create_group("g", ANN)]);
     assert_eq!(with(&shard, None, &cursor), Err(Code::InvalidField));
@@ -150,10 +150,6 @@ fn any_change() -> impl Strategy<Value = Command> {
     let some = || prop::sample::subsequence(vec!["a", "b"], 0..=2);
     let one = || prop::sample::select(vec!["a", "b"]);
     let number = || 2..8_u64;
-    let remove_user_group = |name| {
-        let user_group = user_group(name);
-        access(AccessChange::RemoveUserGroup { user_group })
-    };
     prop_oneof![
         2 => number().prop_map(|number| join("g", number)),
         1 => number().prop_map(|number| leave("g", number)),
@@ -231,7 +227,7 @@ pub fn large(members: u64) -> MapView {
     ];
     run(&mut shard, commands);
     let den = query::channel_by_name(&shard, app, g, &channel("den"));
-    let den = den.expect("readable").expect("exists").number;
+    let den = den.present().number;
     let crew = stored::<UserGroupRecord>(&shard, &keys::user_group(app, g, &user_group("crew"))).since;
     let staff = AssignedRole {
         role: role("staff"),

@@ -8,7 +8,7 @@ use throng_state::query;
 use throng_state::testing::MapView;
 use throng_state::{Reply, keys};
 
-use crate::support::{NOW, app, create_group, group, join, join_all, kick, leave};
+use crate::support::{NOW, Present, app, create_group, group, join, join_all, kick, leave};
 
 const PURGE: Command = Command::Management(ManagementCommand::Purge);
 
@@ -40,7 +40,7 @@ fn groups(shard: &MapView, number: u64, limit: usize) -> Option<Vec<String>> {
 
 fn delete(management: &MapView, name: &str) -> Command {
     let since = query::group_info(management, &app(), &group(name));
-    let since = since.expect("readable").expect("there").since;
+    let since = since.present().since;
     Command::Management(ManagementCommand::Access {
         app: app(),
         group: group(name),

@@ -3,17 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
-use throng_protocol::ids::{ChannelNumber, ClientMessageId, Position, ShardId, UserId, UserNumber};
+use throng_protocol::ids::{ChannelNumber, Position, ShardId, UserId, UserNumber};
 use throng_protocol::mentions::{Ask, Cursor, Digest};
 use throng_protocol::model::{Change, Found, GrantClaims, KeptChange, KeptMentions, Mentions, Permissions};
 use throng_protocol::placement::Plane;
-use throng_state::command::{
-    AppendMessage, ChangeMessage, ManagementCommand, MessageCommand, SessionCommand,
-};
-use throng_state::query::{self, MentionsWanted, Right, Standing};
+use throng_state::command::{AppendMessage, ManagementCommand, MessageCommand};
+use throng_state::query::{self, MentionsWanted, Right};
 use throng_state::testing::MapView;
 use throng_state::{Command, Reply};
 
+use crate::changes::command;
 use crate::mentions::{SESSIONS, mentioning, session_of};
 use crate::support::*;
 
@@ -177,16 +176,7 @@ impl World {
         }
         world.manage(&put_user_group(STAFF));
         for (shard, name) in LOGS.into_iter().zip(["c1", "c2"]) {
-            world.manage(&Command::Management(ManagementCommand::CreateChannel {
-                configured: throng_protocol::cluster::GroupLimits::default(),
-                app: app(),
-                group: group("g"),
-                channel: channel(name),
-                by: None,
-                issuer: MANAGEMENT,
-                target: shard,
-                private: false,
-            }));
+            world.manage(&create_channel_on(shard, name, None));
             world.carry(MANAGEMENT, shard, true);
         }
         world
@@ -208,16 +198,8 @@ impl World {
         };
         let (number, delivery) = (record.number, record.delivery);
         let command = match plane(target) {
-            Plane::Session => Command::Session(SessionCommand::Deliver {
-                source,
-                number,
-                delivery,
-            }),
-            _ => Command::Message(MessageCommand::Deliver {
-                source,
-                number,
-                delivery,
-            }),
+            Plane::Session => delivered_to_session(source, number, delivery),
+            _ => delivered_from(source, number, delivery),
         };
         assert_eq!(self.shard(target).reply(&command), Reply::Done);
         if acked {
@@ -234,35 +216,11 @@ impl World {
 
     /// The grant of a member, as management gives it now.
     fn grant(&self, number: u64) -> Option<GrantClaims> {
-        let number = UserNumber(number);
-        let standing = query::standing(&self.shards[&MANAGEMENT], &app(), &group("g"), number);
-        match standing.expect("readable") {
-            Standing::Member {
-                version,
-                since,
-                name,
-                fenced,
-                muted_until,
-                roles,
-                user_groups,
-                ..
-            } => Some(GrantClaims {
-                limits: Default::default(),
-                app: app(),
-                group: group("g"),
-                user: name,
-                number,
-                version,
-                since,
-                issued_ms: NOW,
-                muted_until,
-                fenced,
-                permissions: Permissions::ALL,
-                roles,
-                user_groups,
-            }),
-            _ => None,
-        }
+        Some(GrantClaims {
+            limits: None,
+            permissions: Permissions::ALL,
+            ..grant_now(&self.shards[&MANAGEMENT], number)?
+        })
     }
 
     fn take(&mut self, step: Step) {
@@ -413,15 +371,9 @@ impl World {
             permissions: Permissions::ALL,
             ..message(1, 0, "").claims
         };
-        let command = Command::Message(MessageCommand::Change(ChangeMessage {
-            channel,
-            claims: app_itself,
-            client_message_id: ClientMessageId(self.now as u64),
-            first_attempt_ms: NOW,
-            proposed_ms: NOW,
-            target,
-            change,
-        }));
+        let mut by = message(1, self.now as u64, "");
+        (by.channel, by.claims) = (channel, app_itself);
+        let command = command(&changing(by, target, change));
         let reply = self.shard(log).reply(&command);
         assert!(
             matches!(reply, Reply::Changed { .. } | Reply::Refused { .. }),

@@ -1,20 +1,19 @@
 //! Where mentions are kept: one record for a message that means many, an inbox for who is named.
 
 use throng_protocol::code::Code;
-use throng_protocol::ids::{ChannelNumber, ClientMessageId, Epoch, Position, Seq, ShardId, UserNumber};
+use throng_protocol::ids::{ChannelNumber, Seq, ShardId, UserNumber};
 use throng_protocol::model::{
-    Change, Found, GrantClaims, How, KeptChange, KeptMentions, KeptQualities, Mention, Mentions, Permissions,
+    Change, Found, GrantClaims, How, KeptChange, KeptMentions, KeptQualities, Mention, Permissions,
 };
 use throng_protocol::placement::Plane;
-use throng_state::command::{AppendMessage, ChangeMessage, MessageCommand, SessionCommand};
-use throng_state::limits::{Bounds, OUTBOX_PENDING_MAX};
+use throng_state::command::{AppendMessage, MessageCommand};
 use throng_state::outbox::Delivery;
 use throng_state::query::{self, MentionsWanted};
-use throng_state::record::{MentionRecord, OutboxRecord};
+use throng_state::record::MentionRecord;
 use throng_state::testing::MapView;
-use throng_state::{Command, Effect, Reply, keys};
+use throng_state::{Command, Effect, Reply};
 
-use crate::qualities::entries;
+use crate::changes::{command, modify};
 use crate::support::*;
 
 /// The session shards of these tests: users with an even number are on the first.
@@ -26,10 +25,7 @@ pub fn session_of(number: u64) -> ShardId {
 
 /// A message of a user that mentions others by name, with their session shards as its leader knows them.
 pub fn naming(sender: u64, id: u64, users: &[u64]) -> AppendMessage {
-    let said = Mentions {
-        users: users.iter().copied().map(user).collect(),
-        ..Mentions::default()
-    };
+    let said = mentions_of(false, &[], users);
     let found = Found {
         inboxes: users.iter().copied().map(session_of).collect(),
         ..Found::default()
@@ -48,10 +44,7 @@ pub fn mentioning(sender: u64, id: u64, mentions: KeptMentions) -> AppendMessage
 }
 
 pub fn to_all() -> KeptMentions {
-    let said = Mentions {
-        all: true,
-        ..Mentions::default()
-    };
+    let said = mentions_of(true, &[], &[]);
     KeptMentions {
         said,
         found: Found::default(),
@@ -74,49 +67,25 @@ fn places(mentions: Vec<(u64, Mention)>) -> Vec<u64> {
 
 /// Where a message shard knows a user to be mentioned.
 pub fn places_known(shard: &MapView, number: u64) -> Vec<u64> {
-    places(
-        query::mentions(shard, &reader(number), &WHOLE)
-            .expect("readable")
-            .expect("current")
-            .mentions,
-    )
+    places(query::mentions(shard, &reader(number), &WHOLE).present().mentions)
 }
 
 /// Where a session shard does.
 fn told(shard: &MapView, number: u64) -> Vec<u64> {
     let found = query::inbox_mentions(shard, &reader(number), &WHOLE);
-    places(found.expect("readable").expect("current").mentions)
+    places(found.present().mentions)
 }
 
-fn recall(target: u64, change: impl Into<KeptChange>) -> Command {
-    let change = change.into();
-    let sent = message(1, 0, "");
-    Command::Message(MessageCommand::Change(ChangeMessage {
-        channel: sent.channel,
-        claims: GrantClaims {
-            permissions: Permissions::ALL,
-            ..sent.claims
-        },
-        client_message_id: ClientMessageId(u64::from(change.said.kind().number()) * 1_000 + target),
-        first_attempt_ms: NOW,
-        proposed_ms: NOW,
-        target: Position {
-            epoch: Epoch(1),
-            seq: Seq(target),
-        },
-        change,
-    }))
+fn recall(target: u64, change: Change) -> Command {
+    let id = u64::from(change.kind().number()) * 1_000 + target;
+    command(&moderation(id, target, change.into()))
 }
 
 /// Hands what waits for a session shard over to it.
 fn carry(from: &MapView, target: ShardId, to: &mut MapView) {
     let after = query::inbox_position(to, MESSAGE).expect("readable");
     for pending in query::outbox_pending(from, target, after, 100).expect("readable") {
-        let command = Command::Session(SessionCommand::Deliver {
-            source: MESSAGE,
-            number: pending.number,
-            delivery: pending.delivery,
-        });
+        let command = delivered_to_session(MESSAGE, pending.number, pending.delivery);
         assert_eq!(to.reply(&command), Reply::Done);
         unchanged(to, &command, &Reply::Done);
     }
@@ -129,12 +98,8 @@ pub fn session_commands() -> Vec<Command> {
     shard.reply(&append(&naming(1, 2, &[2])));
     shard.reply(&recall(1, Change::Recall));
     let pending = query::outbox_pending(&shard, session_of(2), 0, 10).expect("readable");
-    let told = pending.into_iter().map(|record| SessionCommand::Deliver {
-        source: MESSAGE,
-        number: record.number,
-        delivery: record.delivery,
-    });
-    told.map(Command::Session).collect()
+    let told = |record: query::Pending| delivered_to_session(MESSAGE, record.number, record.delivery);
+    pending.into_iter().map(told).collect()
 }
 
 #[test]
@@ -167,9 +132,7 @@ fn whoever_is_named_finds_it_in_an_inbox_and_each_shard_is_told_once() {
         (vec![1], vec![1], vec![1])
     );
     assert_eq!((told(odd, 1), places_known(&shard, 2)), (vec![], vec![]));
-    let found = query::inbox_mentions(even, &reader(2), &WHOLE)
-        .expect("readable")
-        .expect("current");
+    let found = query::inbox_mentions(even, &reader(2), &WHOLE).present();
     let (_, mention) = &found.mentions[0];
     let by_name = How {
         user: true,
@@ -191,14 +154,7 @@ fn no_message_waits_for_a_session_shard_and_no_mention_is_lost_for_one() {
     }
     shard.reply(&append(&alone));
     assert_eq!(places_known(&shard, 2), [1], "a cluster without session shards");
-    let full = OutboxRecord {
-        last: OUTBOX_PENDING_MAX,
-        acked: 0,
-    };
-    let Effect::Put { key, value } = put(keys::outbox(session_of(3)), &full) else {
-        panic!("not a put")
-    };
-    shard.records.insert(key, value);
+    fill_outbox(&mut shard, session_of(3), 0);
     let reply = shard.reply(&append(&naming(1, 2, &[2, 3])));
     assert!(matches!(reply, Reply::Appended { seq: Seq(2), .. }), "{reply:?}");
     assert_eq!(
@@ -209,8 +165,7 @@ fn no_message_waits_for_a_session_shard_and_no_mention_is_lost_for_one() {
     // Neither is in an inbox as well.
     assert_eq!(query::outboxes(&shard, 10).expect("readable").len(), 1);
     // A recall does not wait either.
-    let reply = shard.reply(&recall(2, Change::Recall));
-    assert!(matches!(reply, Reply::Changed { .. }), "{reply:?}");
+    applies_change(&mut shard, &recall(2, Change::Recall));
     assert_eq!(places_known(&shard, 3), [1]);
 }
 
@@ -226,18 +181,14 @@ fn nothing_mentions_anybody_once_it_is_taken_back() {
         (places_known(&shard, 2), told(&session, 2)),
         (vec![1], vec![3, 2])
     );
-    let modify = Change::Modify {
-        body: "look there".into(),
-        mentions: None,
-    };
+    let modify = modify("look there");
     for (target, change) in [(1, Change::Delete), (2, Change::Recall), (3, modify)] {
         shard.reply(&recall(target, change));
     }
     carry(&shard, session_of(2), &mut session);
     assert_eq!((places_known(&shard, 2), told(&session, 2)), (vec![], vec![3]));
     // What was recalled may be deleted as well: there is nothing to forget any more.
-    let reply = shard.reply(&recall(2, Change::Delete));
-    assert!(matches!(reply, Reply::Changed { .. }), "{reply:?}");
+    applies_change(&mut shard, &recall(2, Change::Delete));
     carry(&shard, session_of(2), &mut session);
     assert_eq!(told(&session, 2), [3]);
 }
@@ -249,15 +200,7 @@ fn mention_instead(target: u64, id: u64, mentions: KeptMentions) -> Command {
         mentions: Some(Box::new(mentions.said)),
     };
     let found = mentions.found;
-    match recall(target, KeptChange { said, found }) {
-        Command::Message(MessageCommand::Change(change)) => {
-            Command::Message(MessageCommand::Change(ChangeMessage {
-                client_message_id: ClientMessageId(id),
-                ..change
-            }))
-        }
-        other => panic!("{other:?}"),
-    }
+    command(&moderation(id, target, KeptChange { said, found }))
 }
 
 #[test]
@@ -279,14 +222,13 @@ fn a_modification_changes_whom_a_message_mentions() {
         (14, KeptMentions::default(), [vec![2], vec![], vec![]]),
         (15, named(&[6]), [vec![2], vec![], vec![1]]),
     ] {
-        let reply = shard.reply(&mention_instead(1, id, mentions));
-        assert!(matches!(reply, Reply::Changed { .. }), "{reply:?}");
+        applies_change(&mut shard, &mention_instead(1, id, mentions));
         carry(&shard, session_of(2), &mut session);
         assert_eq!(known(&shard, &session), expected, "{id}");
     }
     // Nothing is said of it any more when it mentions nobody.
     shard.reply(&mention_instead(1, 16, KeptMentions::default()));
-    assert_eq!(entries(&shard)[0].qualities, None);
+    assert_eq!(shown(&shard)[0].qualities, None);
     shard.reply(&mention_instead(1, 17, to_all()));
     carry(&shard, session_of(2), &mut session);
     // What is taken back mentions nobody, however often that has changed.
@@ -299,21 +241,13 @@ fn a_modification_changes_whom_a_message_mentions() {
 fn a_modification_waits_while_whoever_was_mentioned_cannot_be_told() {
     let mut shard = message_shard(1);
     shard.reply(&append(&naming(1, 1, &[2])));
-    let full = OutboxRecord {
-        last: OUTBOX_PENDING_MAX + 1,
-        acked: 1,
-    };
-    let Effect::Put { key, value } = put(keys::outbox(session_of(2)), &full) else {
-        panic!("not a put")
-    };
-    shard.records.insert(key, value);
+    fill_outbox(&mut shard, session_of(2), 0);
     for mentions in [to_all(), KeptMentions::default()] {
         let modification = mention_instead(1, 2, mentions);
         refused(&mut shard, &modification, Code::Unavailable);
     }
     // A recall does not.
-    let reply = shard.reply(&recall(1, Change::Recall));
-    assert!(matches!(reply, Reply::Changed { .. }), "{reply:?}");
+    applies_change(&mut shard, &recall(1, Change::Recall));
 }
 
 #[test]
@@ -348,13 +282,8 @@ fn a_modification_is_refused_if_the_message_cannot_mention_these() {
 #[test]
 fn an_inbox_keeps_the_newest_and_that_of_another_group_stays() {
     let mut shard = message_shard(1);
-    let mut session = MapView {
-        bounds: Bounds {
-            mentions_kept: 3,
-            ..Bounds::default()
-        },
-        ..MapView::new(Plane::Session)
-    };
+    let mut session = MapView::new(Plane::Session);
+    session.bounds.mentions_kept = 3;
     shard.reply(&append(&naming(1, 1, &[2])));
     let pending = query::outbox_pending(&shard, session_of(2), 0, 1).expect("readable");
     let Delivery::Mention {
@@ -374,11 +303,7 @@ fn an_inbox_keeps_the_newest_and_that_of_another_group_stays() {
         users,
         no_longer: Vec::new(),
     };
-    session.reply(&Command::Session(SessionCommand::Deliver {
-        source: ShardId(102),
-        number: 1,
-        delivery: elsewhere,
-    }));
+    session.reply(&delivered_to_session(ShardId(102), 1, elsewhere));
     for id in 2..=6 {
         shard.reply(&append(&naming(1, id, &[2, 4])));
     }
@@ -391,9 +316,7 @@ fn an_inbox_keeps_the_newest_and_that_of_another_group_stays() {
         group: group("other"),
         ..reader(2)
     };
-    let found = query::inbox_mentions(&session, &other, &WHOLE)
-        .expect("readable")
-        .expect("current");
+    let found = query::inbox_mentions(&session, &other, &WHOLE).present();
     assert_eq!(found.mentions.len(), 1);
     // One that is gone already is taken back: the others stay, and there is room for one more.
     shard.reply(&recall(1, Change::Recall));

@@ -202,10 +202,7 @@ fn when_time_stamps_have_run_out_nothing_is_appended() {
     let mut shard = message_shard(1);
     let mut tail: TailRecord = read(&shard, &keys::tail(C)).unwrap().unwrap();
     tail.last_ts = Ts(u64::MAX);
-    shard.records.insert(
-        keys::tail(C),
-        throng_state::record::Record::encode(&tail, Level::FIRST),
-    );
+    overwrite(&mut shard, keys::tail(C), &tail);
     refused(&mut shard, &append(&message(1, 1, "x")), Code::Internal);
 }
 

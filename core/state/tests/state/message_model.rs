@@ -105,8 +105,8 @@ fn whole_log(shard: &MapView, channel: u64) -> Vec<throng_protocol::cluster::Ent
             shard,
             ChannelNumber(channel),
             &entries_at(Anchor::Seq(anchor), Direction::After, PAGE_ENTRIES_MAX, 2_000),
-        );
-        let page = page.expect("readable").expect("the channel is here");
+        )
+        .present();
         assert_eq!((page.epoch, page.prev), (Epoch(1), anchor));
         if page.entries.is_empty() {
             assert_eq!(page.head, anchor);

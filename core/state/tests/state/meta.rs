@@ -209,10 +209,7 @@ fn a_lease_of_nothing_or_too_much_is_refused() {
 fn when_all_numbers_are_leased_nothing_wraps_around() {
     let mut shard = meta();
     let head = LeaseHeadRecord { next: u64::MAX - 5 };
-    shard.records.insert(
-        keys::lease_head(),
-        throng_state::record::Record::encode(&head, Level::FIRST),
-    );
+    overwrite(&mut shard, keys::lease_head(), &head);
     refused(&mut shard, &lease(1, 6, 1), Code::Internal);
     assert_eq!(
         shard.reply(&lease(1, 5, 1)),

@@ -1,7 +1,6 @@
 //! Counts of mentions by name, for messages that also mention everybody. The model in `unread` covers edits, recalls and retention.
 
-use throng_protocol::ids::{Epoch, Position, Seq};
-use throng_protocol::model::{Mentions, Permissions, Qualities};
+use throng_protocol::model::{Permissions, Qualities};
 use throng_state::limits::MIXED_MENTIONS_COUNTED_MAX;
 use throng_state::testing::MapView;
 use throng_state::{Command, query};
@@ -9,21 +8,11 @@ use throng_state::{Command, query};
 use crate::support::*;
 use crate::unread::{C, ask};
 
-fn shard() -> MapView {
-    let mut shard = message_shard(1);
-    shard.reply(&Command::Raise { level: 3 });
-    shard
-}
-
 /// A message of user 1 that mentions everybody and some users.
 fn announcement(id: u64, users: &[u64]) -> Command {
     let mut message = message(1, id, "hi");
     message.claims.permissions = Permissions::ALL;
-    let mentions = Mentions {
-        all: true,
-        users: users.iter().copied().map(user).collect(),
-        ..Mentions::default()
-    };
+    let mentions = mentions_of(true, &[], users);
     let said = Qualities {
         mentions,
         ..Qualities::default()
@@ -34,24 +23,21 @@ fn announcement(id: u64, users: &[u64]) -> Command {
 
 /// The mentions of user 2 after a position, and those by name.
 fn counts(shard: &MapView, after: u64) -> (u64, u64) {
-    let position = Position {
-        epoch: Epoch(1),
-        seq: Seq(after),
-    };
-    let found = query::unread(shard, &ask(C, Some(position)), &message(2, 1, "").claims, NOW);
-    let found = found.expect("readable").expect("the channel is here");
+    let position = at_seq(after);
+    let found = query::unread(shard, &ask(C, Some(position)), &message(2, 1, "").claims, NOW).present();
     (found.mentions, found.named)
 }
 
 #[test]
 fn names_beside_everybody_write_no_further_record() {
-    let [plain, named] = [&[][..], &[2, 3]].map(|users| shard().run(&announcement(1, users)).1.len());
+    let [plain, named] =
+        [&[][..], &[2, 3]].map(|users| message_shard_at(1, 3).run(&announcement(1, users)).1.len());
     assert_eq!(plain, named);
 }
 
 #[test]
 fn names_beside_everybody_are_found_at_every_level_of_the_tree() {
-    let mut shard = shard();
+    let mut shard = message_shard_at(1, 3);
     let named = [1, 63, 64, 127, 4_095, 4_096, 4_160];
     for seq in 1..=4_160 {
         match named.contains(&seq) {
@@ -67,7 +53,7 @@ fn names_beside_everybody_are_found_at_every_level_of_the_tree() {
 
 #[test]
 fn only_the_newest_of_very_many_count_by_name() {
-    let mut shard = shard();
+    let mut shard = message_shard_at(1, 3);
     let max = MIXED_MENTIONS_COUNTED_MAX as u64;
     for id in 1..=max {
         shard.reply(&announcement(id, &[2]));

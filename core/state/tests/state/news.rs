@@ -4,13 +4,13 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use throng_protocol::channel_list::{ChannelList, Refresh};
 use throng_protocol::cluster::{ChannelUnread, ChannelUpdate, Loss, Lost, ReadUpTo, Recipient, Whom};
-use throng_protocol::ids::{Epoch, GroupRef, Position, Seq, ShardId, UserNumber};
+use throng_protocol::ids::{GroupRef, Seq, ShardId, UserNumber};
 use throng_protocol::listing::{LastMessage, ListRow, NewsRow, pack_update, unpack_update};
 use throng_protocol::message::{List, ListGroup, ListNews};
-use throng_protocol::model::{Change, FenceKind, Mentions};
+use throng_protocol::model::{Change, FenceKind};
 use throng_state::outbox::Delivery;
+use throng_state::query;
 use throng_state::query::UpdateRange;
-use throng_state::{Reply, query};
 
 use crate::changes::{change, command};
 use crate::support::*;
@@ -20,10 +20,7 @@ const NOW_S: u64 = NOW / 1_000;
 
 /// The row of a list, as an edge makes it.
 fn row(found: ChannelUnread, read: u64) -> ListRow {
-    let position = Position {
-        epoch: Epoch(1),
-        seq: Seq(read),
-    };
+    let position = at_seq(read);
     ListRow {
         channel: info(C.0).channel,
         private: false,
@@ -52,9 +49,7 @@ fn update(both: &Both, since: u64) -> ChannelUpdate {
             through,
             limit: 3,
         };
-        query::channel_update(&both.shard, C, range)
-            .expect("readable")
-            .expect("the channel is here")
+        query::channel_update(&both.shard, C, range).present()
     };
     let mut update = read(None);
     while update.truncated {
@@ -88,13 +83,10 @@ impl Reader {
     }
 
     fn counted(&self, both: &Both) -> ChannelUnread {
-        let position = Position {
-            epoch: Epoch(1),
-            seq: Seq(self.read),
-        };
+        let position = at_seq(self.read);
         let claims = message(self.number, 1, "").claims;
         let found = query::unread(&both.shard, &ask(C, Some(position)), &claims, NOW);
-        found.expect("readable").expect("the channel is here")
+        found.present()
     }
 
     fn refresh(&mut self, both: &Both) {
@@ -229,22 +221,15 @@ fn messages_alone_are_news_for_which_nobody_asks() {
 fn whom_an_edited_message_mentioned_before_asks_and_nobody_else() {
     let mut both = Both::new();
     both.raise();
-    let mentioning = |number| {
-        let users = vec![user(number)];
-        Some(Box::new(Mentions {
-            users,
-            ..Mentions::default()
-        }))
-    };
     both.shard.reply(&append(&message(1, 1, "hi")));
     let since = both.shard.index;
     for (id, number) in [(2, 2), (3, 3)] {
         let body = Bytes::from_static(b"ho");
-        let mentions = mentioning(number);
-        let reply = both
-            .shard
-            .reply(&command(&change(1, id, 1, Change::Modify { body, mentions })));
-        assert!(matches!(reply, Reply::Changed { .. }), "{reply:?}");
+        let mentions = Some(Box::new(mentions_of(false, &[], &[number])));
+        applies_change(
+            &mut both.shard,
+            &command(&change(1, id, 1, Change::Modify { body, mentions })),
+        );
     }
     let news = update(&both, since);
     let marks = [2, 3].map(|number| Whom::Named(user(number).as_str()).mark());

@@ -1,39 +1,26 @@
 //! Notification defaults of groups and channels: rights, bounds, deletion and the `large` flag.
 
-use bytes::Bytes;
 use throng_protocol::cluster::{Affected, GroupLimits, NotifyReply};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, GroupRef, UserNumber};
-use throng_protocol::model::{AccessChange, Permissions};
+use throng_protocol::model::Permissions;
 use throng_protocol::notify::{CHANNEL_SETTINGS_MAX, GroupDefaults, NotifyLevel};
 use throng_protocol::placement::Plane;
-use throng_state::command::{ManagementCommand, SetNotifyDefault};
-use throng_state::erasure::{Step, Subject, Task};
+use throng_state::command::ManagementCommand;
+use throng_state::erasure::Task;
 use throng_state::testing::MapView;
 use throng_state::{Command, Reply, Verdict, keys, query};
 
-use crate::removals::remove;
-use crate::support::*;
+use crate::support::{set_notify_default as set, *};
 
 /// A group `g` of its creator 1 and further members up to `members`, with the channels `hall` and the private `vault`.
 fn town(level: u16, members: u64) -> MapView {
-    let mut shard = MapView::new(Plane::Management);
-    shard.reply(&Command::Raise { level });
+    let mut shard = shard_at(Plane::Management, level);
     shard.reply(&create_group("g", 1));
     shard.reply(&join_all("g", &(2..=members).collect::<Vec<_>>()));
     shard.reply(&create_private("g", "hall", false));
     shard.reply(&create_private("g", "vault", true));
     shard
-}
-
-fn set(name: Option<&str>, by: Option<u64>, level: Option<NotifyLevel>) -> Command {
-    Command::Management(ManagementCommand::SetNotifyDefault(SetNotifyDefault {
-        app: app(),
-        group: group("g"),
-        channel: name.map(channel),
-        by: by.map(UserNumber),
-        level,
-    }))
 }
 
 fn defaults(shard: &MapView) -> GroupDefaults {
@@ -48,13 +35,11 @@ fn resolve(shard: &MapView, name: &str, by: u64) -> Verdict<NotifyReply> {
 }
 
 fn number_of(shard: &MapView, name: &str) -> ChannelNumber {
-    let info = query::channel_by_name(shard, &app(), &group("g"), &channel(name));
-    info.expect("readable").expect("a channel").number
+    channel_number(shard, name).expect("a channel")
 }
 
-fn delete_channel(shard: &mut MapView, name: &str) {
-    let (channel, number) = (channel(name), number_of(shard, name));
-    shard.reply(&access(AccessChange::DeleteChannel { channel, number }));
+fn delete(shard: &mut MapView, name: &str) {
+    shard.reply(&delete_channel(name, number_of(shard, name)));
 }
 
 /// Runs a command; returns whether it makes live lists request their levels.
@@ -101,18 +86,12 @@ fn an_invisible_channel_is_answered_like_an_unknown_one() {
         (defaults.channels.len(), channel),
         (0, Some(number_of(&shard, "hall")))
     );
-    assert!(matches!(
-        resolve(&shard, "hall", 9),
-        Err(Reply::Refused {
-            code: Code::NotMember,
-            ..
-        })
-    ));
+    assert!(resolve(&shard, "hall", 9).is_err_and(|reply| is_refused(&reply, Code::NotMember)));
 
     let write = set(Some("vault"), Some(2), None);
     refused(&mut shard, &write, Code::ChannelUnknown);
     let invisible = (resolve(&shard, "vault", 2), shard.reply(&write));
-    delete_channel(&mut shard, "vault");
+    delete(&mut shard, "vault");
     assert_eq!(invisible, (resolve(&shard, "vault", 2), shard.reply(&write)));
 }
 
@@ -123,11 +102,11 @@ fn defaults_do_not_pass_to_a_new_channel_or_group_of_the_name() {
         shard.reply(&set(name, None, Some(NotifyLevel::None)));
     }
     shard.reply(&leave("g", 2));
-    delete_channel(&mut shard, "hall");
+    delete(&mut shard, "hall");
     let old = defaults(&shard);
     assert!(old.large && old.channels.keys().eq([&number_of(&shard, "vault")]));
 
-    shard.reply(&access(AccessChange::DeleteGroup { since: old.since }));
+    shard.reply(&delete_group(old.since));
     refused(&mut shard, &set(None, None, None), Code::GroupUnknown);
     shard.reply(&create_group("g", 1));
     let new = defaults(&shard);
@@ -159,23 +138,13 @@ fn the_channel_defaults_of_a_group_are_bounded() {
         shard.reply(&set(Some("7"), None, Some(NotifyLevel::All))),
         Reply::Done
     );
-    delete_channel(&mut shard, "7");
+    delete(&mut shard, "7");
     assert_eq!(shard.reply(&set(Some("hall"), None, none)), Reply::Done);
 }
 
 #[test]
 fn a_group_stays_large_however_it_grows_and_shrinks() {
-    let erase = Command::Erase(Step {
-        task: Task::Leave,
-        subjects: vec![Subject {
-            app: app(),
-            user: user(2),
-            number: UserNumber(2),
-            messages: false,
-        }],
-        cursor: Bytes::new(),
-        proposed_ms: NOW,
-    });
+    let erase = erase(Task::Leave, 2);
     for (grow, shrink) in [
         (join("g", 501), leave("g", 2)),
         (join_all("g", &[500, 501]), kick("g", 2, None)),

@@ -1,6 +1,5 @@
 //! Users' notification settings and the follower index on a session shard.
 
-use bytes::Bytes;
 use throng_protocol::cluster::NotifyChange;
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, GroupRef, UserNumber};
@@ -10,7 +9,7 @@ use throng_protocol::notify::{
 };
 use throng_protocol::placement::Plane;
 use throng_state::command::{ChangeNotifySettings, ForgetStep, SessionCommand};
-use throng_state::erasure::{Step, Subject, Task};
+use throng_state::erasure::Task;
 use throng_state::limits::PURGED_MAX;
 use throng_state::testing::MapView;
 use throng_state::{Command, Effect, Reply, keys, query};
@@ -18,9 +17,7 @@ use throng_state::{Command, Effect, Reply, keys, query};
 use crate::support::*;
 
 pub fn session_shard() -> MapView {
-    let mut shard = MapView::new(Plane::Session);
-    shard.reply(&Command::Raise { level: 3 });
-    shard
+    shard_at(Plane::Session, 3)
 }
 
 fn change_at(proposed_ms: u64, number: u64, change: NotifyChange) -> Command {
@@ -207,17 +204,7 @@ fn an_erasure_removes_settings_and_index_entries_and_refuses_late_writes() {
     for name in 0..=PURGED_MAX {
         shard.reply(&set(255, (&name.to_string(), 1), None, ALL));
     }
-    let release = Command::Erase(Step {
-        task: Task::Release,
-        subjects: vec![Subject {
-            app: app(),
-            user: user(255),
-            number: UserNumber(255),
-            messages: false,
-        }],
-        cursor: Bytes::new(),
-        proposed_ms: NOW,
-    });
+    let release = erase(Task::Release, 255);
     assert!(matches!(shard.reply(&release), Reply::Erased { next: Some(_) }));
     assert_eq!(shard.reply(&release), Reply::Erased { next: None });
     refused(&mut shard, &global(255), Code::Forbidden);

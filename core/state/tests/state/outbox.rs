@@ -5,7 +5,7 @@ use throng_protocol::ids::ShardId;
 use throng_protocol::placement::Plane;
 use throng_state::limits::OUTBOX_ACKED_MAX;
 use throng_state::query::{self, OutboxStatus};
-use throng_state::record::{OutboxRecord, Record};
+use throng_state::record::OutboxRecord;
 use throng_state::testing::MapView;
 use throng_state::{Effect, Reply, keys};
 
@@ -81,9 +81,10 @@ fn an_acknowledgement_of_what_was_never_sent_is_refused() {
 fn a_long_acknowledgement_takes_several_commands() {
     let mut shard = MapView::new(Plane::Management);
     let last = OUTBOX_ACKED_MAX + 7;
-    shard.records.insert(
+    overwrite(
+        &mut shard,
         keys::outbox(MESSAGE),
-        OutboxRecord { last, acked: 0 }.encode(Level::FIRST),
+        &OutboxRecord { last, acked: 0 },
     );
     assert_eq!(
         shard.reply(&acked(last)),
@@ -100,15 +101,8 @@ fn records_sent_over_and_over_open_each_channel_once() {
     let mut target = MapView::new(Plane::Message);
     for after in [0, 0, 2, 1, 0] {
         for record in query::outbox_pending(&source, MESSAGE, after, 3).unwrap() {
-            let command = throng_state::command::MessageCommand::Deliver {
-                source: MANAGEMENT,
-                number: record.number,
-                delivery: record.delivery,
-            };
-            assert_eq!(
-                target.reply(&throng_state::Command::Message(command)),
-                Reply::Done
-            );
+            let command = delivered(record.number, record.delivery);
+            assert_eq!(target.reply(&command), Reply::Done);
         }
     }
     assert_eq!(query::inbox_position(&target, MANAGEMENT).unwrap(), 4);

@@ -38,8 +38,7 @@ fn page(shard: &MapView, anchor: u64, direction: Direction, limit: u32, bytes: u
         C,
         &entries_at(Anchor::Seq(Seq(anchor)), direction, limit, bytes),
     )
-    .expect("readable")
-    .expect("the channel is here")
+    .present()
 }
 
 /// The page's `prev` and positions.
@@ -155,9 +154,7 @@ fn an_anchor_by_time_stamp_is_the_place_between_two_entries() {
         .collect();
     let around = stamps.iter().flat_map(|ts| [Ts(ts.0 - 1), *ts, Ts(ts.0 + 1)]);
     let by_ts = |ts, direction, limit| {
-        query::page(&shard, C, &entries_at(Anchor::Ts(ts), direction, limit, BYTES))
-            .expect("readable")
-            .expect("the channel is here")
+        query::page(&shard, C, &entries_at(Anchor::Ts(ts), direction, limit, BYTES)).present()
     };
     for ts in around.chain([Ts(0), Ts(u64::MAX)]) {
         let upto = stamps.iter().filter(|stamp| **stamp <= ts).count() as u64;

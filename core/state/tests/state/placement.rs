@@ -5,10 +5,9 @@ use throng_protocol::ids::{AppId, NodeId, PoolId, Region, ShardId};
 use throng_protocol::model::Level;
 use throng_protocol::placement::{NodeRole, Placement, Plane, Tenant};
 use throng_state::command::MetaCommand;
-use throng_state::testing::MapView;
 use throng_state::{Command, Reply, query};
 
-use crate::support::{bootstrap, cluster_map, put_map, refused};
+use crate::support::{bootstrap, cluster_map, put_map, refused, shard_at};
 
 /// A placement with every field set.
 pub fn placement() -> Placement {
@@ -43,12 +42,6 @@ pub fn next_generation(shard: u32, node: u64) -> Command {
     Command::Meta(MetaCommand::NextGeneration { shard, node })
 }
 
-fn meta() -> MapView {
-    let mut shard = MapView::new(Plane::Meta);
-    assert_eq!(shard.reply(&Command::Raise { level: 3 }), Reply::Done);
-    shard
-}
-
 #[test]
 fn both_commands_need_level_3() {
     for command in [put_placement(2, placement()), next_generation(101, 1)] {
@@ -58,7 +51,7 @@ fn both_commands_need_level_3() {
 
 #[test]
 fn the_map_and_the_placement_change_together_and_the_first_of_two_operators_wins() {
-    let mut shard = meta();
+    let mut shard = shard_at(Plane::Meta, 3);
     refused(&mut shard, &put_placement(3, placement()), Code::Unavailable);
     shard.reply(&bootstrap(1));
     assert_eq!(query::placement(&shard).unwrap(), Placement::default());
@@ -78,7 +71,7 @@ fn the_map_and_the_placement_change_together_and_the_first_of_two_operators_wins
 
 #[test]
 fn generations_start_above_the_first_map_version_and_ignore_later_ones() {
-    let mut shard = meta();
+    let mut shard = shard_at(Plane::Meta, 3);
     shard.reply(&bootstrap(1));
     shard.reply(&put_map(7));
     assert_eq!(shard.reply(&next_generation(101, 1)), Reply::Generation(8));

@@ -1,16 +1,15 @@
 //! Profiles, titles and app settings: updates, rights, the change log, erasure and deletion.
 
-use bytes::Bytes;
 use throng_protocol::cluster::{
-    AppChange, AppSettings, AppSettingsUpdate, Heading, HeadingUpdate, ProfileReply, UserProfile,
-    UserProfileUpdate, group_mark, user_mark,
+    AppChange, AppSettings, AppSettingsUpdate, Heading, ProfileReply, UserProfile, UserProfileUpdate,
+    group_mark, user_mark,
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{GroupRef, UserNumber};
-use throng_protocol::model::{AccessChange, Permissions};
+use throng_protocol::model::Permissions;
 use throng_protocol::placement::Plane;
-use throng_state::command::{ManagementCommand, MetaCommand, SetHeading, SetProfile};
-use throng_state::erasure::{Step, Subject, Task};
+use throng_state::command::{ManagementCommand, MetaCommand, SetProfile};
+use throng_state::erasure::Task;
 use throng_state::limits::PROFILE_CHANGES_MAX;
 use throng_state::testing::MapView;
 use throng_state::{Command, Reply, query};
@@ -19,8 +18,7 @@ use crate::support::*;
 
 /// Users 1 to 4, and a group `g` of its creator 1 and the members 2 and 3, with the channels `hall` and the private `vault`.
 fn town() -> MapView {
-    let mut shard = MapView::new(Plane::Management);
-    shard.reply(&Command::Raise { level: 3 });
+    let mut shard = shard_at(Plane::Management, 3);
     shard.reply(&add_range(1, 100));
     for number in 1..=4 {
         assert_eq!(shard.reply(&register(number)), Reply::User(UserNumber(number)));
@@ -46,16 +44,7 @@ fn set_profile(number: u64, display_name: Option<&str>, data: Option<&str>) -> C
 }
 
 fn set_title(name: Option<&str>, by: Option<u64>, title: &str) -> Command {
-    Command::Management(ManagementCommand::SetHeading(SetHeading {
-        app: app(),
-        group: group("g"),
-        channel: name.map(channel),
-        by: by.map(UserNumber),
-        update: HeadingUpdate {
-            title: Some(title.to_owned()),
-            topic: None,
-        },
-    }))
+    set_heading(name, by, Some(title), None)
 }
 
 fn profile(shard: &MapView, number: u64) -> Option<UserProfile> {
@@ -84,11 +73,6 @@ fn titles(shard: &MapView, by: Option<u64>) -> Result<Vec<String>, Code> {
 
 fn marks(shard: &MapView, after: u64) -> Vec<u64> {
     query::profile_changes(shard, after).expect("readable").marks
-}
-
-fn contains(shard: &MapView, text: &str) -> bool {
-    let mut values = shard.records.values();
-    values.any(|value| value.windows(text.len()).any(|part| part == text.as_bytes()))
 }
 
 #[test]
@@ -189,21 +173,18 @@ fn titles_are_deleted_with_their_channel_and_their_group() {
     ] {
         shard.reply(&set_title(name, None, title));
     }
-    let hall = query::channel_by_name(&shard, &app(), &group("g"), &channel("hall"));
-    shard.reply(&access(AccessChange::DeleteChannel {
-        channel: channel("hall"),
-        number: hall.expect("readable").expect("a channel").number,
-    }));
+    let hall = channel_number(&shard, "hall").expect("a channel");
+    shard.reply(&delete_channel("hall", hall));
     shard.reply(&create_private("g", "hall", false));
     assert_eq!(
         titles(&shard, None).expect("a group"),
         ["Old town", "", "Old vault"]
     );
 
-    shard.reply(&access(AccessChange::DeleteGroup { since: 1 }));
+    shard.reply(&delete_group(1));
     assert_eq!(titles(&shard, None), Err(Code::GroupUnknown));
     refused(&mut shard, &set_title(None, None, "x"), Code::GroupUnknown);
-    assert!(!contains(&shard, "Old"));
+    assert!(!has_text(&shard, "Old"));
     assert_eq!(marks(&shard, 3), [group_mark(&app(), &group("g")); 2]);
     shard.reply(&create_group("g", 2));
     let (app, group) = (&app(), &group("g"));
@@ -214,24 +195,11 @@ fn titles_are_deleted_with_their_channel_and_their_group() {
 #[test]
 fn an_erasure_removes_the_profile_at_its_first_step_and_for_good() {
     let mut shard = town();
-    let step = |task| {
-        let subject = |number| Subject {
-            app: app(),
-            user: user(number),
-            number: UserNumber(number),
-            messages: false,
-        };
-        Command::Erase(Step {
-            task,
-            subjects: vec![subject(3), subject(4)],
-            cursor: Bytes::new(),
-            proposed_ms: NOW,
-        })
-    };
+    let step = |task| Command::Erase(erasure(task, &[3, 4], false));
     shard.reply(&set_profile(3, Some("Zebedee"), None));
     shard.reply(&set_profile(4, Some("Zebedee"), None));
     shard.reply(&step(Task::Mark));
-    assert!(!contains(&shard, "Zebedee") && profile(&shard, 4).is_none());
+    assert!(!has_text(&shard, "Zebedee") && profile(&shard, 4).is_none());
     assert_eq!(
         marks(&shard, 2),
         [3, 4].map(|number| user_mark(&app(), &user(number)))
@@ -254,8 +222,7 @@ fn an_erasure_removes_the_profile_at_its_first_step_and_for_good() {
 
 #[test]
 fn settings_change_one_by_one_and_not_while_the_app_is_deleted() {
-    let mut meta = MapView::new(Plane::Meta);
-    meta.reply(&Command::Raise { level: 3 });
+    let mut meta = shard_at(Plane::Meta, 3);
     let set = |clients_set_profiles, clients_set_titles| {
         let update = AppSettingsUpdate {
             clients_set_profiles,

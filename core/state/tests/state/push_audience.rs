@@ -35,9 +35,7 @@ fn town(members: u64) -> MapView {
 
 fn channels(shard: &MapView, names: &[&str]) -> Channels {
     let info = |name| query::channel_by_name(shard, &app(), &group("g"), &channel(name));
-    let infos = names
-        .iter()
-        .map(|name| info(name).expect("readable").expect("exists"));
+    let infos = names.iter().map(|name| info(name).present());
     infos.map(|info| (info.number, info.channel)).collect()
 }
 
@@ -99,9 +97,7 @@ fn change() -> impl Strategy<Value = Command> {
             3 => remove_role(name),
             4..=6 => assign(number, &[name]),
             7 => put_user_group(name),
-            8 => access(AccessChange::RemoveUserGroup {
-                user_group: user_group(name),
-            }),
+            8 => remove_user_group(name),
             9 | 10 => fill(name, &[number]),
             11 => take_out(name, number),
             12 => let_in("den", &[number]),
@@ -193,7 +189,7 @@ fn deleted_channels_and_groups_and_erased_users_are_absent() {
         page(&shard, &old, &listed).map(|page| page.members.len()),
         Some(0)
     );
-    shard.reply(&access(AccessChange::DeleteGroup { since: 1 }));
+    shard.reply(&delete_group(1));
     assert_eq!(page(&shard, &old, &listed), None);
 }
 

@@ -12,7 +12,7 @@ use throng_protocol::ids::{ChannelNumber, Epoch, Seq, UserNumber};
 use throng_protocol::model::{Change, EVERYONE, KeptQualities, Mentions, Permissions, Qualities};
 use throng_protocol::push::RoundKind::{Named, Ordinary, Wide};
 use throng_protocol::push::{PUSH_TEXT_BYTES_MAX, PollCursor, RoundKind};
-use throng_state::erasure::{Step, Subject, Task};
+use throng_state::erasure::Task;
 use throng_state::limits::{PUSH_MESSAGES_BYTES_MAX, PUSH_POLL_ENTRIES_MAX, PUSH_READS_PER_REQUEST_MAX};
 use throng_state::outbox::Delivery;
 use throng_state::query::{PushMessages, PushPoll};
@@ -26,19 +26,12 @@ use crate::support::*;
 /// A channel, its span, and the kinds of rounds.
 type Activity = (u64, u64, u64, Vec<RoundKind>);
 
-fn shard(channels: u64) -> MapView {
-    let mut shard = message_shard(channels);
-    shard.reply(&Command::Raise { level: 3 });
-    shard
-}
-
 /// Sends a message of user 1, one millisecond after the last command.
 fn send_to(shard: &mut MapView, channel: u64, body: &[u8], options: KeptQualities) {
     let mut message = at(NOW + shard.index, message(1, shard.index, ""));
     (message.channel, message.body) = (ChannelNumber(channel), Bytes::copy_from_slice(body));
     (message.claims.permissions, message.qualities) = (Permissions::ALL, options.boxed());
-    let reply = shard.reply(&append(&message));
-    assert!(matches!(reply, Reply::Appended { .. }), "{reply:?}");
+    appends(shard, &message);
 }
 
 fn send(shard: &mut MapView, options: KeptQualities) {
@@ -55,24 +48,14 @@ fn with(set: impl FnOnce(&mut Qualities)) -> KeptQualities {
     kept(said)
 }
 
-fn mentions(all: bool, roles: &[&str], users: &[u64]) -> Mentions {
-    Mentions {
-        all,
-        roles: roles.iter().copied().map(role).collect(),
-        users: users.iter().copied().map(user).collect(),
-        ..Mentions::default()
-    }
-}
-
 fn mentioning(all: bool, roles: &[&str], users: &[u64]) -> KeptQualities {
-    with(|said| said.mentions = mentions(all, roles, users))
+    with(|said| said.mentions = mentions_of(all, roles, users))
 }
 
 fn apply(shard: &mut MapView, target: u64, what: Change) {
     let mut change = change(1, shard.index, target, what);
     change.claims.permissions = Permissions::ALL;
-    let reply = shard.reply(&command(&change));
-    assert!(matches!(reply, Reply::Changed { .. }), "{reply:?}");
+    applies_change(shard, &command(&change));
 }
 
 fn edit(shard: &mut MapView, target: u64, mentions: Mentions) {
@@ -167,7 +150,7 @@ fn polls_and_ranges_agree_on_the_kinds_of_each_message() {
         (with(|said| said.uncounted = true), &[]),
         (silent, &[]),
     ];
-    let mut shard = shard(1);
+    let mut shard = message_shard_at(1, 3);
     for (seq, (options, expected)) in (1..).zip(cases) {
         assert_eq!(kinds(&mut shard, |shard| send(shard, options)), expected, "{seq}");
         for kind in RoundKind::ALL {
@@ -182,7 +165,7 @@ fn polls_and_ranges_agree_on_the_kinds_of_each_message() {
 
 #[test]
 fn a_mention_in_a_private_channel_is_found() {
-    let mut shard = shard(0);
+    let mut shard = message_shard_at(0, 3);
     let open = Delivery::OpenChannel {
         private: 1,
         info: info(1),
@@ -200,15 +183,15 @@ fn a_mention_in_a_private_channel_is_found() {
 
 #[test]
 fn an_edit_is_due_only_for_the_mentions_that_it_adds() {
-    let mut shard = shard(1);
+    let mut shard = message_shard_at(1, 3);
     send(&mut shard, mentioning(false, &[], &[3, 2, 3]));
     let edits: [(Mentions, &[RoundKind]); 6] = [
-        (mentions(false, &[], &[2, 3]), &[]),
-        (mentions(false, &[], &[4, 3, 2]), &[Named]),
-        (mentions(true, &[], &[3, 4]), &[Wide]),
-        (mentions(false, &[EVERYONE], &[3, 4]), &[]),
-        (mentions(false, &[EVERYONE], &[2, 3, 4]), &[Named]),
-        (mentions(true, &[], &[4, 2, 3]), &[]),
+        (mentions_of(false, &[], &[2, 3]), &[]),
+        (mentions_of(false, &[], &[4, 3, 2]), &[Named]),
+        (mentions_of(true, &[], &[3, 4]), &[Wide]),
+        (mentions_of(false, &[EVERYONE], &[3, 4]), &[]),
+        (mentions_of(false, &[EVERYONE], &[2, 3, 4]), &[Named]),
+        (mentions_of(true, &[], &[4, 2, 3]), &[]),
     ];
     for (seq, (mentions, expected)) in (2..).zip(edits) {
         assert_eq!(
@@ -235,24 +218,24 @@ fn an_edit_is_due_only_for_the_mentions_that_it_adds() {
 
 #[test]
 fn a_message_notifies_each_audience_once_however_it_is_edited() {
-    let mut shard = shard(1);
+    let mut shard = message_shard_at(1, 3);
     shard.reply(&Command::Raise { level: 4 });
     send(&mut shard, mentioning(true, &["mods"], &[2]));
     let mut due = |mentions| kinds(&mut shard, |shard| edit(shard, 1, mentions));
     for expected in [&[Named][..], &[]] {
         assert_eq!(due(Mentions::default()), []);
-        assert_eq!(due(mentions(true, &["mods"], &[2])), []);
-        assert_eq!(due(mentions(false, &[], &[3])), expected);
+        assert_eq!(due(mentions_of(true, &["mods"], &[2])), []);
+        assert_eq!(due(mentions_of(false, &[], &[3])), expected);
     }
     // Beyond the bound of remembered mentions, no edit notifies.
     for first in [100, 200] {
         assert_eq!(
-            due(mentions(false, &[], &Vec::from_iter(first..first + 100))),
+            due(mentions_of(false, &[], &Vec::from_iter(first..first + 100))),
             [Named]
         );
     }
     assert_eq!(due(Mentions::default()), []);
-    assert_eq!(due(mentions(false, &[], &[299, 300])), []);
+    assert_eq!(due(mentions_of(false, &[], &[299, 300])), []);
 }
 
 #[test]
@@ -260,31 +243,20 @@ fn mentions_from_before_the_upgrade_count_as_the_messages_own() {
     let mut shard = message_shard(1);
     shard.reply(&Command::Raise { level: 2 });
     send(&mut shard, plain());
-    edit(&mut shard, 1, mentions(false, &[], &[2]));
+    edit(&mut shard, 1, mentions_of(false, &[], &[2]));
     shard.reply(&Command::Raise { level: 3 });
-    edit(&mut shard, 1, mentions(false, &[], &[3, 2]));
+    edit(&mut shard, 1, mentions_of(false, &[], &[3, 2]));
     let expected = [(Audience::User(user(2)), 1), (Audience::User(user(3)), 3)];
     assert_eq!(added(&shard, 1), expected);
 }
 
 #[test]
 fn an_erasure_removes_one_name_and_keeps_the_origin_of_the_other_mentions() {
-    let mut shard = shard(1);
+    let mut shard = message_shard_at(1, 3);
     send(&mut shard, mentioning(false, &[], &[2, 4]));
-    edit(&mut shard, 1, mentions(false, &[], &[2, 3, 4]));
+    edit(&mut shard, 1, mentions_of(false, &[], &[2, 3, 4]));
     for task in [Task::Mark, Task::Scrub] {
-        let subject = Subject {
-            app: app(),
-            user: user(2),
-            number: UserNumber(2),
-            messages: false,
-        };
-        let step = Command::Erase(Step {
-            task,
-            subjects: vec![subject],
-            cursor: Bytes::new(),
-            proposed_ms: NOW,
-        });
+        let step = erase(task, 2);
         assert_eq!(shard.reply(&step), Reply::Erased { next: None });
     }
     let mut found = added(&shard, 1);
@@ -311,7 +283,7 @@ fn the_text_is_the_push_text_or_the_start_of_a_text_body() {
         (b"\xff", described, "a photo"),
         (long.as_bytes(), plain(), &long[..PUSH_TEXT_BYTES_MAX / 3 * 3]),
     ];
-    let mut shard = shard(1);
+    let mut shard = message_shard_at(1, 3);
     for (seq, (body, options, text)) in (1..).zip(cases) {
         send_to(&mut shard, 1, body, options);
         assert_eq!(listed(&shard, seq).text, text, "{seq}");
@@ -320,19 +292,19 @@ fn the_text_is_the_push_text_or_the_start_of_a_text_body() {
 
 #[test]
 fn an_edit_does_not_reveal_a_body_that_a_push_text_was_hiding() {
-    let mut shard = shard(1);
+    let mut shard = message_shard_at(1, 3);
     let push_text = "a secret".to_owned();
     send(&mut shard, KeptQualities { push_text, ..plain() });
     send(&mut shard, plain());
     for (seq, text) in [(1, ""), (1, ""), (2, "edited")] {
-        edit(&mut shard, seq, mentions(false, &[], &[3]));
+        edit(&mut shard, seq, mentions_of(false, &[], &[3]));
         assert_eq!(listed(&shard, seq).text.trim(), text, "{seq}");
     }
 }
 
 #[test]
 fn a_selection_ends_at_its_limit_its_age_and_the_ends_of_the_log() {
-    let mut shard = shard(1);
+    let mut shard = message_shard_at(1, 3);
     for _ in 0..5 {
         send(&mut shard, plain());
     }
@@ -370,7 +342,7 @@ fn a_selection_ends_at_its_limit_its_age_and_the_ends_of_the_log() {
 
 #[test]
 fn a_long_span_is_read_in_bounded_replies_without_a_gap() {
-    let mut shard = shard(1);
+    let mut shard = message_shard_at(1, 3);
     let (start, head) = (cursor(shard.index), PUSH_READS_PER_REQUEST_MAX as u64 + 1);
     for _ in 0..head {
         send_to(&mut shard, 1, &[b'x'; 300], plain());
@@ -396,7 +368,7 @@ fn a_long_span_is_read_in_bounded_replies_without_a_gap() {
 #[test]
 fn a_paged_poll_reports_each_entry_once_with_or_without_the_change_log() {
     let channels = POLL_CHANNELS_MAX as u64 + 300;
-    let mut before = shard(channels);
+    let mut before = message_shard_at(channels, 3);
     send_to(&mut before, channels, b"old", plain());
     let start = cursor(before.index);
     // A whole batch of tails is unchanged.
@@ -427,7 +399,7 @@ fn a_paged_poll_reports_each_entry_once_with_or_without_the_change_log() {
 
 #[test]
 fn a_poll_finds_any_cursor_with_reads_that_do_not_grow_with_the_log() {
-    let (mut shard, mut indexes, mut reads) = (shard(1), Vec::new(), Vec::new());
+    let (mut shard, mut indexes, mut reads) = (message_shard_at(1, 3), Vec::new(), Vec::new());
     for _ in 0..40 {
         let before = shard.index;
         indexes.push(before);

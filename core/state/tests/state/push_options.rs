@@ -8,20 +8,10 @@ use throng_state::command::{AppendMessage, MessageCommand};
 use throng_state::query::{self, Forecast};
 use throng_state::record::{EntryRecord, Record as _};
 use throng_state::testing::MapView;
-use throng_state::{Command, Reply, keys};
+use throng_state::{Reply, keys};
 
-use crate::changes::{change, command, modify, shown};
+use crate::changes::{change, command, modify};
 use crate::support::*;
-
-fn raise(shard: &mut MapView, level: u16) {
-    assert_eq!(shard.reply(&Command::Raise { level }), Reply::Done);
-}
-
-fn shard_at(level: u16) -> MapView {
-    let mut shard = message_shard(1);
-    raise(&mut shard, level);
-    shard
-}
 
 /// The same message each time, except for these options.
 fn sent(content_type: &str, push_text: &str, silent: bool) -> AppendMessage {
@@ -54,7 +44,7 @@ fn ack(repeat: bool) -> Reply {
 #[test]
 fn push_options_are_stored_and_never_shown_to_readers() {
     for content_type in ["", "image/png"] {
-        let (mut shard, first) = (shard_at(3), sent(content_type, "a photo", true));
+        let (mut shard, first) = (message_shard_at(1, 3), sent(content_type, "a photo", true));
         assert_eq!(shard.reply(&append(&first)), ack(false));
         assert_eq!(stored(&shard), first.qualities);
         assert_eq!(
@@ -67,7 +57,7 @@ fn push_options_are_stored_and_never_shown_to_readers() {
 #[test]
 fn a_retry_must_repeat_the_push_options() {
     for content_type in ["", "image/png"] {
-        let (mut shard, first) = (shard_at(3), sent(content_type, "a photo", true));
+        let (mut shard, first) = (message_shard_at(1, 3), sent(content_type, "a photo", true));
         shard.reply(&append(&first));
         unchanged(&mut shard, &append(&first), &ack(true));
         for (push_text, silent) in [("a photo", false), ("a video", true), ("", true), ("", false)] {
@@ -81,7 +71,7 @@ fn a_retry_must_repeat_the_push_options() {
 fn below_level_3_push_options_are_dropped_and_a_retry_matches_across_the_upgrade() {
     for content_type in ["", "image/png"] {
         let (with, without) = (sent(content_type, "a photo", true), sent(content_type, "", false));
-        let (mut shard, mut older) = (shard_at(2), shard_at(2));
+        let (mut shard, mut older) = (message_shard_at(1, 2), message_shard_at(1, 2));
         assert_eq!(shard.reply(&append(&with)), ack(false));
         older.reply(&append(&without));
         assert_eq!(shard.records, older.records);
@@ -97,7 +87,7 @@ fn below_level_3_push_options_are_dropped_and_a_retry_matches_across_the_upgrade
 
 #[test]
 fn a_push_text_over_the_limit_is_refused() {
-    let mut shard = shard_at(3);
+    let mut shard = message_shard_at(1, 3);
     let of = |bytes| append(&sent("", &"x".repeat(bytes), false));
     refused(&mut shard, &of(PUSH_TEXT_BYTES_MAX + 1), Code::InvalidField);
     assert_eq!(shard.reply(&of(PUSH_TEXT_BYTES_MAX)), ack(false));
@@ -111,11 +101,11 @@ fn an_edit_blanks_the_push_text_and_a_recall_or_deletion_removes_both_options() 
         (true, Change::Recall, "", false),
         (true, Change::Delete, "", false),
     ] {
-        let (mut shard, first) = (shard_at(3), sent("", "a photo", silent));
+        let (mut shard, first) = (message_shard_at(1, 3), sent("", "a photo", silent));
         shard.reply(&append(&first));
         let mut change = change(1, 2, 1, change_to);
         change.claims.permissions = Permissions::ALL;
-        assert!(matches!(shard.reply(&command(&change)), Reply::Changed { .. }));
+        applies_change(&mut shard, &command(&change));
         assert_eq!(stored(&shard), sent("", push_text, stays_silent).qualities);
         unchanged(&mut shard, &append(&first), &ack(true));
     }

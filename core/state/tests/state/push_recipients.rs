@@ -3,7 +3,7 @@
 use throng_protocol::cluster::push::{Recipient, RecipientChannel, RecipientsRequest, Seen};
 use throng_protocol::cluster::{KeepChange, encode_at};
 use throng_protocol::device::{DEVICES_MAX, PUSH_TOKEN_BYTES_MAX};
-use throng_protocol::ids::{ChannelNumber, Epoch, Position, Seq, ShardId, UserNumber};
+use throng_protocol::ids::{ChannelNumber, Epoch, Seq, ShardId, UserNumber};
 use throng_protocol::notify::NotifyLevel;
 use throng_state::Command;
 use throng_state::command::{SessionCommand, UserRead};
@@ -43,20 +43,13 @@ fn read(cluster: &Sessions, request: &RecipientsRequest) -> Option<Vec<Recipient
     query.finish()
 }
 
-fn position(seq: u64) -> Position {
-    Position {
-        epoch: Epoch(1),
-        seq: Seq(seq),
-    }
-}
-
 /// User 3 reads a channel, or marks it as unread.
 fn mark(channel: u64, seq: u64, back: bool) -> Command {
     let read = UserRead {
         app: app(),
         user: user(3),
         channel: ChannelNumber(channel),
-        position: position(seq),
+        position: at_seq(seq),
         generation: 0,
         back,
         inbox: None,
@@ -104,18 +97,11 @@ fn positions_and_settings_are_those_of_the_requested_channels_and_epochs() {
         user: user(3),
         shards: vec![(ShardId(100), 70), (MESSAGE, 77)],
     };
-    let hide_channel = SessionCommand::Keep {
-        app: app(),
-        user: user(3),
-        channel: ChannelNumber(1),
-        change: KeepChange::Hide(position(5)),
-        inbox: None,
-    };
     for command in [
         mark(1, 4, false),
         Command::Session(read_all),
         mark(2, 2, true),
-        Command::Session(hide_channel),
+        keep_for(3, ChannelNumber(1), KeepChange::Hide(at_seq(5))),
         hide(3, 1, 1, &[3, 6, 7, 9]),
         set(3, ("g", 1), Some(1), Some(NotifyLevel::All)),
         set(3, ("g", 1), Some(8), Some(NotifyLevel::All)),

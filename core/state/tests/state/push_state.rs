@@ -6,7 +6,6 @@ use throng_protocol::cluster::AppChange;
 use throng_protocol::cluster::push::PushReply;
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, GroupRef, Seq, ShardId, UserNumber};
-use throng_protocol::model::AccessChange;
 use throng_protocol::placement::{META_SHARD, Plane};
 use throng_protocol::push::{
     AppPush, PAUSED_PROVIDERS_MAX, PollCursor, ProgressUpdate, PushPolicy, Round, RoundKey, RoundKind,
@@ -22,12 +21,6 @@ use crate::support::*;
 const CLAIM: Command = Command::Management(ManagementCommand::Push(PushCommand::Claim));
 
 type Stored = (RoundKey, String, Rounds);
-
-fn shard(plane: Plane) -> MapView {
-    let mut shard = MapView::new(plane);
-    shard.reply(&Command::Raise { level: 3 });
-    shard
-}
 
 fn reply(reply: PushReply) -> Reply {
     Reply::Push(Box::new(reply))
@@ -139,7 +132,7 @@ fn app_push(meta: &MapView) -> AppPush {
 
 #[test]
 fn only_newer_updates_of_the_last_claim_apply() {
-    let mut shard = shard(Plane::Management);
+    let mut shard = shard_at(Plane::Management, 3);
     let one = [stored("g", RoundKind::Named, "relay", 1)];
     unchanged(&mut shard, &save([0, 1], &one, &[], Some(5)), &saved(true));
     assert_eq!(shard.reply(&CLAIM), claimed(1, BTreeMap::new()));
@@ -165,7 +158,7 @@ fn only_newer_updates_of_the_last_claim_apply() {
 
 #[test]
 fn pages_of_rounds_are_bounded_in_bytes_and_have_each_record_once() {
-    let mut shard = shard(Plane::Management);
+    let mut shard = shard_at(Plane::Management, 3);
     shard.reply(&create_group("g", 1));
     shard.reply(&group_policy(no_previews()));
     shard.reply(&CLAIM);
@@ -185,7 +178,7 @@ fn pages_of_rounds_are_bounded_in_bytes_and_have_each_record_once() {
 
 #[test]
 fn a_recovery_drops_progress_and_keeps_policies_and_pauses() {
-    let (mut meta, mut management) = (shard(Plane::Meta), shard(Plane::Management));
+    let (mut meta, mut management) = (shard_at(Plane::Meta, 3), shard_at(Plane::Management, 3));
     for command in [
         bootstrap(1),
         put_app(vec![app_key("1", 32)]),
@@ -209,7 +202,7 @@ fn a_recovery_drops_progress_and_keeps_policies_and_pauses() {
 
 #[test]
 fn the_overrides_of_a_group_end_with_it() {
-    let mut shard = shard(Plane::Management);
+    let mut shard = shard_at(Plane::Management, 3);
     let (set, key) = (group_policy(no_previews()), keys::group_push(&app(), &group("g")));
     refused(&mut shard, &set, Code::GroupUnknown);
     shard.reply(&create_group("g", 1));
@@ -218,7 +211,7 @@ fn the_overrides_of_a_group_end_with_it() {
     shard.reply(&group_policy(PushPolicy::default()));
     assert!(!shard.records.contains_key(&key));
     shard.reply(&set);
-    shard.reply(&access(AccessChange::DeleteGroup { since: 1 }));
+    shard.reply(&delete_group(1));
     assert_eq!(overrides(&shard), None);
     shard.reply(&create_group("g", 1));
     assert_eq!(overrides(&shard), Some(PushPolicy::default()));
@@ -226,7 +219,7 @@ fn the_overrides_of_a_group_end_with_it() {
 
 #[test]
 fn pauses_are_bounded_and_independent_of_the_policy() {
-    let mut meta = shard(Plane::Meta);
+    let mut meta = shard_at(Plane::Meta, 3);
     refused(&mut meta, &pause(None, true), Code::AppUnknown);
     meta.reply(&put_app(vec![app_key("1", 32)]));
     let unpaused = reply(PushReply::Apps(vec![(AppPush::default(), None)]));
@@ -251,7 +244,7 @@ fn pauses_are_bounded_and_independent_of_the_policy() {
 
 #[test]
 fn a_deleted_app_loses_its_policy_and_is_paused_until_it_is_restored() {
-    let mut meta = shard(Plane::Meta);
+    let mut meta = shard_at(Plane::Meta, 3);
     let change = |change| Command::Meta(MetaCommand::ChangeApp { app: app(), change });
     meta.reply(&put_app(vec![app_key("1", 32)]));
     meta.reply(&app_policy(no_previews()));

@@ -1,15 +1,13 @@
 //! What messages are beside their bodies: how that is judged, kept, counted and taken away.
 
-use throng_protocol::cluster::{Anchor, Direction, Entry};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{ChannelNumber, ClientMessageId, Epoch, Position, Seq, ShardId, UserNumber};
+use throng_protocol::ids::{ChannelNumber, ClientMessageId, Position, Seq, ShardId, UserNumber};
 use throng_protocol::limits::{BODY_BYTES_MAX, MENTIONS_MAX, TARGETS_MAX};
 use throng_protocol::model::{
     Change, GroupLimits, KeptQualities, KeptQuote, Mentions, Permissions, Qualities, Quote,
 };
 use throng_state::command::AppendMessage;
 use throng_state::query;
-use throng_state::testing::MapView;
 
 use crate::changes::{change, command};
 use crate::support::*;
@@ -30,20 +28,23 @@ fn mentioning(mentions: Mentions) -> Qualities {
     }
 }
 
+/// A quote of an entry in the same channel.
+fn quoting(position: Position) -> Qualities {
+    Qualities {
+        quote: Some(Quote {
+            position,
+            ..Quote::default()
+        }),
+        ..Qualities::default()
+    }
+}
+
 fn whisper() -> Qualities {
     Qualities {
         targets: vec![user(2)],
         content_type: "text/plain".to_owned(),
         ..Qualities::default()
     }
-}
-
-pub fn entries(shard: &MapView) -> Vec<Entry> {
-    let wanted = entries_at(Anchor::Seq(Seq(0)), Direction::After, 300, usize::MAX);
-    query::page(shard, CHANNEL, &wanted)
-        .expect("readable")
-        .expect("open")
-        .entries
 }
 
 #[test]
@@ -58,25 +59,16 @@ fn only_messages_for_everybody_count_unless_they_say_otherwise() {
     shard.reply(&append(&with(3, whisper())));
     shard.reply(&command(&change(1, 4, 1, Change::Recall)));
     shard.reply(&append(&message(1, 5, "two")));
-    let counted: Vec<u64> = entries(&shard).iter().map(|entry| entry.counted).collect();
+    let counted: Vec<u64> = shown(&shard).iter().map(|entry| entry.counted).collect();
     assert_eq!(counted, [1, 1, 1, 1, 2]);
 }
 
 #[test]
 fn whoever_mentions_more_than_single_users_needs_a_permission() {
     let mut shard = message_shard(1);
-    let all = Mentions {
-        all: true,
-        ..Mentions::default()
-    };
-    let roles = Mentions {
-        roles: vec![role("moderator")],
-        ..Mentions::default()
-    };
-    let users = Mentions {
-        users: vec![user(2)],
-        ..Mentions::default()
-    };
+    let all = mentions_of(true, &[], &[]);
+    let roles = mentions_of(false, &["moderator"], &[]);
+    let users = mentions_of(false, &[], &[2]);
     refused(
         &mut shard,
         &append(&with(1, mentioning(all.clone()))),
@@ -85,20 +77,15 @@ fn whoever_mentions_more_than_single_users_needs_a_permission() {
     refused(&mut shard, &append(&with(2, mentioning(roles))), Code::Forbidden);
     assert_eq!(
         shard.reply(&append(&with(3, mentioning(users)))),
-        appended(1, ts(1), false)
+        appended(1, stamp(1), false)
     );
     let mut may = with(4, mentioning(all.clone()));
     may.claims.permissions = may.claims.permissions.with(Permissions::MENTION_ALL);
-    assert_eq!(shard.reply(&append(&may)), appended(2, ts(2), false));
-    let shown = entries(&shard)[1].qualities.clone().unwrap();
+    assert_eq!(shard.reply(&append(&may)), appended(2, stamp(2), false));
+    let shown = shown(&shard)[1].qualities.clone().unwrap();
     // It is for whoever was there when the grant was made.
     assert!(shown.said.mentions.are_of(&all));
     assert_eq!(shown.found.as_of, 1);
-}
-
-/// The time stamp of the entry at a place, while the leader's clock stands still.
-fn ts(seq: u64) -> throng_protocol::ids::Ts {
-    throng_protocol::ids::Ts(throng_protocol::ids::Ts::from_millis(NOW).0 + seq - 1)
 }
 
 #[test]
@@ -132,7 +119,7 @@ fn a_retry_repeats_everything_that_was_said_and_nothing_that_was_filled_in() {
     let mut again = first.clone();
     again.expansion.reverse();
     again.qualities.as_mut().unwrap().target_numbers = vec![UserNumber(0)];
-    assert_eq!(shard.reply(&append(&again)), appended(1, ts(1), true));
+    assert_eq!(shard.reply(&append(&again)), appended(1, stamp(1), true));
     let mut other = first;
     other.qualities.as_mut().unwrap().said.targets = vec![user(3)];
     refused(&mut shard, &append(&other), Code::IdempotencyConflict);
@@ -151,28 +138,25 @@ fn an_expansion_from_the_start_is_no_change() {
         ..message(1, 1, "said")
     };
     shard.reply(&append(&expanded));
-    let shown = &entries(&shard)[0];
-    assert_eq!((shown.version, shown.expansion.len()), (Seq(0), 1));
+    let entry = &shown(&shard)[0];
+    assert_eq!((entry.version, entry.expansion.len()), (Seq(0), 1));
     let more = crate::changes::expand(&[("like", "1"), ("seen", "2")], &[]);
     shard.reply(&command(&change(2, 2, 1, more)));
-    let shown = &entries(&shard)[0];
-    assert_eq!((shown.version, shown.expansion.len()), (Seq(2), 2));
+    let entry = &shown(&shard)[0];
+    assert_eq!((entry.version, entry.expansion.len()), (Seq(2), 2));
 }
 
 #[test]
 fn a_recall_takes_everything_but_for_whom_the_message_was() {
     let mut shard = message_shard(1);
     let said = Qualities {
-        mentions: Mentions {
-            users: vec![user(2)],
-            ..Mentions::default()
-        },
+        mentions: mentions_of(false, &[], &[2]),
         quote: None,
         ..whisper()
     };
     shard.reply(&append(&with(1, said)));
     shard.reply(&command(&change(1, 2, 1, Change::Recall)));
-    let left = entries(&shard)[0].qualities.clone().unwrap();
+    let left = shown(&shard)[0].qualities.clone().unwrap();
     assert_eq!(left.said.targets, [user(2)]);
     assert!(left.said.mentions.is_empty() && left.said.content_type.is_empty());
 }
@@ -182,31 +166,13 @@ fn only_messages_that_are_there_are_quoted_in_their_own_channel() {
     let mut shard = message_shard(1);
     shard.reply(&append(&message(1, 1, "original")));
     shard.reply(&command(&change(1, 2, 1, crate::changes::modify("better"))));
-    let quote = |id, epoch, seq| {
-        let quote = Quote {
-            channel: None,
-            position: Position {
-                epoch: Epoch(epoch),
-                seq: Seq(seq),
-            },
-            number: ChannelNumber(0),
-            ..Quote::default()
-        };
-        let quote = Some(quote);
-        append(&with(
-            id,
-            Qualities {
-                quote,
-                ..Qualities::default()
-            },
-        ))
-    };
+    let quote = |id, epoch, seq| append(&with(id, quoting(in_epoch(epoch, seq))));
     for (id, epoch, seq) in [(3, 2, 1), (4, 1, 2), (5, 1, 3), (6, 1, u64::MAX)] {
         refused(&mut shard, &quote(id, epoch, seq), Code::TargetUnknown);
     }
-    assert_eq!(shard.reply(&quote(7, 1, 1)), appended(3, ts(3), false));
+    assert_eq!(shard.reply(&quote(7, 1, 1)), appended(3, stamp(3), false));
     // A quote of a quote, and one of itself, which is not there before it is.
-    assert_eq!(shard.reply(&quote(8, 1, 3)), appended(4, ts(4), false));
+    assert_eq!(shard.reply(&quote(8, 1, 3)), appended(4, stamp(4), false));
     refused(&mut shard, &quote(9, 1, 5), Code::TargetUnknown);
 }
 
@@ -216,10 +182,7 @@ fn a_quote_of_a_channel_that_is_gone_is_taken_from_a_repeat_alone() {
     let quoting = |id, number, seq| {
         let quote = Quote {
             channel: Some(channel("elsewhere")),
-            position: Position {
-                epoch: Epoch(1),
-                seq: Seq(seq),
-            },
+            position: at_seq(seq),
             number: ChannelNumber(number),
             ..Quote::default()
         };
@@ -230,9 +193,9 @@ fn a_quote_of_a_channel_that_is_gone_is_taken_from_a_repeat_alone() {
             ..message(1, id, "said")
         })
     };
-    assert_eq!(shard.reply(&quoting(1, 9, 1)), appended(1, ts(1), false));
+    assert_eq!(shard.reply(&quoting(1, 9, 1)), appended(1, stamp(1), false));
     // The edge finds no such channel any more, and leaves it to the key.
-    assert_eq!(shard.reply(&quoting(1, 0, 1)), appended(1, ts(1), true));
+    assert_eq!(shard.reply(&quoting(1, 0, 1)), appended(1, stamp(1), true));
     refused(&mut shard, &quoting(1, 0, 2), Code::IdempotencyConflict);
     refused(&mut shard, &quoting(2, 0, 1), Code::TargetUnknown);
 }
@@ -248,28 +211,15 @@ fn a_message_for_some_is_changed_and_quoted_by_them_alone_and_its_changes_are_fo
         Code::TargetUnknown,
     );
     shard.reply(&command(&change(2, 3, 1, expand())));
-    let quoting = |sender| {
-        let quote = Quote {
-            channel: None,
-            position: Position {
-                epoch: Epoch(1),
-                seq: Seq(1),
-            },
-            number: ChannelNumber(0),
-            ..Quote::default()
-        };
-        let qualities = Qualities {
-            quote: Some(quote),
-            ..Qualities::default()
-        };
+    let quote = |sender| {
         append(&AppendMessage {
-            qualities: kept(qualities).boxed(),
+            qualities: kept(quoting(at_seq(1))).boxed(),
             ..message(sender, 4, "see there")
         })
     };
-    refused(&mut shard, &quoting(3), Code::TargetUnknown);
-    assert_eq!(shard.reply(&quoting(2)), appended(3, ts(3), false));
-    let entries = entries(&shard);
+    refused(&mut shard, &quote(3), Code::TargetUnknown);
+    assert_eq!(shard.reply(&quote(2)), appended(3, stamp(3), false));
+    let entries = shown(&shard);
     for reader in [1, 2, 3] {
         let may: Vec<bool> = entries
             .iter()
@@ -277,10 +227,7 @@ fn a_message_for_some_is_changed_and_quoted_by_them_alone_and_its_changes_are_fo
             .collect();
         assert_eq!(may, [reader < 3, reader < 3, true], "user {reader}");
     }
-    let target = Position {
-        epoch: Epoch(1),
-        seq: Seq(1),
-    };
+    let target = at_seq(1);
     let keys = |reader: u64| query::expansion(&shard, CHANNEL, target, "", Some(UserNumber(reader))).unwrap();
     assert!(keys(2).is_some() && keys(3).is_none());
 }
@@ -289,14 +236,11 @@ fn a_message_for_some_is_changed_and_quoted_by_them_alone_and_its_changes_are_fo
 fn a_change_to_a_message_for_as_many_as_allowed_names_no_more_than_these() {
     let mut shard = message_shard(1);
     let targets = 2..2 + TARGETS_MAX as u64;
-    let crowd = Qualities {
-        targets: targets.map(user).collect(),
-        ..Qualities::default()
-    };
+    let crowd = for_users(&Vec::from_iter(targets));
     shard.reply(&append(&with(1, crowd)));
     let like = crate::changes::expand(&[("like", "1")], &[]);
     shard.reply(&command(&change(2, 2, 1, like)));
-    let entries = entries(&shard);
+    let entries = shown(&shard);
     let of_change = entries[1].qualities.as_deref().expect("it is for some too");
     assert_eq!(of_change.check(), Ok(()), "a frame with it is refused otherwise");
     assert!(entries[1].is_for(UserNumber(1)) && !entries[1].is_for(UserNumber(999)));
@@ -307,20 +251,8 @@ fn the_first_reason_to_refuse_a_message_is_given() {
     let mut shard = message_shard(1);
     shard.reply(&append(&message(1, 1, "one")));
     take(&mut shard, archive_told(CHANNEL, true, 3));
-    let quoting = |seq| Qualities {
-        quote: Some(Quote {
-            channel: None,
-            position: Position {
-                epoch: Epoch(1),
-                seq: Seq(seq),
-            },
-            number: ChannelNumber(0),
-            ..Quote::default()
-        }),
-        ..Qualities::default()
-    };
     // Everything is wrong with it; each reason that is given is mended.
-    let mut send = with(1, quoting(99));
+    let mut send = with(1, quoting(at_seq(99)));
     send.body = vec![0; BODY_BYTES_MAX + 1].into();
     send.first_attempt_ms = 1;
     send.claims.permissions = Permissions::NONE;
@@ -344,17 +276,17 @@ fn the_first_reason_to_refuse_a_message_is_given() {
     refused(&mut shard, &append(&send), Code::GroupLimit);
     send.body = "one".into();
     refused(&mut shard, &append(&send), Code::TargetUnknown);
-    send.qualities = kept(quoting(1)).boxed();
-    assert_eq!(shard.reply(&append(&send)), appended(2, ts(2), false));
+    send.qualities = kept(quoting(at_seq(1))).boxed();
+    assert_eq!(shard.reply(&append(&send)), appended(2, stamp(2), false));
 }
 
 #[test]
 fn a_repeat_is_answered_before_its_sender_is_judged() {
     let mut shard = message_shard(1);
     let mut send = message(1, 1, "one");
-    assert_eq!(shard.reply(&append(&send)), appended(1, ts(1), false));
+    assert_eq!(shard.reply(&append(&send)), appended(1, stamp(1), false));
     take(&mut shard, archive_told(CHANNEL, true, 3));
     send.claims.permissions = Permissions::NONE;
     send.claims.muted_until = u64::MAX;
-    assert_eq!(shard.reply(&append(&send)), appended(1, ts(1), true));
+    assert_eq!(shard.reply(&append(&send)), appended(1, stamp(1), true));
 }

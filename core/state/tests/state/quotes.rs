@@ -5,19 +5,18 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use throng_protocol::cluster::{Anchor, Direction, Entry};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{ChannelNumber, ClientMessageId, Epoch, Position, Seq, ShardId, UserNumber};
+use throng_protocol::ids::{ChannelNumber, Epoch, Seq, ShardId, UserNumber};
 use throng_protocol::message;
-use throng_protocol::model::{
-    Change, ChannelInfo, EntryKind, Hole, KeptQualities, KeptQuote, Permissions, Quote, Retention,
-};
+use throng_protocol::model::{Change, ChannelInfo, EntryKind, Hole, KeptQualities, KeptQuote, Quote};
 use throng_protocol::originals::{Original, Originals};
 use throng_protocol::placement::Plane;
-use throng_state::command::{AppendMessage, ChangeMessage, MessageCommand};
+use throng_state::command::{AppendMessage, MessageCommand};
 use throng_state::limits::QUOTED_CHANNELS_MAX;
 use throng_state::outbox::Delivery;
 use throng_state::testing::MapView;
 use throng_state::{Command, Reply, View, keys, query};
 
+use crate::changes::{command, modify};
 use crate::support::*;
 
 const EPOCH: Epoch = Epoch(1);
@@ -69,22 +68,9 @@ impl Shards {
 
     fn change(&mut self, channel: u64, seq: u64, change: Change) -> Reply {
         self.next_id += 1;
-        let by = message(1, self.next_id, "");
-        let mut claims = by.claims;
-        claims.permissions = Permissions::ALL;
-        let command = Command::Message(MessageCommand::Change(ChangeMessage {
-            channel: ChannelNumber(channel),
-            claims,
-            client_message_id: ClientMessageId(self.next_id),
-            first_attempt_ms: NOW,
-            proposed_ms: NOW,
-            target: Position {
-                epoch: EPOCH,
-                seq: Seq(seq),
-            },
-            change: change.into(),
-        }));
-        self.views[shard_of(channel)].reply(&command)
+        let mut change = moderation(self.next_id, seq, change.into());
+        change.channel = ChannelNumber(channel);
+        self.views[shard_of(channel)].reply(&command(&change))
     }
 
     /// Sends at most `count` records of each outbox, each one twice, and acknowledges them. Whether there were any.
@@ -94,11 +80,7 @@ impl Shards {
             let pending =
                 query::outbox_pending(&self.views[source], id_of(target), 0, count).expect("readable");
             for record in &pending {
-                let command = Command::Message(MessageCommand::Deliver {
-                    source: id_of(source),
-                    number: record.number,
-                    delivery: record.delivery.clone(),
-                });
+                let command = delivered_from(id_of(source), record.number, record.delivery.clone());
                 assert_eq!(self.views[target].reply(&command), Reply::Done);
                 assert_eq!(self.views[target].reply(&command), Reply::Done);
             }
@@ -119,16 +101,13 @@ impl Shards {
         let wanted = entries_at(Anchor::Seq(after), Direction::After, 300, usize::MAX);
         let view = &self.views[shard_of(channel)];
         query::page(view, ChannelNumber(channel), &wanted)
-            .expect("readable")
-            .expect("open")
+            .present()
             .entries
     }
 
     fn read(&self, channel: ChannelNumber, seqs: &[Seq]) -> Vec<message::Entry> {
         let view = &self.views[shard_of(channel.0)];
-        let page = query::messages(view, channel, EPOCH, seqs, None)
-            .expect("readable")
-            .expect("open");
+        let page = query::messages(view, channel, EPOCH, seqs, None).present();
         page.entries.iter().map(client_entry).collect()
     }
 }
@@ -136,10 +115,7 @@ impl Shards {
 fn quote(of: u64, seq: u64) -> KeptQuote {
     let said = Quote {
         channel: Some(channel(&format!("c{of}"))),
-        position: Position {
-            epoch: EPOCH,
-            seq: Seq(seq),
-        },
+        position: at_seq(seq),
         number: ChannelNumber(of),
         ..Quote::default()
     };
@@ -329,33 +305,16 @@ fn what_is_no_message_of_the_group_is_not_noted() {
     let mut shards = Shards::new();
     shards.message(1, KeptQualities::default());
     // Entry 2 is no message.
-    shards.change(
-        1,
-        1,
-        Change::Modify {
-            body: Bytes::new(),
-            mentions: None,
-        },
-    );
+    shards.change(1, 1, modify(""));
     let quotes = |number, group_name: &str, epoch, seq| {
         let delivery = Delivery::Quotes {
             app: app(),
             group: group(group_name),
-            original: (
-                ChannelNumber(1),
-                Position {
-                    epoch: Epoch(epoch),
-                    seq: Seq(seq),
-                },
-            ),
+            original: (ChannelNumber(1), in_epoch(epoch, seq)),
             channel: ChannelNumber(3),
             shard: id_of(1),
         };
-        Command::Message(MessageCommand::Deliver {
-            source: id_of(1),
-            number,
-            delivery,
-        })
+        delivered_from(id_of(1), number, delivery)
     };
     for (number, group, epoch, seq) in [(1, "other", 1, 1), (2, "g", 2, 1), (3, "g", 1, 2)] {
         assert_eq!(
@@ -379,25 +338,15 @@ fn only_so_many_channels_are_told() {
         let delivery = Delivery::Quotes {
             app: app(),
             group: group("g"),
-            original: (
-                ChannelNumber(1),
-                Position {
-                    epoch: EPOCH,
-                    seq: Seq(1),
-                },
-            ),
+            original: (ChannelNumber(1), at_seq(1)),
             channel: ChannelNumber(100 + number),
             shard: id_of(1),
         };
-        let command = Command::Message(MessageCommand::Deliver {
-            source: id_of(1),
-            number,
-            delivery,
-        });
+        let command = delivered_from(id_of(1), number, delivery);
         assert_eq!(shard.reply(&command), Reply::Done);
     }
     let recall = crate::changes::change(1, 2, 1, Change::Recall);
-    shard.reply(&crate::changes::command(&recall));
+    shard.reply(&command(&recall));
     let pending = query::outbox_pending(&shard, id_of(1), 0, 100).unwrap();
     let [record] = &pending[..] else {
         panic!("one record tells the shard: {pending:?}");
@@ -437,8 +386,7 @@ fn a_channel_hears_of_a_message_until_it_or_its_last_quote_is_gone() {
         version: 9,
     };
     take(&mut deleted.views[1], delivery);
-    let purge = Command::Message(MessageCommand::Purge);
-    while deleted.views[1].reply(&purge) == (Reply::Purged { more: true }) {}
+    purge(&mut deleted.views[1]);
     while deleted.pump(100) {}
     assert_eq!(told(&deleted), 0);
 
@@ -452,11 +400,7 @@ fn a_channel_hears_of_a_message_until_it_or_its_last_quote_is_gone() {
         "nothing of it is told"
     );
     for (kept, channels) in [(3, 1), (2, 0)] {
-        let retention = Retention {
-            max_age_ms: None,
-            max_entries: Some(kept),
-            max_bytes: None,
-        };
+        let retention = last_entries(kept);
         take(
             &mut retained.views[1],
             retention_told(ChannelNumber(3), retention, 9),
@@ -478,10 +422,7 @@ fn news_of_a_quoted_message_push_none_out_of_a_channel_that_keeps_so_many() {
     shards.quote(3, (1, 1));
     shards.message(3, KeptQualities::default());
     while shards.pump(100) {}
-    let retention = Retention {
-        max_entries: Some(2),
-        ..Retention::FOREVER
-    };
+    let retention = last_entries(2);
     take(
         &mut shards.views[1],
         retention_told(ChannelNumber(3), retention, 9),

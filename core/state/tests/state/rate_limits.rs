@@ -14,13 +14,14 @@ use throng_state::record::{AppRateLimitsRecord, Record as _};
 use throng_state::testing::MapView;
 use throng_state::{Command, Reply, keys, query};
 
-use crate::support::{NOW, app, app_key, bootstrap, channel, group, put_app, refused, unchanged, user};
+use crate::support::{
+    NOW, app, app_key, bootstrap, channel, group, put_app, refused, shard_at, unchanged, user,
+};
 
 const APP_WIDE: Target = Target::Operator(Scope::App);
 
 fn with_app() -> MapView {
-    let mut shard = MapView::new(Plane::Meta);
-    shard.reply(&Command::Raise { level: 3 });
+    let mut shard = shard_at(Plane::Meta, 3);
     shard.reply(&bootstrap(1));
     shard.reply(&put_app(vec![app_key("1", 32)]));
     shard
@@ -243,8 +244,7 @@ fn removing_a_channel_or_a_group_leaves_the_rules_of_others() {
 #[test]
 fn a_deleted_app_loses_its_rules_and_gets_no_new_ones() {
     let rules = set(&[rule(APP_WIDE, Kind::Message, 5), of_channel("g", "c", 1)]);
-    let mut shard = MapView::new(Plane::Meta);
-    shard.reply(&Command::Raise { level: 3 });
+    let mut shard = shard_at(Plane::Meta, 3);
     refused(&mut shard, &rules, Code::AppUnknown);
     let mut shard = with_app();
     done(&mut shard, &rules);

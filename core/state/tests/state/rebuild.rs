@@ -1,7 +1,7 @@
 //! A cluster of which one node is left, whose shards have lost different last commands.
 
 use throng_protocol::ids::{ChannelNumber, Epoch, NodeId, Seq, ShardId, UserNumber};
-use throng_protocol::model::{AccessChange, Retention};
+use throng_protocol::model::AccessChange;
 use throng_protocol::placement::{ClusterMap, META_SHARD, NodeInfo, Placement, Plane};
 use throng_state::command::{ClusterKey, MetaCommand};
 use throng_state::erasure::is_erased;
@@ -342,10 +342,7 @@ impl Planes {
 
     fn deletion(&self) -> Command {
         let info = self.channel().info;
-        access(AccessChange::DeleteChannel {
-            channel: info.channel,
-            number: info.number,
-        })
+        delete_channel(info.channel.as_str(), info.number)
     }
 
     fn log(&self, number: ChannelNumber) -> Option<LogRecord> {
@@ -403,10 +400,7 @@ fn a_channel_is_private_if_the_newer_of_its_two_shards_has_it_so() {
 
 #[test]
 fn a_channel_has_the_retention_of_the_newer_of_its_two_shards() {
-    let [short, long] = [1_000, 9_000].map(|entries| Retention {
-        max_entries: Some(entries),
-        ..Retention::FOREVER
-    });
+    let [short, long] = [1_000, 9_000].map(last_entries);
     let older = Planes::new().after(&[set_retention("a", short)]);
     let newer = older.after(&[set_retention("a", long)]);
     assert_eq!(older.channel().retention, short);
@@ -489,13 +483,7 @@ fn the_placement_is_reset_and_a_shard_that_management_uses_enters_the_map() {
         placement,
     }));
     assert_eq!(backup.meta.reply(&next_generation), Reply::Generation(3));
-    let mut create = create_channel("g", "a", 1);
-    if let Command::Management(throng_state::command::ManagementCommand::CreateChannel { target, .. }) =
-        &mut create
-    {
-        *target = added;
-    }
-    backup.management.run(&create);
+    backup.management.run(&create_channel_on(added, "a", Some(1)));
     let rebuild = backup.recover_at(TODAY).expect("recovered");
     assert_eq!(
         rebuild.map().shard(added).expect("in the map").voters,

@@ -1,12 +1,10 @@
 //! Bulk removal, and a group's share of an outbox.
 
-use bytes::Bytes;
 use throng_protocol::code::Code;
 use throng_protocol::ids::UserNumber;
-use throng_protocol::model::{AccessChange, Permissions};
+use throng_protocol::model::Permissions;
 use throng_protocol::placement::{META_SHARD, Plane};
-use throng_state::command::{ManagementCommand, RemoveMembers};
-use throng_state::erasure::{Step, Subject, Task};
+use throng_state::erasure::Task;
 use throng_state::limits::{OUTBOX_GROUP_MAX, OUTBOX_GROUP_RESERVE};
 use throng_state::record::{OutboxShareRecord, read};
 use throng_state::testing::MapView;
@@ -18,17 +16,6 @@ use crate::support::*;
 /// The records that kicks in one group may have pending.
 const QUOTA: u64 = OUTBOX_GROUP_MAX - OUTBOX_GROUP_RESERVE;
 
-pub fn remove(numbers: &[u64], joined_after_ms: Option<u64>) -> Command {
-    let member = |number: &u64| (user(*number), UserNumber(*number));
-    Command::Management(ManagementCommand::Remove(RemoveMembers {
-        app: app(),
-        group: group("g"),
-        members: numbers.iter().map(member).collect(),
-        joined_after_ms,
-        proposed_ms: NOW,
-    }))
-}
-
 fn removed(shard: &mut MapView, command: &Command) -> u32 {
     match shard.reply(command) {
         Reply::Removed { removed, .. } => removed,
@@ -36,15 +23,9 @@ fn removed(shard: &mut MapView, command: &Command) -> u32 {
     }
 }
 
-fn kicks(shard: &mut MapView, name: &str, number: u64) {
-    let reply = shard.reply(&kick(name, number, None));
-    assert!(matches!(reply, Reply::Fenced { changed: true, .. }), "{reply:?}");
-}
-
 /// The groups `g` of users 1 to `members` and `other` of users 1 and 2, each with a channel, and an empty outbox.
 fn town(level: u16, members: u64) -> MapView {
-    let mut shard = MapView::new(Plane::Management);
-    shard.reply(&Command::Raise { level });
+    let mut shard = shard_at(Plane::Management, level);
     for name in ["g", "other"] {
         shard.reply(&create_group(name, 1));
         shard.reply(&create_channel(name, "hall", 1));
@@ -73,10 +54,7 @@ fn a_bulk_removal_has_the_effects_of_single_kicks_and_a_repeat_has_none() {
         put_user_group("staff"),
         fill("staff", &[2, 3, 5]),
     ] {
-        assert!(matches!(
-            bulk.reply(&command),
-            Reply::Fenced { changed: true, .. }
-        ));
+        decides(&mut bulk, &command);
     }
     let mut single = bulk.clone();
     let runs = [3, 1, 2].map(|number| single.run(&kick("g", number, None)));
@@ -119,7 +97,7 @@ fn a_group_takes_at_most_half_of_an_outbox_and_can_still_be_erased_from_and_dele
         removed(&mut shard, &remove(numbers, None));
     }
     refused(&mut shard, &remove(&[3, 4], None), Code::Unavailable);
-    kicks(&mut shard, "g", 4);
+    decides(&mut shard, &kick("g", 4, None));
     assert_eq!(share(&shard), Some(QUOTA));
     for command in [
         kick("g", 3, None),
@@ -129,25 +107,11 @@ fn a_group_takes_at_most_half_of_an_outbox_and_can_still_be_erased_from_and_dele
     ] {
         refused(&mut shard, &command, Code::Unavailable);
     }
-    kicks(&mut shard, "other", 2);
+    decides(&mut shard, &kick("other", 2, None));
 
-    let erase = Command::Erase(Step {
-        task: Task::Leave,
-        subjects: vec![Subject {
-            app: app(),
-            user: user(3),
-            number: UserNumber(3),
-            messages: false,
-        }],
-        cursor: Bytes::new(),
-        proposed_ms: NOW,
-    });
+    let erase = erase(Task::Leave, 3);
     assert_eq!(shard.reply(&erase), Reply::Erased { next: None });
-    let deleted = shard.reply(&access(AccessChange::DeleteGroup { since: 1 }));
-    assert!(
-        matches!(deleted, Reply::Fenced { changed: true, .. }),
-        "{deleted:?}"
-    );
+    decides(&mut shard, &delete_group(1));
     assert_eq!(share(&shard), Some(QUOTA + 2));
 
     let last = query::outboxes(&shard, 1).expect("readable")[0].last;
@@ -161,7 +125,7 @@ fn a_group_takes_at_most_half_of_an_outbox_and_can_still_be_erased_from_and_dele
 fn records_from_before_an_upgrade_or_a_recovery_are_not_counted() {
     let mut shard = town(2, QUOTA + 9);
     for number in 9..=QUOTA + 9 {
-        kicks(&mut shard, "g", number);
+        decides(&mut shard, &kick("g", number, None));
     }
     assert_eq!(share(&shard), None);
     shard.reply(&Command::Raise { level: 3 });

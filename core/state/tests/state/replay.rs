@@ -7,7 +7,7 @@ use throng_protocol::model::FenceKind;
 use throng_protocol::placement::Plane;
 use throng_state::command::AppendMessage;
 use throng_state::keys::Key;
-use throng_state::limits::{Bounds, SENT_VALID_MS};
+use throng_state::limits::SENT_VALID_MS;
 use throng_state::testing::MapView;
 use throng_state::{Command, View};
 
@@ -82,13 +82,7 @@ proptest! {
         cut in any::<prop::sample::Index>(),
     ) {
         let cut = cut.index(commands.len() + 1);
-        let shard = || MapView {
-            bounds: Bounds {
-                fences_per_group: 2,
-                ..Bounds::default()
-            },
-            ..MapView::new(plane)
-        };
+        let shard = || with_fence_bound(2, MapView::new(plane));
         let mut first = shard();
         let mut snapshot = None;
         let mut effects = Vec::new();

@@ -2,15 +2,15 @@
 
 use throng_protocol::cluster::{Anchor, Direction, Page};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{ChannelNumber, Epoch, Position, Seq, ShardId, Ts, UserNumber};
+use throng_protocol::ids::{ChannelNumber, Epoch, Seq, ShardId, Ts, UserNumber};
 use throng_protocol::limits::{EXPANSION_KEYS_MAX, IDEMPOTENCY_WINDOW_MS};
 use throng_protocol::model::{Change, Hole, KeptQualities, KeptQuote, Quote, Retention};
 use throng_protocol::placement::Plane;
-use throng_state::limits::{OUTBOX_PENDING_MAX, SENT_VALID_MS, SWEPT_ENTRIES_MAX};
+use throng_state::limits::{SENT_VALID_MS, SWEPT_ENTRIES_MAX};
 use throng_state::query::{self, ChangesWanted};
-use throng_state::record::{ExpansionRecord, OutboxRecord, QuotedByRecord, Record};
+use throng_state::record::{ExpansionRecord, QuotedByRecord};
 use throng_state::testing::MapView;
-use throng_state::{Effect, Outgoing, Reply, keys};
+use throng_state::{Effect, Reply, keys};
 
 use crate::changes::{change, command, expand, modify};
 use crate::mentions::{mentioning, places_known, to_all};
@@ -39,7 +39,7 @@ fn shard(count: u64, kept: u64) -> MapView {
 
 fn page(shard: &MapView, anchor: u64, direction: Direction) -> Page {
     let wanted = entries_at(Anchor::Seq(Seq(anchor)), direction, 300, usize::MAX);
-    query::page(shard, C, &wanted).expect("readable").expect("open")
+    query::page(shard, C, &wanted).present()
 }
 
 fn seqs(page: &Page) -> Vec<u64> {
@@ -78,39 +78,24 @@ fn a_decision_tells_the_channels_shard_once() {
         channels[0].retention
     };
     assert_eq!(listed(&shard), Retention::FOREVER);
-    let sent = vec![Outgoing {
-        number: 2,
-        target: MESSAGE,
-    }];
-    let decided = |changed, sent| Reply::Fenced {
-        version: 3,
-        changed,
-        sent,
-    };
     assert_eq!(
         shard.reply(&set_retention("c", month)),
-        decided(true, sent.clone())
+        fenced(3, true, &[(MESSAGE, 2)])
     );
     assert_eq!(listed(&shard), month);
-    unchanged(
-        &mut shard,
-        &set_retention("c", month),
-        &decided(false, Vec::new()),
-    );
+    unchanged(&mut shard, &set_retention("c", month), &fenced(3, false, &[]));
     let waits = query::fence_waits(&shard, &app(), &group("g"), 3).expect("readable");
-    assert_eq!(waits, sent, "a repeat waits for the same record");
+    assert_eq!(
+        waits,
+        [outgoing(MESSAGE, 2)],
+        "a repeat waits for the same record"
+    );
     let told = query::outbox_pending(&shard, MESSAGE, 1, 9).expect("readable");
     assert_eq!(
         told[0].delivery,
         retention_told(ChannelNumber(3 << 40 | 1), month, 3)
     );
-    let full = OutboxRecord {
-        last: OUTBOX_PENDING_MAX + 5,
-        acked: 5,
-    };
-    shard
-        .records
-        .insert(keys::outbox(MESSAGE), full.encode(Level::FIRST));
+    fill_outbox(&mut shard, MESSAGE, 0);
     refused(
         &mut shard,
         &set_retention("c", Retention::FOREVER),
@@ -167,7 +152,7 @@ fn pages_begin_with_the_oldest_entry_kept_and_say_so() {
         9,
         usize::MAX,
     );
-    let page = query::page(&shard, C, &by_ts).expect("readable").expect("open");
+    let page = query::page(&shard, C, &by_ts).present();
     assert_eq!((page.prev, page.entries.len()), (Seq(5), 4));
 }
 
@@ -182,9 +167,7 @@ fn a_log_of_which_nothing_is_kept_goes_on_with_its_next_position() {
         (empty.prev, empty.oldest, empty.head, empty.entries.len()),
         (Seq(3), Seq(4), Seq(3), 0)
     );
-    let table = query::fence_table(&shard, C, Seq(1))
-        .expect("readable")
-        .expect("open");
+    let table = query::fence_table(&shard, C, Seq(1)).present();
     assert_eq!(table.oldest, Seq(4));
     let reply = shard.reply(&append(&at(NOW + 2 * HOUR_MS, message(1, 4, "next"))));
     assert_eq!(reply, appended(4, Ts::from_millis(NOW + 2 * HOUR_MS), false));
@@ -198,12 +181,7 @@ fn a_retry_is_recognised_for_the_whole_window_however_short_the_retention() {
     swept(&mut shard, NOW + 60_000);
     let entry_tag = keys::entry(C, Seq(1))[0];
     assert_eq!(count(&shard, entry_tag), 4, "stubs");
-    assert!(
-        !shard
-            .records
-            .values()
-            .any(|value| value.windows(4).any(|part| part == b"text"))
-    );
+    assert!(!has_text(&shard, "text"));
     let mut retry = at(NOW + 1, message(1, 1, "text"));
     retry.proposed_ms = NOW + IDEMPOTENCY_WINDOW_MS;
     assert_eq!(
@@ -259,28 +237,20 @@ fn a_message_that_is_gone_is_not_changed_and_changes_to_it_show_a_hole() {
             Code::TargetUnknown,
         );
     }
-    let position = |seq| Position {
-        epoch: Epoch(1),
-        seq: Seq(seq),
-    };
     assert_eq!(
-        query::expansion(&shard, C, position(2), "", None).expect("readable"),
+        query::expansion(&shard, C, at_seq(2), "", None).expect("readable"),
         None
     );
     let wanted = ChangesWanted {
-        from: position(1),
+        from: at_seq(1),
         to: Seq(6),
         since: Seq(0),
         reader: None,
     };
-    let changes = query::changes(&shard, C, &wanted)
-        .expect("readable")
-        .expect("open");
+    let changes = query::changes(&shard, C, &wanted).present();
     assert_eq!((changes.entries.len(), changes.oldest), (0, Seq(3)));
     let places = [Seq(2), Seq(3)];
-    let messages = query::messages(&shard, C, Epoch(1), &places, None)
-        .expect("readable")
-        .expect("open");
+    let messages = query::messages(&shard, C, Epoch(1), &places, None).present();
     assert_eq!((seqs(&messages), messages.oldest), (vec![3], Seq(3)));
 }
 
@@ -298,13 +268,14 @@ fn what_stands_beside_a_message_goes_with_it_a_bounded_part_at_a_time() {
                 value: "v".to_owned(),
             };
             let key = keys::expansion(C, Seq(id), &format!("k{key}"));
-            shard.records.insert(key, record.encode(Level::FIRST));
+            overwrite(&mut shard, key, &record);
         }
         for by in 0..100 {
             let record = QuotedByRecord { shard: ShardId(102) };
-            shard.records.insert(
+            overwrite(
+                &mut shard,
                 keys::quoted_by_channel(C, Seq(id), ChannelNumber(50 + by)),
-                record.encode(Level::FIRST),
+                &record,
             );
         }
     }
@@ -369,10 +340,7 @@ fn the_last_entry_that_quotes_a_message_takes_the_note_of_it_along() {
     let mut shard = message_shard(2);
     let said = Quote {
         channel: Some(channel("c2")),
-        position: Position {
-            epoch: Epoch(1),
-            seq: Seq(1),
-        },
+        position: at_seq(1),
         number: ChannelNumber(2),
         ..Quote::default()
     };
@@ -381,7 +349,7 @@ fn the_last_entry_that_quotes_a_message_takes_the_note_of_it_along() {
         let mut quoting = message(1, id, "look");
         let qualities = (id < 3).then(|| KeptQualities::quoting(quote.clone()));
         quoting.qualities = Some(Box::new(qualities.unwrap_or_default()));
-        assert!(matches!(shard.reply(&append(&quoting)), Reply::Appended { .. }));
+        appends(&mut shard, &quoting);
     }
     let key = keys::quotes(C, ChannelNumber(2), quote.said.position);
     for (kept, noted) in [(2, true), (1, false)] {

@@ -241,9 +241,7 @@ impl World {
     /// Readers find what the model says is there, and are told what is not.
     fn check(&self) -> Result<(), TestCaseError> {
         let wanted = entries_at(Anchor::Seq(Seq(0)), Direction::After, 300, usize::MAX);
-        let page = query::page(&self.shard, C, &wanted)
-            .expect("readable")
-            .expect("open");
+        let page = query::page(&self.shard, C, &wanted).present();
         prop_assert_eq!(
             (page.prev.0, page.oldest.0, page.head.0),
             (self.gone, self.gone + 1, self.head())

@@ -1,7 +1,7 @@
 //! Fences on the message plane: which grants they end, where they lie, and what folding leaves.
 
 use throng_protocol::code::Code;
-use throng_protocol::ids::{AppId, ChannelNumber, Epoch, Seq, Ts, UserNumber};
+use throng_protocol::ids::{AppId, ChannelNumber, Seq, Ts, UserNumber};
 use throng_protocol::model::{FenceKind, GrantClaims};
 use throng_protocol::placement::Plane;
 use throng_state::command::AppendMessage;
@@ -109,10 +109,7 @@ fn a_fence_that_comes_again_or_late_changes_nothing_but_the_inbox() {
         shard.run(&delivered(4, fence(4, 3, Kick))),
         (Reply::Done, vec![inbox(4)])
     );
-    assert!(matches!(
-        send(&mut shard, &granted(3, 1, 3, 0)),
-        Reply::Appended { .. }
-    ));
+    appends(&mut shard, &granted(3, 1, 3, 0));
 }
 
 #[test]
@@ -169,16 +166,13 @@ fn a_readmitted_user_waits_for_the_fence_behind_which_the_message_must_lie() {
     refused(&mut shard, &append(&back), Code::Unavailable);
     assert_eq!(reads(&shard, 7, 5), Right::Early);
     take(&mut shard, fence(5, 2, Kick));
-    assert!(matches!(send(&mut shard, &back), Reply::Appended { .. }));
+    appends(&mut shard, &back);
     // Kicked and back twice: the first fence is not the last.
     take(&mut shard, fence(8, 2, Kick));
     unchanged(&mut shard, &append(&granted(2, 2, 7, 5)), &Reply::GrantStale);
     refused(&mut shard, &append(&granted(2, 2, 11, 10)), Code::Unavailable);
     take(&mut shard, fence(10, 2, Left));
-    assert!(matches!(
-        send(&mut shard, &granted(2, 2, 11, 10)),
-        Reply::Appended { .. }
-    ));
+    appends(&mut shard, &granted(2, 2, 11, 10));
 }
 
 #[test]
@@ -209,27 +203,18 @@ fn a_mute_holds_in_a_channel_whose_time_a_wrong_clock_has_moved() {
     let mut shard = message_shard(1);
     take(&mut shard, fence(5, 2, Mute));
     let (hour, minute) = (3_600_000, 60_000);
-    assert!(matches!(
-        send(&mut shard, &at(NOW + hour, message(1, 1, "x"))),
-        Reply::Appended { .. }
-    ));
+    appends(&mut shard, &at(NOW + hour, message(1, 1, "x")));
     let mut muted = at(NOW, granted(2, 1, 6, 5));
     muted.claims.muted_until = NOW + 10 * minute;
     refused(&mut shard, &append(&muted), Code::Muted);
     muted = at(NOW + 10 * minute, muted);
-    assert!(matches!(send(&mut shard, &muted), Reply::Appended { .. }));
+    appends(&mut shard, &muted);
 }
 
 #[test]
 fn a_floor_voids_the_grants_below_it_whatever_user_they_are_of() {
     let mut shard = MapView::new(Plane::Message);
-    let open = |info, floor| Delivery::OpenChannel {
-        private: 0,
-        info,
-        epoch: Epoch(1),
-        floor,
-    };
-    take(&mut shard, open(info(1), 6));
+    take(&mut shard, open_channel(info(1), 6));
     let record = FencesRecord {
         badges: 0,
         floor: 6,
@@ -241,7 +226,7 @@ fn a_floor_voids_the_grants_below_it_whatever_user_they_are_of() {
     assert!(!sends(&shard, 5, 0) && sends(&shard, 6, 6));
     assert_eq!(reads(&shard, 5, 0), Right::Stale);
     // It is raised by no channel that comes later, and a fence below it is not news.
-    take(&mut shard, open(info(2), 0));
+    take(&mut shard, open_channel(info(2), 0));
     take(&mut shard, fence(6, 2, Kick));
     assert_eq!(ends(&shard), Some(record));
     take(&mut shard, fence(7, 2, Kick));
@@ -254,13 +239,7 @@ fn a_floor_voids_the_grants_below_it_whatever_user_they_are_of() {
 
 /// A shard that keeps two fences of a group.
 fn small() -> MapView {
-    MapView {
-        bounds: Bounds {
-            fences_per_group: 2,
-            ..Bounds::default()
-        },
-        ..message_shard(1)
-    }
+    with_fence_bound(2, message_shard(1))
 }
 
 #[test]
@@ -292,10 +271,7 @@ fn the_oldest_fences_fold_into_the_floor_and_leave_no_records() {
     // The floor stands for what was folded.
     assert!(!sends(&shard, 6, 5) && !sends(&shard, 8, 5) && sends(&shard, 9, 9));
     assert_eq!(send(&mut shard.clone(), &granted(3, 1, 6, 0)), Reply::GrantStale);
-    assert!(matches!(
-        send(&mut shard, &granted(3, 1, 7, 7)),
-        Reply::Appended { .. }
-    ));
+    appends(&mut shard, &granted(3, 1, 7, 7));
 }
 
 #[test]

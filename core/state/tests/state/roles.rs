@@ -5,12 +5,10 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{ShardId, Ts, UserNumber};
 use throng_protocol::model::{FenceKind, Permissions};
 use throng_protocol::placement::Plane;
-use throng_state::limits::OUTBOX_PENDING_MAX;
 use throng_state::outbox::Delivery;
 use throng_state::query::{self, Right, Standing};
-use throng_state::record::{OutboxRecord, Record};
 use throng_state::testing::MapView;
-use throng_state::{Outgoing, Reply, keys};
+use throng_state::{Outgoing, Reply};
 
 use crate::support::*;
 
@@ -22,40 +20,33 @@ fn members() -> MapView {
     for number in 2..=3 {
         shard.reply(&create_channel("g", &format!("c{number}"), 1));
     }
-    assert_eq!(version(&shard), 6);
+    assert_eq!(group_version(&shard), 6);
     shard
 }
 
-fn version(shard: &MapView) -> u64 {
-    let info = query::group_info(shard, &app(), &group("g")).expect("readable");
-    info.expect("it is there").version
-}
-
 fn permissions(shard: &MapView, number: u64) -> Permissions {
-    match query::standing(shard, &app(), &group("g"), UserNumber(number)).expect("readable") {
+    match standing(shard, number) {
         Standing::Member { permissions, .. } => permissions,
         other => panic!("{other:?}"),
     }
 }
 
 fn fenced_at(shard: &MapView, number: u64) -> u64 {
-    match query::standing(shard, &app(), &group("g"), UserNumber(number)).expect("readable") {
+    match standing(shard, number) {
         Standing::Member { fenced, .. } => fenced,
         other => panic!("{other:?}"),
     }
 }
 
 fn told(shard: &MapView) -> Vec<Delivery> {
-    let pending = query::outbox_pending(shard, MESSAGE, 0, 100).expect("readable");
-    let deliveries = pending.into_iter().map(|pending| pending.delivery);
-    deliveries
-        .filter(|delivery| !matches!(delivery, Delivery::OpenChannel { .. }))
-        .collect()
+    let mut all = deliveries(shard, MESSAGE);
+    all.retain(|delivery| !matches!(delivery, Delivery::OpenChannel { .. }));
+    all
 }
 
 /// A change that is made: how many shards are told of it.
 fn changed(shard: &mut MapView, command: &throng_state::Command) -> usize {
-    let before = version(shard);
+    let before = group_version(shard);
     match shard.reply(command) {
         Reply::Fenced {
             version,
@@ -73,11 +64,7 @@ fn changed(shard: &mut MapView, command: &throng_state::Command) -> usize {
 /// Asked for again: nothing changes, and the answer waits for what the first one waits for.
 fn asked_again(shard: &mut MapView, command: &throng_state::Command, waits_for: u64) {
     let (reply, effects) = shard.run(command);
-    let expected = Reply::Fenced {
-        version: waits_for,
-        changed: false,
-        sent: vec![],
-    };
+    let expected = fenced(waits_for, false, &[]);
     assert_eq!((reply, effects), (expected, vec![]));
 }
 
@@ -124,14 +111,14 @@ fn what_a_role_loses_every_shard_with_channels_is_told() {
     shard.reply(&put_role("helper", Permissions::MUTE.with(Permissions::KICK)));
     shard.reply(&assign(2, &["helper"]));
     let lost = put_role("helper", Permissions::MUTE);
-    let made = version(&shard) + 1;
+    let made = group_version(&shard) + 1;
     assert_eq!(changed(&mut shard, &lost), 1);
     assert_eq!(told(&shard), [rights_lost(made)]);
     asked_again(&mut shard, &lost, made);
     let pending = query::fence_waits(&shard, &app(), &group("g"), made).expect("readable");
     assert_eq!(pending.len(), 1, "an answer that is asked for again waits for it");
     // And what adds to the role meanwhile does so too: its answer says what the role is, and nothing else.
-    let grown = version(&shard) + 1;
+    let grown = group_version(&shard) + 1;
     assert_eq!(
         changed(
             &mut shard,
@@ -143,7 +130,7 @@ fn what_a_role_loses_every_shard_with_channels_is_told() {
     assert_eq!(waits(grown), pending);
     assert_eq!(waits(made - 1), []);
 
-    let made = version(&shard) + 1;
+    let made = group_version(&shard) + 1;
     assert_eq!(
         changed(&mut shard, &put_role("everyone", Permissions::SEND)),
         1,
@@ -151,7 +138,7 @@ fn what_a_role_loses_every_shard_with_channels_is_told() {
     );
     assert_eq!(told(&shard)[1..], [rights_lost(made)]);
     assert_eq!(permissions(&shard, 3), Permissions::SEND);
-    let grown = version(&shard) + 1;
+    let grown = group_version(&shard) + 1;
     assert_eq!(changed(&mut shard, &remove_role("everyone")), 0);
     assert_eq!(permissions(&shard, 3), Permissions::EVERYONE);
     assert!(grown > made);
@@ -165,7 +152,7 @@ fn what_one_member_loses_is_a_fence_of_that_member() {
     shard.reply(&put_role("mirror", Permissions::EVERYONE));
     shard.reply(&assign(2, &["helper", "mirror"]));
     assert_eq!(fenced_at(&shard, 2), 0);
-    let made = version(&shard) + 1;
+    let made = group_version(&shard) + 1;
     assert_eq!(changed(&mut shard, &assign(2, &["mirror"])), 1);
     assert_eq!(told(&shard), [fence(made, 2, FenceKind::Rights)]);
     assert_eq!(fenced_at(&shard, 2), made);
@@ -185,7 +172,7 @@ fn a_removed_role_is_gone_from_all_and_one_of_its_name_is_another() {
     let mut shard = members();
     shard.reply(&put_role("helper", Permissions::MUTE));
     shard.reply(&assign(2, &["helper"]));
-    let made = version(&shard) + 1;
+    let made = group_version(&shard) + 1;
     assert_eq!(changed(&mut shard, &remove_role("helper")), 1);
     asked_again(&mut shard, &remove_role("helper"), made);
     assert_eq!(permissions(&shard, 2), Permissions::EVERYONE);
@@ -250,18 +237,12 @@ fn channels_are_created_by_who_may() {
     shard.reply(&put_role("everyone", Permissions::SEND));
     refused(&mut shard, &create_channel("g", "new", 2), Code::Forbidden);
     // One there is already is found by every member still.
-    assert!(matches!(
-        shard.reply(&create_channel("g", "c2", 2)),
-        Reply::Channel { created: false, .. }
-    ));
+    assert!(!creates(&mut shard, &create_channel("g", "c2", 2)));
     shard.reply(&put_role("architect", Permissions::CREATE_CHANNELS));
     shard.reply(&assign(2, &["architect"]));
     for by in [Some(2), Some(1), None] {
         let name = format!("of-{by:?}");
-        assert!(matches!(
-            shard.reply(&create_channel_by("g", &name, by)),
-            Reply::Channel { created: true, .. }
-        ));
+        assert!(creates(&mut shard, &create_channel_by("g", &name, by)));
     }
 }
 
@@ -317,13 +298,7 @@ fn nothing_is_lost_while_a_shard_cannot_be_told_and_what_grows_needs_none() {
     let mut shard = members();
     shard.reply(&put_role("helper", Permissions::MUTE));
     shard.reply(&assign(2, &["helper"]));
-    let full = OutboxRecord {
-        last: OUTBOX_PENDING_MAX + 5,
-        acked: 5,
-    };
-    shard
-        .records
-        .insert(keys::outbox(MESSAGE), full.encode(Level::FIRST));
+    fill_outbox(&mut shard, MESSAGE, 0);
     for command in [
         put_role("helper", Permissions::NONE),
         remove_role("helper"),
@@ -339,19 +314,9 @@ fn nothing_is_lost_while_a_shard_cannot_be_told_and_what_grows_needs_none() {
 #[test]
 fn a_shard_that_hears_of_the_group_later_takes_no_grant_from_before_a_loss() {
     let mut shard = members();
-    let made = version(&shard) + 1;
+    let made = group_version(&shard) + 1;
     shard.reply(&put_role("everyone", Permissions::NONE));
-    let create = throng_state::Command::Management(throng_state::command::ManagementCommand::CreateChannel {
-        configured: throng_protocol::cluster::GroupLimits::default(),
-        private: false,
-        app: app(),
-        group: group("g"),
-        channel: channel("later"),
-        by: None,
-        issuer: MANAGEMENT,
-        target: ShardId(102),
-    });
-    shard.reply(&create);
+    shard.reply(&create_channel_on(ShardId(102), "later", None));
     let pending = query::outbox_pending(&shard, ShardId(102), 0, 10).expect("readable");
     assert!(
         matches!(&pending[0].delivery, Delivery::OpenChannel { floor, .. } if *floor == made),

@@ -1,45 +1,34 @@
-//! Names, commands and shards the tests share.
+//! Names, commands and expected replies that the tests share.
+
+mod messages;
+mod shards;
 
 use bytes::Bytes;
-use throng_protocol::cluster::{Affected, Anchor, Direction};
+use throng_protocol::cluster::{GroupLimits, HeadingUpdate, KeepChange};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{
-    AppId, ChannelId, ChannelNumber, ClientMessageId, Epoch, GroupId, NodeId, RoleId, Seq, ShardId, Ts,
-    UserGroupId, UserId, UserNumber,
+    AppId, ChannelId, ChannelNumber, Epoch, GroupId, NodeId, RoleId, Seq, ShardId, UserGroupId, UserId,
+    UserNumber,
 };
 pub use throng_protocol::model::Level;
 use throng_protocol::model::{
-    AccessChange, ApiKey, AppKey, ChannelInfo, Fence, FenceKind, GrantClaims, Permissions, Retention,
-    TokenAlgorithm,
+    AccessChange, ApiKey, AppKey, ChannelInfo, Fence, FenceKind, Permissions, Retention, TokenAlgorithm,
 };
-use throng_protocol::model::{KeptQualities, Qualities};
-use throng_protocol::placement::{ClusterMap, NodeInfo, Plane};
+use throng_protocol::notify::NotifyLevel;
+use throng_protocol::placement::{ClusterMap, NodeInfo};
 use throng_state::command::{
-    AppendMessage, ClusterKey, ManagementCommand, MessageCommand, MetaCommand, RoleChange, SetRetention,
+    ClusterKey, ManagementCommand, MessageCommand, MetaCommand, RemoveMembers, RoleChange, SessionCommand,
+    SetHeading, SetNotifyDefault, SetRetention,
 };
+use throng_state::erasure::{Step, Subject, Task};
 use throng_state::keys::Key;
 use throng_state::outbox::Delivery;
-use throng_state::query::{self, PageWanted};
-use throng_state::record::Record;
-use throng_state::testing::MapView;
-use throng_state::{Command, Effect, ListChange, Reply};
+use throng_state::query::FeedPosition;
+use throng_state::record::{GroupRecord, LedgerRecord, Record};
+use throng_state::{Command, Effect, Outgoing, Reply};
 
-/// What nodes keep of what is said of a message: the users that it is for have their numbers in their names.
-pub fn kept(said: Qualities) -> KeptQualities {
-    let number = |user: &UserId| {
-        user.as_str()
-            .strip_prefix("user-")
-            .and_then(|number| number.parse().ok())
-    };
-    let numbers = said
-        .targets
-        .iter()
-        .map(|user| UserNumber(number(user).expect("a number")));
-    KeptQualities {
-        target_numbers: numbers.collect(),
-        ..said.into()
-    }
-}
+pub use self::messages::*;
+pub use self::shards::*;
 
 /// The management shard of these tests.
 pub const MANAGEMENT: ShardId = ShardId(3);
@@ -47,6 +36,13 @@ pub const MANAGEMENT: ShardId = ShardId(3);
 pub const MESSAGE: ShardId = ShardId(101);
 /// A time of the leader's clock.
 pub const NOW: u64 = 1_700_000_000_000;
+/// A feed of a first epoch that has sent nothing.
+pub const FEED_START: FeedPosition = FeedPosition {
+    epoch: Epoch(1),
+    sent: Seq(0),
+    oldest: Seq(1),
+    fenced: 0,
+};
 
 pub fn app() -> AppId {
     AppId::new("app").expect("valid")
@@ -159,15 +155,24 @@ pub fn create_channel(group_name: &str, name: &str, number: u64) -> Command {
 
 /// A channel that a member or the app itself wants.
 pub fn create_channel_by(group_name: &str, name: &str, by: Option<u64>) -> Command {
+    new_channel(group_name, name, by, MESSAGE, false)
+}
+
+/// A channel of group `g` on a message shard.
+pub fn create_channel_on(target: ShardId, name: &str, by: Option<u64>) -> Command {
+    new_channel("g", name, by, target, false)
+}
+
+fn new_channel(group_name: &str, name: &str, by: Option<u64>, target: ShardId, private: bool) -> Command {
     Command::Management(ManagementCommand::CreateChannel {
-        configured: throng_protocol::cluster::GroupLimits::default(),
-        private: false,
+        configured: GroupLimits::default(),
+        private,
         app: app(),
         group: group(group_name),
         channel: channel(name),
         by: by.map(UserNumber),
         issuer: MANAGEMENT,
-        target: MESSAGE,
+        target,
     })
 }
 
@@ -185,10 +190,7 @@ pub fn join_all(name: &str, numbers: &[u64]) -> Command {
     Command::Management(ManagementCommand::JoinAll {
         app: app(),
         group: group(name),
-        members: numbers
-            .iter()
-            .map(|number| (user(*number), UserNumber(*number)))
-            .collect(),
+        members: named(numbers),
         proposed_ms: NOW,
     })
 }
@@ -277,24 +279,6 @@ pub fn retention_told(number: ChannelNumber, retention: Retention, version: u64)
     }
 }
 
-/// Removes what the channels of a message shard keep no longer, as its leader does; returns with how many commands.
-pub fn swept(shard: &mut MapView, now_ms: u64) -> Vec<Command> {
-    let mut sweeps = Vec::new();
-    loop {
-        let found = query::sweeps_due(shard, ChannelNumber(0), now_ms, 9).expect("readable");
-        if found.0.is_empty() {
-            return sweeps;
-        }
-        let sweep = Command::Message(MessageCommand::Sweep {
-            channels: found.0,
-            proposed_ms: now_ms,
-        });
-        assert_eq!(shard.reply(&sweep), Reply::Done);
-        sweeps.push(sweep);
-        assert!(sweeps.len() < 100, "sweeps come to no end");
-    }
-}
-
 fn role_change(change: RoleChange) -> Command {
     Command::Management(ManagementCommand::Roles {
         app: app(),
@@ -362,19 +346,37 @@ pub fn info(number: u64) -> ChannelInfo {
 }
 
 pub fn deliver(number: u64, info: ChannelInfo) -> Command {
-    let delivery = Delivery::OpenChannel {
+    delivered(number, open_channel(info, 0))
+}
+
+/// The order to open the log of a public channel.
+pub fn open_channel(info: ChannelInfo, floor: u64) -> Delivery {
+    Delivery::OpenChannel {
         private: 0,
         info,
         epoch: Epoch(1),
-        floor: 0,
-    };
-    delivered(number, delivery)
+        floor,
+    }
 }
 
 /// An outbox record of the management shard.
 pub fn delivered(number: u64, delivery: Delivery) -> Command {
+    delivered_from(MANAGEMENT, number, delivery)
+}
+
+/// An outbox record for a message shard.
+pub fn delivered_from(source: ShardId, number: u64, delivery: Delivery) -> Command {
     Command::Message(MessageCommand::Deliver {
-        source: MANAGEMENT,
+        source,
+        number,
+        delivery,
+    })
+}
+
+/// An outbox record for a session shard.
+pub fn delivered_to_session(source: ShardId, number: u64, delivery: Delivery) -> Command {
+    Command::Session(SessionCommand::Deliver {
+        source,
         number,
         delivery,
     })
@@ -404,120 +406,11 @@ pub fn rights_lost(version: u64) -> Delivery {
     }
 }
 
-/// Takes the next outbox record of the management shard.
-pub fn take(shard: &mut MapView, delivery: Delivery) {
-    let next = query::inbox_position(shard, MANAGEMENT).expect("readable") + 1;
-    assert_eq!(shard.reply(&delivered(next, delivery)), Reply::Done);
-}
-
-/// Entries on one side of a position.
-pub fn entries_at(anchor: Anchor, direction: Direction, limit: u32, bytes_target: usize) -> PageWanted {
-    PageWanted {
-        anchor,
-        direction,
-        limit,
-        bytes_target,
-        fences: false,
-        reader: None,
-    }
-}
-
-/// A message shard with channels 1 to `channels`.
-pub fn message_shard(channels: u64) -> MapView {
-    let mut shard = MapView::new(Plane::Message);
-    for number in 1..=channels {
-        assert_eq!(shard.reply(&deliver(number, info(number))), Reply::Done);
-    }
-    shard
-}
-
-/// A message of user `sender` to channel 1, first tried and proposed at [`NOW`].
-pub fn message(sender: u64, id: u64, body: &str) -> AppendMessage {
-    AppendMessage {
-        expansion: Vec::new(),
-        qualities: None,
-        channel: ChannelNumber(1),
-        claims: GrantClaims {
-            limits: Default::default(),
-            roles: Vec::new(),
-            user_groups: Vec::new(),
-            app: app(),
-            group: group("g"),
-            user: user(sender),
-            number: UserNumber(sender),
-            version: 1,
-            since: 1,
-            issued_ms: NOW,
-            muted_until: 0,
-            fenced: 0,
-            permissions: Permissions::EVERYONE,
-        },
-        client_message_id: ClientMessageId(id),
-        first_attempt_ms: NOW,
-        proposed_ms: NOW,
-        body: Bytes::copy_from_slice(body.as_bytes()),
-    }
-}
-
-/// The same message, first tried and proposed at another time.
-pub fn at(ms: u64, message: AppendMessage) -> AppendMessage {
-    AppendMessage {
-        first_attempt_ms: ms,
-        proposed_ms: ms,
-        ..message
-    }
-}
-
-pub fn append(message: &AppendMessage) -> Command {
-    Command::Message(MessageCommand::Append(message.clone()))
-}
-
-pub fn appended(seq: u64, ts: Ts, repeat: bool) -> Reply {
-    Reply::Appended {
-        epoch: Epoch(1),
-        seq: Seq(seq),
-        ts,
-        repeat,
-    }
-}
-
 pub fn put(key: Key, record: &impl Record) -> Effect {
     Effect::Put {
         key,
         value: record.encode(Level::FIRST),
     }
-}
-
-/// Runs a command that must be refused with `code`, and must do nothing.
-pub fn refused(shard: &mut MapView, command: &Command, code: Code) {
-    match shard.run(command) {
-        (Reply::Refused { code: found, text }, effects) => {
-            assert_eq!(found, code, "{text}");
-            assert!(!text.is_empty());
-            assert_eq!(effects, [], "a refusal has effects");
-        }
-        (reply, _) => panic!("{command:?} was answered {reply:?}"),
-    }
-}
-
-/// Runs a command that must be answered with `reply`, and must do nothing.
-pub fn unchanged(shard: &mut MapView, command: &Command, reply: &Reply) {
-    assert_eq!(shard.run(command), (reply.clone(), vec![]));
-}
-
-/// Runs a command of a management shard; returns whose lists in group `g` it affects.
-pub fn affected(shard: &mut MapView, command: &Command) -> Vec<Affected> {
-    let (reply, effects) = shard.run(command);
-    assert!(!matches!(reply, Reply::Refused { .. }), "{reply:?}");
-    let managed = |effect| match effect {
-        Effect::Listed {
-            group,
-            change: ListChange::Managed(affected),
-            ..
-        } if group.as_str() == "g" => Some(affected),
-        _ => None,
-    };
-    effects.into_iter().filter_map(managed).collect()
 }
 
 pub fn user_group(name: &str) -> UserGroupId {
@@ -591,64 +484,9 @@ fn named(numbers: &[u64]) -> Vec<(UserId, UserNumber)> {
     numbers.iter().map(named).collect()
 }
 
-/// A grant made now for a member of group `g`.
-pub fn grant_now(management: &MapView, number: u64) -> Option<GrantClaims> {
-    let standing = query::standing(management, &app(), &group("g"), UserNumber(number)).expect("readable");
-    match standing {
-        query::Standing::Member {
-            version,
-            since,
-            name,
-            fenced,
-            muted_until,
-            permissions,
-            roles,
-            user_groups,
-            limits,
-        } => Some(GrantClaims {
-            app: app(),
-            group: group("g"),
-            user: name,
-            number: UserNumber(number),
-            version,
-            since,
-            issued_ms: NOW,
-            muted_until,
-            fenced,
-            permissions,
-            roles,
-            user_groups,
-            limits: Some(limits),
-        }),
-        _ => None,
-    }
-}
-
-/// Hands the next outbox records of a management shard over to a message shard, at most so many; how many there were.
-pub fn hand_over(management: &mut MapView, message: &mut MapView, most: usize) -> usize {
-    let pending = query::outbox_pending(management, MESSAGE, 0, most).expect("readable");
-    for record in &pending {
-        let taken = message.reply(&delivered(record.number, record.delivery.clone()));
-        assert_eq!(taken, Reply::Done, "{:?}", record.delivery);
-    }
-    if let Some(last) = pending.last() {
-        management.reply(&acked(last.number));
-    }
-    pending.len()
-}
-
 /// A channel that the app itself makes, private or not.
 pub fn create_private(group_name: &str, name: &str, private: bool) -> Command {
-    Command::Management(ManagementCommand::CreateChannel {
-        configured: throng_protocol::cluster::GroupLimits::default(),
-        app: app(),
-        group: group(group_name),
-        channel: channel(name),
-        by: None,
-        issuer: MANAGEMENT,
-        target: MESSAGE,
-        private,
-    })
+    new_channel(group_name, name, None, MESSAGE, private)
 }
 
 /// The command as a leader proposes it for an app that has events on.
@@ -656,4 +494,150 @@ pub fn recorded(command: &Command) -> Command {
     command
         .recording(|_| true, || NOW)
         .unwrap_or_else(|| command.clone())
+}
+
+/// Removes members of group `g` in bulk.
+pub fn remove(numbers: &[u64], joined_after_ms: Option<u64>) -> Command {
+    Command::Management(ManagementCommand::Remove(RemoveMembers {
+        app: app(),
+        group: group("g"),
+        members: named(numbers),
+        joined_after_ms,
+        proposed_ms: NOW,
+    }))
+}
+
+pub fn is_refused(reply: &Reply, expected: Code) -> bool {
+    matches!(reply, Reply::Refused { code, .. } if *code == expected)
+}
+
+/// The record of a group that user 1 has created.
+pub fn group_record(version: u64, members: u64, channels: u32) -> GroupRecord {
+    GroupRecord {
+        since: 1,
+        limits: Default::default(),
+        closed: false,
+        creator_lists_members: false,
+        list_interval_s: 0,
+        delivery: Default::default(),
+        presence_visible: false,
+        kind: Default::default(),
+        default_channel: None,
+        epoch: Epoch(1),
+        private: 0,
+        creator: UserNumber(1),
+        version,
+        members,
+        channels,
+        fenced: 0,
+    }
+}
+
+pub fn membership(version: u64, changed: bool) -> Reply {
+    Reply::Membership { version, changed }
+}
+
+pub fn group_reply(version: u64, created: bool) -> Reply {
+    Reply::Group { version, created }
+}
+
+/// The reply to a change of rights, with the target and number of each outbox record.
+pub fn fenced(version: u64, changed: bool, sent: &[(ShardId, u64)]) -> Reply {
+    let sent = sent.iter().map(|&(target, number)| outgoing(target, number));
+    Reply::Fenced {
+        version,
+        changed,
+        sent: sent.collect(),
+    }
+}
+
+pub fn outgoing(target: ShardId, number: u64) -> Outgoing {
+    Outgoing { number, target }
+}
+
+/// The ledger of a user who was never muted, with the versions of the last fence and the last kick.
+pub fn ledger(number: u64, fenced: u64, kicked: u64) -> LedgerRecord {
+    LedgerRecord {
+        name: user(number),
+        fenced,
+        kicked,
+        muted: 0,
+        muted_until: 0,
+    }
+}
+
+pub fn delete_channel(name: &str, number: ChannelNumber) -> Command {
+    let channel = channel(name);
+    access(AccessChange::DeleteChannel { channel, number })
+}
+
+/// Deletes the group `g` that was created at version `since`.
+pub fn delete_group(since: u64) -> Command {
+    access(AccessChange::DeleteGroup { since })
+}
+
+pub fn remove_user_group(name: &str) -> Command {
+    let user_group = user_group(name);
+    access(AccessChange::RemoveUserGroup { user_group })
+}
+
+/// Sets or clears the default channel of group `g`.
+pub fn set_default(name: Option<&str>) -> Command {
+    let channel = name.map(channel);
+    access(AccessChange::SetDefault { channel })
+}
+
+/// Changes the title or topic of group `g`, or of its channel `name`.
+pub fn set_heading(name: Option<&str>, by: Option<u64>, title: Option<&str>, topic: Option<&str>) -> Command {
+    let (title, topic) = (title.map(str::to_owned), topic.map(str::to_owned));
+    Command::Management(ManagementCommand::SetHeading(SetHeading {
+        app: app(),
+        group: group("g"),
+        channel: name.map(channel),
+        by: by.map(UserNumber),
+        update: HeadingUpdate { title, topic },
+    }))
+}
+
+/// Sets the default notification level of group `g`, or of its channel `name`.
+pub fn set_notify_default(name: Option<&str>, by: Option<u64>, level: Option<NotifyLevel>) -> Command {
+    Command::Management(ManagementCommand::SetNotifyDefault(SetNotifyDefault {
+        app: app(),
+        group: group("g"),
+        channel: name.map(channel),
+        by: by.map(UserNumber),
+        level,
+    }))
+}
+
+/// Changes a user's draft, pin or hidden mark of a channel.
+pub fn keep_for(number: u64, channel: ChannelNumber, change: KeepChange) -> Command {
+    Command::Session(SessionCommand::Keep {
+        app: app(),
+        user: user(number),
+        channel,
+        change,
+        inbox: None,
+    })
+}
+
+/// The first step of an erasure task for some users, with or without their messages.
+pub fn erasure(task: Task, numbers: &[u64], messages: bool) -> Step {
+    let subject = |&number| Subject {
+        app: app(),
+        user: user(number),
+        number: UserNumber(number),
+        messages,
+    };
+    Step {
+        task,
+        subjects: numbers.iter().map(subject).collect(),
+        cursor: Bytes::new(),
+        proposed_ms: NOW,
+    }
+}
+
+/// [`erasure`] of one user whose messages stay.
+pub fn erase(task: Task, number: u64) -> Command {
+    Command::Erase(erasure(task, &[number], false))
 }

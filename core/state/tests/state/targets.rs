@@ -2,9 +2,9 @@
 //! message and however they ask.
 
 use throng_protocol::cluster::{Anchor, Direction, Entry, Page};
-use throng_protocol::ids::{ChannelNumber, Epoch, Position, Seq, UserNumber};
+use throng_protocol::ids::{ChannelNumber, Epoch, Seq, UserNumber};
 use throng_protocol::limits::PAGE_BYTES_TARGET;
-use throng_protocol::model::{Change, EntryKind, Hole, Permissions, Qualities};
+use throng_protocol::model::{Change, EntryKind, Hole, Permissions};
 use throng_state::command::AppendMessage;
 use throng_state::query::{self, ChangesWanted, PageWanted};
 use throng_state::testing::MapView;
@@ -18,10 +18,7 @@ const BOB: u64 = 2;
 const EVE: u64 = 3;
 
 fn for_bob(id: u64, body: &str) -> AppendMessage {
-    let qualities = Qualities {
-        targets: vec![user(BOB)],
-        ..Qualities::default()
-    };
+    let qualities = for_users(&[BOB]);
     AppendMessage {
         qualities: kept(qualities).boxed(),
         ..message(ANN, id, body)
@@ -43,31 +40,24 @@ fn told(shard: &MapView, reader: u64) -> ReaderAnswers {
         reader,
         ..entries_at(Anchor::Seq(Seq(0)), Direction::After, 300, PAGE_BYTES_TARGET)
     };
-    let log = query::page(shard, C, &wanted).expect("readable").expect("open");
+    let log = query::page(shard, C, &wanted).present();
     let all: Vec<Seq> = (1..=log.head.0).map(Seq).collect();
     let places = query::messages(shard, C, Epoch(1), &all, reader);
     let wanted = ChangesWanted {
-        from: Position {
-            epoch: Epoch(1),
-            seq: Seq(1),
-        },
+        from: at_seq(1),
         to: log.head,
         since: Seq(0),
         reader,
     };
-    let versions = query::versions(shard, C, &wanted)
-        .expect("readable")
-        .expect("open");
+    let versions = query::versions(shard, C, &wanted).present();
     let versions = versions
         .changed
         .iter()
         .map(|changed| (changed.block.0, changed.version.0));
     ReaderAnswers {
         log,
-        places: places.expect("readable").expect("open"),
-        changes: query::changes(shard, C, &wanted)
-            .expect("readable")
-            .expect("open"),
+        places: places.present(),
+        changes: query::changes(shard, C, &wanted).present(),
         versions: versions.collect(),
     }
 }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use throng_protocol::cluster::{ReadUpTo, UnreadAsk};
 use throng_protocol::ids::{ChannelNumber, Epoch, Position, Seq, UserNumber};
-use throng_protocol::model::{Change, Level, Mentions, Permissions, Qualities, Retention};
+use throng_protocol::model::{Change, Level, Mentions, Permissions, Qualities};
 use throng_protocol::placement::Plane;
 use throng_state::command::{MessageCommand, SessionCommand, UserRead};
 use throng_state::query;
@@ -189,11 +189,7 @@ impl Both {
                     ..Qualities::default()
                 };
                 message.qualities = kept(said).boxed();
-                let reply = self.shard.reply(&append(&message));
-                assert!(
-                    matches!(reply, Reply::Appended { repeat: false, .. }),
-                    "{reply:?}"
-                );
+                appends(&mut self.shard, &message);
                 self.log.push(Sent {
                     sender,
                     uncounted,
@@ -210,10 +206,7 @@ impl Both {
                 self.change(target, Change::Modify { body, mentions });
             }
             Step::Keep(entries) => {
-                let retention = Retention {
-                    max_entries: Some(entries),
-                    ..Retention::FOREVER
-                };
+                let retention = last_entries(entries);
                 take(&mut self.shard, retention_told(C, retention, 2));
                 swept(&mut self.shard, NOW);
                 self.oldest = self
@@ -255,10 +248,7 @@ impl Both {
             .filter(hidden)
             .map(|place| Seq(place as u64))
             .collect();
-        let position = Position {
-            epoch: Epoch(1),
-            seq: Seq(after as u64),
-        };
+        let position = at_seq(after as u64);
         let ask = UnreadAsk {
             hidden_epoch: Epoch(1),
             hidden: hidden.clone(),
@@ -266,8 +256,7 @@ impl Both {
             ..ask(C, Some(position))
         };
         let claims = message(reader, 1, "").claims;
-        let found = query::unread(&self.shard, &ask, &claims, NOW);
-        let found = found.expect("readable").expect("the channel is here");
+        let found = query::unread(&self.shard, &ask, &claims, NOW).present();
         prop_assert_eq!(found.count, expected.len() as u64, "{} after {}", reader, after);
         prop_assert_eq!(
             found.mentions,
@@ -367,8 +356,7 @@ fn the_last_message_is_found_behind_any_number_of_entries_for_others() {
             hidden_last: hidden.iter().copied().map(Seq).collect(),
             ..ask(C, None)
         };
-        let found = query::unread(&both.shard, &ask, &message(2, 1, "").claims, NOW);
-        let found = found.expect("readable").expect("the channel is here");
+        let found = query::unread(&both.shard, &ask, &message(2, 1, "").claims, NOW).present();
         found.last.map(|last| last.seq.0)
     };
     let mut both = Both::new();
@@ -377,11 +365,11 @@ fn the_last_message_is_found_behind_any_number_of_entries_for_others() {
     let seen = [&[2][..], &[], &[2], &[], &[], &[2]].map(|targets| {
         both.run(send(targets));
         let seq = query::unread(&both.shard, &ask(C, None), &message(2, 1, "").claims, NOW);
-        let seq = seq.expect("readable").expect("the channel is here").head.0;
+        let seq = seq.present().head.0;
         (0..110).for_each(|_| both.run(send(&[3])));
         for id in 0..9 {
             let edit = change(1, 10_000 + seq + id, seq + 1, modify("ho"));
-            assert!(matches!(both.shard.reply(&command(&edit)), Reply::Changed { .. }));
+            applies_change(&mut both.shard, &command(&edit));
         }
         assert_eq!(last(&both, &[]), Some(seq));
         seq
@@ -422,15 +410,9 @@ fn nothing_is_left_of_messages_that_a_channel_keeps_no_longer() {
             place as u64,
             Change::Recall,
         );
-        assert!(matches!(
-            both.shard.reply(&command(&change)),
-            Reply::Changed { .. }
-        ));
+        applies_change(&mut both.shard, &command(&change));
     }
-    let retention = Retention {
-        max_entries: Some(1),
-        ..Retention::FOREVER
-    };
+    let retention = last_entries(1);
     take(&mut both.shard, retention_told(C, retention, 2));
     swept(&mut both.shard, NOW);
     assert_eq!(left(&both), 0);
@@ -442,20 +424,11 @@ fn a_sweep_of_messages_for_many_is_bounded() {
     both.raise();
     for id in 1..=20 {
         let mut message = message(1, id, "hi");
-        let said = Qualities {
-            targets: (2..=301).map(user).collect(),
-            ..Qualities::default()
-        };
+        let said = for_users(&Vec::from_iter(2..=301));
         message.qualities = kept(said).boxed();
-        assert!(matches!(
-            both.shard.reply(&append(&message)),
-            Reply::Appended { .. }
-        ));
+        appends(&mut both.shard, &message);
     }
-    let retention = Retention {
-        max_entries: Some(1),
-        ..Retention::FOREVER
-    };
+    let retention = last_entries(1);
     take(&mut both.shard, retention_told(C, retention, 2));
     let mut sweeps = 0;
     while !query::sweeps_due(&both.shard, ChannelNumber(0), NOW, 9)
@@ -490,10 +463,7 @@ fn a_count_begins_at_a_moment_where_nothing_was_read() {
         assert!(matches!(both.shard.reply(&sent), Reply::Appended { .. }));
     }
     let unread = |channel, position: Option<(u32, u64)>, since_ms| {
-        let position = position.map(|(epoch, seq)| Position {
-            epoch: Epoch(epoch),
-            seq: Seq(seq),
-        });
+        let position = position.map(|(epoch, seq)| in_epoch(epoch, seq));
         let ask = UnreadAsk {
             since_ms,
             // Of another log.
@@ -535,10 +505,7 @@ fn reading_goes_forward_unless_messages_are_marked_as_unread_again() {
         app: app(),
         user: user(1),
         channel: C,
-        position: Position {
-            epoch: Epoch(epoch),
-            seq: Seq(seq),
-        },
+        position: in_epoch(epoch, seq),
         generation,
         back,
         inbox: None,
@@ -589,14 +556,10 @@ fn what_was_there_when_everything_was_read_is_read_in_each_channel() {
             all,
             ..ask(C, position)
         };
-        let found = query::unread(&both.shard, &ask, &message(2, 1, "").claims, NOW + 100_000);
-        let found = found.expect("readable").expect("the channel is here");
+        let found = query::unread(&both.shard, &ask, &message(2, 1, "").claims, NOW + 100_000).present();
         (found.read.0, found.count)
     };
-    let read = |seq| {
-        let epoch = Epoch(1);
-        Some(Position { epoch, seq: Seq(seq) })
-    };
+    let read = |seq| Some(at_seq(seq));
     assert_eq!(unread(0, None), (0, 10));
     assert_eq!(unread(indexes[6], None), (7, 3));
     assert_eq!(unread(indexes[6], read(3)), (7, 3));

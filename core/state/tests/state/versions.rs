@@ -2,9 +2,9 @@
 
 use proptest::prelude::*;
 use throng_protocol::block::Block;
-use throng_protocol::ids::{ChannelNumber, Epoch, Position, Seq, UserNumber};
+use throng_protocol::ids::{ChannelNumber, Epoch, Seq, UserNumber};
 use throng_protocol::limits::{BLOCK_ENTRIES, VERSIONS_MAX};
-use throng_protocol::model::{Change, Qualities, Retention};
+use throng_protocol::model::Change;
 use throng_state::command::AppendMessage;
 use throng_state::limits::VERSIONS_LOOKED_MAX;
 use throng_state::query::{self, ChangesWanted};
@@ -22,10 +22,7 @@ const EVE: u64 = 3;
 
 fn wanted(from: u64, to: u64, since: u64) -> ChangesWanted {
     ChangesWanted {
-        from: Position {
-            epoch: Epoch(1),
-            seq: Seq(from),
-        },
+        from: at_seq(from),
         to: Seq(to),
         since: Seq(since),
         reader: Some(UserNumber(BOB)),
@@ -61,21 +58,10 @@ fn shard(messages: u64) -> MapView {
 
 /// A message of ann's; every fourth one is for bob alone.
 fn some_for_bob(id: u64) -> AppendMessage {
-    let bob = Qualities {
-        targets: vec![user(BOB)],
-        ..Qualities::default()
-    };
+    let bob = for_users(&[BOB]);
     AppendMessage {
         qualities: kept(bob).boxed().filter(|_| id.is_multiple_of(4)),
         ..message(ANN, id, "x")
-    }
-}
-
-fn keep(max_entries: u64) -> Retention {
-    Retention {
-        max_age_ms: None,
-        max_entries: Some(max_entries),
-        max_bytes: None,
     }
 }
 
@@ -89,8 +75,7 @@ fn the_version_of_a_block_is_the_last_change_of_any_message_in_it() {
         (703, 1, expand(&[("k", "v")], &[])),
         (704, 601, modify("better")),
     ] {
-        let reply = shard.reply(&command(&change(ANN, id, target, what)));
-        assert!(matches!(reply, Reply::Changed { .. }), "{reply:?}");
+        applies_change(&mut shard, &command(&change(ANN, id, target, what)));
     }
     let all = vec![(0, 623), (1, 622), (2, 624)];
     assert_eq!(versions(&shard, 1, 620, 0), (all.clone(), 620));
@@ -102,9 +87,7 @@ fn the_version_of_a_block_is_the_last_change_of_any_message_in_it() {
     assert_eq!(versions(&shard, 1, 620, 622), (vec![(0, 623), (2, 624)], 620));
     assert_eq!(versions(&shard, 301, 600, 0), (vec![(1, 622)], 600));
     assert_eq!(versions(&shard, 1, u64::MAX, 624), (vec![], u64::MAX));
-    let found = query::versions(&shard, C, &wanted(1, 9, 0))
-        .expect("readable")
-        .expect("here");
+    let found = query::versions(&shard, C, &wanted(1, 9, 0)).present();
     assert_eq!(
         (found.epoch, found.head, found.oldest),
         (Epoch(1), Seq(624), Seq(1))
@@ -129,9 +112,7 @@ fn an_answer_looks_at_a_bounded_number_of_blocks_and_says_up_to_where() {
         };
         let change = shard.records[&keys::entry(C, Seq(1))].clone();
         shard.records.insert(keys::entry(C, record.version), change);
-        shard
-            .records
-            .insert(keys::block(C, Block(block)), record.encode(Level::FIRST));
+        overwrite(&mut shard, keys::block(C, Block(block)), &record);
     }
     let to = blocks * BLOCK_ENTRIES;
     let (found, through) = versions(&shard, 1, to, 0);
@@ -162,14 +143,10 @@ fn an_answer_looks_at_a_bounded_number_of_changes_and_nothing_is_missed_by_who_a
         };
         let told = seq == last + 1 - BLOCK_ENTRIES;
         let change = if told { &for_all } else { &for_bob };
-        shard
-            .records
-            .insert(keys::changed(C, Seq(seq)), changed.encode(Level::FIRST));
+        overwrite(&mut shard, keys::changed(C, Seq(seq)), &changed);
         shard.records.insert(keys::entry(C, version), change.clone());
         let block = BlockRecord { version };
-        shard
-            .records
-            .insert(keys::block(C, Block::of(Seq(seq))), block.encode(Level::FIRST));
+        overwrite(&mut shard, keys::block(C, Block::of(Seq(seq))), &block);
     }
     let (mut from, mut found, mut answers) = (1, Vec::new(), 0);
     while from <= last {
@@ -190,7 +167,7 @@ fn a_block_is_forgotten_when_retention_has_removed_all_of_it() {
         shard.reply(&command(&change(ANN, id, target, modify("better"))));
     }
     // 614 entries with the change that follows: 300 and all after it stay.
-    take(&mut shard, retention_told(C, keep(314), 9));
+    take(&mut shard, retention_told(C, last_entries(314), 9));
     swept(&mut shard, NOW);
     let tail = |shard: &MapView| TailRecord::decode(&[], &shard.records[&keys::tail(C)]).expect("a tail");
     assert_eq!(tail(&shard).oldest, Seq(300));
@@ -199,7 +176,7 @@ fn a_block_is_forgotten_when_retention_has_removed_all_of_it() {
         [(0, 612), (1, 613)],
         "one entry of it is kept"
     );
-    take(&mut shard, retention_told(C, keep(313), 10));
+    take(&mut shard, retention_told(C, last_entries(313), 10));
     swept(&mut shard, NOW);
     assert_eq!(tail(&shard).oldest, Seq(301));
     assert_eq!(versions(&shard, 1, 613, 0).0, [(1, 613)]);
@@ -260,7 +237,7 @@ proptest! {
                 }
                 Step::Sweep(kept) => {
                     let next = query::inbox_position(&shard, MANAGEMENT).expect("readable") + 1;
-                    shard.reply(&delivered(next, retention_told(C, keep(kept), next)));
+                    shard.reply(&delivered(next, retention_told(C, last_entries(kept), next)));
                     swept(&mut shard, NOW);
                     oldest = oldest.max((head + 1).saturating_sub(kept));
                 }
@@ -287,7 +264,7 @@ proptest! {
                 ..wanted(range.0, range.1, range.2)
             });
             let named = versions_for(reader, &shard, range).0;
-            for entry in changes.expect("readable").expect("here").entries {
+            for entry in changes.present().entries {
                 prop_assert!(reader == BOB || !for_bob.contains(&entry.seq.0));
                 let block = Block::of(entry.seq).0;
                 prop_assert!(named.iter().any(|(named, version)| *named == block && *version >= entry.version.0));
