@@ -1,47 +1,16 @@
 //! Private channels on real shards: when a change holds, what it refuses, and what becomes of deleted ones.
 
-use throng_protocol::cluster::{
-    AccessChange, Anchor, ChannelInfo, ChannelRequest, Direction, FeedEvent, FenceKind, FenceRequest, Grant,
-    GroupRequest, PeerId, Refusal, Reply, Request,
-};
+use throng_protocol::cluster::{AccessChange, FeedEvent, FenceKind, PeerId, Refusal};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{Seq, UserGroupId, UserNumber};
+use throng_protocol::ids::{Seq, UserGroupId};
 
-use crate::support::{TestCluster, TestPeer, app, append, channel, counted, group, user};
+use crate::support::{
+    TestCluster, TestPeer, append, change_access, channel, counted, feed_refusal, first_page, user,
+};
 
 /// Makes a change that must hold at once.
 async fn done(admin: &TestPeer, change: AccessChange) -> u64 {
-    let request = FenceRequest::ChangeAccess { change, by: None }.of(&app(), &group("town"));
-    match admin.ask(&request).await {
-        Ok(Reply::Fenced {
-            version,
-            pending,
-            more: 0,
-        }) if pending.is_empty() => version,
-        other => panic!("{other:?}"),
-    }
-}
-
-async fn join(edge: &TestPeer, name: &str) -> UserNumber {
-    let number = edge.user(name).await;
-    let request = GroupRequest::Join {
-        user: user(name),
-        number,
-    }
-    .of(&app(), &group("town"));
-    assert_eq!(edge.ask(&request).await, Ok(Reply::Done));
-    number
-}
-
-fn page(info: &ChannelInfo, grant: &Grant) -> Request {
-    ChannelRequest::Page {
-        anchor: Anchor::Seq(Seq(0)),
-        direction: Direction::After,
-        limit: 100,
-        grant: Some(grant.clone()),
-        fences: false,
-    }
-    .of(info.shard, info.number)
+    admin.fence(&change_access(change)).await
 }
 
 fn staff() -> UserGroupId {
@@ -54,7 +23,7 @@ async fn a_change_that_is_done_holds_for_every_grant() {
     let (edge, admin) = (cluster.edge(), cluster.peer(PeerId::Admin));
     let ann = edge.create_group("town", "ann").await;
     let hall = edge.create_channel("town", "hall", ann).await;
-    let bob = join(&edge, "bob").await;
+    let bob = edge.join("bob").await;
     let before = edge.grant("town", "bob", bob).await.unwrap();
     edge.append(&hall, &before, 1, "before").await.unwrap();
     let mut feed = edge.feed(cluster.leader_of(hall.shard).await).await;
@@ -68,11 +37,11 @@ async fn a_change_that_is_done_holds_for_every_grant() {
         user_groups: vec![staff()],
     };
     let version = done(&admin, closed).await;
-    for request in [page(&hall, &before), append(&hall, &before, 2, "late")] {
+    for request in [first_page(&hall, &before), append(&hall, &before, 2, "late")] {
         assert_eq!(edge.ask_leader(&request).await, Err(Refusal::GrantStale));
     }
     let now = edge.grant("town", "bob", bob).await.unwrap();
-    for request in [page(&hall, &now), append(&hall, &now, 2, "late")] {
+    for request in [first_page(&hall, &now), append(&hall, &now, 2, "late")] {
         assert_eq!(edge.ask_leader(&request).await, Err(Refusal::NoAccess));
     }
     match feed.next().await {
@@ -99,11 +68,14 @@ async fn a_change_that_is_done_holds_for_every_grant() {
     };
     done(&admin, take_out).await;
     assert_eq!(
-        edge.ask_leader(&page(&hall, &in_staff)).await,
+        edge.ask_leader(&first_page(&hall, &in_staff)).await,
         Err(Refusal::GrantStale)
     );
     let now = edge.grant("town", "bob", bob).await.unwrap();
-    assert_eq!(edge.ask_leader(&page(&hall, &now)).await, Err(Refusal::NoAccess));
+    assert_eq!(
+        edge.ask_leader(&first_page(&hall, &now)).await,
+        Err(Refusal::NoAccess)
+    );
     let let_in = AccessChange::LetIn {
         channel: channel("hall"),
         members,
@@ -116,9 +88,7 @@ async fn a_change_that_is_done_holds_for_every_grant() {
 async fn a_deleted_channel_is_unknown_its_name_free_and_its_log_removed() {
     let cluster = TestCluster::start().await;
     let (edge, admin) = (cluster.edge(), cluster.peer(PeerId::Admin));
-    let ann = edge.create_group("town", "ann").await;
-    let hall = edge.create_channel("town", "hall", ann).await;
-    let grant = edge.grant("town", "ann", ann).await.unwrap();
+    let (ann, hall, grant) = edge.town().await;
     edge.append(&hall, &grant, 1, "before").await.unwrap();
     let leader = cluster.leader_of(hall.shard).await;
     let mut feed = edge.feed(leader).await;
@@ -129,19 +99,13 @@ async fn a_deleted_channel_is_unknown_its_name_free_and_its_log_removed() {
     };
     done(&admin, delete.clone()).await;
     done(&admin, delete).await;
-    match feed.next().await {
-        Some(FeedEvent::Refused {
-            refusal: Refusal::Code { code, .. },
-            ..
-        }) => assert_eq!(code, Code::ChannelUnknown),
-        other => panic!("{other:?}"),
-    }
-    for request in [page(&hall, &grant), append(&hall, &grant, 2, "late")] {
+    assert_eq!(feed_refusal(feed.next().await), Code::ChannelUnknown);
+    for request in [first_page(&hall, &grant), append(&hall, &grant, 2, "late")] {
         assert_eq!(edge.ask(&request).await, Err(Code::ChannelUnknown));
     }
     let anew = edge.create_channel("town", "hall", ann).await;
     assert_ne!(anew.number, hall.number);
     assert_eq!(edge.append(&anew, &grant, 1, "anew").await.unwrap().seq, Seq(1));
-    let observed = cluster.node(leader).observe_address().unwrap();
+    let observed = cluster.observed(leader);
     counted(observed, "throng_core_purges_total").await;
 }

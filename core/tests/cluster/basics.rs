@@ -3,22 +3,22 @@
 use std::time::Duration;
 
 use throng_protocol::cluster::{
-    Anchor, ChannelRequest, Direction, GroupRequest, MetaRequest, NodeRequest, PeerId, Refusal, Reply,
-    Request,
+    Anchor, Direction, GroupRequest, MetaRequest, NodeRequest, PeerId, Refusal, Reply, Request,
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, EdgeId, NodeId, Seq, UserNumber};
 
 use crate::slow_motion;
-use crate::support::{TestCluster, app, append, channel, group, management_of, metric, until, user};
+use crate::support::{
+    TestCluster, app, append, code_of, find_channel, group, join, management_of, metric, new_channel, page,
+    put_app, until,
+};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn messages_are_appended_paged_and_repeated() {
     let cluster = TestCluster::start().await;
     let edge = cluster.edge();
-    let ann = edge.create_group("town", "ann").await;
-    let hall = edge.create_channel("town", "hall", ann).await;
-    let grant = edge.grant("town", "ann", ann).await.unwrap();
+    let (_, hall, grant) = edge.town().await;
     for n in 1..=10 {
         let appended = edge
             .append(&hall, &grant, n, &format!("message {n}"))
@@ -34,17 +34,8 @@ async fn messages_are_appended_paged_and_repeated() {
     );
     let expected: Vec<String> = (1..=10).map(|n| format!("message {n}")).collect();
     assert_eq!(edge.history(&hall).await, expected);
-    let before = ChannelRequest::Page {
-        anchor: Anchor::Seq(Seq(5)),
-        direction: Direction::Before,
-        limit: 2,
-        grant: None,
-        fences: false,
-    }
-    .of(hall.shard, hall.number);
-    let Ok(Reply::Page(page)) = edge.ask(&before).await else {
-        panic!("no page")
-    };
+    let before = page(&hall, Anchor::Seq(Seq(5)), Direction::Before, 2, None);
+    let page = edge.page(&before).await;
     assert_eq!(
         page.entries.iter().map(|entry| entry.seq).collect::<Vec<_>>(),
         [Seq(3), Seq(4)]
@@ -64,22 +55,13 @@ async fn users_have_one_number_each_and_members_only_get_grants() {
     // Ann's number does not help Bob.
     assert_eq!(edge.grant("town", "bob", ann).await, Err(Code::NotMember));
     assert_eq!(edge.grant("nowhere", "ann", ann).await, Err(Code::GroupUnknown));
-    let join = GroupRequest::Join {
-        user: user("bob"),
-        number: bob,
-    }
-    .of(&app(), &group("town"));
+    let join = join("town", "bob", bob);
     assert_eq!(edge.ask(&join).await, Ok(Reply::Done));
     assert!(edge.grant("town", "bob", bob).await.is_ok());
     let leave = GroupRequest::Leave { number: bob }.of(&app(), &group("town"));
     assert_eq!(edge.ask(&leave).await, Ok(Reply::Done));
     assert_eq!(edge.grant("town", "bob", bob).await, Err(Code::NotMember));
-    let create = GroupRequest::CreateChannel {
-        private: false,
-        channel: channel("back door"),
-        by: Some(bob),
-    }
-    .of(&app(), &group("town"));
+    let create = new_channel("back door", Some(bob));
     assert_eq!(edge.ask(&create).await, Err(Code::NotMember));
 }
 
@@ -115,24 +97,16 @@ async fn in_a_settled_cluster_nobody_looks_for_a_leader() {
 async fn unknown_channels_and_wrong_grants_are_refused() {
     let cluster = TestCluster::start().await;
     let edge = cluster.edge();
-    let ann = edge.create_group("town", "ann").await;
-    let hall = edge.create_channel("town", "hall", ann).await;
-    let grant = edge.grant("town", "ann", ann).await.unwrap();
+    let (_, hall, grant) = edge.town().await;
 
-    let find = |name| {
-        GroupRequest::Channel {
-            channel: channel(name),
-        }
-        .of(&app(), &group("town"))
-    };
     assert_eq!(
-        edge.ask(&find("hall")).await,
+        edge.ask(&find_channel("hall")).await,
         Ok(Reply::Channel {
             info: hall.clone(),
             private: false
         })
     );
-    assert_eq!(edge.ask(&find("cellar")).await, Err(Code::ChannelUnknown));
+    assert_eq!(edge.ask(&find_channel("cellar")).await, Err(Code::ChannelUnknown));
     let mut nowhere = hall.clone();
     nowhere.number = ChannelNumber(12_345);
     assert_eq!(
@@ -167,10 +141,7 @@ async fn peers_ask_only_what_is_theirs() {
         edge.ask(&Request::Node(NodeRequest::Status)).await,
         Err(Code::Forbidden)
     );
-    let put = Request::Meta(MetaRequest::PutApp {
-        app: app(),
-        keys: Vec::new(),
-    });
+    let put = put_app();
     assert_eq!(edge.ask(&put).await, Err(Code::Forbidden));
     assert_eq!(admin.ask(&put).await, Ok(Reply::Done));
     let get = Request::Meta(MetaRequest::App { app: app() });
@@ -197,26 +168,15 @@ async fn every_node_answers_back_ends_whoever_leads_and_whoever_is_gone() {
     let look = GroupRequest::Info.of(&app(), &group("town"));
     for place in 0..3 {
         let back_ends = cluster.node(place).back_ends();
-        let create = GroupRequest::CreateChannel {
-            private: false,
-            channel: channel(&format!("hall {place}")),
-            by: None,
-        }
-        .of(&app(), &group("town"));
+        let create = new_channel(&format!("hall {place}"), None);
         assert!(matches!(back_ends.ask(&create).await, Ok(Reply::Channel { .. })));
         let Ok(Reply::Group(info)) = back_ends.ask(&look).await else {
             panic!("no group")
         };
         assert_eq!((info.members, info.channels as usize), (1, place + 1));
         let not_for_apps = back_ends.ask(&Request::Node(NodeRequest::Status)).await;
-        assert!(matches!(
-            not_for_apps,
-            Err(Refusal::Code {
-                code: Code::Forbidden,
-                ..
-            })
-        ));
-        let address = cluster.node(place).observe_address().unwrap();
+        assert_eq!(not_for_apps.map_err(code_of), Err(Code::Forbidden));
+        let address = cluster.observed(place);
         let counted = |code: &str| format!("throng_core_back_end_requests_total{{code=\"{code}\"}}");
         assert_eq!(metric(address, &counted("ok")).await, 2);
         assert_eq!(metric(address, &counted("forbidden")).await, 1);
@@ -232,25 +192,14 @@ async fn every_node_answers_back_ends_whoever_leads_and_whoever_is_gone() {
     let node = cluster.nodes[other].take().unwrap();
     node.drain(Duration::from_secs(3)).await;
     let answer = back_ends.ask(&look).await;
-    assert!(
-        matches!(
-            answer,
-            Err(Refusal::Code {
-                code: Code::Draining,
-                ..
-            })
-        ),
-        "{answer:?}"
-    );
+    assert_eq!(answer.map_err(code_of), Err(Code::Draining));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn only_the_leader_takes_an_append_and_others_name_it() {
     let cluster = TestCluster::start().await;
     let edge = cluster.peer(PeerId::Edge(EdgeId(9)));
-    let ann = edge.create_group("town", "ann").await;
-    let hall = edge.create_channel("town", "hall", ann).await;
-    let grant = edge.grant("town", "ann", ann).await.unwrap();
+    let (ann, hall, grant) = edge.town().await;
     edge.append(&hall, &grant, 1, "one").await.unwrap();
     let leader = cluster.leader_of(hall.shard).await;
     let request = append(&hall, &grant, 2, "two");

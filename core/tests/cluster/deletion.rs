@@ -5,30 +5,22 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use throng_core::{CoreNode, CoreParts, CoreSettings, SystemClock};
-use throng_protocol::cluster::{
-    AccessChange, ChannelInfo, FenceRequest, Grant, KeepChange, NodeRequest, PeerId, Reply, Request,
-    UpgradeRequest, UserRequest,
-};
+use throng_protocol::cluster::{AccessChange, ChannelInfo, Grant, KeepChange, PeerId, Reply, UserRequest};
 use throng_protocol::code::Code;
-use throng_protocol::ids::ShardId;
 use throng_raft_store::{NodeStore, StoreOptions};
-use throng_transport::{ClusterEndpoint, ClusterTls};
 use tokio::net::TcpListener;
 
-use crate::support::{TestCluster, TestPeer, app, group, until, until_async};
-
-/// The one session shard of these clusters.
-pub const SESSION: ShardId = ShardId(201);
+use crate::support::{
+    SESSION, TestCluster, TestPeer, change_access, finish_upgrade, rebind, until, until_async,
+};
 
 /// Starts the nodes of a prepared cluster with background tasks that poll often.
 pub async fn start(mut cluster: TestCluster, change: impl Fn(&mut CoreSettings)) -> TestCluster {
     for (place, config) in cluster.configs.clone().into_iter().enumerate() {
-        let tls =
-            ClusterTls::load(&config.tls.ca, &config.tls.cert, &config.tls.key, &config.cluster).unwrap();
         let parts = CoreParts {
             clock: Arc::new(SystemClock),
             store: NodeStore::open(&cluster.store(place), &StoreOptions { map_bytes: 1 << 30 }).unwrap(),
-            endpoint: ClusterEndpoint::bind(config.listen, &tls).unwrap(),
+            endpoint: rebind(&config).await,
             observe: Some(TcpListener::bind("127.0.0.1:0").await.unwrap()),
             sweep_every: Duration::from_millis(100),
         };
@@ -67,7 +59,7 @@ pub async fn delete(admin: &TestPeer, info: &ChannelInfo) {
         channel: info.channel.clone(),
         number: info.number,
     };
-    let request = FenceRequest::ChangeAccess { change, by: None }.of(&app(), &group("town"));
+    let request = change_access(change);
     assert!(matches!(admin.ask(&request).await, Ok(Reply::Fenced { pending, .. }) if pending.is_empty()));
 }
 
@@ -88,11 +80,7 @@ async fn drafts_go_with_channels_deleted_before_and_after_the_upgrade() {
     };
     delete(&admin, before).await;
     assert!(has_draft(&edge, &grant, before).await);
-    let finish = UpgradeRequest::Finish { without: Vec::new() };
-    admin
-        .ask(&Request::Node(NodeRequest::Upgrade(finish)))
-        .await
-        .unwrap();
+    admin.ask(&finish_upgrade()).await.unwrap();
     until_async("the old draft is gone", async || {
         !has_draft(&edge, &grant, before).await
     })
@@ -120,9 +108,7 @@ async fn logs_are_compacted_by_size_and_by_age_while_a_follower_is_down() {
     })
     .await;
     let edge = cluster.edge();
-    let ann = edge.create_group("town", "ann").await;
-    let hall = edge.create_channel("town", "hall", ann).await;
-    let grant = edge.grant("town", "ann", ann).await.unwrap();
+    let (_, hall, grant) = edge.town().await;
     let down = (cluster.leader_of(hall.shard).await + 1) % 3;
     cluster.kill(down).await;
     let before = cluster.applied((down + 1) % 3, hall.shard);

@@ -12,12 +12,13 @@ use throng_protocol::device::{Device, PushKeys};
 use throng_protocol::ids::{DeviceId, ShardId, UserNumber};
 use throng_protocol::model::Level;
 use throng_protocol::placement::PlacementKey;
-use throng_transport::{ClusterEndpoint, ClusterTls};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::presence::{TestLane, session_shard};
-use crate::support::{CLUSTER, PATIENCE, TestCluster, TestPeer, app, quick_failover, until_async, user};
+use crate::support::{
+    PATIENCE, TestCluster, TestPeer, app, code_of, quick_failover, rebind, until_async, user,
+};
 
 fn request(number: u64, operation: DeviceOperation) -> Request {
     Request::Devices(Box::new(DeviceRequest {
@@ -182,15 +183,7 @@ async fn devices_need_version_3_and_a_sign_out_outlives_its_leader() {
 /// Replaces a node by an endpoint that negotiates the wire version of the previous release. The future holds its connections open.
 async fn downgrade(cluster: &mut TestCluster, place: usize) -> impl Future<Output = ()> + use<> {
     cluster.kill(place).await;
-    let config = &cluster.configs[place];
-    let tls = ClusterTls::load(&config.tls.ca, &config.tls.cert, &config.tls.key, CLUSTER).unwrap();
-    let mut bound = None;
-    until_async("the node's address is free", async || {
-        bound = ClusterEndpoint::bind(config.listen, &tls).ok();
-        bound.is_some()
-    })
-    .await;
-    let endpoint = bound.unwrap();
+    let endpoint = rebind(&cluster.configs[place]).await;
     endpoint.speak(&[SIGN_OUTS_SINCE - 1]);
     async move {
         let mut connections = JoinSet::new();
@@ -226,10 +219,6 @@ async fn a_back_end_gets_the_answers_of_version_2_from_nodes_of_an_older_release
         ),
     ] {
         let answer = node.back_ends().ask(&request(1, operation)).await;
-        let answer = answer.map_err(|refusal| match refusal {
-            Refusal::Code { code, .. } => code,
-            other => panic!("{other:?}"),
-        });
-        assert_eq!(answer, expected);
+        assert_eq!(answer.map_err(code_of), expected);
     }
 }

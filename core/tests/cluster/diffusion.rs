@@ -1,11 +1,11 @@
 //! The sender of inbox references, with a session shard down and a change of leader.
 
 use throng_protocol::cluster::inbox::{InboxRange, InboxReply, InboxRequest};
-use throng_protocol::cluster::{CappedRequest, GroupRequest, Reply};
+use throng_protocol::cluster::{CappedRequest, Reply};
 use throng_protocol::ids::{Seq, ShardId};
 use throng_protocol::placement::PlacementKey;
 
-use crate::support::{TestCluster, TestPeer, app, group, http, until_async, user};
+use crate::support::{TestCluster, TestPeer, app, group, http, join, until_async, user};
 
 const UP: ShardId = ShardId(201);
 const DOWN: ShardId = ShardId(202);
@@ -14,7 +14,7 @@ const DOWN: ShardId = ShardId(202);
 async fn total(cluster: &TestCluster, name: &str) -> f64 {
     let (prefix, mut sum) = (format!("throng_core_inbox_{name} "), 0.0);
     for place in 0..3 {
-        let (_, metrics) = http(cluster.node(place).observe_address().unwrap(), "/metrics").await;
+        let (_, metrics) = http(cluster.observed(place), "/metrics").await;
         let value = metrics.lines().find_map(|line| line.strip_prefix(&prefix));
         sum += value.unwrap().parse::<f64>().unwrap();
     }
@@ -57,12 +57,8 @@ async fn a_session_shard_that_is_down_delays_no_other_and_gets_its_references_fr
     });
     let number = edge.create_group("team", &ann).await;
     let chat = edge.create_channel("team", "chat", number).await;
-    let join = GroupRequest::Join {
-        user: user(&bob),
-        number: edge.user(&bob).await,
-    };
     for request in [
-        join.of(&app, &team),
+        join("team", &bob, edge.user(&bob).await),
         CappedRequest::SetCap(Some(2)).of(&app, &team),
     ] {
         until_async("the change is accepted", async || {

@@ -5,15 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use throng_core::{CoreNode, CoreParts, SystemClock};
-use throng_protocol::cluster::{
-    ChannelInfo, Grant, NodeRequest, PeerId, Reply, Request, UpgradeReply, UpgradeRequest,
-};
+use throng_protocol::cluster::{ChannelInfo, Grant, PeerId, Reply, UpgradeReply};
 use throng_protocol::model::Level;
 use throng_raft_store::{NodeStore, StoreOptions};
-use throng_transport::{ClusterEndpoint, ClusterTls};
 
 use crate::faults::Ahead;
-use crate::support::{TestCluster, TestPeer, append, now_ms, until, until_async};
+use crate::support::{
+    TestCluster, TestPeer, append, finish_upgrade, now_ms, rebind, says, until, until_async,
+};
 
 impl TestCluster {
     pub fn store(&self, place: usize) -> PathBuf {
@@ -27,6 +26,11 @@ impl TestCluster {
         self.store(place)
     }
 
+    /// Removes the store of a stopped node.
+    pub async fn wipe(&self, place: usize) {
+        std::fs::remove_dir_all(self.closed_store(place).await).unwrap();
+    }
+
     /// Starts a node on an empty disk; the old data is kept aside.
     pub async fn empty(&mut self, place: usize) {
         let aside = self.configs[place].data.join("aside");
@@ -37,7 +41,7 @@ impl TestCluster {
 
     /// Starts a node on the data that was kept aside.
     pub async fn give_back(&mut self, place: usize) {
-        std::fs::remove_dir_all(self.closed_store(place).await).unwrap();
+        self.wipe(place).await;
         std::fs::rename(self.configs[place].data.join("aside"), self.store(place)).unwrap();
         self.start_node(place).await;
     }
@@ -45,9 +49,7 @@ impl TestCluster {
     /// Finishes the upgrade, as soon as all nodes reach each other.
     pub async fn finish_upgrade(&self) {
         let admin = self.peer(PeerId::Admin);
-        let request = Request::Node(NodeRequest::Upgrade(UpgradeRequest::Finish {
-            without: Vec::new(),
-        }));
+        let request = finish_upgrade();
         until_async("the level has risen", async || match admin.ask(&request).await {
             Ok(Reply::Upgrade(UpgradeReply::Cluster(versions))) => versions.level == Level::NEWEST.number(),
             other => panic!("{other:?}"),
@@ -100,10 +102,6 @@ impl Writer {
     }
 }
 
-pub fn says(node: &CoreNode, part: &str) -> bool {
-    node.unready().iter().any(|line| line.contains(part))
-}
-
 /// Peers on wire 10 report that they hold data. To ignore that would give the empty node its old vote.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn an_emptied_node_does_not_vote_among_peers_of_the_previous_release() {
@@ -113,14 +111,7 @@ async fn an_emptied_node_does_not_vote_among_peers_of_the_previous_release() {
     let folder = cluster.closed_store(0).await;
     std::fs::remove_dir_all(&folder).unwrap();
     let config = cluster.configs[0].clone();
-    let tls = ClusterTls::load(&config.tls.ca, &config.tls.cert, &config.tls.key, &config.cluster).unwrap();
-    let bound = std::cell::RefCell::new(None);
-    until("the address is free", || {
-        *bound.borrow_mut() = ClusterEndpoint::bind(config.listen, &tls).ok();
-        bound.borrow().is_some()
-    })
-    .await;
-    let endpoint = bound.take().unwrap();
+    let endpoint = rebind(&config).await;
     endpoint.speak(&[10]);
     let parts = CoreParts {
         clock: Arc::new(SystemClock),
@@ -130,10 +121,7 @@ async fn an_emptied_node_does_not_vote_among_peers_of_the_previous_release() {
         sweep_every: Duration::from_secs(10),
     };
     cluster.nodes[0] = Some(CoreNode::start_on(config, parts).await.unwrap());
-    until("it finds the data of the others", || {
-        says(cluster.node(0), "others have data")
-    })
-    .await;
+    cluster.until_says(0, "others have data").await;
     assert!(
         cluster
             .node(0)
@@ -161,13 +149,8 @@ async fn an_emptied_node_gets_everything_back_and_votes_again() {
         cluster.start_node(killed).await;
         cluster.ready().await;
     }
-    for place in 0..3 {
-        cluster.kill(place).await;
-    }
-    for place in 0..3 {
-        cluster.start_node(place).await;
-    }
-    cluster.ready().await;
+    cluster.kill_each().await;
+    cluster.start_all().await;
     writer.write(5).await;
 }
 
@@ -179,12 +162,9 @@ async fn a_node_on_a_disk_that_was_replaced_is_not_ready_and_says_what_to_do() {
     cluster.ready().await;
     cluster.kill(0).await;
     cluster.give_back(0).await;
-    until("it says that its place is taken", || {
-        says(cluster.node(0), "older than the one that replaced it")
-    })
-    .await;
+    cluster.until_says(0, "older than the one that replaced it").await;
     cluster.kill(0).await;
-    std::fs::remove_dir_all(cluster.closed_store(0).await).unwrap();
+    cluster.wipe(0).await;
     cluster.start_node(0).await;
     cluster.ready().await;
 }
@@ -194,9 +174,7 @@ async fn two_emptied_nodes_begin_nothing_anew_beside_one_that_has_everything() {
     let mut cluster = TestCluster::start_for_failover().await;
     let mut writer = Writer::new(&cluster).await;
     writer.write(10).await;
-    for place in 0..3 {
-        cluster.kill(place).await;
-    }
+    cluster.kill_each().await;
     cluster.empty(0).await;
     cluster.empty(1).await;
     until("the emptied nodes wait for the third", || {
@@ -232,10 +210,9 @@ async fn a_node_that_is_emptied_during_an_upgrade_waits_for_its_end() {
     writer.write(10).await;
     cluster.kill(2).await;
     cluster.empty(2).await;
-    until("it says what it waits for", || {
-        says(cluster.node(2), "the cluster upgrade must be finished first")
-    })
-    .await;
+    cluster
+        .until_says(2, "the cluster upgrade must be finished first")
+        .await;
     cluster.finish_upgrade().await;
     cluster.ready().await;
     cluster.kill(0).await;

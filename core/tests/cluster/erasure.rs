@@ -1,15 +1,14 @@
 //! User erasure on core nodes: the version gate, a change of the coordinator, and requests under the old number.
 
 use throng_protocol::cluster::{
-    ErasurePhase, ErasureReply, ErasureRequest, GroupRequest, KeepChange, PeerId, Refusal, Reply, Request,
-    UserRequest,
+    ErasurePhase, ErasureReply, ErasureRequest, KeepChange, PeerId, Refusal, Reply, Request, UserRequest,
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::UserNumber;
 use throng_protocol::model::Level;
 use throng_protocol::placement::META_SHARD;
 
-use crate::support::{TestCluster, TestPeer, app, group, until_async, user};
+use crate::support::{TestCluster, TestPeer, app, join, until_async, user};
 
 pub fn erase(name: &str, number: UserNumber) -> Request {
     Request::Erasure(ErasureRequest::Begin {
@@ -36,9 +35,7 @@ pub async fn until_erased(admin: &TestPeer, name: &str) {
 async fn an_erasure_needs_level_3_and_outlives_its_coordinator() {
     let mut cluster = TestCluster::start_for_failover_at(Level::SECOND).await;
     let (edge, admin) = (cluster.edge(), cluster.peer(PeerId::Admin));
-    let ann = edge.create_group("town", "ann").await;
-    let hall = edge.create_channel("town", "hall", ann).await;
-    let grant = edge.grant("town", "ann", ann).await.unwrap();
+    let (ann, hall, grant) = edge.town().await;
     edge.append(&hall, &grant, 1, "hello").await.unwrap();
     let Err(Refusal::Code { code, text }) = admin.ask_leader(&erase("ann", ann)).await else {
         panic!("erased at level 2");
@@ -61,11 +58,7 @@ async fn an_erasure_needs_level_3_and_outlives_its_coordinator() {
         "the message and its deletion"
     );
     assert_ne!(edge.user("ann").await, ann);
-    let join = GroupRequest::Join {
-        user: user("ann"),
-        number: ann,
-    }
-    .of(&app(), &group("town"));
+    let join = join("town", "ann", ann);
     assert_eq!(edge.ask(&join).await, Err(Code::Forbidden));
     let send = crate::support::append(&hall, &grant, 2, "late");
     assert_eq!(edge.ask_leader(&send).await, Err(Refusal::GrantStale));

@@ -4,16 +4,16 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use throng_protocol::cluster::{FeedEvent, FeedRequest, NodeRequest, PeerId, Refusal, Reply, Request};
+use throng_protocol::cluster::{NodeRequest, PeerId, Reply, Request};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{ChannelNumber, Epoch, NodeId, Position, Seq};
+use throng_protocol::ids::{ChannelNumber, NodeId};
 use throng_protocol::placement::PlacementKey;
 use tokio::net::UdpSocket;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
 use crate::arrivals::granted;
-use crate::support::{TestCluster, app, management_of, until, until_async, user};
+use crate::support::{TestCluster, app, feed_refusal, follow, management_of, until, until_async, user};
 
 /// From one node to the other.
 const WAY: Duration = Duration::from_millis(100);
@@ -78,10 +78,7 @@ async fn far_apart() -> TestCluster {
             }
         }
     }
-    for place in 0..3 {
-        cluster.start_node(place).await;
-    }
-    cluster.ready().await;
+    cluster.start_all().await;
     cluster
 }
 
@@ -89,9 +86,7 @@ async fn far_apart() -> TestCluster {
 async fn nodes_that_are_far_apart_hear_each_other_follow_channels_and_hand_over() {
     let mut cluster = far_apart().await;
     let edge = cluster.edge();
-    let ann = edge.create_group("town", "ann").await;
-    let hall = edge.create_channel("town", "hall", ann).await;
-    let grant = edge.grant("town", "ann", ann).await.unwrap();
+    let (_, hall, grant) = edge.town().await;
     edge.append(&hall, &grant, 1, "one").await.unwrap();
 
     // Only a node that is heard is given a shard; each is to hear each.
@@ -122,25 +117,8 @@ async fn nodes_that_are_far_apart_hear_each_other_follow_channels_and_hand_over(
     let mut feed = edge.feed(cluster.leader_of(hall.shard).await).await;
     let mut unknown = hall.clone();
     unknown.number = ChannelNumber(hall.number.0 + 1_000);
-    let position = Position {
-        epoch: Epoch(1),
-        seq: Seq(1),
-    };
-    let first = feed
-        .ask(&FeedRequest::Follow {
-            channel: unknown,
-            position,
-            fenced: 0,
-        })
-        .await;
-    let Some(FeedEvent::Refused {
-        refusal: Refusal::Code { code, .. },
-        ..
-    }) = first
-    else {
-        panic!("it is followed")
-    };
-    assert_eq!(code, Code::ChannelUnknown);
+    let first = feed.ask(&follow(&unknown, 1, 1)).await;
+    assert_eq!(feed_refusal(first), Code::ChannelUnknown);
 
     // A node that stops hands over what it leads, which only nodes take that it hears.
     let led = cluster.node(0).claims_to_lead();

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use throng_core::{Clock, SystemClock};
-use throng_protocol::cluster::{ChannelInfo, FeedEvent, GroupRequest, Refusal, Reply};
+use throng_protocol::cluster::{ChannelInfo, FeedEvent, Refusal, Reply};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{Epoch, Seq};
 use tokio::time::Instant;
@@ -12,8 +12,8 @@ use tokio::time::Instant;
 use crate::feeds::{collect, take};
 use crate::slow_motion;
 use crate::support::{
-    TestCluster, TestFeed, app, append, channel, counted, group, http, management_of, message_of, metric,
-    quick_failover, until, until_async,
+    TestCluster, TestFeed, append, counted, feed_refusal, find_channel, http, management_of, message_of,
+    metric, new_channel, quick_failover, until, until_async,
 };
 
 fn bodies(count: u64) -> Vec<String> {
@@ -24,17 +24,11 @@ fn bodies(count: u64) -> Vec<String> {
 async fn appends_and_feeds_go_on_when_the_leader_is_lost() {
     let mut cluster = TestCluster::start_for_failover().await;
     let edge = cluster.edge();
-    let ann = edge.create_group("town", "ann").await;
-    let hall = edge.create_channel("town", "hall", ann).await;
-    let grant = edge.grant("town", "ann", ann).await.unwrap();
+    let (_, hall, grant) = edge.town().await;
     let leader = cluster.leader_of(hall.shard).await;
     let mut feed = edge.feed(leader).await;
     feed.follow(&hall, 0).await;
-    for n in 1..=20 {
-        edge.append(&hall, &grant, n, &format!("message {n}"))
-            .await
-            .unwrap();
-    }
+    edge.append_numbered(&hall, &grant, 1..=20).await;
     cluster.kill(leader).await;
     let mut seen = Vec::new();
     while let Some(event) = feed.next().await {
@@ -76,9 +70,7 @@ async fn whole(feed: &mut TestFeed, channel: &ChannelInfo, count: usize) {
 async fn the_end_of_a_node_is_not_told_as_a_failure_of_its_replicas() {
     let mut cluster = TestCluster::start().await;
     let edge = cluster.edge();
-    let ann = edge.create_group("town", "ann").await;
-    let hall = edge.create_channel("town", "hall", ann).await;
-    let grant = edge.grant("town", "ann", ann).await.unwrap();
+    let (_, hall, grant) = edge.town().await;
     edge.append(&hall, &grant, 1, "message 1").await.unwrap();
     let mut feeds = Vec::new();
     for _ in 0..32 {
@@ -98,22 +90,11 @@ async fn the_end_of_a_node_is_not_told_as_a_failure_of_its_replicas() {
 async fn a_restart_of_all_nodes_finds_everything() {
     let mut cluster = TestCluster::start_for_failover().await;
     let edge = cluster.edge();
-    let ann = edge.create_group("town", "ann").await;
-    let hall = edge.create_channel("town", "hall", ann).await;
-    let grant = edge.grant("town", "ann", ann).await.unwrap();
-    for n in 1..=30 {
-        edge.append(&hall, &grant, n, &format!("message {n}"))
-            .await
-            .unwrap();
-    }
+    let (ann, hall, grant) = edge.town().await;
+    edge.append_numbered(&hall, &grant, 1..=30).await;
     let map = edge.map().await;
-    for place in 0..3 {
-        cluster.kill(place).await;
-    }
-    for place in 0..3 {
-        cluster.start_node(place).await;
-    }
-    cluster.ready().await;
+    cluster.kill_each().await;
+    cluster.start_all().await;
     let edge = cluster.edge();
     assert_eq!(edge.map().await, map);
     assert_eq!(edge.user("ann").await, ann);
@@ -148,12 +129,7 @@ async fn a_channel_is_opened_though_the_leader_was_lost_before_it_told_the_messa
     // The third replica alone cannot elect a leader, however long the next steps take.
     cluster.node(first).stop_replica(message).await.unwrap();
     cluster.kill(second).await;
-    let create = GroupRequest::CreateChannel {
-        private: false,
-        channel: channel("hall"),
-        by: Some(ann),
-    }
-    .of(&app(), &group("town"));
+    let create = new_channel("hall", Some(ann));
     let asking = tokio::spawn({
         let edge = edge.clone();
         async move { edge.ask_node(first, &create).await }
@@ -174,10 +150,7 @@ async fn a_channel_is_opened_though_the_leader_was_lost_before_it_told_the_messa
     );
 
     cluster.start_node(second).await;
-    let find = GroupRequest::Channel {
-        channel: channel("hall"),
-    }
-    .of(&app(), &group("town"));
+    let find = find_channel("hall");
     let Ok(Reply::Channel { info: hall, .. }) = edge.ask(&find).await else {
         panic!("no channel")
     };
@@ -196,9 +169,7 @@ async fn a_drained_node_leads_nothing_and_costs_no_election() {
     })
     .await;
     let edge = cluster.edge();
-    let ann = edge.create_group("town", "ann").await;
-    let hall = edge.create_channel("town", "hall", ann).await;
-    let grant = edge.grant("town", "ann", ann).await.unwrap();
+    let (_, hall, grant) = edge.town().await;
     let leader = cluster.leader_of(hall.shard).await;
     let node = cluster.nodes[leader].take().unwrap();
     let drained = Instant::now();
@@ -227,23 +198,17 @@ async fn a_replica_that_was_away_for_long_gets_a_snapshot() {
     })
     .await;
     let edge = cluster.edge();
-    let ann = edge.create_group("town", "ann").await;
-    let hall = edge.create_channel("town", "hall", ann).await;
-    let grant = edge.grant("town", "ann", ann).await.unwrap();
+    let (_, hall, grant) = edge.town().await;
     let leader = cluster.leader_of(hall.shard).await;
     let (away, third) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.kill(away).await;
     // A leader keeps the log while it sends from it to the node that is away. The third node sends
     // nothing, so its log is gone up to a snapshot; it leads when the node comes back.
-    let observed = cluster.node(third).observe_address().unwrap();
+    let observed = cluster.observed(third);
     let purged = format!("throng_core_purged_index{{shard=\"{}\"}}", hall.shard);
     let mut count = 0;
     while metric(observed, &purged).await == 0 {
-        for n in count + 1..=count + 50 {
-            edge.append(&hall, &grant, n, &format!("message {n}"))
-                .await
-                .unwrap();
-        }
+        edge.append_numbered(&hall, &grant, count + 1..=count + 50).await;
         count += 50;
     }
     cluster.lead(third, hall.shard).await;
@@ -251,7 +216,7 @@ async fn a_replica_that_was_away_for_long_gets_a_snapshot() {
     cluster.ready().await;
     let mut feed = edge.feed(away).await;
     whole(&mut feed, &hall, usize::try_from(count).unwrap()).await;
-    let observed = cluster.node(away).observe_address().unwrap();
+    let observed = cluster.observed(away);
     // Its entries can be read a moment before the install is over and counted.
     counted(observed, "throng_core_snapshots_installed_total").await;
 }
@@ -261,10 +226,7 @@ async fn a_node_whose_store_is_full_says_why_and_acknowledges_nothing() {
     let mut cluster = TestCluster::prepare();
     cluster.configs.iter_mut().for_each(quick_failover);
     cluster.configs[2].storage.mib_max = 4;
-    for place in 0..3 {
-        cluster.start_node(place).await;
-    }
-    cluster.ready().await;
+    cluster.start_all().await;
     let edge = cluster.edge();
     let ann = edge.create_group("town", "ann").await;
     let hall = edge.create_channel("town", "hall", ann).await;
@@ -293,7 +255,7 @@ async fn a_node_whose_store_is_full_says_why_and_acknowledges_nothing() {
         panic!("{refusal:?}")
     };
     assert_eq!(code, Code::StoreFailed, "{text}");
-    let (status, reasons) = http(cluster.node(2).observe_address().unwrap(), "/readyz").await;
+    let (status, reasons) = http(cluster.observed(2), "/readyz").await;
     assert!(status.contains("503"), "{status}");
     assert!(reasons.contains("has stopped"), "{reasons}");
     assert_eq!(edge.history(&hall).await.len(), 80);
@@ -304,14 +266,7 @@ async fn a_node_whose_store_is_full_says_why_and_acknowledges_nothing() {
             other => break other,
         }
     };
-    let Some(FeedEvent::Refused {
-        refusal: Refusal::Code { code, .. },
-        ..
-    }) = refused
-    else {
-        panic!("{refused:?}")
-    };
-    assert_eq!(code, Code::StoreFailed);
+    assert_eq!(feed_refusal(refused), Code::StoreFailed);
 }
 
 /// A clock that runs so many milliseconds ahead.
@@ -347,7 +302,7 @@ async fn leads_nothing(ahead_ms: i64, side: &str) {
         led(2) == 0 && led(0) + led(1) == map.shards.len()
     })
     .await;
-    let address = cluster.node(2).observe_address().unwrap();
+    let address = cluster.observed(2);
     until_async("it is not ready, and says why", async || {
         http(address, "/readyz").await.1.contains(side)
     })
@@ -358,13 +313,11 @@ async fn leads_nothing(ahead_ms: i64, side: &str) {
 async fn a_node_tells_what_it_does_over_http() {
     let cluster = TestCluster::start().await;
     let edge = cluster.edge();
-    let ann = edge.create_group("town", "ann").await;
-    let hall = edge.create_channel("town", "hall", ann).await;
-    let grant = edge.grant("town", "ann", ann).await.unwrap();
+    let (_, hall, grant) = edge.town().await;
     edge.append(&hall, &grant, 1, "message 1").await.unwrap();
     edge.append(&hall, &grant, 1, "message 1").await.unwrap();
     let leader = cluster.leader_of(hall.shard).await;
-    let address = cluster.node(leader).observe_address().unwrap();
+    let address = cluster.observed(leader);
     assert_eq!(http(address, "/healthz").await.1, "ok\n");
     let (status, _) = http(address, "/readyz").await;
     assert!(status.contains("200"), "{status}");

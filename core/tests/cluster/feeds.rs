@@ -3,9 +3,9 @@
 use throng_protocol::cluster::Refusal;
 use throng_protocol::cluster::{ChannelInfo, FeedEvent, FeedRequest, FenceTable};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{ChannelNumber, Epoch, Position, Seq};
+use throng_protocol::ids::{ChannelNumber, Epoch, Seq};
 
-use crate::support::{TestCluster, TestFeed, text};
+use crate::support::{TestCluster, TestFeed, follow, text};
 
 /// Reads a channel's batches until `bodies` has `count`; checks that they are dense.
 pub async fn collect(feed: &mut TestFeed, info: &ChannelInfo, bodies: &mut Vec<String>, count: usize) {
@@ -39,42 +39,20 @@ pub fn take(event: FeedEvent, info: &ChannelInfo, bodies: &mut Vec<String>) {
 async fn a_feed_of_every_replica_tells_each_message_once_and_in_order() {
     let cluster = TestCluster::start().await;
     let edge = cluster.edge();
-    let ann = edge.create_group("town", "ann").await;
-    let hall = edge.create_channel("town", "hall", ann).await;
-    let grant = edge.grant("town", "ann", ann).await.unwrap();
-    let mut expected = Vec::new();
-    for n in 1..=50 {
-        expected.push(format!("message {n}"));
-        edge.append(&hall, &grant, n, &expected[expected.len() - 1])
-            .await
-            .unwrap();
-    }
+    let (_, hall, grant) = edge.town().await;
+    let expected: Vec<String> = (1..=100).map(|n| format!("message {n}")).collect();
+    edge.append_numbered(&hall, &grant, 1..=50).await;
     let mut feeds = Vec::new();
     for place in 0..3 {
         let mut feed = edge.feed(place).await;
-        let position = Position {
-            epoch: Epoch(1),
-            seq: Seq(0),
-        };
-        let first = feed
-            .ask(&FeedRequest::Follow {
-                channel: hall.clone(),
-                position,
-                fenced: 0,
-            })
-            .await;
+        let first = feed.ask(&follow(&hall, 1, 0)).await;
         let Some(FeedEvent::Opened { epoch, from, .. }) = first else {
             panic!("not opened")
         };
         assert_eq!((epoch, from), (Epoch(1), Seq(0)));
         feeds.push((feed, Vec::new()));
     }
-    for n in 51..=100 {
-        expected.push(format!("message {n}"));
-        edge.append(&hall, &grant, n, &expected[expected.len() - 1])
-            .await
-            .unwrap();
-    }
+    edge.append_numbered(&hall, &grant, 51..=100).await;
     for (feed, bodies) in &mut feeds {
         collect(feed, &hall, bodies, 100).await;
         assert_eq!(*bodies, expected);
@@ -85,9 +63,7 @@ async fn a_feed_of_every_replica_tells_each_message_once_and_in_order() {
 async fn positions_that_cannot_be_served_are_reset_and_unfollowed_channels_are_silent() {
     let cluster = TestCluster::start().await;
     let edge = cluster.edge();
-    let ann = edge.create_group("town", "ann").await;
-    let hall = edge.create_channel("town", "hall", ann).await;
-    let grant = edge.grant("town", "ann", ann).await.unwrap();
+    let (_, hall, grant) = edge.town().await;
     edge.append(&hall, &grant, 1, "one").await.unwrap();
     let leader = cluster.leader_of(hall.shard).await;
     let mut feed = edge.feed(leader).await;
@@ -97,24 +73,13 @@ async fn positions_that_cannot_be_served_are_reset_and_unfollowed_channels_are_s
         head: Seq(1),
         fences: FenceTable::default(),
     });
-    for (epoch, seq) in [(Epoch(7), Seq(0)), (Epoch(1), Seq(5))] {
-        let position = Position { epoch, seq };
-        let first = feed
-            .ask(&FeedRequest::Follow {
-                channel: hall.clone(),
-                position,
-                fenced: 0,
-            })
-            .await;
+    for (epoch, seq) in [(7, 0), (1, 5)] {
+        let first = feed.ask(&follow(&hall, epoch, seq)).await;
         assert_eq!(first, reset);
     }
     // A follow without a position starts at the head, and replaces the one before.
-    let follow = FeedRequest::Follow {
-        channel: hall.clone(),
-        position: Position::default(),
-        fenced: 0,
-    };
-    feed.send(&follow).await;
+    let from_head = follow(&hall, 0, 0);
+    feed.send(&from_head).await;
     let opened = FeedEvent::Opened {
         channel: hall.number,
         epoch: Epoch(1),
@@ -132,13 +97,7 @@ async fn positions_that_cannot_be_served_are_reset_and_unfollowed_channels_are_s
     feed.send(&FeedRequest::Unfollow { channel: hall.number }).await;
     let mut unknown = hall.clone();
     unknown.number = ChannelNumber(77);
-    let first = feed
-        .ask(&FeedRequest::Follow {
-            channel: unknown,
-            position: Position::default(),
-            fenced: 0,
-        })
-        .await;
+    let first = feed.ask(&follow(&unknown, 0, 0)).await;
     let Some(FeedEvent::Refused {
         channel,
         refusal: Refusal::Code { code, .. },
@@ -150,7 +109,7 @@ async fn positions_that_cannot_be_served_are_reset_and_unfollowed_channels_are_s
     // The refusal came after the unfollow, so nothing of this message may come before the next
     // event, which is that of a new follow.
     edge.append(&hall, &grant, 3, "three").await.unwrap();
-    feed.send(&follow).await;
+    feed.send(&from_head).await;
     let Some(FeedEvent::Opened { head, .. }) = feed.next().await else {
         panic!("not opened")
     };

@@ -6,8 +6,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use throng_core::Clock;
 use throng_protocol::cluster::{
-    Anchor, ChannelInfo, ChannelRequest, Direction, FeedEvent, FeedRequest, Fence, FenceKind, FenceRequest,
-    FenceTable, Fenced, Grant, GroupRequest, Page, PeerId, Refusal, Reply, Request,
+    Anchor, ChannelInfo, ChannelRequest, Direction, FeedEvent, FeedRequest, Fence, FenceKind, FenceTable,
+    Fenced, Grant, GroupRequest, Page, PeerId, Refusal, Reply, Request,
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{Epoch, Position, Seq, UserNumber};
@@ -15,73 +15,27 @@ use tokio::time::Instant;
 
 use crate::slow_motion::{self, slowed};
 use crate::support::{
-    PATIENCE, TestCluster, TestFeed, TestPeer, app, append, channel, counted, group, management_of,
-    message_of, metric, now_ms, quick_failover, until, user,
+    PATIENCE, TestCluster, TestFeed, TestPeer, app, append, channel, code_of, counted, first_page, group,
+    kick, management_of, message_of, metric, mute, now_ms, page, quick_failover, until, user,
 };
-
-fn kick(name: &str, number: UserNumber, by: Option<UserNumber>) -> Request {
-    FenceRequest::Kick {
-        user: user(name),
-        number,
-        by,
-        since: None,
-    }
-    .of(&app(), &group("town"))
-}
-
-fn mute(name: &str, number: UserNumber, until_ms: u64, by: Option<UserNumber>) -> Request {
-    FenceRequest::Mute {
-        user: user(name),
-        number,
-        until_ms,
-        by,
-    }
-    .of(&app(), &group("town"))
-}
-
-/// Asks for a change that must be made everywhere at once; returns its version.
-async fn done(edge: &TestPeer, request: &Request) -> u64 {
-    match edge.ask(request).await {
-        Ok(Reply::Fenced {
-            version,
-            pending,
-            more: 0,
-        }) if pending.is_empty() => version,
-        other => panic!("{other:?}"),
-    }
-}
-
-async fn join(edge: &TestPeer, name: &str) -> UserNumber {
-    let number = edge.user(name).await;
-    let request = GroupRequest::Join {
-        user: user(name),
-        number,
-    }
-    .of(&app(), &group("town"));
-    assert_eq!(edge.ask(&request).await, Ok(Reply::Done));
-    number
-}
-
-fn page(info: &ChannelInfo, anchor: Anchor, direction: Direction, grant: Option<&Grant>) -> Request {
-    ChannelRequest::Page {
-        anchor,
-        direction,
-        limit: 100,
-        grant: grant.cloned(),
-        fences: grant.is_none(),
-    }
-    .of(info.shard, info.number)
-}
 
 /// The whole log with its fences.
 async fn whole(edge: &TestPeer, info: &ChannelInfo) -> Page {
-    match edge
-        .ask(&page(info, Anchor::Seq(Seq(0)), Direction::After, None))
-        .await
-    {
-        Ok(Reply::Page(page)) => page,
-        other => panic!("{other:?}"),
-    }
+    let (start, direction) = (Anchor::Seq(Seq(0)), Direction::After);
+    let request = ChannelRequest::Page {
+        anchor: start,
+        direction,
+        limit: 100,
+        grant: None,
+        fences: true,
+    };
+    edge.page(&request.of(info.shard, info.number)).await
+}
+
+/// The version of each fence, and the entry that it follows.
+fn fence_places(page: &Page) -> Vec<(u64, Seq)> {
+    let fences = page.fences.iter();
+    fences.map(|fence| (fence.version, fence.after)).collect()
 }
 
 /// Whether the grant of a request is stale to the leader.
@@ -113,31 +67,19 @@ async fn a_kick_is_done_when_no_shard_takes_or_shows_anything_to_the_user() {
     let edge = cluster.edge();
     let ann = edge.create_group("town", "ann").await;
     let channels = two_channels(&edge, ann).await;
-    let bob = join(&edge, "bob").await;
+    let bob = edge.join("bob").await;
     let (anns, bobs) = (
         edge.grant("town", "ann", ann).await.unwrap(),
         edge.grant("town", "bob", bob).await.unwrap(),
     );
     for info in &channels {
         edge.append(info, &bobs, 1, "before").await.unwrap();
-        assert!(
-            !is_stale(
-                &edge,
-                &page(info, Anchor::Seq(Seq(0)), Direction::After, Some(&bobs))
-            )
-            .await
-        );
+        assert!(!is_stale(&edge, &first_page(info, &bobs)).await);
     }
-    let version = done(&edge, &kick("bob", bob, Some(ann))).await;
+    let version = edge.fence(&kick("bob", bob, Some(ann))).await;
     for info in &channels {
         assert!(is_stale(&edge, &append(info, &bobs, 2, "behind")).await);
-        assert!(
-            is_stale(
-                &edge,
-                &page(info, Anchor::Seq(Seq(0)), Direction::After, Some(&bobs))
-            )
-            .await
-        );
+        assert!(is_stale(&edge, &first_page(info, &bobs)).await);
         // What was acked before is answered the same, and whoever was not kicked goes on.
         let repeat = edge.append(info, &bobs, 1, "before").await.unwrap();
         assert_eq!((repeat.seq, repeat.repeat), (Seq(1), true));
@@ -152,11 +94,8 @@ async fn a_kick_is_done_when_no_shard_takes_or_shows_anything_to_the_user() {
         assert_eq!((fence.number, &fence.user), (bob, &user("bob")));
     }
     assert_eq!(edge.grant("town", "bob", bob).await, Err(Code::NotMember));
-    assert_eq!(done(&edge, &kick("bob", bob, Some(ann))).await, version);
-    let observed = cluster
-        .node(cluster.leader_of(channels[0].shard).await)
-        .observe_address()
-        .unwrap();
+    assert_eq!(edge.fence(&kick("bob", bob, Some(ann))).await, version);
+    let observed = cluster.observed(cluster.leader_of(channels[0].shard).await);
     counted(observed, "throng_core_fences_applied_total").await;
 }
 
@@ -166,22 +105,22 @@ async fn rights_are_taken_by_the_creator_and_by_operators_only() {
     let (edge, admin) = (cluster.edge(), cluster.peer(PeerId::Admin));
     let ann = edge.create_group("town", "ann").await;
     let hall = edge.create_channel("town", "hall", ann).await;
-    let (bob, eve) = (join(&edge, "bob").await, join(&edge, "eve").await);
+    let (bob, eve) = (edge.join("bob").await, edge.join("eve").await);
     for request in [kick("bob", bob, Some(eve)), mute("bob", bob, now_ms(), Some(bob))] {
         assert_eq!(edge.ask(&request).await, Err(Code::Forbidden));
     }
     // An edge has no right of its own.
     assert_eq!(edge.ask(&kick("bob", bob, None)).await, Err(Code::Forbidden));
     assert_eq!(edge.ask(&kick("eve", bob, Some(ann))).await, Err(Code::NotMember));
-    done(&admin, &kick("bob", bob, None)).await;
-    done(&edge, &kick("eve", eve, Some(ann))).await;
+    admin.fence(&kick("bob", bob, None)).await;
+    edge.fence(&kick("eve", eve, Some(ann))).await;
     assert_eq!(
         edge.ask(&mute("eve", eve, 1, Some(ann))).await,
         Err(Code::NotMember)
     );
     // Who else was removed is told to no reader.
     let grant = edge.grant("town", "ann", ann).await.unwrap();
-    let mut curious = page(&hall, Anchor::Seq(Seq(0)), Direction::After, Some(&grant));
+    let mut curious = first_page(&hall, &grant);
     if let Request::Channel {
         request: ChannelRequest::Page { fences, .. },
         ..
@@ -191,7 +130,7 @@ async fn rights_are_taken_by_the_creator_and_by_operators_only() {
     }
     assert_eq!(edge.ask(&curious).await, Err(Code::InvalidField));
     // The app itself may remove anyone.
-    done(&admin, &kick("ann", ann, None)).await;
+    admin.fence(&kick("ann", ann, None)).await;
     assert_eq!(edge.grant("town", "ann", ann).await, Err(Code::NotMember));
 }
 
@@ -211,7 +150,7 @@ async fn leaderless() -> Leaderless {
     let edge = cluster.edge();
     let ann = edge.create_group("town", "ann").await;
     let hall = edge.create_channel("town", "hall", ann).await;
-    let bob = join(&edge, "bob").await;
+    let bob = edge.join("bob").await;
     let bobs = edge.grant("town", "bob", bob).await.unwrap();
     edge.append(&hall, &bobs, 1, "before").await.unwrap();
     let management = management_of(&edge.map().await, "town");
@@ -260,7 +199,7 @@ async fn a_kick_that_a_shard_cannot_take_names_its_channels_and_holds_once_it_ca
         waited >= Duration::from_millis(1_900),
         "answered after {waited:?}"
     );
-    let observed = cluster.node(0).observe_address().unwrap();
+    let observed = cluster.observed(0);
     assert_eq!(metric(observed, "throng_core_fences_pending_total").await, 1);
     // No new grant in the meantime, and asked again the answer is the same while it is so.
     assert_eq!(edge.grant("town", "bob", bob).await, Err(Code::NotMember));
@@ -313,16 +252,7 @@ async fn a_kick_whose_leader_hands_over_before_the_answer_is_not_told_as_not_don
     // The kick waits only 2 s for its fence.
     slowed(10, handing_over).await;
     let answer = asking.await.unwrap();
-    assert!(
-        matches!(
-            answer,
-            Some(Err(Refusal::Code {
-                code: Code::Unavailable,
-                ..
-            }))
-        ),
-        "{answer:?}"
-    );
+    assert_eq!(answer.unwrap().map_err(code_of), Err(Code::Unavailable));
 }
 
 /// The kick is committed while its message shard has no leader, and the leader of the management
@@ -368,12 +298,7 @@ async fn a_kick_whose_leader_is_lost_before_the_answer_is_made_once_and_told() {
     };
     assert!(is_stale(&edge, &append(&hall, &bobs, 2, "behind")).await);
     let found = whole(&edge, &hall).await;
-    let places: Vec<_> = found
-        .fences
-        .iter()
-        .map(|fence| (fence.version, fence.after))
-        .collect();
-    assert_eq!(places, [(version, Seq(1))]);
+    assert_eq!(fence_places(&found), [(version, Seq(1))]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -392,18 +317,13 @@ async fn whoever_is_back_before_the_fence_has_arrived_sends_behind_it() {
         panic!("{answer:?}")
     };
     assert_eq!(pending.len(), 1);
-    join(&edge, "bob").await;
+    edge.join("bob").await;
     let fresh = edge.grant("town", "bob", bob).await.unwrap();
     cluster.start_node(lost).await;
     let appended = edge.append(&hall, &fresh, 2, "back").await.unwrap();
     assert_eq!(appended.seq, Seq(2));
     let found = whole(&edge, &hall).await;
-    let places: Vec<_> = found
-        .fences
-        .iter()
-        .map(|fence| (fence.version, fence.after))
-        .collect();
-    assert_eq!(places, [(version, Seq(1))]);
+    assert_eq!(fence_places(&found), [(version, Seq(1))]);
     // The grant from before the fence is worth nothing, though its user is a member again.
     assert!(is_stale(&edge, &append(&hall, &bobs, 3, "old")).await);
 }
@@ -419,21 +339,21 @@ async fn a_fence_holds_on_a_new_leader_after_a_restart_and_after_a_snapshot() {
     let edge = cluster.edge();
     let ann = edge.create_group("town", "ann").await;
     let hall = edge.create_channel("town", "hall", ann).await;
-    let bob = join(&edge, "bob").await;
+    let bob = edge.join("bob").await;
     let bobs = edge.grant("town", "bob", bob).await.unwrap();
     let anns = edge.grant("town", "ann", ann).await.unwrap();
     edge.append(&hall, &bobs, 1, "before").await.unwrap();
     let leader = cluster.leader_of(hall.shard).await;
     let (away, third) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.kill(away).await;
-    done(&edge, &kick("bob", bob, Some(ann))).await;
+    edge.fence(&kick("bob", bob, Some(ann))).await;
     let stale = append(&hall, &bobs, 2, "behind");
     assert!(is_stale(&edge, &stale).await);
     cluster.lead(third, hall.shard).await;
     assert!(is_stale(&edge, &stale).await);
 
     // The node that was away gets the fence in a snapshot, and leads then.
-    let observed = cluster.node(third).observe_address().unwrap();
+    let observed = cluster.observed(third);
     let purged = format!("throng_core_purged_index{{shard=\"{}\"}}", hall.shard);
     let mut count = 10;
     while metric(observed, &purged).await == 0 {
@@ -444,20 +364,15 @@ async fn a_fence_holds_on_a_new_leader_after_a_restart_and_after_a_snapshot() {
     }
     cluster.start_node(away).await;
     cluster.ready().await;
-    let installed = cluster.node(away).observe_address().unwrap();
+    let installed = cluster.observed(away);
     counted(installed, "throng_core_snapshots_installed_total").await;
     cluster.lead(away, hall.shard).await;
     assert!(is_stale(&edge, &stale).await);
     let places = |page: Page| page.fences.iter().map(|fence| fence.after).collect::<Vec<_>>();
     assert_eq!(places(whole(&edge, &hall).await), [Seq(1)]);
 
-    for place in 0..3 {
-        cluster.kill(place).await;
-    }
-    for place in 0..3 {
-        cluster.start_node(place).await;
-    }
-    cluster.ready().await;
+    cluster.kill_each().await;
+    cluster.start_all().await;
     let edge = cluster.edge();
     assert!(is_stale(&edge, &stale).await);
     assert_eq!(places(whole(&edge, &hall).await), [Seq(1)]);
@@ -483,7 +398,7 @@ async fn feeds_of_leader_and_followers_tell_a_fence_at_its_place_and_in_the_tabl
     let edge = cluster.edge();
     let ann = edge.create_group("town", "ann").await;
     let hall = edge.create_channel("town", "hall", ann).await;
-    let bob = join(&edge, "bob").await;
+    let bob = edge.join("bob").await;
     let anns = edge.grant("town", "ann", ann).await.unwrap();
     let send = async |n: u64| edge.append(&hall, &anns, n, "x").await.unwrap();
     let mut live = Vec::new();
@@ -495,7 +410,7 @@ async fn feeds_of_leader_and_followers_tell_a_fence_at_its_place_and_in_the_tabl
     for n in 1..=5 {
         send(n).await;
     }
-    let kicked = done(&edge, &kick("bob", bob, Some(ann))).await;
+    let kicked = edge.fence(&kick("bob", bob, Some(ann))).await;
     // A fence wakes feeds though nothing is said in the channel.
     for feed in &mut live {
         let fence = Fence {
@@ -505,9 +420,9 @@ async fn feeds_of_leader_and_followers_tell_a_fence_at_its_place_and_in_the_tabl
         };
         assert_eq!(until_fence(feed, Seq(0)).await, (Seq(5), Seq(5), fence));
     }
-    join(&edge, "bob").await;
+    edge.join("bob").await;
     let until = now_ms() + 3_600_000;
-    let muted = done(&edge, &mute("bob", bob, until, Some(ann))).await;
+    let muted = edge.fence(&mute("bob", bob, until, Some(ann))).await;
     for n in 6..=9 {
         send(n).await;
     }
@@ -555,8 +470,8 @@ async fn a_reopened_feed_gets_only_the_fences_that_its_edge_lacks(
     live.follow(hall, 9).await;
     let mut kicks = Vec::new();
     for name in ["cat", "dan", "eve"] {
-        let number = join(&edge, name).await;
-        kicks.push(done(&edge, &kick(name, number, Some(ann))).await);
+        let number = edge.join(name).await;
+        kicks.push(edge.fence(&kick(name, number, Some(ann))).await);
         until_fence(&mut live, Seq(9)).await;
     }
     let (first, last) = (kicks[0], kicks[2]);
@@ -614,23 +529,17 @@ async fn a_mute_ends_by_the_time_of_the_message_and_leaving_does_not_shorten_it(
     let edge = cluster.edge();
     let ann = edge.create_group("town", "ann").await;
     let hall = edge.create_channel("town", "hall", ann).await;
-    let bob = join(&edge, "bob").await;
+    let bob = edge.join("bob").await;
     let old = edge.grant("town", "bob", bob).await.unwrap();
     let until = now_ms() + 1_500;
     clock.stop_at(until - 1_500);
-    done(&edge, &mute("bob", bob, until, Some(ann))).await;
+    edge.fence(&mute("bob", bob, until, Some(ann))).await;
     assert!(is_stale(&edge, &append(&hall, &old, 1, "muted")).await);
     // Reading goes on, under the old grant too.
-    assert!(
-        !is_stale(
-            &edge,
-            &page(&hall, Anchor::Seq(Seq(0)), Direction::After, Some(&old))
-        )
-        .await
-    );
+    assert!(!is_stale(&edge, &first_page(&hall, &old)).await);
     let leave = GroupRequest::Leave { number: bob }.of(&app(), &group("town"));
     assert_eq!(edge.ask(&leave).await, Ok(Reply::Done));
-    join(&edge, "bob").await;
+    edge.join("bob").await;
     let fresh = edge.grant("town", "bob", bob).await.unwrap();
     clock.stop_at(until - 1);
     assert_eq!(edge.append(&hall, &fresh, 1, "muted").await, Err(Code::Muted));
@@ -645,9 +554,10 @@ async fn a_mute_ends_by_the_time_of_the_message_and_leaving_does_not_shorten_it(
     let kinds: Vec<FenceKind> = found.fences.iter().map(|fence| fence.kind).collect();
     assert_eq!(kinds, [FenceKind::Mute, FenceKind::Left]);
     // An end of a mute needs no shard, and a grant from before it is refused by nobody but itself.
-    done(&edge, &mute("bob", bob, now_ms() + 3_600_000, Some(ann))).await;
+    edge.fence(&mute("bob", bob, now_ms() + 3_600_000, Some(ann)))
+        .await;
     let muted = edge.grant("town", "bob", bob).await.unwrap();
-    done(&edge, &mute("bob", bob, 0, Some(ann))).await;
+    edge.fence(&mute("bob", bob, 0, Some(ann))).await;
     assert_eq!(edge.append(&hall, &muted, 2, "two").await, Err(Code::Muted));
     let free = edge.grant("town", "bob", bob).await.unwrap();
     assert_eq!(edge.append(&hall, &free, 2, "two").await.unwrap().seq, Seq(2));
@@ -657,9 +567,7 @@ async fn a_mute_ends_by_the_time_of_the_message_and_leaving_does_not_shorten_it(
 async fn pages_by_time_stamp_are_those_by_position() {
     let cluster = TestCluster::start().await;
     let edge = cluster.edge();
-    let ann = edge.create_group("town", "ann").await;
-    let hall = edge.create_channel("town", "hall", ann).await;
-    let anns = edge.grant("town", "ann", ann).await.unwrap();
+    let (_, hall, anns) = edge.town().await;
     for n in 1..=9 {
         edge.append(&hall, &anns, n, "x").await.unwrap();
     }
@@ -667,7 +575,7 @@ async fn pages_by_time_stamp_are_those_by_position() {
     for entry in &log {
         for direction in [Direction::After, Direction::Before] {
             let by = async |anchor| {
-                edge.ask(&page(&hall, anchor, direction, Some(&anns)))
+                edge.ask(&page(&hall, anchor, direction, 100, Some(&anns)))
                     .await
                     .unwrap()
             };
@@ -681,9 +589,9 @@ async fn a_shard_that_gets_the_groups_first_channel_later_takes_no_older_grant()
     let cluster = TestCluster::start().await;
     let edge = cluster.edge();
     let ann = edge.create_group("town", "ann").await;
-    let bob = join(&edge, "bob").await;
+    let bob = edge.join("bob").await;
     let bobs = edge.grant("town", "bob", bob).await.unwrap();
-    done(&edge, &kick("bob", bob, Some(ann))).await;
+    edge.fence(&kick("bob", bob, Some(ann))).await;
     let hall = edge.create_channel("town", "hall", ann).await;
     assert!(is_stale(&edge, &append(&hall, &bobs, 1, "old")).await);
     let anns = edge.grant("town", "ann", ann).await.unwrap();

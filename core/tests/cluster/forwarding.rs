@@ -23,9 +23,7 @@ async fn measure(total: &mut Duration) -> Infallible {
 async fn a_request_to_a_dead_leader_moves_to_its_successor_and_is_stored_once() {
     let mut cluster = TestCluster::start_for_failover().await;
     let edge = cluster.edge();
-    let ann = edge.create_group("town", "ann").await;
-    let hall = edge.create_channel("town", "hall", ann).await;
-    let grant = edge.grant("town", "ann", ann).await.unwrap();
+    let (_, hall, grant) = edge.town().await;
     edge.append(&hall, &grant, 1, "before").await.unwrap();
     let leader = cluster.leader_of(hall.shard).await;
     let back_ends = cluster.node((leader + 1) % 3).back_ends();

@@ -2,12 +2,9 @@
 
 use throng_protocol::cluster::{Grant, Reply, Request, UserRequest};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{ChannelNumber, Epoch, Seq, ShardId};
+use throng_protocol::ids::{ChannelNumber, Epoch, Seq};
 
-use crate::support::{TestCluster, TestPeer};
-
-/// The one session shard of these clusters.
-const SESSION: ShardId = ShardId(201);
+use crate::support::{SESSION, TestCluster, TestPeer};
 
 fn hide(grant: &Grant, seqs: impl Iterator<Item = u64>) -> Request {
     Request::User(UserRequest::Hide {

@@ -2,10 +2,10 @@
 
 use throng_core::recover;
 use throng_protocol::cluster::{MetaRequest, Request};
-use throng_protocol::placement::{META_SHARD, NodeInfo};
+use throng_protocol::placement::META_SHARD;
 
 use crate::emptied::Writer;
-use crate::support::{TestCluster, until};
+use crate::support::{TestCluster, info_of, until};
 
 impl TestCluster {
     async fn halted(&self, place: usize, cause: &str) {
@@ -59,10 +59,7 @@ async fn old_nodes_halt_for_good_once_the_recovered_node_reaches_them() {
     config.peers.truncate(1);
     (config.peers[0].id, config.peers[0].address) = (config.id, config.listen.to_string());
     config.shards.replicas = 1;
-    let me = NodeInfo {
-        id: config.id,
-        address: config.listen.to_string(),
-    };
+    let me = info_of(&config);
     recover(&store, me).await.unwrap();
     cluster.configs[0] = config;
     cluster.start_node(0).await;
@@ -74,9 +71,7 @@ async fn old_nodes_halt_for_good_once_the_recovered_node_reaches_them() {
     })
     .await;
 
-    for place in 0..3 {
-        cluster.kill(place).await;
-    }
+    cluster.kill_each().await;
     cluster.start_node(1).await;
     cluster.halted(1, "throng ctl node add").await;
 }

@@ -2,29 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use throng_protocol::cluster::{
-    ChannelInfo, Grant, GroupRequest, Mentions, Qualities, Reply, Request, ShardRequest,
-};
+use throng_protocol::cluster::{ChannelInfo, Grant, GroupRequest, Mentions, Qualities, Reply, ShardRequest};
 use throng_protocol::ids::{Seq, ShardId, UserNumber};
 use throng_protocol::mentions::{Cursor, Digest};
 use throng_protocol::model::KeptQualities;
 use throng_protocol::placement::Plane;
 use tokio::time::Instant;
 
-use crate::support::{PATIENCE, TestCluster, TestPeer, app, append, group, moment, user};
+use crate::support::{PATIENCE, TestCluster, TestPeer, app, append, edit_append, group, moment, user};
 
 impl TestPeer {
-    async fn join(&self, name: &str) -> UserNumber {
-        let number = self.user(name).await;
-        let request = GroupRequest::Join {
-            user: user(name),
-            number,
-        }
-        .of(&app(), &group("town"));
-        assert_eq!(self.ask(&request).await, Ok(Reply::Done));
-        number
-    }
-
     async fn extent(&self, name: Option<&str>) -> (u64, Vec<ShardId>) {
         let request = GroupRequest::Extent { user: name.map(user) }.of(&app(), &group("town"));
         match self.ask(&request).await {
@@ -36,21 +23,14 @@ impl TestPeer {
     /// Sends a message that mentions, as an edge forwards it.
     async fn mention(&self, to: &ChannelInfo, by: &Grant, id: u64, mentions: Mentions) {
         let as_of = self.extent(None).await.0;
-        let mut request = append(to, by, id, "look here");
-        let Request::Shard {
-            request: ShardRequest::Append(append),
-            ..
-        } = &mut request
-        else {
-            panic!("no append")
-        };
         let said = Qualities {
             mentions,
             ..Qualities::default()
         };
         let mut qualities = KeptQualities::from(said);
         qualities.found.as_of = as_of;
-        append.qualities = qualities.boxed();
+        let plain = append(to, by, id, "look here");
+        let request = edit_append(plain, |append| append.qualities = qualities.boxed());
         let stored = self.ask(&request).await;
         assert!(matches!(stored, Ok(Reply::Appended { .. })), "{stored:?}");
     }

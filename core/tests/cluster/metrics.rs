@@ -10,7 +10,7 @@ async fn bytes_and_round_trips_are_told_by_edge_and_core_node() {
     let cluster = TestCluster::start().await;
     let edge = cluster.peer(PeerId::Edge(EdgeId(7)));
     edge.map_of(0).await;
-    let address = cluster.node(0).observe_address().unwrap();
+    let address = cluster.observed(0);
     let figure = async |name: &str, peer: &str| -> Option<f64> {
         let (_, metrics) = http(address, "/metrics").await;
         let name = format!("throng_core_peer_{name}{{peer=\"{peer}\"}} ");

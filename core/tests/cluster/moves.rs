@@ -24,21 +24,14 @@ fn move_node(cluster: &mut TestCluster, place: usize, address: SocketAddr) {
 async fn a_cluster_goes_on_when_all_its_nodes_have_other_addresses() {
     let mut cluster = TestCluster::start_for_failover().await;
     let edge = cluster.edge();
-    let ann = edge.create_group("town", "ann").await;
-    let hall = edge.create_channel("town", "hall", ann).await;
-    let grant = edge.grant("town", "ann", ann).await.unwrap();
+    let (ann, hall, grant) = edge.town().await;
     edge.append(&hall, &grant, 1, "before").await.unwrap();
-    for place in 0..3 {
-        cluster.kill(place).await;
-    }
+    cluster.kill_each().await;
     let moved = free_addresses(3);
     for (place, address) in moved.iter().enumerate() {
         move_node(&mut cluster, place, *address);
     }
-    for place in 0..3 {
-        cluster.start_node(place).await;
-    }
-    cluster.ready().await;
+    cluster.start_all().await;
     let edge = cluster.edge();
     let grant = edge.grant("town", "ann", ann).await.unwrap();
     let appended = edge.append(&hall, &grant, 2, "after").await.unwrap();

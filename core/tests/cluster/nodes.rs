@@ -16,7 +16,7 @@ use throng_state::keys;
 use throng_state::record::{MapRecord, Record as _};
 
 use crate::emptied::Writer;
-use crate::support::{TestCluster, http, until, until_async};
+use crate::support::{TestCluster, http, says, until, until_async};
 
 impl TestCluster {
     pub fn new_node(&self, place: usize) -> NewNode {
@@ -66,6 +66,12 @@ impl TestCluster {
         .await;
     }
 
+    /// Repeats a change until it is accepted.
+    pub async fn change_when_possible(&self, change: NodesChange, force: bool) {
+        let is_accepted = async || self.change(change.clone(), force).await.is_ok();
+        until_async("the change is accepted", is_accepted).await;
+    }
+
     /// Makes a change, and waits until the groups of all shards have followed.
     pub async fn change_and_wait(&self, change: NodesChange, force: bool) {
         until_async("no election hinders the change", async || {
@@ -85,14 +91,6 @@ impl TestCluster {
     }
 }
 
-fn says(cluster: &TestCluster, place: usize, part: &str) -> bool {
-    cluster
-        .node(place)
-        .unready()
-        .iter()
-        .any(|line| line.contains(part))
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_node_comes_and_another_goes_while_people_write() {
     let mut cluster = TestCluster::start_for_failover().await;
@@ -102,10 +100,7 @@ async fn a_node_comes_and_another_goes_while_people_write() {
     cluster.prepare_another();
     writer.know_all(&cluster);
     cluster.start_node(3).await;
-    until("the new node waits", || {
-        says(&cluster, 3, "`throng ctl node add`")
-    })
-    .await;
+    cluster.until_says(3, "`throng ctl node add`").await;
     let new = cluster.new_node(3);
     cluster
         .change_and_wait(NodesChange::Add(new.clone()), false)
@@ -122,34 +117,28 @@ async fn a_node_comes_and_another_goes_while_people_write() {
 
     // The leader of a shard goes like any other.
     let gone = cluster.leader_of(writer.hall.shard).await;
-    let scraped = cluster.node((gone + 1) % 4).observe_address().unwrap();
+    let scraped = cluster.observed((gone + 1) % 4);
     let series = format!("peer=\"core-{}\"", cluster.configs[gone].id);
     let is_exported = async || http(scraped, "/metrics").await.1.contains(&series);
     assert!(is_exported().await);
     cluster
         .change_and_wait(NodesChange::Remove(cluster.configs[gone].id), false)
         .await;
-    until("it knows that it was removed", || {
-        says(&cluster, gone, "was removed")
-    })
-    .await;
+    cluster.until_says(gone, "was removed").await;
     until_async("its metrics are gone", async || !is_exported().await).await;
     writer.write(10).await;
     cluster.kill(gone).await;
     // As long as the groups of others need its vote it has to start, and says what it is.
     cluster.start_node(gone).await;
-    until("it hears that it was removed", || {
-        says(&cluster, gone, "was removed")
-    })
-    .await;
+    cluster.until_says(gone, "was removed").await;
     cluster.kill(gone).await;
     cluster.ready().await;
     writer.write(10).await;
 
     // It may come back, as one that knows nothing.
-    std::fs::remove_dir_all(cluster.closed_store(gone).await).unwrap();
+    cluster.wipe(gone).await;
     cluster.start_node(gone).await;
-    until("it waits", || says(&cluster, gone, "`throng ctl node add`")).await;
+    cluster.until_says(gone, "`throng ctl node add`").await;
     let back = cluster.new_node(gone);
     cluster.change_and_wait(NodesChange::Add(back), false).await;
     cluster.ready().await;
@@ -200,10 +189,7 @@ async fn a_node_that_its_own_map_lacks_goes_on_with_all_shards() {
     }
     // From now on the log of the meta shard has a newer map.
     let removes = || NodesChange::Remove(NodeId(4));
-    until_async("nothing is in the way", async || {
-        cluster.change(removes(), true).await.is_ok()
-    })
-    .await;
+    cluster.change_when_possible(removes(), true).await;
     cluster.change_and_wait(removes(), true).await;
     cluster.kill(3).await;
     cluster.start_node(2).await;
@@ -249,10 +235,7 @@ async fn a_new_node_takes_the_place_of_a_dead_one() {
         new: cluster.new_node(3),
     };
     // The groups have leaders again a moment after the death.
-    until_async("nothing is in the way", async || {
-        cluster.change(replace(&cluster), false).await.is_ok()
-    })
-    .await;
+    cluster.change_when_possible(replace(&cluster), false).await;
     cluster.change_and_wait(replace(&cluster), false).await;
     cluster.ready().await;
     writer.write(10).await;
@@ -263,10 +246,7 @@ async fn a_new_node_takes_the_place_of_a_dead_one() {
     cluster.ready().await;
     // The old one was dead when it was replaced, and hears of it when it is back.
     cluster.start_node(2).await;
-    until("it hears that it was removed", || {
-        says(&cluster, 2, "was removed")
-    })
-    .await;
+    cluster.until_says(2, "was removed").await;
     writer.write(10).await;
 }
 
@@ -288,16 +268,10 @@ async fn a_cancelled_replacement_returns_all_votes_to_the_old_node() {
         .unwrap();
     cluster.until_votes(3, |shards| shards - 1).await;
     cluster.until_votes(1, |_| 1).await;
-    until("it asks to be kept running", || {
-        says(&cluster, 1, "keep it running")
-    })
-    .await;
-    assert!(!says(&cluster, 1, "stop it"));
+    cluster.until_says(1, "keep it running").await;
+    assert!(!says(cluster.node(1), "stop it"));
     let cancel = || NodesChange::Remove(NodeId(4));
-    until_async("nothing is in the way", async || {
-        cluster.change(cancel(), false).await.is_ok()
-    })
-    .await;
+    cluster.change_when_possible(cancel(), false).await;
     cluster.change_and_wait(cancel(), false).await;
     let unknown = cluster.change(NodesChange::Remove(NodeId(5)), false).await;
     assert!(unknown.unwrap_err().what.contains("has no core-5"));
@@ -372,7 +346,7 @@ async fn an_emptied_node_whose_configuration_names_nobody_begins_no_cluster_of_i
     cluster.kill(0).await;
     // As it was when this node began the cluster alone.
     cluster.configs[0].peers.clear();
-    std::fs::remove_dir_all(cluster.closed_store(0).await).unwrap();
+    cluster.wipe(0).await;
     cluster.start_node(0).await;
     cluster.ready().await;
     assert_eq!(cluster.edge().map_of(0).await.nodes.len(), 3);

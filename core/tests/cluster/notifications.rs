@@ -1,20 +1,18 @@
 //! Notification settings and defaults on their shards.
 
 use throng_protocol::cluster::{
-    GroupRequest, NodeRequest, NotifyChange, NotifyReply, NotifyRequest, PeerId, Reply, Request,
-    UpgradeRequest, UserRequest,
+    GroupRequest, NotifyChange, NotifyReply, NotifyRequest, PeerId, Reply, Request, UserRequest,
 };
 use throng_protocol::code::Code;
-use throng_protocol::ids::{ShardId, UserNumber};
+use throng_protocol::ids::UserNumber;
 use throng_protocol::model::Level;
 use throng_protocol::notify::{
     GroupDefaults, LocalTime, NotifyLevel, NotifySetting, QuietHours, UserSettings,
 };
 
-use crate::support::{TestCluster, TestPeer, app, channel, group, until_async, user};
-
-/// The one session shard of these clusters.
-const SESSION: ShardId = ShardId(201);
+use crate::support::{
+    SESSION, TestCluster, TestPeer, app, channel, finish_upgrade, group, until_async, user,
+};
 
 /// 2026-01-04 23:30 UTC, a Sunday.
 const SUNDAY_NIGHT_MS: u64 = 1_767_569_400_000;
@@ -94,11 +92,7 @@ async fn settings_are_stored_after_the_upgrade_and_survive_their_leader() {
         assert_eq!(edge.ask(write).await, Err(Code::NotSupported));
     }
 
-    let finish = UpgradeRequest::Finish { without: Vec::new() };
-    admin
-        .ask(&Request::Node(NodeRequest::Upgrade(finish)))
-        .await
-        .unwrap();
+    admin.ask(&finish_upgrade()).await.unwrap();
     for write in &writes {
         until_async("the shard has the level", async || edge.ask(write).await.is_ok()).await;
     }

@@ -1,19 +1,17 @@
 //! A cluster that has lost a message shard and its session shard.
 
 use futures_util::FutureExt as _;
-use throng_protocol::cluster::{
-    FenceRequest, GroupRequest, Refusal, Reply, Request, ShardRequest, ShardsChange,
-};
+use throng_protocol::cluster::{Refusal, Reply, Request, ShardRequest, ShardsChange};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, NodeId, ShardId};
 use tokio::time::{Duration, timeout};
 
 use crate::support::{
-    PATIENCE, TestCluster, app, channel, group, http, message_of, metric, quick_failover, until_async, user,
+    PATIENCE, SESSION, TestCluster, http, join, kick, message_of, metric, new_channel, quick_failover,
+    until_async,
 };
 
 const LOST: ShardId = ShardId(101);
-const SESSION: ShardId = ShardId(201);
 
 /// Five nodes. The two shards are on nodes 3 to 5, and the others on nodes 1 to 3.
 async fn divided() -> TestCluster {
@@ -58,7 +56,7 @@ async fn until_down(cluster: &TestCluster, place: usize) {
 }
 
 async fn only_holders_are_unready(cluster: &TestCluster) {
-    let [other, holder] = [0, 2].map(|place| cluster.node(place).observe_address().unwrap());
+    let [other, holder] = [0, 2].map(|place| cluster.observed(place));
     until_async("the node is degraded", async || {
         let (status, text) = http(other, "/readyz").await;
         status.contains("200")
@@ -79,7 +77,7 @@ async fn a_node_restarts_and_manages_groups_while_shards_of_other_nodes_are_down
     let names = (0..).map(|number| format!("c{number}"));
     let mut names = names.filter(|name| message_of(&map, "town", name) == LOST);
     let old = edge.create_channel("town", &names.next().unwrap(), ann).await;
-    let (bob, number) = (user("bob"), edge.user("bob").await);
+    let bob = edge.user("bob").await;
     for place in [3, 4, 0] {
         cluster.kill(place).await;
     }
@@ -90,26 +88,10 @@ async fn a_node_restarts_and_manages_groups_while_shards_of_other_nodes_are_down
     }
     only_holders_are_unready(&cluster).await;
 
-    let (app, town) = (app(), group("town"));
-    let create = GroupRequest::CreateChannel {
-        private: false,
-        channel: channel(&names.next().unwrap()),
-        by: None,
-    };
-    let created = until_done(&cluster, create.of(&app, &town)).await;
+    let created = until_done(&cluster, new_channel(&names.next().unwrap(), None)).await;
     assert!(matches!(created, Reply::Channel { info, .. } if info.shard == ShardId(102)));
-    let join = GroupRequest::Join {
-        user: bob.clone(),
-        number,
-    };
-    until_done(&cluster, join.of(&app, &town)).await;
-    let kick = FenceRequest::Kick {
-        user: bob,
-        number,
-        by: None,
-        since: None,
-    }
-    .of(&app, &town);
+    until_done(&cluster, join("town", "bob", bob)).await;
+    let kick = kick("bob", bob, None);
     until_pending(&cluster, &kick, &[old.channel]).await;
 
     cluster.start_node(3).await;

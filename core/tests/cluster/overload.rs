@@ -2,38 +2,25 @@
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use throng_protocol::cluster::{ChannelInfo, Grant, Qualities, Refusal, Request, ShardRequest};
+use throng_protocol::cluster::{ChannelInfo, Grant, Qualities, Refusal, Request};
 use throng_protocol::code::Code;
 use throng_protocol::limits::BODY_BYTES_MAX;
 use throng_protocol::model::KeptQualities;
 
 use crate::slow_motion::{self, slowed};
-use crate::support::{TestCluster, append, metric, until_async};
+use crate::support::{TestCluster, append, edit_append, metric, until_async};
 
 /// Messages of the maximum size: twice the 4 MiB that a shard commits at once, so that half of them wait.
 const FLOOD: u64 = 70;
 
-fn with(request: Request, change: impl Fn(&mut throng_protocol::cluster::Append)) -> Request {
-    match request {
-        Request::Shard {
-            shard,
-            request: ShardRequest::Append(mut append),
-        } => {
-            change(&mut append);
-            ShardRequest::Append(append).to(shard)
-        }
-        other => panic!("{other:?}"),
-    }
-}
-
 fn large(hall: &ChannelInfo, grant: &Grant, id: u64) -> Request {
-    with(append(hall, grant, id, ""), |append| {
+    edit_append(append(hall, grant, id, ""), |append| {
         append.body = Bytes::from(vec![7; BODY_BYTES_MAX]);
     })
 }
 
 fn low(hall: &ChannelInfo, grant: &Grant, id: u64) -> Request {
-    with(append(hall, grant, id, "like"), |append| {
+    edit_append(append(hall, grant, id, "like"), |append| {
         let said = Qualities {
             low: true,
             ..Qualities::default()
@@ -47,9 +34,7 @@ async fn messages_of_low_priority_are_refused_while_others_find_room() {
     slow_motion::start();
     let mut cluster = TestCluster::start().await;
     let edge = cluster.edge();
-    let ann = edge.create_group("town", "ann").await;
-    let hall = edge.create_channel("town", "hall", ann).await;
-    let grant = edge.grant("town", "ann", ann).await.unwrap();
+    let (_, hall, grant) = edge.town().await;
     let bob = edge.create_group("village", "bob").await;
     let mut inn = edge.create_channel("village", "inn", bob).await;
     while inn.shard != hall.shard {
@@ -66,7 +51,7 @@ async fn messages_of_low_priority_are_refused_while_others_find_room() {
     for place in (0..3).filter(|place| *place != leader) {
         cluster.kill(place).await;
     }
-    let observed = cluster.node(leader).observe_address().unwrap();
+    let observed = cluster.observed(leader);
     let proposals = || metric(observed, "throng_core_proposals_total");
     let before = proposals().await;
     let send = |requests: Vec<Request>| {

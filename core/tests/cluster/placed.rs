@@ -10,9 +10,11 @@ use throng_protocol::ids::{NodeId, Seq, ShardId};
 use throng_protocol::placement::{ClusterMap, Plane};
 use throng_protocol::push::PollCursor;
 
-use crate::deletion::{SESSION, delete, has_draft, keep};
+use crate::deletion::{delete, has_draft, keep};
 use crate::erasure::{erase, until_erased};
-use crate::support::{TestCluster, app, append, group, management_of, message_of, until_async, user};
+use crate::support::{
+    SESSION, TestCluster, app, append, group, join, management_of, message_of, until_async, user,
+};
 
 fn place(node: NodeId) -> usize {
     usize::try_from(node.0 - 1).unwrap()
@@ -87,17 +89,11 @@ async fn a_channel_recreated_on_an_added_shard_has_fences_push_and_erasure() {
     let cluster = TestCluster::placed(4).await;
     let (edge, admin) = (cluster.edge(), cluster.peer(PeerId::Admin));
     let (ann, bob) = (edge.create_group("town", "ann").await, edge.user("bob").await);
-    let of_town = |request: GroupRequest| request.of(&app(), &group("town"));
-    let join = GroupRequest::Join {
-        user: user("bob"),
-        number: bob,
-    };
-    edge.ask(&of_town(join)).await.unwrap();
+    edge.ask(&join("town", "bob", bob)).await.unwrap();
     let old = edge.create_channel("town", "hall", ann).await;
     let of_bob = edge.grant("town", "bob", bob).await.unwrap();
-    edge.ask(&of_town(GroupRequest::Leave { number: bob }))
-        .await
-        .unwrap();
+    let leave = GroupRequest::Leave { number: bob }.of(&app(), &group("town"));
+    edge.ask(&leave).await.unwrap();
 
     let before: Vec<ShardId> = edge.map().await.shard_ids(Plane::Message).collect();
     let total = u32::try_from(before.len() + 1).unwrap();

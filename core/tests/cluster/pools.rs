@@ -1,11 +1,11 @@
 //! Node roles and pools: the placement of shards and of new channels, and the changes that are refused.
 
-use throng_protocol::cluster::{MetaRequest, NodesChange, PeerId, ShardsChange, ShardsReport};
+use throng_protocol::cluster::{NodesChange, PeerId, ShardsChange, ShardsReport};
 use throng_protocol::ids::{AppId, NodeId, PoolId, ShardId};
 use throng_protocol::placement::{DataPlane, Tenant};
 
 use crate::emptied::Writer;
-use crate::support::{TestCluster, app, group, until_async};
+use crate::support::{TestCluster, app, group, put_app, until_async};
 
 const POOLED: ShardId = ShardId(103);
 const BALANCE: ShardsChange = ShardsChange::Balance { replicas: Some(3) };
@@ -61,11 +61,7 @@ async fn a_pool_gets_only_its_tenants_channels_and_is_dissolved_without_loss() {
         declare(&cluster, place, None, (place >= 3).then_some("gold"));
     }
     cluster.ready().await;
-    let put = MetaRequest::PutApp {
-        app: app(),
-        keys: Vec::new(),
-    };
-    cluster.peer(PeerId::Admin).ask(&put.into()).await.unwrap();
+    cluster.peer(PeerId::Admin).ask(&put_app()).await.unwrap();
     assert_refused(&cluster, add_shard("gold"), "no replication factor").await;
     declare(&cluster, 0, Some(DataPlane::Message), None);
     assert_refused(&cluster, BALANCE, "the management plane would have 2").await;

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use throng_protocol::cluster::{
-    self, By, EdgePlace, FenceRequest, Grant, GroupRequest, OnlineAt, PRESENCE_LANE, PeerId, PresenceEvent,
+    self, By, EdgePlace, Grant, GroupRequest, OnlineAt, PRESENCE_LANE, PeerId, PresenceEvent,
     PresenceRequest, Refusal, Reply, Request, ShardRequest, Signal, SignalContent, UserRequest,
 };
 use throng_protocol::code::Code;
@@ -12,7 +12,7 @@ use throng_transport::cluster::{LaneReader, LaneWriter};
 
 use tokio::time::{Duration, Instant, timeout};
 
-use crate::support::{PATIENCE, TestCluster, TestPeer, app, group, now_ms, until_async, user};
+use crate::support::{PATIENCE, TestCluster, TestPeer, app, group, join, mute, now_ms, until_async, user};
 
 /// The id of signals that try who is online.
 const TRIES: u64 = 10_000;
@@ -187,19 +187,9 @@ async fn signals_to_users_are_judged_and_members_told_from_others() {
         edge.ask(&signal(1, shard, &[], &grant)).await,
         Err(Code::InvalidField)
     );
-    let join = GroupRequest::Join {
-        user: user("bob"),
-        number: bob,
-    }
-    .of(&app(), &group("town"));
+    let join = join("town", "bob", bob);
     assert_eq!(edge.ask(&join).await, Ok(Reply::Done));
-    let mute = FenceRequest::Mute {
-        user: user("bob"),
-        number: bob,
-        until_ms: now_ms() + 600_000,
-        by: Some(ann),
-    }
-    .of(&app(), &group("town"));
+    let mute = mute("bob", bob, now_ms() + 600_000, Some(ann));
     assert!(matches!(edge.ask(&mute).await, Ok(Reply::Fenced { .. })));
     let muted = edge.grant("town", "bob", bob).await.unwrap();
     let refused = edge.ask(&signal(2, shard, &[ann.0], &muted)).await;

@@ -6,16 +6,16 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use throng_core::{BackEnds, HostedPush};
 use throng_protocol::cluster::push::{MemberSelection, PushReply, PushRequest, WorkerState, WorkerStatus};
-use throng_protocol::cluster::{
-    Answer, MetaRequest, NodeRequest, PeerId, Refusal, Reply, Request, UpgradeRequest,
-};
+use throng_protocol::cluster::{Answer, PeerId, Refusal, Reply};
 use throng_protocol::code::Code;
 use throng_protocol::ids::UserNumber;
 use throng_protocol::model::Level;
 use throng_protocol::placement::META_SHARD;
 use throng_protocol::push::{PAGE_USERS_MAX, PushPolicy, WINDOW_S_MAX};
 
-use crate::support::{TestCluster, TestPeer, app, group, management_of, metric, until_async, user};
+use crate::support::{
+    TestCluster, TestPeer, app, finish_upgrade, group, management_of, metric, put_app, until_async, user,
+};
 
 /// Like the real engine, it refers to its node.
 struct Engine(BackEnds);
@@ -79,12 +79,7 @@ async fn await_workers(admin: &TestPeer, holds: impl Fn(&WorkerStatus) -> bool) 
 
 async fn await_unserved(cluster: &TestCluster, expected: u64) {
     until_async("the gauges add up", async || {
-        let mut sum = 0;
-        for place in 0..3 {
-            let address = cluster.node(place).observe_address().unwrap();
-            sum += metric(address, "throng_core_push_unserved_shards").await;
-        }
-        sum == expected
+        cluster.metric_sum("throng_core_push_unserved_shards").await == expected
     })
     .await;
 }
@@ -95,11 +90,7 @@ async fn check_policies(admin: &TestPeer) {
         ask(admin, policy(Some("none"), None)).await,
         Err(Code::GroupUnknown)
     );
-    let (app, keys) = (app(), Vec::new());
-    admin
-        .ask(&MetaRequest::PutApp { app, keys }.into())
-        .await
-        .unwrap();
+    admin.ask(&put_app()).await.unwrap();
     for (name, seconds) in [(None, 1), (Some("town"), 2)] {
         let stored = Ok(PushReply::Policy(window(seconds)));
         assert_eq!(ask(admin, policy(name, Some(window(seconds)))).await, stored);
@@ -141,11 +132,7 @@ async fn push_is_controlled_after_the_upgrade_and_reports_missing_engines_and_le
         assert_eq!(ask(&edge, request.clone()).await, Err(Code::Forbidden));
         assert_eq!(ask(&admin, request).await, Err(Code::NotSupported));
     }
-    let finish = UpgradeRequest::Finish { without: Vec::new() };
-    admin
-        .ask(&Request::Node(NodeRequest::Upgrade(finish)))
-        .await
-        .unwrap();
+    admin.ask(&finish_upgrade()).await.unwrap();
     until_async("the shard has the level", async || {
         ask(&admin, policy(Some("town"), None)).await.is_ok()
     })
@@ -182,7 +169,7 @@ async fn push_is_controlled_after_the_upgrade_and_reports_missing_engines_and_le
         worker.state == WorkerState::Running && worker.node.is_some()
     })
     .await;
-    let observe = cluster.node(0).observe_address().unwrap();
+    let observe = cluster.observed(0);
     assert_eq!(metric(observe, "hosted_engines").await, 1);
     await_unserved(&cluster, 0).await;
     assert_eq!(ask(&admin, test).await, Ok(PushReply::Test(Vec::new())));

@@ -1,45 +1,18 @@
 //! A cluster of which one node is left.
 
 use throng_core::{left_over, recover};
-use throng_protocol::cluster::{AccessChange, FenceRequest, GroupRequest, NodesChange, Reply};
+use throng_protocol::cluster::{AccessChange, FenceRequest, NodesChange};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{NodeId, UserNumber};
-use throng_protocol::placement::NodeInfo;
+use throng_protocol::ids::NodeId;
 
 use crate::emptied::Writer;
-use crate::support::{TestCluster, TestPeer, app, group, until, user};
-
-async fn join(edge: &TestPeer, name: &str) -> UserNumber {
-    let number = edge.user(name).await;
-    let (user, of) = (user(name), group("town"));
-    let request = GroupRequest::Join { user, number }.of(&app(), &of);
-    assert_eq!(edge.ask(&request).await, Ok(Reply::Done));
-    number
-}
-
-async fn kick(edge: &TestPeer, name: &str, number: UserNumber) {
-    let request = FenceRequest::Kick {
-        user: user(name),
-        number,
-        by: None,
-        since: None,
-    };
-    // What is told as done holds everywhere.
-    match edge.ask(&request.of(&app(), &group("town"))).await {
-        Ok(Reply::Fenced { pending, more: 0, .. }) if pending.is_empty() => {}
-        other => panic!("{other:?}"),
-    }
-}
+use crate::support::{TestCluster, app, group, info_of, kick};
 
 /// Has the first two nodes take part again, which begin with nothing.
 async fn add_emptied(cluster: &mut TestCluster) {
     for place in 0..2 {
         cluster.start_node(place).await;
-        until("it waits to be added", || {
-            let unready = cluster.node(place).unready();
-            unready.iter().any(|line| line.contains("`throng ctl node add`"))
-        })
-        .await;
+        cluster.until_says(place, "`throng ctl node add`").await;
         let new = cluster.new_node(place);
         cluster.change_and_wait(NodesChange::Add(new), false).await;
     }
@@ -55,17 +28,15 @@ async fn the_last_node_goes_on_alone_and_takes_others_in_again() {
         cluster.edge(),
         cluster.peer(throng_protocol::cluster::PeerId::Core(NodeId(9))),
     );
-    let [bob, eve] = [join(&edge, "bob").await, join(&edge, "eve").await];
-    kick(&core, "eve", eve).await;
+    let [bob, eve] = [edge.join("bob").await, edge.join("eve").await];
+    core.fence(&kick("eve", eve, None)).await;
     let old = edge.grant("town", "bob", bob).await.unwrap();
     for shard in edge.map().await.shards {
         cluster.settled(shard.id).await;
     }
-    for place in 0..3 {
-        cluster.kill(place).await;
-    }
+    cluster.kill_each().await;
     for place in 0..2 {
-        std::fs::remove_dir_all(cluster.closed_store(place).await).unwrap();
+        cluster.wipe(place).await;
     }
     let (config, store) = (cluster.configs[2].clone(), cluster.closed_store(2).await);
     let left = left_over(&store).unwrap();
@@ -77,10 +48,7 @@ async fn the_last_node_goes_on_alone_and_takes_others_in_again() {
         (vec![1, 2, 3], 0)
     );
     assert!(left.newest_ms > 0);
-    let me = NodeInfo {
-        id: config.id,
-        address: config.listen.to_string(),
-    };
+    let me = info_of(&config);
     // Twice, as after an interruption.
     recover(&store, me.clone()).await.unwrap();
     let map = recover(&store, me).await.unwrap();
@@ -100,7 +68,7 @@ async fn the_last_node_goes_on_alone_and_takes_others_in_again() {
     let new = edge.grant("town", "bob", bob).await.unwrap();
     let appended = edge.append(&hall, &new, 2, "new").await.unwrap();
     assert!(appended.seq.0 == 31 && appended.epoch.0 > 1_000, "{appended:?}");
-    kick(&core, "bob", bob).await;
+    core.fence(&kick("bob", bob, None)).await;
     assert!(
         edge.ask_leader(&crate::support::append(&hall, &new, 3, "gone"))
             .await
@@ -149,17 +117,12 @@ async fn two_recoveries_of_one_state_issue_different_numbers_and_accept_no_older
     for shard in cluster.edge().map().await.shards {
         cluster.settled(shard.id).await;
     }
-    for place in 0..3 {
-        cluster.kill(place).await;
-    }
+    cluster.kill_each().await;
     // The stores of two nodes are two copies of one state.
     let (mut issued, mut grant) = (Vec::new(), None);
     for (place, name) in [(0, "eve"), (1, "bob")] {
         let config = cluster.configs[place].clone();
-        let me = NodeInfo {
-            id: config.id,
-            address: config.listen.to_string(),
-        };
+        let me = info_of(&config);
         recover(&cluster.closed_store(place).await, me).await.unwrap();
         cluster.start_node(place).await;
         cluster.ready().await;

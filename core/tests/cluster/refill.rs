@@ -11,12 +11,12 @@ use throng_protocol::cluster::{
 };
 use throng_protocol::ids::UserNumber;
 use throng_raft_store::{NodeStore, StoreOptions};
-use throng_transport::{ClusterEndpoint, ClusterTls};
 use tokio::net::TcpListener;
 use tokio::time::{Instant, interval};
 
+use crate::erasure::erase;
 use crate::support::{
-    PATIENCE, TestCluster, TestPeer, app, counted, metric, moment, until, until_async, user,
+    PATIENCE, TestCluster, TestPeer, app, counted, metric, moment, rebind, until, until_async, user,
 };
 
 const LEADER: usize = 0;
@@ -36,17 +36,11 @@ struct Town {
 /// Starts a node whose background tasks poll often.
 async fn start_node(cluster: &mut TestCluster, place: usize, settings: &CoreSettings) {
     let config = cluster.configs[place].clone();
-    let tls = ClusterTls::load(&config.tls.ca, &config.tls.cert, &config.tls.key, &config.cluster).unwrap();
-    let mut endpoint = None;
-    until("the address is free", || {
-        endpoint = ClusterEndpoint::bind(config.listen, &tls).ok();
-        endpoint.is_some()
-    })
-    .await;
+    let endpoint = rebind(&config).await;
     let parts = CoreParts {
         clock: Arc::new(SystemClock),
         store: NodeStore::open(&cluster.store(place), &StoreOptions { map_bytes: 1 << 35 }).unwrap(),
-        endpoint: endpoint.unwrap(),
+        endpoint,
         observe: Some(TcpListener::bind("127.0.0.1:0").await.unwrap()),
         sweep_every: Duration::from_millis(100),
     };
@@ -64,9 +58,7 @@ impl Town {
         }
         cluster.ready().await;
         let edge = cluster.edge();
-        let ann = edge.create_group("town", "ann").await;
-        let hall = edge.create_channel("town", "hall", ann).await;
-        let grant = edge.grant("town", "ann", ann).await.unwrap();
+        let (_, hall, grant) = edge.town().await;
         cluster.lead(LEADER, hall.shard).await;
         let town = Self {
             cluster,
@@ -106,7 +98,7 @@ impl Town {
         // An election during the fill may have moved the leader.
         self.cluster.lead(LEADER, self.hall.shard).await;
         self.cluster.kill(EMPTIED).await;
-        std::fs::remove_dir_all(self.cluster.closed_store(EMPTIED).await).unwrap();
+        self.cluster.wipe(EMPTIED).await;
         start_node(&mut self.cluster, EMPTIED, &self.settings).await;
     }
 
@@ -247,13 +239,7 @@ async fn scrubbed_notices(peer: &TestPeer) -> usize {
 /// Erases a user, and waits until the live data is removed and the job only waits for a hold.
 async fn erase_during_hold(admin: &TestPeer, name: &str, number: UserNumber) {
     let before = scrubbed_notices(admin).await;
-    let erase = Request::Erasure(ErasureRequest::Begin {
-        app: app(),
-        user: user(name),
-        number: Some(number),
-        messages: true,
-    });
-    admin.ask(&erase).await.unwrap();
+    admin.ask(&erase(name, number)).await.unwrap();
     until_async("edges are notified of the scrub", async || {
         scrubbed_notices(admin).await > before
     })
@@ -310,7 +296,7 @@ async fn a_hold_delays_compaction_and_erasure_until_its_bound_or_the_end_of_eith
 
     town.settings.storage.log_hold_max_bytes = 1 << 20;
     town.reload();
-    let observe = town.cluster.node(LEADER).observe_address().unwrap();
+    let observe = town.cluster.observed(LEADER);
     counted(observe, "throng_core_log_holds_exceeded_total").await;
     town.purged(LEADER, held).await;
     for name in ["bob", "eve"] {

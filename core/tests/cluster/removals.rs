@@ -10,7 +10,7 @@ use throng_protocol::model::Level;
 use throng_state::outbox::Delivery;
 
 use crate::support::{
-    TestCluster, TestPeer, app, append, group, management_of, message_of, metric, until_async, user,
+    TestCluster, TestPeer, app, append, group, management_of, message_of, until_async, user,
 };
 
 const RAIDERS: u64 = 1_500;
@@ -23,13 +23,9 @@ async fn join(admin: &TestPeer, name: &str, members: &[(UserId, UserNumber)]) {
 
 /// The outbox records and round trips of all nodes.
 async fn sent(cluster: &TestCluster) -> (u64, u64) {
-    let (mut records, mut round_trips) = (0, 0);
-    for place in 0..3 {
-        let address = cluster.node(place).observe_address().unwrap();
-        records += metric(address, "throng_core_outbox_sent_total").await;
-        round_trips += metric(address, "throng_core_outbox_round_trips_total").await;
-    }
-    (records, round_trips)
+    let records = cluster.metric_sum("throng_core_outbox_sent_total").await;
+    let round_trips = cluster.metric_sum("throng_core_outbox_round_trips_total");
+    (records, round_trips.await)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

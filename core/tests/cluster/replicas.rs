@@ -17,9 +17,7 @@ fn hosts(cluster: &TestCluster, place: usize, shard: ShardId) -> bool {
 async fn a_replica_stops_and_restarts_while_its_node_serves_the_other_shards() {
     let cluster = TestCluster::start().await;
     let (edge, node) = (cluster.edge(), cluster.node(0));
-    let ann = edge.create_group("town", "ann").await;
-    let hall = edge.create_channel("town", "hall", ann).await;
-    let grant = edge.grant("town", "ann", ann).await.unwrap();
+    let (ann, hall, grant) = edge.town().await;
     let management = management_of(&edge.map().await, "town");
     cluster.lead(0, hall.shard).await;
     cluster.lead(0, management).await;

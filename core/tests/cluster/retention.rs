@@ -1,12 +1,10 @@
 //! Retention in a healthy cluster: the leader sweeps by itself, and every replica tells.
 
 use futures_util::{StreamExt as _, stream};
-use throng_protocol::cluster::{
-    Anchor, ChannelRequest, Direction, FeedEvent, FeedRequest, FenceRequest, PeerId, Reply, Retention,
-};
-use throng_protocol::ids::{Epoch, Position, Seq};
+use throng_protocol::cluster::{Anchor, Direction, FeedEvent, FenceRequest, PeerId, Reply, Retention};
+use throng_protocol::ids::Seq;
 
-use crate::support::{TestCluster, TestFeed, app, channel, group};
+use crate::support::{TestCluster, TestFeed, app, channel, follow, group, page};
 
 /// Entries beyond those that are kept.
 const MORE: u64 = 10;
@@ -27,9 +25,7 @@ async fn oldest(feed: &mut TestFeed) -> Seq {
 async fn what_a_quiet_channel_keeps_no_longer_goes_by_itself_on_every_replica() {
     let cluster = TestCluster::start().await;
     let (edge, admin) = (cluster.edge(), cluster.peer(PeerId::Admin));
-    let ann = edge.create_group("town", "ann").await;
-    let hall = edge.create_channel("town", "hall", ann).await;
-    let grant = edge.grant("town", "ann", ann).await.unwrap();
+    let (_, hall, grant) = edge.town().await;
     let sent = stream::iter(1..=KEPT + MORE).map(|n| edge.append(&hall, &grant, n, "text"));
     let stored = sent
         .buffer_unordered(64)
@@ -56,28 +52,11 @@ async fn what_a_quiet_channel_keeps_no_longer_goes_by_itself_on_every_replica() 
     for feed in &mut feeds {
         assert_eq!(oldest(feed).await, Seq(MORE + 1));
     }
-    let page = ChannelRequest::Page {
-        anchor: Anchor::Seq(Seq(0)),
-        direction: Direction::After,
-        limit: 1,
-        grant: None,
-        fences: false,
-    }
-    .of(hall.shard, hall.number);
-    let Ok(Reply::Page(page)) = edge.ask(&page).await else {
-        panic!("no page")
-    };
+    let first = page(&hall, Anchor::Seq(Seq(0)), Direction::After, 1, None);
+    let page = edge.page(&first).await;
     assert_eq!((page.prev, page.oldest), (Seq(MORE), Seq(MORE + 1)));
     // A feed from before goes on after what is gone.
-    let follow = FeedRequest::Follow {
-        channel: hall.clone(),
-        position: Position {
-            epoch: Epoch(1),
-            seq: Seq(3),
-        },
-        fenced: 0,
-    };
-    feeds[0].send(&follow).await;
+    feeds[0].send(&follow(&hall, 1, 3)).await;
     let Some(FeedEvent::Opened { from, fences, .. }) = feeds[0].next().await else {
         panic!("not opened")
     };

@@ -8,7 +8,7 @@ use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::placement::META_SHARD;
 use throng_raft_store::{NodeStore, StoreOptions};
 
-use crate::emptied::{Writer, says};
+use crate::emptied::Writer;
 use crate::pools::assert_refused;
 use crate::support::{TestCluster, quick_failover, until, until_async};
 
@@ -22,10 +22,7 @@ impl TestCluster {
     pub async fn placed_with(nodes: usize, change: impl Fn(&mut CoreConfig)) -> Self {
         let mut cluster = Self::prepare_nodes(nodes);
         cluster.configs.iter_mut().for_each(change);
-        for place in 0..nodes {
-            cluster.start_node(place).await;
-        }
-        cluster.ready().await;
+        cluster.start_all().await;
         cluster
             .change_shards(ShardsChange::Balance { replicas: Some(3) })
             .await;
@@ -159,10 +156,7 @@ async fn a_dead_node_is_replaced_by_one_that_learns_the_added_shards() {
         old: NodeId(4),
         new: cluster.new_node(4),
     };
-    until_async("all shards have leaders", async || {
-        cluster.change(replace.clone(), false).await.is_ok()
-    })
-    .await;
+    cluster.change_when_possible(replace, false).await;
     let report = cluster.until_placed().await;
     assert!(
         report
@@ -254,10 +248,7 @@ async fn two_emptied_replicas_rejoin_nothing_until_a_data_directory_is_back() {
     // The first finds the second unreachable, and the second finds the first empty.
     for place in emptied {
         cluster.empty(place).await;
-        until("the node holds back", || {
-            says(cluster.node(place), "rejoins no shard")
-        })
-        .await;
+        cluster.until_says(place, "rejoins no shard").await;
     }
     for place in emptied {
         let shards = cluster.node(place).status().shards;
@@ -283,22 +274,12 @@ async fn a_replacement_by_a_node_that_dies_is_cancelled_and_the_old_node_stays()
     }
     let new = cluster.new_node(4);
     let replace = NodesChange::Replace { old, new };
-    until_async("the replacement is accepted", async || {
-        cluster.change(replace.clone(), false).await.is_ok()
-    })
-    .await;
-    until("the old node is leaving", || {
-        says(cluster.node(place_of(old)), "keep it running")
-    })
-    .await;
+    cluster.change_when_possible(replace, false).await;
+    cluster.until_says(place_of(old), "keep it running").await;
     cluster.kill(4).await;
-    until_async("the cancellation is accepted", async || {
-        cluster
-            .change(NodesChange::Remove(NodeId(5)), false)
-            .await
-            .is_ok()
-    })
-    .await;
+    cluster
+        .change_when_possible(NodesChange::Remove(NodeId(5)), false)
+        .await;
     let map = cluster.until_placed().await.map;
     assert!(map.has(old) && !map.has(NodeId(5)), "{map:?}");
     cluster.ready().await;

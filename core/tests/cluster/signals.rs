@@ -2,13 +2,13 @@
 
 use bytes::Bytes;
 use throng_protocol::cluster::{
-    By, ChannelInfo, FedSignal, FeedEvent, FenceRequest, Grant, GroupRequest, Refusal, Reply, Request,
-    ShardRequest, Signal, SignalContent,
+    By, ChannelInfo, FedSignal, FeedEvent, Grant, Refusal, Reply, Request, ShardRequest, Signal,
+    SignalContent,
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ShardId, UserNumber};
 
-use crate::support::{TestCluster, TestFeed, TestPeer, app, group, message_of, now_ms, user};
+use crate::support::{TestCluster, TestFeed, message_of, mute, now_ms, user};
 
 fn signal(id: u64, channel: Option<&ChannelInfo>, shard: ShardId, grant: &Grant) -> Request {
     ShardRequest::Signal(Signal {
@@ -41,27 +41,13 @@ async fn heard(feed: &mut TestFeed, fenced: &mut u64) -> (Vec<u64>, FedSignal) {
     }
 }
 
-/// Takes the right to send away, or ends the membership.
-async fn fence(edge: &TestPeer, creator: UserNumber, request: impl Fn(Option<UserNumber>) -> Request) {
-    match edge.ask(&request(Some(creator))).await {
-        Ok(Reply::Fenced { pending, .. }) => assert!(pending.is_empty()),
-        other => panic!("{other:?}"),
-    }
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_signal_goes_from_a_member_to_followers_and_not_from_one_who_is_muted() {
     let cluster = TestCluster::start().await;
     let edge = cluster.edge();
     let ann = edge.create_group("town", "ann").await;
     let hall = edge.create_channel("town", "hall", ann).await;
-    let bob = edge.user("bob").await;
-    let join = GroupRequest::Join {
-        user: user("bob"),
-        number: bob,
-    }
-    .of(&app(), &group("town"));
-    assert_eq!(edge.ask(&join).await, Ok(Reply::Done));
+    let bob = edge.join("bob").await;
     let anns = edge.grant("town", "ann", ann).await.unwrap();
     let bobs = edge.grant("town", "bob", bob).await.unwrap();
     let mut feed = edge.feed(cluster.leader_of(hall.shard).await).await;
@@ -78,16 +64,7 @@ async fn a_signal_goes_from_a_member_to_followers_and_not_from_one_who_is_muted(
     assert_eq!((first.sender, first.sender_number), (user("bob"), bob));
     assert_eq!(first.content.users, [UserNumber(7)]);
 
-    fence(&edge, ann, |by| {
-        FenceRequest::Mute {
-            user: user("bob"),
-            number: bob,
-            until_ms: now_ms() + 600_000,
-            by,
-        }
-        .of(&app(), &group("town"))
-    })
-    .await;
+    edge.fence(&mute("bob", bob, now_ms() + 600_000, Some(ann))).await;
     assert_eq!(edge.ask_leader(&typing).await, Err(Refusal::GrantStale));
     let muted = edge.grant("town", "bob", bob).await.unwrap();
     for channel in [Some(&hall), None] {

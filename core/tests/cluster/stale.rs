@@ -8,7 +8,7 @@ use throng_raft_store::store::submit_and_wait;
 use throng_raft_store::{Batch, HeedStore, Table};
 
 use crate::emptied::Writer;
-use crate::support::{TestCluster, until};
+use crate::support::{TestCluster, says, until};
 
 /// The tag of the lineage record in the meta table.
 const LINEAGE_TAG: u8 = 16;
@@ -21,10 +21,6 @@ fn copy_tree(from: &Path, to: &Path) {
             false => drop(std::fs::copy(entry.path(), to.join(entry.file_name())).unwrap()),
         }
     }
-}
-
-fn reports(node: &CoreNode, part: &str) -> bool {
-    node.unready().iter().any(|line| line.contains(part))
 }
 
 impl TestCluster {
@@ -98,13 +94,10 @@ async fn a_newer_node_that_meets_a_stale_majority_halts_and_keeps_its_data() {
     // The second time, all of them have restarted.
     for _ in 0..2 {
         cluster.start_node(2).await;
-        until("the newer node names the remedy", || {
-            reports(cluster.node(2), "`throng ctl recover` on core node 3")
-        })
-        .await;
+        cluster.until_says(2, "`throng ctl recover` on core node 3").await;
         for place in [0, 1] {
             let node = cluster.node(place);
-            until("a stale node halts", || reports(node, "went back in time")).await;
+            until("a stale node halts", || says(node, "went back in time")).await;
             assert!(!node.can_resync());
         }
         assert!(!cluster.node(2).is_stale());
@@ -148,7 +141,7 @@ async fn a_lagging_node_that_served_with_a_stale_one_does_not_overwrite_the_newe
     cluster.kill(0).await;
     cluster.start_node(2).await;
     until("both halt", || {
-        cluster.node(1).is_stale() && reports(cluster.node(2), "`throng ctl recover` on core node 3")
+        cluster.node(1).is_stale() && says(cluster.node(2), "`throng ctl recover` on core node 3")
     })
     .await;
 }
@@ -188,17 +181,17 @@ async fn lineages_that_empty_nodes_received_from_another_cluster_make_no_node_st
     cluster.write_on(&mut Writer::new(&cluster).await).await;
     cluster.kill_all().await;
     for place in [0, 1] {
-        std::fs::remove_dir_all(cluster.closed_store(place).await).unwrap();
+        cluster.wipe(place).await;
     }
     for place in [2, 0, 1] {
         cluster.start_node(place).await;
     }
     until("the empty nodes have reached the old store", || {
-        (0..2).all(|place| reports(cluster.node(place), "has lost its data (1, 2)"))
+        (0..2).all(|place| says(cluster.node(place), "has lost its data (1, 2)"))
     })
     .await;
     cluster.kill(2).await;
-    std::fs::remove_dir_all(cluster.closed_store(2).await).unwrap();
+    cluster.wipe(2).await;
     cluster.start_node(2).await;
     cluster.ready().await;
     cluster.write_on(&mut Writer::new(&cluster).await).await;

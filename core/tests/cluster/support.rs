@@ -1,5 +1,7 @@
 //! A cluster of core nodes in one process, and peers that ask it.
 
+mod requests;
+
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,16 +14,14 @@ use throng_core::{
     TlsFiles,
 };
 use throng_protocol::cluster::{
-    self, Anchor, Answer, Append, By, ChannelInfo, ChannelRequest, FEED_LANE, FeedEvent, FeedRequest,
-    FenceTable, Grant, GroupRequest, MetaRequest, PeerId, REQUEST_LANE, Refusal, Reply, Request,
-    ShardRequest, UserRequest,
+    self, Anchor, Answer, ChannelInfo, FEED_LANE, FeedEvent, FeedRequest, FenceTable, Grant, GroupRequest,
+    MetaRequest, PeerId, REQUEST_LANE, Refusal, Reply, Request, UserRequest,
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{
-    AppId, ChannelId, ClientMessageId, EdgeId, Epoch, GroupId, NodeId, Position, Seq, ShardId, UserId,
-    UserNumber,
+    AppId, ChannelId, EdgeId, Epoch, GroupId, NodeId, Position, Seq, ShardId, UserId, UserNumber,
 };
-use throng_protocol::placement::{ClusterMap, PlacementKey};
+use throng_protocol::placement::{ClusterMap, NodeInfo, PlacementKey};
 use throng_transport::cluster::{LaneReader, LaneWriter};
 use throng_transport::dev_ca::DevCa;
 use throng_transport::{ClusterEndpoint, ClusterPool, ClusterTls};
@@ -29,7 +29,11 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
+pub use self::requests::*;
+
 pub const CLUSTER: &str = "test";
+/// The one session shard of a default cluster.
+pub const SESSION: ShardId = ShardId(201);
 /// How long a cluster on a busy machine may take for anything.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -72,10 +76,7 @@ impl TestCluster {
     pub async fn start_with(change: impl Fn(&mut CoreConfig)) -> Self {
         let mut cluster = Self::prepare();
         cluster.configs.iter_mut().for_each(change);
-        for place in 0..3 {
-            cluster.start_node(place).await;
-        }
-        cluster.ready().await;
+        cluster.start_all().await;
         cluster
     }
 
@@ -154,6 +155,34 @@ impl TestCluster {
         self.nodes[place] = Some(started.unwrap());
     }
 
+    /// Starts all configured nodes, and waits until they are ready.
+    pub async fn start_all(&mut self) {
+        for place in 0..self.configs.len() {
+            self.start_node(place).await;
+        }
+        self.ready().await;
+    }
+
+    /// The address of a node's health and metrics endpoints.
+    pub fn observed(&self, place: usize) -> SocketAddr {
+        self.node(place).observe_address().unwrap()
+    }
+
+    /// The sum of a metric over all nodes.
+    pub async fn metric_sum(&self, name: &str) -> u64 {
+        let mut sum = 0;
+        for place in 0..self.nodes.len() {
+            sum += metric(self.observed(place), name).await;
+        }
+        sum
+    }
+
+    /// Waits until a node's reasons for not being ready contain a text.
+    pub async fn until_says(&self, place: usize, part: &str) {
+        let what = format!("node {place} reports {part:?}");
+        until(&what, || says(self.node(place), part)).await;
+    }
+
     pub fn node(&self, place: usize) -> &CoreNode {
         self.nodes[place].as_ref().unwrap()
     }
@@ -216,6 +245,13 @@ impl TestCluster {
     pub async fn kill(&mut self, place: usize) {
         let node = self.nodes[place].take().unwrap();
         node.stop().await;
+    }
+
+    /// Kills all nodes, one after the other.
+    pub async fn kill_each(&mut self) {
+        for place in 0..self.nodes.len() {
+            self.kill(place).await;
+        }
     }
 
     /// The place of the node that leads a shard.
@@ -281,6 +317,29 @@ pub async fn start_again(config: &CoreConfig, clock: SharedClock) -> Result<Core
             started => return started,
         }
     }
+}
+
+/// Binds a node's cluster address, which its last process may hold for a moment longer.
+pub async fn rebind(config: &CoreConfig) -> ClusterEndpoint {
+    let files = &config.tls;
+    let tls = ClusterTls::load(&files.ca, &files.cert, &files.key, &config.cluster).unwrap();
+    let mut bound = None;
+    until("the address is free", || {
+        bound = ClusterEndpoint::bind(config.listen, &tls).ok();
+        bound.is_some()
+    })
+    .await;
+    bound.unwrap()
+}
+
+pub fn info_of(config: &CoreConfig) -> NodeInfo {
+    let (id, address) = (config.id, config.listen.to_string());
+    NodeInfo { id, address }
+}
+
+/// Whether a node's reasons for not being ready contain a text.
+pub fn says(node: &CoreNode, part: &str) -> bool {
+    node.unready().iter().any(|line| line.contains(part))
 }
 
 /// An edge or another peer of the cluster.
@@ -441,17 +500,8 @@ impl TestPeer {
         let mut bodies = Vec::new();
         loop {
             let anchor = Seq(bodies.len() as u64);
-            let request = ChannelRequest::Page {
-                anchor: Anchor::Seq(anchor),
-                direction: cluster::Direction::After,
-                limit: 100,
-                grant: None,
-                fences: false,
-            }
-            .of(info.shard, info.number);
-            let Ok(Reply::Page(page)) = self.ask(&request).await else {
-                panic!("no page")
-            };
+            let request = page(info, Anchor::Seq(anchor), cluster::Direction::After, 100, None);
+            let page = self.page(&request).await;
             assert_eq!(page.prev, anchor);
             if page.entries.is_empty() {
                 assert_eq!(page.head, anchor);
@@ -598,19 +648,6 @@ impl TestFeed {
             .expect("the feed is silent");
         Some(FeedEvent::decode(&frame.ok()??, self.version).unwrap())
     }
-}
-
-pub fn append(info: &ChannelInfo, grant: &Grant, id: u64, body: &str) -> Request {
-    ShardRequest::Append(Append {
-        expansion: Vec::new(),
-        qualities: None,
-        channel: info.number,
-        by: By::Member(grant.clone()),
-        client_message_id: ClientMessageId(id),
-        first_attempt_ms: now_ms(),
-        body: Bytes::copy_from_slice(body.as_bytes()),
-    })
-    .to(info.shard)
 }
 
 pub fn now_ms() -> u64 {

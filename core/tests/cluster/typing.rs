@@ -1,15 +1,16 @@
 //! Typing and viewers at the leader of a message shard: verdicts, the published state, older edges and a leader change.
 
 use throng_protocol::cluster::{
-    AccessChange, AudienceState, By, ChannelInfo, FeedEvent, FeedRequest, FenceRequest, Grant, GroupRequest,
-    PeerId, Refusal, Reply, ReportedTypist, Request, ShardRequest, Signal, SignalContent, TYPING_GRANTS_MAX,
-    TypingReport,
+    AccessChange, AudienceState, By, ChannelInfo, FeedEvent, FeedRequest, Grant, PeerId, Refusal, Reply,
+    ReportedTypist, Request, ShardRequest, Signal, SignalContent, TYPING_GRANTS_MAX, TypingReport,
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{EdgeId, UserNumber};
 use throng_protocol::model::Level;
 
-use crate::support::{TestCluster, TestFeed, TestPeer, app, channel, group, now_ms, user};
+use crate::support::{
+    TestCluster, TestFeed, TestPeer, change_access, channel, code_of, kick, mute, now_ms, user,
+};
 
 struct Town {
     cluster: TestCluster,
@@ -19,16 +20,12 @@ struct Town {
 
 impl Town {
     async fn member(&self, name: &str) -> Grant {
-        let number = self.edge.user(name).await;
-        let user = user(name);
-        let join = GroupRequest::Join { user, number }.of(&app(), &group("town"));
-        assert_eq!(self.edge.ask(&join).await, Ok(Reply::Done));
+        let number = self.edge.join(name).await;
         self.edge.grant("town", name, number).await.unwrap()
     }
 
-    async fn fence(&self, request: FenceRequest) {
+    async fn fence(&self, request: Request) {
         let admin = self.cluster.peer(PeerId::Admin);
-        let request = request.of(&app(), &group("town"));
         let is_done = async || matches!(admin.ask(&request).await, Ok(Reply::Fenced { pending, .. }) if pending.is_empty());
         crate::support::until_async("the fence is stored", is_done).await;
     }
@@ -171,19 +168,9 @@ async fn only_accepted_typists_are_named_also_by_a_new_leader(town: &Town, bob: 
         .lead((town.cluster.leader_of(shard).await + 1) % 3, shard)
         .await;
     let mut feed = town.feed(1, 3).await;
-    let mute = FenceRequest::Mute {
-        user: user("muted"),
-        number: number(&unmuted),
-        until_ms: now_ms() + 600_000,
-        by: None,
-    };
+    let mute = mute("muted", number(&unmuted), now_ms() + 600_000, None);
     town.fence(mute).await;
-    let kick = FenceRequest::Kick {
-        user: user("kicked"),
-        number: number(&kicked),
-        by: None,
-        since: None,
-    };
+    let kick = kick("kicked", number(&kicked), None);
     town.fence(kick).await;
     let muted = town.edge.grant("town", "muted", number(&unmuted)).await.unwrap();
     let forged = Grant {
@@ -191,13 +178,7 @@ async fn only_accepted_typists_are_named_also_by_a_new_leader(town: &Town, bob: 
         ..muted.clone()
     };
     let verdicts = town.verdicts(&[&muted, &unmuted, &kicked, bob, &forged], 0).await;
-    assert!(matches!(
-        verdicts[0],
-        Err(Refusal::Code {
-            code: Code::Muted,
-            ..
-        })
-    ));
+    assert_eq!(verdicts[0].clone().map_err(code_of), Err(Code::Muted));
     assert_eq!(
         verdicts[1..4],
         [Err(Refusal::GrantStale), Err(Refusal::GrantStale), Ok(())]
@@ -216,7 +197,7 @@ async fn only_accepted_typists_are_named_also_by_a_new_leader(town: &Town, bob: 
         roles: Vec::new(),
         user_groups: Vec::new(),
     };
-    town.fence(FenceRequest::ChangeAccess { change, by: None }).await;
+    town.fence(change_access(change)).await;
     let outsider = town.member("outsider").await;
     assert_eq!(town.verdicts(&[&outsider], 0).await, [Err(Refusal::NoAccess)]);
 }

@@ -11,8 +11,8 @@ use throng_protocol::ids::{Epoch, Position, Seq};
 use throng_protocol::model::KeptQualities;
 use throng_protocol::rate_limit::{Kind, Limit, SLOW_MODE_SECONDS_MAX, Scope, Target};
 
-use super::town::{Town, burst, join, limit_of, new_key};
-use crate::support::{TestCluster, app, append, channel, group, http, metric, now_ms, user};
+use super::town::{Town, burst, limit_of, new_key};
+use crate::support::{TestCluster, app, append, channel, group, http, join, metric, now_ms, user};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_enforces_the_limits_of_each_scope_and_kind() {
@@ -91,7 +91,7 @@ async fn usage_is_reported_and_count_only_refuses_nothing(town: Town<'_>) {
     assert_eq!(rows.len(), expected.len(), "{rows:?}");
     assert!(expected.iter().all(|row| rows.contains(row)), "{rows:?}");
 
-    let address = town.cluster.node(0).observe_address().unwrap();
+    let address = town.cluster.observed(0);
     let (_, metrics) = http(address, "/metrics").await;
     for line in [
         r#"throng_core_rate_limit_admitted_total{app="app",kind="message"} 4"#,

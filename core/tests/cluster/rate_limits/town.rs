@@ -4,15 +4,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use throng_protocol::cluster::{
-    Answer, Append, AppendChange, By, Change, ChannelInfo, ChannelNames, Grant, GroupRequest, LimitsReply,
-    LimitsRequest, MetaRequest, NamedRule, PeerId, Qualities, Refusal, Reply, Request, RuleChange,
-    ShardRequest, Signal, SignalContent,
+    Answer, Append, AppendChange, By, Change, ChannelInfo, ChannelNames, Grant, LimitsReply, LimitsRequest,
+    NamedRule, PeerId, Qualities, Refusal, Reply, Request, RuleChange, ShardRequest, Signal, SignalContent,
 };
 use throng_protocol::ids::{ClientMessageId, Epoch, Position, Seq, UserNumber};
 use throng_protocol::model::KeptQualities;
 use throng_protocol::rate_limit::{Kind, Limit, Rule, Scope, Target};
 
-use crate::support::{TestCluster, TestPeer, app, append, group, now_ms, until, user};
+use crate::support::{TestCluster, TestPeer, app, append, edit_append, group, join, now_ms, put_app, until};
 
 /// A limit that does not refill during a test.
 pub fn burst(burst: u32) -> Limit {
@@ -58,11 +57,7 @@ pub struct Town<'a> {
 impl<'a> Town<'a> {
     pub async fn create(cluster: &'a TestCluster, name: &'static str) -> Self {
         let (edge, admin) = (cluster.edge(), cluster.peer(PeerId::Admin));
-        let put = MetaRequest::PutApp {
-            app: app(),
-            keys: Vec::new(),
-        };
-        admin.ask(&put.into()).await.unwrap();
+        admin.ask(&put_app()).await.unwrap();
         let creator = edge.create_group(name, &format!("{name}-ann")).await;
         let hall = edge.create_channel(name, "hall", creator).await;
         let member = async |member: &str| {
@@ -154,15 +149,7 @@ impl<'a> Town<'a> {
     }
 
     pub fn custom_message(&self, from: &Member, change: impl FnOnce(&mut Append)) -> Request {
-        let mut request = self.message(from);
-        if let Request::Shard {
-            request: ShardRequest::Append(append),
-            ..
-        } = &mut request
-        {
-            change(append);
-        }
-        request
+        edit_append(self.message(from), change)
     }
 
     pub fn change_of(&self, by: &Member, seq: u64, change: Change) -> Request {
@@ -197,9 +184,4 @@ impl<'a> Town<'a> {
         })
         .to(self.hall.shard)
     }
-}
-
-pub fn join(to: &str, name: &str, number: UserNumber) -> Request {
-    let user = user(name);
-    GroupRequest::Join { user, number }.of(&app(), &group(to))
 }
