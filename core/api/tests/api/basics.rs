@@ -7,54 +7,44 @@ use throng_protocol::cluster::{NodeRequest, Reply, Request, UserRequest};
 use throng_protocol::ids::{AppId, UserId};
 use throng_server_api::Key;
 
-use crate::support::World;
+use crate::support::{World, assert_error};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_back_end_makes_a_group_fills_it_and_shows_it() {
     let world = World::start().await;
     // Done again it changes nothing.
     assert_eq!((world.town().await, world.town().await), (2, 0));
-    let group = world.done("GET", "/v1/groups/town", Value::Null).await;
+    let group = world.get("/v1/groups/town").await;
     assert_eq!(
         (&group["creator"], &group["members"], &group["channels"]),
         (&json!("ann"), &json!(3), &json!(1))
     );
     let closed = json!({"join": "closed"});
-    world.done("PUT", "/v1/groups/town/policy", closed.clone()).await;
-    let group = world.done("GET", "/v1/groups/town", Value::Null).await;
+    world.put("/v1/groups/town/policy", closed.clone()).await;
+    let group = world.get("/v1/groups/town").await;
     assert_eq!(group["policy"], closed);
     assert_eq!(group["list_updates"], json!({"interval_s": 1}));
     let slow = json!({"interval_s": 60});
-    world
-        .done("PUT", "/v1/groups/town/list-updates", slow.clone())
-        .await;
-    let group = world.done("GET", "/v1/groups/town", Value::Null).await;
+    world.put("/v1/groups/town/list-updates", slow.clone()).await;
+    let group = world.get("/v1/groups/town").await;
     assert_eq!(group["list_updates"], slow);
 
-    world
-        .done("PUT", "/v1/groups/town/channels/annex", Value::Null)
-        .await;
-    let first = world
-        .done("GET", "/v1/groups/town/channels?limit=1", Value::Null)
-        .await;
+    world.put("/v1/groups/town/channels/annex", Value::Null).await;
+    let first = world.get("/v1/groups/town/channels?limit=1").await;
     assert_eq!(
         (&first["channels"][0]["channel"], &first["next"]),
         (&json!("annex"), &json!("annex"))
     );
-    let second = world
-        .done("GET", "/v1/groups/town/channels?limit=1&after=annex", Value::Null)
-        .await;
+    let second = world.get("/v1/groups/town/channels?limit=1&after=annex").await;
     assert_eq!(second["channels"][0]["channel"], "hall");
-    let end = world
-        .done("GET", "/v1/groups/town/channels?after=hall", Value::Null)
-        .await;
+    let end = world.get("/v1/groups/town/channels?after=hall").await;
     assert_eq!(end, json!({"channels": [], "next": null}));
 
     let mut names = Vec::new();
     let mut next = json!("0");
     while let Some(after) = next.as_str() {
         let path = format!("/v1/groups/town/members?limit=2&after={after}");
-        let page = world.done("GET", &path, Value::Null).await;
+        let page = world.get(&path).await;
         for member in page["members"].as_array().unwrap() {
             names.push(member["user"].as_str().unwrap().to_owned());
         }
@@ -67,12 +57,11 @@ async fn a_back_end_makes_a_group_fills_it_and_shows_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn groups_are_listed_over_all_shards_and_go_when_they_are_deleted() {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     let mut names: Vec<String> = (0..8).map(|n| format!("group {n}")).collect();
     for name in &names {
         let path = format!("/v1/groups/{}", name.replace(' ', "%20"));
-        world.done("PUT", &path, json!({"creator": "ann"})).await;
+        world.put(&path, json!({"creator": "ann"})).await;
     }
     names.push("town".to_owned());
     let (mut listed, mut next) = (Vec::new(), json!(""));
@@ -81,9 +70,7 @@ async fn groups_are_listed_over_all_shards_and_go_when_they_are_deleted() {
             "" => String::new(),
             after => format!("&after={}", after.replace(' ', "%20")),
         };
-        let page = world
-            .done("GET", &format!("/v1/groups?limit=2{after}"), Value::Null)
-            .await;
+        let page = world.get(&format!("/v1/groups?limit=2{after}")).await;
         for name in page["groups"].as_array().unwrap() {
             listed.push(name.as_str().unwrap().to_owned());
         }
@@ -93,37 +80,29 @@ async fn groups_are_listed_over_all_shards_and_go_when_they_are_deleted() {
     world.refused("GET", "/v1/groups?limit=501", Value::Null).await;
 
     world.send("ann", "hello", "1").await;
-    let deleted = world.done("DELETE", "/v1/groups/town", Value::Null).await;
+    let deleted = world.delete("/v1/groups/town").await;
     assert_eq!(deleted["done"], true);
-    let (status, refused) = world.send("ann", "late", "2").await;
-    assert_eq!(
-        (status, &refused["error"]["name"]),
-        (StatusCode::NOT_FOUND, &json!("group_unknown"))
-    );
+    let refused = world.send("ann", "late", "2").await;
+    assert_error(&refused, StatusCode::NOT_FOUND, "group_unknown");
     // Who did not hear the answer asks again; one that never was is another matter.
-    let again = world.done("DELETE", "/v1/groups/town", Value::Null).await;
+    let again = world.delete("/v1/groups/town").await;
     assert_eq!(
         json!([again["version"], again["done"], again["existed"]]),
         json!([deleted["version"], true, false])
     );
     let (status, _) = world.refused("DELETE", "/v1/groups/nowhere", Value::Null).await;
     assert_eq!(status, 404);
-    let anew = world
-        .done("PUT", "/v1/groups/town", json!({"creator": "bob"}))
-        .await;
+    let anew = world.put("/v1/groups/town", json!({"creator": "bob"})).await;
     assert_eq!((&anew["members"], &anew["channels"]), (&json!(1), &json!(0)));
     world.node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_thing_is_shown_by_itself_and_members_who_may_decide_about_channels() {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     let hour = json!({"seconds": 3600});
-    world.done("PUT", "/v1/groups/town/members/bob/mute", hour).await;
-    let bob = world
-        .done("GET", "/v1/groups/town/members/bob", Value::Null)
-        .await;
+    world.put("/v1/groups/town/members/bob/mute", hour).await;
+    let bob = world.get("/v1/groups/town/members/bob").await;
     assert_eq!(bob["user"], "bob");
     assert!(bob["muted_until_ms"].is_u64(), "{bob}");
     let nobody = "/v1/groups/town/members/nobody";
@@ -132,7 +111,7 @@ async fn each_thing_is_shown_by_itself_and_members_who_may_decide_about_channels
     let hall = "/v1/groups/town/channels/hall";
     let (_, sent) = world.send("ann", "hello", "1").await;
     let place = format!("{hall}/messages/{}", sent["place"].as_str().unwrap());
-    let message = world.done("GET", &place, Value::Null).await;
+    let message = world.get(&place).await;
     assert_eq!(
         (&message["text"], &message["sender"]),
         (&json!("hello"), &json!("ann"))
@@ -146,13 +125,11 @@ async fn each_thing_is_shown_by_itself_and_members_who_may_decide_about_channels
     let archive = format!("{hall}/archive?by=eve");
     assert_eq!(world.refused("PUT", &archive, Value::Null).await, (403, 303));
     let manage = json!({"permissions": ["manage"]});
-    world.done("PUT", "/v1/groups/town/roles/keeper", manage).await;
+    world.put("/v1/groups/town/roles/keeper", manage).await;
     let keeper = json!({"roles": ["keeper"]});
-    world
-        .done("PUT", "/v1/groups/town/members/eve/roles", keeper)
-        .await;
-    assert_eq!(world.done("PUT", &archive, Value::Null).await["done"], true);
-    let shown = world.done("GET", hall, Value::Null).await;
+    world.put("/v1/groups/town/members/eve/roles", keeper).await;
+    assert_eq!(world.put(&archive, Value::Null).await["done"], true);
+    let shown = world.get(hall).await;
     assert_eq!(
         (&shown["channel"], &shown["archived"]),
         (&json!("hall"), &json!(true))
@@ -179,8 +156,7 @@ async fn each_thing_is_shown_by_itself_and_members_who_may_decide_about_channels
 
 #[tokio::test(flavor = "multi_thread")]
 async fn messages_are_sent_once_and_read_in_pages() {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     for number in 1..=5 {
         let (status, sent) = world
             .send("ann", &format!("message {number}"), &format!("key {number}"))
@@ -198,24 +174,20 @@ async fn messages_are_sent_once_and_read_in_pages() {
         (StatusCode::CONFLICT, &json!(401))
     );
     let base64 = json!({"sender": "bob", "body": "AP8="});
-    world
-        .done("POST", "/v1/groups/town/channels/hall/messages", base64)
-        .await;
+    world.post("/v1/groups/town/channels/hall/messages", base64).await;
 
     let path = "/v1/groups/town/channels/hall/messages";
     let seqs = |page: &Value| -> Vec<u64> {
         let messages = page["messages"].as_array().unwrap().iter();
         messages.map(|message| message["seq"].as_u64().unwrap()).collect()
     };
-    let newest = world.done("GET", &format!("{path}?limit=2"), Value::Null).await;
+    let newest = world.get(&format!("{path}?limit=2")).await;
     assert_eq!((seqs(&newest), &newest["head"]), (vec![5, 6], &json!(6)));
     assert_eq!(newest["messages"][1]["text"], Value::Null, "no text");
     assert_eq!(newest["messages"][1]["body"], "AP8=");
-    let before = world
-        .done("GET", &format!("{path}?before=5&limit=2"), Value::Null)
-        .await;
+    let before = world.get(&format!("{path}?before=5&limit=2")).await;
     assert_eq!(seqs(&before), [3, 4]);
-    let after = world.done("GET", &format!("{path}?after=0"), Value::Null).await;
+    let after = world.get(&format!("{path}?after=0")).await;
     assert_eq!(seqs(&after), [1, 2, 3, 4, 5, 6]);
     assert_eq!(
         (&after["messages"][1]["text"], &after["messages"][1]["sender"]),
@@ -223,63 +195,46 @@ async fn messages_are_sent_once_and_read_in_pages() {
     );
     // The largest body there may be, each byte of which JSON writes with two.
     let quotes = json!({"sender": "eve", "text": "\"".repeat(128 * 1024)});
-    world.done("POST", path, quotes).await;
+    world.post(path, quotes).await;
     world.node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn who_is_muted_or_removed_sends_nothing() {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     let muted = world
-        .done(
-            "PUT",
-            "/v1/groups/town/members/bob/mute",
-            json!({"seconds": 3600}),
-        )
+        .put("/v1/groups/town/members/bob/mute", json!({"seconds": 3600}))
         .await;
     assert_eq!((&muted["done"], &muted["pending"]), (&json!(true), &json!([])));
-    let (status, refused) = world.send("bob", "psst", "1").await;
-    assert_eq!(
-        (status, &refused["error"]["name"]),
-        (StatusCode::FORBIDDEN, &json!("muted"))
-    );
-    let page = world.done("GET", "/v1/groups/town/members", Value::Null).await;
+    let refused = world.send("bob", "psst", "1").await;
+    assert_error(&refused, StatusCode::FORBIDDEN, "muted");
+    let page = world.get("/v1/groups/town/members").await;
     let members = page["members"].as_array().unwrap();
     let until =
         |name: &str| members.iter().find(|member| member["user"] == name).unwrap()["muted_until_ms"].clone();
     assert!(until("bob").as_u64().unwrap() > 0 && until("eve").is_null());
-    world
-        .done("DELETE", "/v1/groups/town/members/bob/mute", Value::Null)
-        .await;
+    world.delete("/v1/groups/town/members/bob/mute").await;
     assert_eq!(world.send("bob", "hello", "2").await.0, StatusCode::OK);
 
-    let removed = world
-        .done("DELETE", "/v1/groups/town/members/bob", Value::Null)
-        .await;
+    let removed = world.delete("/v1/groups/town/members/bob").await;
     assert_eq!(removed["done"], true);
-    let again = world
-        .done("DELETE", "/v1/groups/town/members/bob", Value::Null)
-        .await;
+    let again = world.delete("/v1/groups/town/members/bob").await;
     assert_eq!(
         again["version"], removed["version"],
         "it answers for the same removal"
     );
     let bob = members.iter().find(|member| member["user"] == "bob").unwrap();
     let by_since = format!("/v1/groups/town/members/bob?since={}", bob["since"]);
-    let (status, refused) = world.send("bob", "still here", "3").await;
-    assert_eq!(
-        (status, &refused["error"]["name"]),
-        (StatusCode::NOT_FOUND, &json!("not_member"))
-    );
-    let group = world.done("GET", "/v1/groups/town", Value::Null).await;
+    let refused = world.send("bob", "still here", "3").await;
+    assert_error(&refused, StatusCode::NOT_FOUND, "not_member");
+    let group = world.get("/v1/groups/town").await;
     assert_eq!(group["members"], 2);
 
     // Who comes back is not removed by the same request asked once more.
     world
-        .done("POST", "/v1/groups/town/members", json!({"users": ["bob"]}))
+        .post("/v1/groups/town/members", json!({"users": ["bob"]}))
         .await;
-    let late = world.done("DELETE", &by_since, Value::Null).await;
+    let late = world.delete(&by_since).await;
     assert_eq!(late["version"], removed["version"]);
     assert_eq!(world.send("bob", "back again", "4").await.0, StatusCode::OK);
     let never = world
@@ -291,21 +246,15 @@ async fn who_is_muted_or_removed_sends_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_is_of_one_app_and_ends_when_it_is_removed() {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     let [first, second] = world.keys.clone();
     // Another app has no such group, and makes one of its own under the same name.
-    let (status, answer) = world
+    let answer = world
         .with_key(&second, "GET", "/v1/groups/town", Value::Null)
         .await;
-    assert_eq!(
-        (status, &answer["error"]["name"]),
-        (StatusCode::NOT_FOUND, &json!("group_unknown"))
-    );
+    assert_error(&answer, StatusCode::NOT_FOUND, "group_unknown");
 
-    let token = world
-        .done("POST", "/v1/users/ann/token", json!({"seconds": 60}))
-        .await;
+    let token = world.post("/v1/users/ann/token", json!({"seconds": 60})).await;
     assert_eq!(token["token"].as_str().unwrap().split('.').count(), 3);
 
     let rotated = Key::random(first.app().clone(), "next");
@@ -421,8 +370,7 @@ fn bad_messages() -> Vec<Bad> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_cannot_be_is_refused_with_its_code() {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     for (method, path, body, expected) in [bad_groups(), bad_members(), bad_messages()].concat() {
         let refused = world.refused(method, &path, body).await;
         assert_eq!(refused, expected, "{method} {path}");
@@ -443,7 +391,7 @@ async fn what_cannot_be_is_refused_with_its_code() {
         );
     }
     // None of it has made users, members or channels.
-    let group = world.done("GET", "/v1/groups/town", Value::Null).await;
+    let group = world.get("/v1/groups/town").await;
     assert_eq!((&group["members"], &group["channels"]), (&json!(3), &json!(1)));
     // A mistyped name has no number: asked for as a member it would have got one.
     let known = Request::User(UserRequest::KnownNumber {
@@ -459,29 +407,26 @@ async fn what_cannot_be_is_refused_with_its_code() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_archived_channel_is_read_and_written_by_the_app_alone() {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     let (hall, archive) = (
         "/v1/groups/town/channels/hall/messages",
         "/v1/groups/town/channels/hall/archive",
     );
     assert_eq!(world.send("ann", "before", "1").await.0, StatusCode::OK);
     for _ in 0..2 {
-        assert_eq!(world.done("PUT", archive, Value::Null).await["done"], true);
+        assert_eq!(world.put(archive, Value::Null).await["done"], true);
     }
-    let channels = world.done("GET", "/v1/groups/town/channels", Value::Null).await;
+    let channels = world.get("/v1/groups/town/channels").await;
     assert_eq!(channels["channels"][0]["archived"], true);
     let late = json!({"sender": "ann", "text": "late"});
     assert_eq!(world.refused("POST", hall, late).await, (409, 309));
     let (status, again) = world.send("ann", "before", "1").await;
     assert_eq!((status, &again["repeat"]), (StatusCode::OK, &json!(true)));
-    world
-        .done("POST", hall, json!({"text": "closed by the app"}))
-        .await;
-    let page = world.done("GET", hall, Value::Null).await;
+    world.post(hall, json!({"text": "closed by the app"})).await;
+    let page = world.get(hall).await;
     assert_eq!(page["head"], 2);
     for _ in 0..2 {
-        assert_eq!(world.done("DELETE", archive, Value::Null).await["done"], true);
+        assert_eq!(world.delete(archive).await["done"], true);
     }
     assert_eq!(world.send("ann", "after", "2").await.0, StatusCode::OK);
     let nowhere = "/v1/groups/town/channels/nowhere/archive";
@@ -493,18 +438,17 @@ async fn an_archived_channel_is_read_and_written_by_the_app_alone() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn how_long_a_channel_keeps_its_messages_is_said_and_listed() {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     let retention = "/v1/groups/town/channels/hall/retention";
     let listed = async || {
-        let channels = world.done("GET", "/v1/groups/town/channels", Value::Null).await;
+        let channels = world.get("/v1/groups/town/channels").await;
         channels["channels"][0]["retention"].clone()
     };
     let forever = json!({"max_age_ms": null, "max_entries": null, "max_bytes": null});
     assert_eq!(listed().await, forever);
     let month = json!({"max_age_ms": 2_592_000_000_u64});
     for _ in 0..2 {
-        assert_eq!(world.done("PUT", retention, month.clone()).await["done"], true);
+        assert_eq!(world.put(retention, month.clone()).await["done"], true);
     }
     assert_eq!(
         listed().await,
@@ -519,11 +463,9 @@ async fn how_long_a_channel_keeps_its_messages_is_said_and_listed() {
         assert_eq!(world.refused("PUT", retention, low).await, (400, 105));
     }
     assert_eq!(world.send("ann", "kept", "1").await.0, StatusCode::OK);
-    let page = world
-        .done("GET", "/v1/groups/town/channels/hall/messages", Value::Null)
-        .await;
+    let page = world.get("/v1/groups/town/channels/hall/messages").await;
     assert_eq!((&page["oldest"], &page["head"]), (&json!(1), &json!(1)));
-    assert_eq!(world.done("PUT", retention, json!({})).await["done"], true);
+    assert_eq!(world.put(retention, json!({})).await["done"], true);
     assert_eq!(listed().await, forever);
     let nowhere = "/v1/groups/town/channels/nowhere/retention";
     assert_eq!(world.refused("PUT", nowhere, month).await, (404, 301));
@@ -532,18 +474,13 @@ async fn how_long_a_channel_keeps_its_messages_is_said_and_listed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_app_itself_speaks_in_its_own_name() {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     let hall = "/v1/groups/town/channels/hall/messages";
     world
-        .done(
-            "PUT",
-            "/v1/groups/town/roles/everyone",
-            json!({"permissions": []}),
-        )
+        .put("/v1/groups/town/roles/everyone", json!({"permissions": []}))
         .await;
-    let system = world.done("POST", hall, json!({"text": "silence, please"})).await;
-    let page = world.done("GET", hall, Value::Null).await;
+    let system = world.post(hall, json!({"text": "silence, please"})).await;
+    let page = world.get(hall).await;
     let message = &page["messages"][0];
     assert_eq!(
         (&message["place"], &message["sender"], &message["text"]),
@@ -552,7 +489,7 @@ async fn the_app_itself_speaks_in_its_own_name() {
     let path = format!("{hall}/{}", system["place"].as_str().unwrap());
     let by_bob = json!({"by": "bob", "text": "noise"});
     assert_eq!(world.refused("PUT", &path, by_bob).await, (403, 303));
-    world.done("PUT", &path, json!({"text": "quiet, please"})).await;
+    world.put(&path, json!({"text": "quiet, please"})).await;
     let nowhere = "/v1/groups/nowhere/channels/hall/messages";
     assert_eq!(
         world.refused("POST", nowhere, json!({"text": "hello"})).await,
@@ -571,8 +508,7 @@ async fn the_app_itself_speaks_in_its_own_name() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn members_do_what_their_roles_let_them() {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     let (status, sent) = world.send("ann", "from ann", "1").await;
     assert_eq!(status, StatusCode::OK);
     let place = sent["place"].as_str().unwrap();
@@ -583,21 +519,21 @@ async fn members_do_what_their_roles_let_them() {
     );
     let janitor = "/v1/groups/town/roles/janitor";
     let made = world
-        .done("PUT", janitor, json!({"permissions": ["recall_others"]}))
+        .put(janitor, json!({"permissions": ["recall_others"]}))
         .await;
     assert_eq!(made["done"], true);
     let bobs = "/v1/groups/town/members/bob/roles";
-    world.done("PUT", bobs, json!({"roles": ["janitor"]})).await;
-    let recalled = world.done("POST", &recall, json!({"by": "bob"})).await;
+    world.put(bobs, json!({"roles": ["janitor"]})).await;
+    let recalled = world.post(&recall, json!({"by": "bob"})).await;
     assert_eq!(recalled["place"], "1-2");
 
-    let page = world.done("GET", "/v1/groups/town/members", Value::Null).await;
+    let page = world.get("/v1/groups/town/members").await;
     let of = |name: &str| {
         let mut members = page["members"].as_array().unwrap().iter();
         members.find(|member| member["user"] == name).unwrap()["roles"].clone()
     };
     assert_eq!((of("bob"), of("eve")), (json!(["janitor"]), json!([])));
-    let roles = world.done("GET", "/v1/groups/town/roles", Value::Null).await;
+    let roles = world.get("/v1/groups/town/roles").await;
     let everyone = json!({"role": "everyone", "permissions": ["send", "expand", "create_channels"]});
     assert_eq!(
         roles["roles"],
@@ -605,15 +541,12 @@ async fn members_do_what_their_roles_let_them() {
     );
 
     let everyone = "/v1/groups/town/roles/everyone";
-    let silent = world.done("PUT", everyone, json!({"permissions": []})).await;
+    let silent = world.put(everyone, json!({"permissions": []})).await;
     assert_eq!((&silent["done"], &silent["pending"]), (&json!(true), &json!([])));
-    let (status, refused) = world.send("eve", "psst", "2").await;
-    assert_eq!(
-        (status, &refused["error"]["name"]),
-        (StatusCode::FORBIDDEN, &json!("forbidden"))
-    );
+    let refused = world.send("eve", "psst", "2").await;
+    assert_error(&refused, StatusCode::FORBIDDEN, "forbidden");
     assert_eq!(world.send("ann", "the creator may", "3").await.0, StatusCode::OK);
-    world.done("DELETE", everyone, Value::Null).await;
+    world.delete(everyone).await;
     assert_eq!(world.send("eve", "hello", "4").await.0, StatusCode::OK);
 
     let roles = |names: &[&str]| json!({"roles": names});
@@ -643,21 +576,19 @@ async fn members_do_what_their_roles_let_them() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_back_end_reads_where_a_member_was_mentioned() {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     let hall = "/v1/groups/town/channels/hall/messages";
     let to_all =
         |text: &str| json!({"sender": "ann", "text": text, "qualities": {"mentions": {"all": true}}});
-    world.done("POST", hall, to_all("one")).await;
+    world.post(hall, to_all("one")).await;
     world
-        .done(
-            "POST",
+        .post(
             hall,
             json!({"text": "two", "qualities": {"mentions": {"all": true, "users": ["bob"]}}}),
         )
         .await;
     let bobs = "/v1/groups/town/members/bob/mentions";
-    let first = world.done("GET", &format!("{bobs}?limit=1"), Value::Null).await;
+    let first = world.get(&format!("{bobs}?limit=1")).await;
     let newest = &first["mentions"][0];
     assert_eq!(
         (&newest["channel"], &newest["place"]),
@@ -669,22 +600,16 @@ async fn a_back_end_reads_where_a_member_was_mentioned() {
     );
     assert_eq!((&first["more"], &first["missing"]), (&json!(true), &json!(0)));
     let next = first["next"].as_str().unwrap();
-    let rest = world
-        .done("GET", &format!("{bobs}?since={next}"), Value::Null)
-        .await;
+    let rest = world.get(&format!("{bobs}?since={next}")).await;
     assert_eq!(
         (&rest["mentions"][0]["sender"], &rest["more"]),
         (&json!("ann"), &json!(false))
     );
     // Ann is not told of what she said.
-    let anns = world
-        .done("GET", "/v1/groups/town/members/ann/mentions", Value::Null)
-        .await;
+    let anns = world.get("/v1/groups/town/members/ann/mentions").await;
     assert_eq!(anns["mentions"].as_array().unwrap().len(), 1);
-    world.done("POST", hall, to_all("three")).await;
-    let news = world
-        .done("GET", &format!("{bobs}?since={next}&newer=true"), Value::Null)
-        .await;
+    world.post(hall, to_all("three")).await;
+    let news = world.get(&format!("{bobs}?since={next}&newer=true")).await;
     assert_eq!(
         (&news["mentions"][0]["place"], &news["more"]),
         (&json!("1-3"), &json!(false))
@@ -703,88 +628,70 @@ async fn a_back_end_reads_where_a_member_was_mentioned() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_private_channel_is_for_those_on_its_list() {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     let access = "/v1/groups/town/channels/hall/access";
     let staff = "/v1/groups/town/user-groups/staff";
     let listed = format!("{access}/members");
     for _ in 0..2 {
-        assert_eq!(world.done("PUT", staff, Value::Null).await["done"], true);
+        assert_eq!(world.put(staff, Value::Null).await["done"], true);
         let private = json!({"private": true, "user_groups": ["staff"]});
-        assert_eq!(world.done("PUT", access, private).await["done"], true);
+        assert_eq!(world.put(access, private).await["done"], true);
         let eve = json!({"users": ["eve"]});
-        assert_eq!(world.done("POST", &listed, eve).await["done"], true);
+        assert_eq!(world.post(&listed, eve).await["done"], true);
     }
-    let shown = world.done("GET", access, Value::Null).await;
+    let shown = world.get(access).await;
     assert_eq!(
         shown,
         json!({"private": true, "roles": [], "user_groups": ["staff"]})
     );
-    let channels = world.done("GET", "/v1/groups/town/channels", Value::Null).await;
+    let channels = world.get("/v1/groups/town/channels").await;
     assert_eq!(channels["channels"][0]["private"], true);
-    let on_list = world.done("GET", &listed, Value::Null).await;
+    let on_list = world.get(&listed).await;
     assert_eq!(
         (&on_list["members"][0]["user"], &on_list["next"]),
         (&json!("eve"), &Value::Null)
     );
     assert_eq!(world.send("eve", "psst", "1").await.0, StatusCode::OK);
-    let (status, refused) = world.send("bob", "what?", "2").await;
-    assert_eq!(
-        (status, &refused["error"]["name"]),
-        (StatusCode::NOT_FOUND, &json!("channel_unknown"))
-    );
+    let refused = world.send("bob", "what?", "2").await;
+    assert_error(&refused, StatusCode::NOT_FOUND, "channel_unknown");
 
     let members = format!("{staff}/members");
     let users = json!({"users": ["ann", "bob"]});
-    world.done("POST", &members, users).await;
-    let user_groups = world
-        .done("GET", "/v1/groups/town/user-groups", Value::Null)
-        .await;
+    world.post(&members, users).await;
+    let user_groups = world.get("/v1/groups/town/user-groups").await;
     assert_eq!(
         user_groups["user_groups"],
         json!([{"user_group": "staff", "members": 2}])
     );
-    let first = world
-        .done("GET", &format!("{members}?limit=1"), Value::Null)
-        .await;
+    let first = world.get(&format!("{members}?limit=1")).await;
     let next = format!("{members}?limit=2&after={}", first["next"].as_str().unwrap());
-    let second = world.done("GET", &next, Value::Null).await;
+    let second = world.get(&next).await;
     assert_eq!(
         (second["members"].as_array().unwrap().len(), &second["next"]),
         (1, &Value::Null)
     );
     for _ in 0..2 {
-        world.done("DELETE", &format!("{members}/bob"), Value::Null).await;
-        world.done("DELETE", &format!("{listed}/eve"), Value::Null).await;
+        world.delete(&format!("{members}/bob")).await;
+        world.delete(&format!("{listed}/eve")).await;
     }
-    assert_eq!(
-        world.done("GET", &listed, Value::Null).await,
-        json!({"members": [], "next": null})
-    );
+    assert_eq!(world.get(&listed).await, json!({"members": [], "next": null}));
     for _ in 0..2 {
-        assert_eq!(world.done("DELETE", staff, Value::Null).await["done"], true);
+        assert_eq!(world.delete(staff).await["done"], true);
     }
-    let shown = world.done("GET", access, Value::Null).await;
+    let shown = world.get(access).await;
     assert_eq!(shown["user_groups"], json!([]));
     world.node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_quotes_nothing_of_a_private_channel_that_is_not_theirs() {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     let vault = "/v1/groups/town/channels/vault";
+    world.put(&format!("{vault}?private=true"), Value::Null).await;
     world
-        .done("PUT", &format!("{vault}?private=true"), Value::Null)
+        .post(&format!("{vault}/access/members"), json!({"users": ["eve"]}))
         .await;
-    world
-        .done(
-            "POST",
-            &format!("{vault}/access/members"),
-            json!({"users": ["eve"]}),
-        )
-        .await;
-    let (_, secret) = world.post("vault", json!({"text": "secret"}), "1").await;
+    let (_, secret) = world.post_message("vault", json!({"text": "secret"}), "1").await;
     let quoting = |sender: Value, channel: &str| {
         let quote = json!({"place": secret["place"], "channel": channel});
         let mut message = json!({"text": "see", "qualities": {"quote": quote}});
@@ -797,11 +704,19 @@ async fn a_member_quotes_nothing_of_a_private_channel_that_is_not_theirs() {
         assert_eq!(status, StatusCode::NOT_FOUND, "{answer}");
         answer["error"].clone()
     };
-    let private = refused(world.post("hall", quoting(json!("bob"), "vault"), "2").await);
-    let none = refused(world.post("hall", quoting(json!("bob"), "nowhere"), "3").await);
+    let private = refused(
+        world
+            .post_message("hall", quoting(json!("bob"), "vault"), "2")
+            .await,
+    );
+    let none = refused(
+        world
+            .post_message("hall", quoting(json!("bob"), "nowhere"), "3")
+            .await,
+    );
     assert_eq!(private, none);
     for (sender, key) in [(json!("eve"), "4"), (Value::Null, "5")] {
-        let (status, answer) = world.post("hall", quoting(sender, "vault"), key).await;
+        let (status, answer) = world.post_message("hall", quoting(sender, "vault"), key).await;
         assert_eq!(status, StatusCode::OK, "{answer}");
     }
     world.node.stop().await;
@@ -809,8 +724,7 @@ async fn a_member_quotes_nothing_of_a_private_channel_that_is_not_theirs() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_a_request_does_not_read_is_refused_and_not_ignored() {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     let (_, sent) = world.send("ann", "hello", "1").await;
     let hall = "/v1/groups/town/channels/hall";
     let place = format!("{hall}/messages/{}", sent["place"].as_str().unwrap());
@@ -824,10 +738,8 @@ async fn what_a_request_does_not_read_is_refused_and_not_ignored() {
         assert_eq!(world.refused(method, path, body).await, (400, 105), "{path}");
     }
     world.done("GET", hall, json!({})).await;
-    world
-        .done("GET", "/v1/groups/town/members/bob", Value::Null)
-        .await;
-    let kept = world.done("GET", &place, Value::Null).await;
+    world.get("/v1/groups/town/members/bob").await;
+    let kept = world.get(&place).await;
     assert_eq!((&kept["text"], &kept["hole"]), (&json!("hello"), &Value::Null));
 
     // What need not be said may be `null`; what is said must say one thing.
@@ -849,8 +761,7 @@ async fn what_a_request_does_not_read_is_refused_and_not_ignored() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_cannot_be_on_a_list_is_refused() {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     let access = "/v1/groups/town/channels/hall/access";
     let none = Value::Null;
     for (method, path, body, expected) in [
@@ -921,47 +832,47 @@ async fn what_cannot_be_on_a_list_is_refused() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_deleted_channel_leaves_its_name() {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     assert_eq!(world.send("ann", "hello", "1").await.0, StatusCode::OK);
     let (hall, default) = ("/v1/groups/town/channels/hall", "/v1/groups/town/default-channel");
-    let before = world.done("PUT", hall, Value::Null).await;
-    world.done("PUT", default, json!({"channel": "hall"})).await;
-    let group = world.done("GET", "/v1/groups/town", Value::Null).await;
+    let before = world.put(hall, Value::Null).await;
+    world.put(default, json!({"channel": "hall"})).await;
+    let group = world.get("/v1/groups/town").await;
     assert_eq!(group["default_channel"], "hall");
     let annex = "/v1/groups/town/channels/annex";
-    world.done("PUT", annex, Value::Null).await;
+    world.put(annex, Value::Null).await;
     let named = json!({"text": "bob!", "qualities": {"mentions": {"users": ["bob"]}}});
-    world.done("POST", &format!("{hall}/messages"), named).await;
+    world.post(&format!("{hall}/messages"), named).await;
     let quoting = json!({"text": "see", "qualities": {"quote": {"channel": "hall", "place": "1-1"}}});
-    assert_eq!(world.post("annex", quoting.clone(), "1").await.0, StatusCode::OK);
+    assert_eq!(
+        world.post_message("annex", quoting.clone(), "1").await.0,
+        StatusCode::OK
+    );
     for _ in 0..2 {
-        assert_eq!(world.done("DELETE", hall, Value::Null).await["done"], true);
+        assert_eq!(world.delete(hall).await["done"], true);
     }
     let messages = format!("{hall}/messages");
     assert_eq!(world.refused("GET", &messages, Value::Null).await, (404, 301));
-    let group = world.done("GET", "/v1/groups/town", Value::Null).await;
+    let group = world.get("/v1/groups/town").await;
     assert_eq!(
         (&group["default_channel"], &group["channels"]),
         (&Value::Null, &json!(1))
     );
     // Nobody is told of a mention there; what quoted it is stored, and nothing new quotes it.
     let bobs = "/v1/groups/town/members/bob/mentions";
-    let mentioned = world.done("GET", bobs, Value::Null).await;
+    let mentioned = world.get(bobs).await;
     assert_eq!(mentioned["mentions"], json!([]));
-    let (_, again) = world.post("annex", quoting.clone(), "1").await;
+    let (_, again) = world.post_message("annex", quoting.clone(), "1").await;
     assert_eq!(again["repeat"], true, "{again}");
-    let (status, refused) = world.post("annex", quoting, "2").await;
+    let (status, refused) = world.post_message("annex", quoting, "2").await;
     assert_eq!(
         (status, &refused["error"]["code"]),
         (StatusCode::NOT_FOUND, &json!(301))
     );
-    let after = world
-        .done("PUT", &format!("{hall}?private=true"), Value::Null)
-        .await;
+    let after = world.put(&format!("{hall}?private=true"), Value::Null).await;
     assert_ne!(before["number"], after["number"]);
-    assert_eq!(world.done("GET", &messages, Value::Null).await["head"], 0);
-    let shown = world.done("GET", &format!("{hall}/access"), Value::Null).await;
+    assert_eq!(world.get(&messages).await["head"], 0);
+    let shown = world.get(&format!("{hall}/access")).await;
     assert_eq!(shown["private"], true);
     world.node.stop().await;
 }
@@ -969,17 +880,16 @@ async fn a_deleted_channel_leaves_its_name() {
 #[tokio::test(flavor = "multi_thread")]
 async fn empty_targets_and_null_users_mean_everybody() {
     use throng_protocol::cluster::{Request, ShardRequest};
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     let message = json!({"text": "hello", "qualities": {"targets": []}});
-    assert_eq!(world.post("hall", message, "1").await.0, StatusCode::OK);
+    assert_eq!(world.post_message("hall", message, "1").await.0, StatusCode::OK);
     let stored = "/v1/groups/town/channels/hall/messages/1-1";
-    let stored = world.done("GET", stored, Value::Null).await;
+    let stored = world.get(stored).await;
     assert_eq!(stored["qualities"], Value::Null, "an ordinary message");
 
     // The number of recipients in each signal that a shard gets; 0 is everybody.
     let recipients = async |signal: Value| {
-        world.done("POST", "/v1/groups/town/signals", signal).await;
+        world.post("/v1/groups/town/signals", signal).await;
         let signals = world
             .cluster
             .asked()
@@ -1001,18 +911,17 @@ async fn empty_targets_and_null_users_mean_everybody() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_app_and_members_signal_and_who_is_muted_does_not() {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     let path = "/v1/groups/town/signals";
     for signal in [
         json!({"content_type": "maintenance", "text": "in ten minutes"}),
         json!({"channel": "hall", "users": ["bob", "no such user"], "body": "AP8="}),
         json!({"sender": "ann", "channel": "hall", "content_type": "typing", "low_priority": true}),
     ] {
-        assert_eq!(world.done("POST", path, signal).await, json!({"passed": true}));
+        assert_eq!(world.post(path, signal).await, json!({"passed": true}));
     }
     world
-        .done("PUT", "/v1/groups/town/members/bob/mute", json!({"seconds": 60}))
+        .put("/v1/groups/town/members/bob/mute", json!({"seconds": 60}))
         .await;
     for (signal, refusal) in [
         (json!({"sender": "bob", "channel": "hall"}), (403, 307)),
@@ -1038,8 +947,7 @@ async fn the_app_and_members_signal_and_who_is_muted_does_not() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn new_members_are_registered_with_one_command_per_shard() {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     let entries = async || {
         let Ok(Reply::Status(status)) = world.as_admin(Request::Node(NodeRequest::Status)).await else {
             panic!("no status");
@@ -1049,7 +957,7 @@ async fn new_members_are_registered_with_one_command_per_shard() {
     let before = entries().await;
     let users: Vec<String> = (0..500).map(|number| format!("user-{number}")).collect();
     for joined in [500, 0] {
-        let added = world.done("POST", "/v1/groups/town/members", json!({"users": users}));
+        let added = world.post("/v1/groups/town/members", json!({"users": users}));
         assert_eq!(added.await["joined"], joined);
     }
     // Two registrations and two joins; the rest allows for a lease of numbers and for background work.
@@ -1057,6 +965,6 @@ async fn new_members_are_registered_with_one_command_per_shard() {
     assert!(written <= 25, "{written} Raft entries");
     for user in ["user-0", "user-499"] {
         let path = format!("/v1/groups/town/members/{user}");
-        assert_eq!(world.done("GET", &path, Value::Null).await["user"], user);
+        assert_eq!(world.get(&path).await["user"], user);
     }
 }

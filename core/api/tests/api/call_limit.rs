@@ -62,8 +62,7 @@ async fn a_signal_skips_shards_that_are_down_unless_all_are(world: &World) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_exceeded_limit_is_a_429_and_spares_moderation() {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     a_shard_without_a_leader_does_not_block_a_signal(&world).await;
     a_signal_skips_shards_that_are_down_unless_all_are(&world).await;
     let (_, spam) = world.send("bob", "spam", "1").await;
@@ -75,7 +74,7 @@ async fn an_exceeded_limit_is_a_429_and_spares_moderation() {
         "/v1/groups/town/rate-limits",
         json!({"rate": 1, "per_seconds": 3_600}),
     );
-    world.done("PATCH", limits, json!({"signal": hourly})).await;
+    world.patch(limits, json!({"signal": hourly})).await;
     // This signal goes to all message shards. Charged by each, it would never be admitted.
     let signals = "/v1/groups/town/signals";
     let error = until_limited(&world, "POST", signals, json!({})).await;
@@ -86,7 +85,7 @@ async fn an_exceeded_limit_is_a_429_and_spares_moderation() {
 
     let three = json!({"rate": 1, "per_seconds": 3_600, "burst": 3});
     world
-        .done("PATCH", limits, json!({"api_call": hourly, "signal": three}))
+        .patch(limits, json!({"api_call": hourly, "signal": three}))
         .await;
     let error = until_limited(&world, "GET", "/v1/groups/town", Value::Null).await;
     assert_eq!([&error["scope"], &error["kind"]], ["group", "api_call"]);
@@ -99,20 +98,16 @@ async fn an_exceeded_limit_is_a_429_and_spares_moderation() {
     assert!((3_000_000..3_601_000).contains(&wait_ms), "{body}");
     assert_eq!(head.headers["retry-after"], wait_ms.div_ceil(1_000).to_string());
 
-    world.done("GET", "/v1/groups", Value::Null).await;
-    world.done("POST", &format!("{spam}/recall"), json!({})).await;
-    world.done("DELETE", &spam, Value::Null).await;
+    world.get("/v1/groups").await;
+    world.post(&format!("{spam}/recall"), json!({})).await;
+    world.delete(&spam).await;
     assert_eq!(world.refused("GET", &spam, Value::Null).await, (429, 408));
     let mute = "/v1/groups/town/members/bob/mute";
-    world.done("PUT", mute, json!({"seconds": 60})).await;
-    world.done("DELETE", mute, Value::Null).await;
-    world
-        .done("POST", "/v1/groups/town/removals", json!({"users": []}))
-        .await;
-    world
-        .done("DELETE", "/v1/groups/town/members/bob", Value::Null)
-        .await;
-    world.done("PATCH", limits, json!({"api_call": null})).await;
+    world.put(mute, json!({"seconds": 60})).await;
+    world.delete(mute).await;
+    world.post("/v1/groups/town/removals", json!({"users": []})).await;
+    world.delete("/v1/groups/town/members/bob").await;
+    world.patch(limits, json!({"api_call": null})).await;
     let lifted = async {
         while world.ask("GET", "/v1/groups/town", Value::Null).await.0 != StatusCode::OK {
             sleep(Duration::from_millis(5)).await;
@@ -122,7 +117,7 @@ async fn an_exceeded_limit_is_a_429_and_spares_moderation() {
 
     // One token of three is used. Each signal goes to both message shards and costs one more.
     for _ in 0..2 {
-        world.done("POST", signals, json!({})).await;
+        world.post(signals, json!({})).await;
     }
     assert_eq!(world.refused("POST", signals, json!({})).await, (429, 408));
 }

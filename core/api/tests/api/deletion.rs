@@ -9,16 +9,11 @@ use crate::support::World;
 
 #[tokio::test]
 async fn a_deletion_is_done_once_its_data_is_removed() {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     world.send("ann", "hello", "first").await;
-    let status = async |group| {
-        world
-            .done("GET", &format!("/v1/groups/{group}/deletion"), Value::Null)
-            .await
-    };
+    let status = async |group| world.get(&format!("/v1/groups/{group}/deletion")).await;
     assert_eq!(status("town").await, json!({"done": true}));
-    world.done("DELETE", "/v1/groups/town", Value::Null).await;
+    world.delete("/v1/groups/town").await;
     // The background tasks poll ten seconds after the start.
     assert_eq!(status("town").await, json!({"done": false}));
     assert_eq!(status("village").await, json!({"done": true}));

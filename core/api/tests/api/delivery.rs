@@ -11,8 +11,7 @@ const CHANNEL: &str = "/v1/groups/town/channels/hall/delivery";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn policies_and_presence_are_set_read_and_validated() {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     policies(&world).await;
     invalid_policies(&world).await;
     visibility(&world).await;
@@ -91,13 +90,11 @@ async fn invalid_policies(world: &World) {
 }
 
 async fn visibility(world: &World) {
-    let stored = async || world.done("GET", "/v1/groups/town", Value::Null).await["presence"].clone();
+    let stored = async || world.get("/v1/groups/town").await["presence"].clone();
     assert_eq!(stored().await, json!({"visible": false}));
     for setting in [json!({"visible": true}), json!({"visible": false})] {
         assert_eq!(
-            world
-                .done("PUT", "/v1/groups/town/presence", setting.clone())
-                .await,
+            world.put("/v1/groups/town/presence", setting.clone()).await,
             setting
         );
         assert_eq!(stored().await, setting);
@@ -115,7 +112,7 @@ async fn queries(world: &World) {
         assert_eq!(text, format!("`users` has 1 to 100 names, not {count}"));
     }
     let full = world
-        .done("POST", "/v1/presence", json!({"users": vec!["ann"; 100]}))
+        .post("/v1/presence", json!({"users": vec!["ann"; 100]}))
         .await;
     assert_eq!(full["users"].as_array().unwrap().len(), 100);
 
@@ -125,9 +122,7 @@ async fn queries(world: &World) {
     let sessions = map.shards.iter().find(|shard| shard.plane == Plane::Session);
     *world.cluster.leaderless.lock() = Some(sessions.unwrap().id);
     world.cluster.asked();
-    let found = world
-        .done("POST", "/v1/presence", json!({"users": ["zoe", "ann"]}))
-        .await;
+    let found = world.post("/v1/presence", json!({"users": ["zoe", "ann"]})).await;
     let expected = json!([{"user": "zoe", "state": "offline"}, {"user": "ann", "state": "unknown"}]);
     assert_eq!(found["users"], expected);
     let registers = |request: &Request| matches!(request, Request::User(UserRequest::Number { .. }));

@@ -23,14 +23,12 @@ fn phone(token: &str) -> Value {
 
 async fn register(world: &World, user: &str, name: &str, device: Value) -> Value {
     world
-        .done("PUT", &format!("/v1/users/{user}/devices/{name}"), device)
+        .put(&format!("/v1/users/{user}/devices/{name}"), device)
         .await
 }
 
 async fn names(world: &World, user: &str) -> Vec<String> {
-    let listed = world
-        .done("GET", &format!("/v1/users/{user}/devices"), Value::Null)
-        .await;
+    let listed = world.get(&format!("/v1/users/{user}/devices")).await;
     let devices = listed["devices"].as_array().unwrap().iter();
     devices
         .map(|device| device["name"].as_str().unwrap().to_owned())
@@ -46,13 +44,13 @@ async fn devices_are_validated_bounded_and_never_reveal_their_tokens() {
         404
     );
     assert_eq!(world.refused("DELETE", laptop, Value::Null).await.0, 404);
-    let listed = world.done("PUT", laptop, browser(P256DH, AUTH)).await;
+    let listed = world.put(laptop, browser(P256DH, AUTH)).await;
     let seen_ms = listed["devices"][0]["seen_ms"].as_u64().unwrap();
     let device = json!({"name": "laptop", "provider": "webpush", "token_hint": "1234", "language": "de-CH", "hide_previews": true, "seen_ms": seen_ms});
     assert_eq!(listed, json!({"devices": [device], "active": false}));
     let padded = browser(&format!("{P256DH}="), &format!("{AUTH}=="));
     assert_eq!(
-        world.done("PUT", laptop, padded).await,
+        world.put(laptop, padded).await,
         listed,
         "unchanged, so not written"
     );
@@ -90,10 +88,7 @@ async fn devices_are_validated_bounded_and_never_reveal_their_tokens() {
             "{text}"
         );
     }
-    assert_eq!(
-        world.done("GET", "/v1/users/ann/devices", Value::Null).await,
-        listed
-    );
+    assert_eq!(world.get("/v1/users/ann/devices").await, listed);
 
     // In the order of their names too, since several may be seen in one millisecond.
     let phones: Vec<String> = (10..30).map(|number| format!("phone-{number}")).collect();
@@ -106,7 +101,7 @@ async fn devices_are_validated_bounded_and_never_reveal_their_tokens() {
         "the 21st device evicts the least recently seen"
     );
     for existed in [true, false] {
-        let removed = world.done("DELETE", "/v1/users/ann/devices/phone-10", Value::Null);
+        let removed = world.delete("/v1/users/ann/devices/phone-10");
         assert_eq!(removed.await["existed"], existed);
         assert_eq!(names(&world, "ann").await, phones[1..]);
     }
@@ -157,7 +152,7 @@ async fn a_token_has_one_owner_and_sign_out_and_erasure_remove_devices() {
     }
     assert_eq!(owners, 1);
 
-    let signed_out = world.done("POST", "/v1/users/ann/sign-out", Value::Null).await;
+    let signed_out = world.post("/v1/users/ann/sign-out", Value::Null).await;
     assert!(
         now_ms() / 1_000 > signed_out["at_ms"].as_u64().unwrap() / 1_000,
         "new tokens are valid"
@@ -166,20 +161,18 @@ async fn a_token_has_one_owner_and_sign_out_and_erasure_remove_devices() {
     register(&world, "ann", "tablet", json!({})).await;
 
     world
-        .done("PATCH", "/v1/users/bob/notifications", json!({"level": "none"}))
+        .patch("/v1/users/bob/notifications", json!({"level": "none"}))
         .await;
     let erased = async {
         // Each request waits for the end of this state.
-        while world.done("DELETE", "/v1/users/bob", Value::Null).await["state"] == "revoking" {}
+        while world.delete("/v1/users/bob").await["state"] == "revoking" {}
     };
     tokio::time::timeout(PATIENCE, erased).await.unwrap();
     assert_eq!(
         world.refused("GET", "/v1/users/bob/devices", Value::Null).await.0,
         404
     );
-    let successor = world
-        .done("PATCH", "/v1/users/bob/notifications", json!({}))
-        .await;
+    let successor = world.patch("/v1/users/bob/notifications", json!({})).await;
     assert_eq!(
         successor,
         json!({"level": null, "until_ms": null, "quiet_hours": null})

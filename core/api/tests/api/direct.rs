@@ -14,20 +14,17 @@ async fn a_group_changes_its_kind_either_way_and_keeps_to_its_cap() {
     let world = World::start().await;
     let (town, members) = ("/v1/groups/town", "/v1/groups/town/members");
     let kind = |group: Value| json!([group["kind"], group["members_max"]]);
-    let created = world.done("PUT", town, json!({"creator": "ann", "members_max": 3}));
+    let created = world.put(town, json!({"creator": "ann", "members_max": 3}));
     assert_eq!(kind(created.await), json!(["capped", 3]));
     world.town().await;
-    assert_eq!(
-        world.done("GET", town, Value::Null).await["limits"]["channels"],
-        100
-    );
+    assert_eq!(world.get(town).await["limits"]["channels"], 100);
     let fourth = json!({"users": ["zoe"]});
     let full = status_403(Code::GroupLimit);
     assert_eq!(world.refused("POST", members, fourth.clone()).await, full);
-    let patch = async |body| kind(world.done("PATCH", town, body).await);
+    let patch = async |body| kind(world.patch(town, body).await);
     assert_eq!(patch(json!({})).await, json!(["capped", 3]));
     assert_eq!(patch(json!({"members_max": null})).await, json!(["super", null]));
-    world.done("POST", members, fourth).await;
+    world.post(members, fourth).await;
     assert_eq!(
         world.refused("PATCH", town, json!({"members_max": 3})).await,
         full
@@ -106,7 +103,7 @@ async fn one_call_opens_a_chat_and_a_block_stops_the_other_users_messages() {
 
     let messages = format!("{chat}/channels/chat/messages");
     world
-        .done("POST", &messages, json!({"sender": "bob", "text": "hi"}))
+        .post(&messages, json!({"sender": "bob", "text": "hi"}))
         .await;
     call("DELETE", &chat).await;
     assert_eq!(call("PUT", "/v1/direct/ann/bob").await["group"], one["group"]);

@@ -16,7 +16,7 @@ const HALL: &str = "/v1/groups/town/channels/hall/messages";
 pub async fn recording() -> World {
     let world = World::start().await;
     assert_eq!(
-        world.done("PATCH", "/v1/settings", json!({"events": true})).await["events"],
+        world.patch("/v1/settings", json!({"events": true})).await["events"],
         true
     );
     world
@@ -26,13 +26,7 @@ pub async fn recording() -> World {
 async fn read(world: &World, since: &str, parameters: &str) -> (Vec<Value>, String) {
     let (mut events, mut since) = (Vec::new(), since.to_owned());
     loop {
-        let page = world
-            .done(
-                "GET",
-                &format!("/v1/events?since={since}{parameters}"),
-                Value::Null,
-            )
-            .await;
+        let page = world.get(&format!("/v1/events?since={since}{parameters}")).await;
         events.extend(page["events"].as_array().unwrap().iter().cloned());
         since = page["next"].as_str().unwrap().to_owned();
         if page["has_more"] == false {
@@ -55,15 +49,9 @@ async fn with_changes() -> World {
     for key in ["a", "a", "b"] {
         world.send("ann", "secret", key).await;
     }
-    world
-        .done("PUT", &format!("{HALL}/1-1"), json!({"text": "edited"}))
-        .await;
-    world
-        .done("POST", &format!("{HALL}/1-2/recall"), Value::Null)
-        .await;
-    world
-        .done("DELETE", "/v1/groups/town/members/eve", Value::Null)
-        .await;
+    world.put(&format!("{HALL}/1-1"), json!({"text": "edited"})).await;
+    world.post(&format!("{HALL}/1-2/recall"), Value::Null).await;
+    world.delete("/v1/groups/town/members/eve").await;
     world
 }
 
@@ -97,10 +85,7 @@ async fn the_stream_has_every_change_once_at_any_page_size() {
         ]
     );
     let (ann, edit) = (&management[1]["data"]["user_number"], &messages[2]["data"]);
-    assert_eq!(
-        edit["message"],
-        world.done("GET", &format!("{HALL}/1-1"), Value::Null).await
-    );
+    assert_eq!(edit["message"], world.get(&format!("{HALL}/1-1")).await);
     assert_eq!(
         [
             &edit["place"],
@@ -170,7 +155,7 @@ async fn a_key_that_is_revoked_during_a_long_poll_or_an_upload_gets_nothing() {
 async fn the_events_of_a_deleted_group_keep_their_ids_and_names() {
     let world = with_changes().await;
     let (messages, end) = read(&world, "oldest", "&types=message.created").await;
-    world.done("DELETE", "/v1/groups/town", Value::Null).await;
+    world.delete("/v1/groups/town").await;
     let (deleted, _) = read(&world, &end, "").await;
     assert_eq!(
         json!([deleted[0]["data"], deleted.len()]),
@@ -189,17 +174,14 @@ async fn the_events_of_a_deleted_group_keep_their_ids_and_names() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_changes_while_events_are_on_are_recorded() {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     let (status, refusal) = world.ask("GET", "/v1/events?wait=30", Value::Null).await;
     assert!(
         status == 403 && refusal.to_string().contains("PATCH /v1/settings"),
         "{refusal}"
     );
     for (is_on, text) in [(true, "one"), (false, "two"), (true, "three"), (false, "four")] {
-        world
-            .done("PATCH", "/v1/settings", json!({"events": is_on}))
-            .await;
+        world.patch("/v1/settings", json!({"events": is_on})).await;
         world.send("ann", text, text).await;
     }
     let (events, _) = read(&world, "oldest", "").await;
@@ -217,10 +199,8 @@ async fn a_long_poll_returns_at_the_first_selected_event() {
     let (none, now) = read(&world, "now", "").await;
     assert_eq!(none.len(), 0);
     let path = format!("/v1/events?since={now}&types=message.created&wait=30");
-    let (page, _) = tokio::join!(world.done("GET", &path, Value::Null), async {
-        world
-            .done("DELETE", "/v1/groups/town/members/eve", Value::Null)
-            .await;
+    let (page, _) = tokio::join!(world.get(&path), async {
+        world.delete("/v1/groups/town/members/eve").await;
         world.send("ann", "hello", "a").await
     });
     assert_eq!(types(page["events"].as_array().unwrap()), ["message.created"]);
@@ -232,7 +212,7 @@ async fn the_events_of_a_missing_shard_follow_later() {
     world.town().await;
     world.send("ann", "hello", "a").await;
     *world.cluster.down.lock() = vec![ShardId(101), ShardId(102)];
-    let page = world.done("GET", "/v1/events", Value::Null).await;
+    let page = world.get("/v1/events").await;
     assert_eq!(
         (page["events"].as_array().unwrap().len(), &page["missing"]),
         (5, &json!(2))
@@ -261,11 +241,7 @@ async fn a_page_of_large_messages_stays_below_a_mebibyte() {
     let (mut since, mut found) = ("oldest".to_owned(), Vec::new());
     while found.len() < texts.len() {
         let page = world
-            .done(
-                "GET",
-                &format!("/v1/events?types=message.*&since={since}"),
-                Value::Null,
-            )
+            .get(&format!("/v1/events?types=message.*&since={since}"))
             .await;
         let events = page["events"].as_array().unwrap();
         assert!(!events.is_empty() && page.to_string().len() <= 1 << 20);
@@ -288,11 +264,9 @@ async fn an_event_that_would_exceed_a_mebibyte_has_only_the_base64_body() {
         .map(|key| (key.to_string(), json!("\u{1}".repeat(1_000))))
         .collect();
     world
-        .done("POST", &format!("{HALL}/1-1/expansion"), json!({"set": set}))
+        .post(&format!("{HALL}/1-1/expansion"), json!({"set": set}))
         .await;
-    let page = world
-        .done("GET", "/v1/events?types=message.created", Value::Null)
-        .await;
+    let page = world.get("/v1/events?types=message.created").await;
     let message = &page["events"][0]["data"]["message"];
     assert!(page.to_string().len() <= 1 << 20 && message["text"].is_null());
     assert_eq!(message["body"].as_str().unwrap().len(), 174_764);

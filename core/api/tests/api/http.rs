@@ -79,8 +79,7 @@ async fn answer(stream: &mut (impl AsyncRead + Unpin), of_head: bool) -> Answer 
 
 impl Served {
     async fn start() -> Self {
-        let world = World::start().await;
-        world.town().await;
+        let world = World::with_town().await;
         let files = world.ca.server("public", &[]).unwrap();
         let tls = TcpTls::load(&files.cert, &files.key).unwrap();
         let port = TcpPort::bind("127.0.0.1:0".parse().unwrap(), tls).await.unwrap();
@@ -278,10 +277,7 @@ async fn a_header_that_is_there_twice_says_one_thing_or_is_refused() {
 async fn targets_are_read_as_they_may_be_written() {
     let served = Served::start().await;
     let creator = json!({"creator": "ann"});
-    served
-        .world
-        .done("PUT", "/v1/groups/gr%C3%B6%C3%9Fe%2F1", creator)
-        .await;
+    served.world.put("/v1/groups/gr%C3%B6%C3%9Fe%2F1", creator).await;
     let rest = "HTTP/1.1\nHost: x\nKEY";
     for (target, status, named) in [
         ("/v1/groups/gr%c3%b6%c3%9fe%2f1", 200, ""),

@@ -27,13 +27,12 @@ fn decided(level: &Value) -> String {
 }
 
 async fn current(world: &World, path: &str) -> String {
-    decided(&world.done("GET", path, Value::Null).await["current"])
+    decided(&world.get(path).await["current"])
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_rule_decides_until_a_stronger_one_is_set() {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     let all_day = json!({"quiet_hours": {"start": "00:00", "end": "00:00", "zone": "UTC"}});
     let steps = [
         (
@@ -56,16 +55,13 @@ async fn each_rule_decides_until_a_stronger_one_is_set() {
         assert_eq!(current(&world, IN_HALL).await, *expected);
         earlier.push((*expected).to_owned());
     }
-    let hall = world.done("GET", IN_HALL, Value::Null).await;
+    let hall = world.get(IN_HALL).await;
     assert_eq!(
         (&hall["level"], decided(&hall["effective"])),
         (&json!("all"), earlier[6].clone())
     );
-    assert_eq!(world.done("GET", IN_TOWN, Value::Null).await["level"], "named");
-    assert_eq!(
-        world.done("GET", HALL_DEFAULT, Value::Null).await["level"],
-        "none"
-    );
+    assert_eq!(world.get(IN_TOWN).await["level"], "named");
+    assert_eq!(world.get(HALL_DEFAULT).await["level"], "none");
     let of_eve = "/v1/users/eve/groups/town/channels/hall/notifications";
     assert_eq!(current(&world, of_eve).await, "none channel_default");
     let other_app = world.with_key(&world.keys[1], "GET", "/v1/settings", Value::Null);
@@ -74,13 +70,13 @@ async fn each_rule_decides_until_a_stronger_one_is_set() {
     for ((method, path, body, _), expected) in steps.iter().zip(&earlier).rev() {
         let field = body.as_object().unwrap().keys().next().unwrap();
         match *method {
-            "PATCH" => world.done("PATCH", path, json!({field: null})).await,
-            _ => world.done("DELETE", path, Value::Null).await,
+            "PATCH" => world.patch(path, json!({field: null})).await,
+            _ => world.delete(path).await,
         };
         assert_eq!(current(&world, IN_HALL).await, *expected);
     }
-    world.done("PUT", IN_TOWN, level("named")).await;
-    world.done("PATCH", GLOBAL, level("all")).await;
+    world.put(IN_TOWN, level("named")).await;
+    world.patch(GLOBAL, level("all")).await;
     assert_eq!(
         current(&world, IN_HALL).await,
         "named group_setting",
@@ -95,18 +91,14 @@ async fn each_rule_decides_until_a_stronger_one_is_set() {
 async fn settings_expire(world: &World) {
     let until_ms = now_ms() + HOUR_MS;
     let set = world
-        .done("PUT", IN_HALL, json!({"level": "none", "until_ms": until_ms}))
+        .put(IN_HALL, json!({"level": "none", "until_ms": until_ms}))
         .await;
     let muted = json!({"level": "none", "rule": "channel_setting", "until_ms": until_ms});
     assert_eq!(
         set,
         json!({"level": "none", "until_ms": until_ms, "effective": muted, "current": muted})
     );
-    let at = async |at_ms: u64| {
-        world
-            .done("GET", &format!("{IN_HALL}?at_ms={at_ms}"), Value::Null)
-            .await
-    };
+    let at = async |at_ms: u64| world.get(&format!("{IN_HALL}?at_ms={at_ms}")).await;
     assert_eq!(at(until_ms - 1).await, set);
     let expired = at(until_ms).await;
     assert!(
@@ -114,7 +106,7 @@ async fn settings_expire(world: &World) {
         "{expired}"
     );
     assert_eq!(decided(&expired["effective"]), "named group_setting");
-    world.done("DELETE", IN_HALL, Value::Null).await;
+    world.delete(IN_HALL).await;
 }
 
 async fn quiet_hours_follow_the_wall_clock(world: &World) {
@@ -127,7 +119,7 @@ async fn quiet_hours_follow_the_wall_clock(world: &World) {
         let hours = json!({"days": [day], "start": start, "end": end, "zone": "europe/berlin"});
         let stored =
             json!({"days": [day], "start": start, "end": end, "zone": "Europe/Berlin", "level": "none"});
-        let response = world.done("PATCH", GLOBAL, json!({"quiet_hours": hours})).await;
+        let response = world.patch(GLOBAL, json!({"quiet_hours": hours})).await;
         assert_eq!(
             response,
             json!({"level": "all", "until_ms": null, "quiet_hours": stored})
@@ -171,25 +163,23 @@ async fn a_group_stays_large_and_its_successor_inherits_nothing() {
     let members = world.town().await + 1;
     let users: Vec<String> = (members..500).map(|number| format!("u{number}")).collect();
     world
-        .done("POST", "/v1/groups/town/members", json!({"users": users}))
+        .post("/v1/groups/town/members", json!({"users": users}))
         .await;
     assert_eq!(current(&world, IN_HALL).await, "all small_group");
     world
-        .done("POST", "/v1/groups/town/members", json!({"users": ["zoe"]}))
+        .post("/v1/groups/town/members", json!({"users": ["zoe"]}))
         .await;
     assert_eq!(current(&world, IN_HALL).await, "mentions large_group");
     for user in ["zoe", "eve"] {
-        world
-            .done("DELETE", &format!("/v1/groups/town/members/{user}"), Value::Null)
-            .await;
+        world.delete(&format!("/v1/groups/town/members/{user}")).await;
     }
     assert_eq!(current(&world, IN_HALL).await, "mentions large_group");
-    let default = world.done("PUT", TOWN_DEFAULT, level("all")).await;
+    let default = world.put(TOWN_DEFAULT, level("all")).await;
     assert_eq!(default, json!({"level": "all", "large_group": true}));
     assert_eq!(current(&world, IN_HALL).await, "all group_default");
 
     for path in [HALL_DEFAULT, IN_HALL] {
-        world.done("PUT", path, level("none")).await;
+        world.put(path, level("none")).await;
     }
     for method in ["DELETE", "PUT"] {
         world
@@ -199,13 +189,13 @@ async fn a_group_stays_large_and_its_successor_inherits_nothing() {
     assert_eq!(current(&world, IN_HALL).await, "all group_default");
 
     for path in [HALL_DEFAULT, IN_TOWN, IN_HALL] {
-        world.done("PUT", path, level("none")).await;
+        world.put(path, level("none")).await;
     }
-    world.done("DELETE", "/v1/groups/town", Value::Null).await;
+    world.delete("/v1/groups/town").await;
     assert_eq!(world.refused("PUT", IN_TOWN, level("all")).await, (404, 300));
     world.town().await;
     assert_eq!(current(&world, IN_HALL).await, "all small_group");
-    world.done("PUT", IN_HALL, level("named")).await;
+    world.put(IN_HALL, level("named")).await;
     assert_eq!(
         current(&world, IN_TOWN).await,
         "all small_group",
@@ -221,20 +211,19 @@ async fn a_message_directly_after_a_join_is_unread_on_a_fast_disk() {
     world.town().await;
     for user in (0..50).map(|number| format!("u{number}")) {
         let (users, message) = (json!({"users": [user]}), json!({"sender": "ann", "text": "hi"}));
-        world.done("POST", "/v1/groups/town/members", users).await;
+        world.post("/v1/groups/town/members", users).await;
         world
-            .done("POST", "/v1/groups/town/channels/hall/messages", message)
+            .post("/v1/groups/town/channels/hall/messages", message)
             .await;
         let path = format!("/v1/users/{user}/unread");
-        assert_eq!(world.done("GET", &path, Value::Null).await["unread"], 1, "{user}");
+        assert_eq!(world.get(&path).await["unread"], 1, "{user}");
     }
     world.node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_badge_counts_the_messages_that_the_level_admits() {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     let mentions = [
         json!({}),
         json!({"all": true}),
@@ -247,40 +236,35 @@ async fn the_badge_counts_the_messages_that_the_level_admits() {
     for qualities in options.into_iter().chain([uncounted]) {
         let message = json!({"sender": "ann", "text": "hello", "qualities": qualities});
         world
-            .done("POST", "/v1/groups/town/channels/hall/messages", message)
+            .post("/v1/groups/town/channels/hall/messages", message)
             .await;
     }
     let all_day = json!({"quiet_hours": {"start": "00:00", "end": "00:00", "zone": "UTC"}});
-    world.done("PATCH", GLOBAL, all_day).await;
-    let unread = async |query: &str| {
-        world
-            .done("GET", &format!("/v1/users/bob/unread{query}"), Value::Null)
-            .await
-    };
+    world.patch(GLOBAL, all_day).await;
+    let unread = async |query: &str| world.get(&format!("/v1/users/bob/unread{query}")).await;
     assert_eq!(
         unread("").await,
         json!({"unread": 5, "mentions": 4, "badge": 5, "groups": {"town": 5}})
     );
     for (name, badge) in [("mentions", 4), ("named", 2), ("none", 0)] {
-        world.done("PUT", IN_HALL, level(name)).await;
+        world.put(IN_HALL, level(name)).await;
         let row = json!({"group": "town", "channel": "hall", "unread": 5, "mentions": 4, "badge": badge, "level": name, "rule": "channel_setting"});
         let expected = json!({"unread": 5, "mentions": 4, "badge": badge, "groups": {"town": 5}, "channels": [row], "more_channels": 0});
         assert_eq!(unread("?channels=true").await, expected);
     }
-    world.done("DELETE", IN_HALL, Value::Null).await;
+    world.delete(IN_HALL).await;
     world
-        .done("PATCH", "/v1/settings", json!({"notification_level": "mentions"}))
+        .patch("/v1/settings", json!({"notification_level": "mentions"}))
         .await;
     assert_eq!(unread("").await["badge"], 4);
-    world.done("PATCH", GLOBAL, level("named")).await;
+    world.patch(GLOBAL, level("named")).await;
     assert_eq!(unread("").await["badge"], 2);
     world.node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_and_unauthorized_settings_are_refused_and_change_nothing() {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     let hours = |start: &str, zone: &str| json!({"level": "none", "quiet_hours": {"start": start, "end": "07:00", "zone": zone}});
     let in_seconds = json!({"level": "none", "until_ms": now_ms() / 1_000 + 3_600});
     for (method, path, body, expected) in [
@@ -305,23 +289,15 @@ async fn invalid_and_unauthorized_settings_are_refused_and_change_nothing() {
     assert_eq!(world.refused("PUT", &as_bob, level("none")).await.0, 403);
     assert_eq!(current(&world, IN_HALL).await, "all small_group");
     world
-        .done(
-            "PUT",
-            "/v1/groups/town/roles/mod",
-            json!({"permissions": ["manage"]}),
-        )
+        .put("/v1/groups/town/roles/mod", json!({"permissions": ["manage"]}))
         .await;
     world
-        .done(
-            "PUT",
-            "/v1/groups/town/members/bob/roles",
-            json!({"roles": ["mod"]}),
-        )
+        .put("/v1/groups/town/members/bob/roles", json!({"roles": ["mod"]}))
         .await;
-    assert_eq!(world.done("PUT", &as_bob, level("none")).await["level"], "none");
+    assert_eq!(world.put(&as_bob, level("none")).await["level"], "none");
 
     world
-        .done("PUT", "/v1/groups/town/channels/vault?private=true", Value::Null)
+        .put("/v1/groups/town/channels/vault?private=true", Value::Null)
         .await;
     for (method, body) in [
         ("GET", Value::Null),
@@ -355,8 +331,8 @@ async fn only_a_valid_global_setting_registers_a_user(world: &World) {
         404,
         "a refusal registers no user"
     );
-    let set = world.done("PATCH", &global, level("named")).await;
-    assert_eq!(world.done("GET", &global, Value::Null).await, set);
+    let set = world.patch(&global, level("named")).await;
+    assert_eq!(world.get(&global).await, set);
     assert_eq!(world.refused("PUT", &in_town, level("all")).await, (404, 302));
     assert_eq!(
         world

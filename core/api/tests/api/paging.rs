@@ -9,9 +9,7 @@ pub async fn all(world: &World, path: &str, list: &str, parameter: &str) -> Vec<
     let (mut read, mut from) = (Vec::new(), String::new());
     loop {
         let sign = if path.contains('?') { '&' } else { '?' };
-        let page = world
-            .done("GET", &format!("{path}{sign}limit=2{from}"), Value::Null)
-            .await;
+        let page = world.get(&format!("{path}{sign}limit=2{from}")).await;
         let found = page[list].as_array().unwrap();
         assert!(found.len() <= 2, "{path}: {page}");
         read.extend(found.clone());
@@ -24,27 +22,22 @@ pub async fn all(world: &World, path: &str, list: &str, parameter: &str) -> Vec<
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_list_is_read_to_its_end_by_next() {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     let town = "/v1/groups/town";
     for number in 1..=5 {
-        let put = async |what: &str, body| world.done("PUT", &format!("{town}/{what}-{number}"), body).await;
+        let put = async |what: &str, body| world.put(&format!("{town}/{what}-{number}"), body).await;
         put("channels/channel", Value::Null).await;
         put("user-groups/staff", Value::Null).await;
         put("roles/role", json!({"permissions": []})).await;
         world
-            .done(
-                "PUT",
-                &format!("/v1/groups/group-{number}"),
-                json!({"creator": "ann"}),
-            )
+            .put(&format!("/v1/groups/group-{number}"), json!({"creator": "ann"}))
             .await;
     }
     let everybody = json!({"users": ["ann", "bob", "eve"]});
     let listed = format!("{town}/channels/hall/access/members");
     let staff = format!("{town}/user-groups/staff-1/members");
     for filled in [&listed, &staff] {
-        world.done("POST", filled, everybody.clone()).await;
+        world.post(filled, everybody.clone()).await;
     }
     for (path, list, count) in [
         ("/v1/groups", "groups", 6),
@@ -57,7 +50,7 @@ async fn every_list_is_read_to_its_end_by_next() {
     ] {
         let read = all(&world, path, list, "after").await;
         assert_eq!(read.len(), count, "{path}: {read:?}");
-        let whole = world.done("GET", path, Value::Null).await;
+        let whole = world.get(path).await;
         assert_eq!(whole[list], Value::from(read), "{path}");
         assert_eq!(whole["next"], Value::Null, "{path}");
         for wrong in ["limit=0", "limit=501"] {
@@ -72,10 +65,9 @@ async fn every_list_is_read_to_its_end_by_next() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn messages_are_read_to_their_end_in_both_directions() {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     let messages = "/v1/groups/town/channels/hall/messages";
-    let empty = world.done("GET", messages, Value::Null).await;
+    let empty = world.get(messages).await;
     assert_eq!((&empty["messages"], &empty["next"]), (&json!([]), &Value::Null));
     for number in 1..=5 {
         assert!(
@@ -94,9 +86,9 @@ async fn messages_are_read_to_their_end_in_both_directions() {
     let newest_first = all(&world, messages, "messages", "before").await;
     assert_eq!(seqs(newest_first), [4, 5, 2, 3, 1]);
     let from_the_first = format!("{messages}?after=0&limit=2");
-    let first = world.done("GET", &from_the_first, Value::Null).await;
+    let first = world.get(&from_the_first).await;
     let second = format!("{messages}?after={}&limit=3", first["next"].as_str().unwrap());
-    let second = world.done("GET", &second, Value::Null).await;
+    let second = world.get(&second).await;
     assert_eq!(seqs(second["messages"].as_array().unwrap().clone()), [3, 4, 5]);
     assert_eq!(second["next"], Value::Null);
     world.node.stop().await;
@@ -104,8 +96,7 @@ async fn messages_are_read_to_their_end_in_both_directions() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_expansion_is_read_to_its_end() {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     let (_, sent) = world.send("ann", "hello", "1").await;
     let place = sent["place"].as_str().unwrap();
     let path = format!("/v1/groups/town/channels/hall/messages/{place}/expansion");
@@ -114,16 +105,14 @@ async fn an_expansion_is_read_to_its_end() {
     for number in 0..3 {
         let keys = (0..20).map(|key| (format!("{number}-{key:02}"), json!(long)));
         let set = Value::Object(keys.collect());
-        world.done("POST", &path, json!({"set": set})).await;
+        world.post(&path, json!({"set": set})).await;
     }
-    let (mut read, mut page) = (0, world.done("GET", &path, Value::Null).await);
+    let (mut read, mut page) = (0, world.get(&path).await);
     loop {
         read += page["keys"].as_object().unwrap().len();
         assert_eq!(page["more"], json!(!page["next"].is_null()));
         let Some(next) = page["next"].as_str() else { break };
-        page = world
-            .done("GET", &format!("{path}?after={next}"), Value::Null)
-            .await;
+        page = world.get(&format!("{path}?after={next}")).await;
     }
     assert_eq!(read, 60);
     world.node.stop().await;

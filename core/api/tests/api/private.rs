@@ -46,35 +46,29 @@ fn steps(asked: &[Request]) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_channel_that_is_closed_to_a_member_is_refused_as_one_that_is_not_there() {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     let town = "/v1/groups/town";
     // Bob may do everything that members may, eve sends nothing; neither is on the list, and mallory is no member.
     let all = json!({"permissions": ["send", "expand", "manage", "modify_others", "recall_others", "delete_messages"]});
-    world.done("PUT", &format!("{town}/roles/steward"), all).await;
+    world.put(&format!("{town}/roles/steward"), all).await;
     world
-        .done(
-            "PUT",
+        .put(
             &format!("{town}/members/bob/roles"),
             json!({"roles": ["steward"]}),
         )
         .await;
     world
-        .done(
-            "PUT",
-            &format!("{town}/members/eve/mute"),
-            json!({"seconds": 3600}),
-        )
+        .put(&format!("{town}/members/eve/mute"), json!({"seconds": 3600}))
         .await;
     world
-        .done("PUT", &format!("{town}/channels/vault?private=true"), Value::Null)
+        .put(&format!("{town}/channels/vault?private=true"), Value::Null)
         .await;
     let first = json!({"text": "secret"});
     world
-        .done("POST", &format!("{town}/channels/vault/messages"), first)
+        .post(&format!("{town}/channels/vault/messages"), first)
         .await;
     world
-        .done("PUT", &format!("{town}/limits"), json!({"body_bytes": 1}))
+        .put(&format!("{town}/limits"), json!({"body_bytes": 1}))
         .await;
 
     let document = document(&world).await;
@@ -120,13 +114,10 @@ async fn a_channel_that_is_closed_to_a_member_is_refused_as_one_that_is_not_ther
 
 #[tokio::test(flavor = "multi_thread")]
 async fn who_has_lost_access_hears_again_what_became_of_a_message_and_nothing_else() {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     let (_, sent) = world.send("bob", "in time", "1").await;
     let private = json!({"private": true});
-    world
-        .done("PUT", "/v1/groups/town/channels/hall/access", private)
-        .await;
+    world.put("/v1/groups/town/channels/hall/access", private).await;
     let (status, again) = world.send("bob", "in time", "1").await;
     assert_eq!(
         (status, &again["repeat"]),

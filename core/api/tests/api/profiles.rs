@@ -21,15 +21,15 @@ async fn profiles_are_patched_alone_and_in_batches_and_belong_to_one_app() {
         "a refusal registers no user"
     );
     world
-        .done("PATCH", ann, json!({"display_name": "Ann", "data": "1"}))
+        .patch(ann, json!({"display_name": "Ann", "data": "1"}))
         .await;
-    let patched = world.done("PATCH", ann, json!({"data": null})).await;
-    let number = &world.done("GET", "/v1/users/ann", Value::Null).await["user_number"];
+    let patched = world.patch(ann, json!({"data": null})).await;
+    let number = &world.get("/v1/users/ann").await["user_number"];
     assert_eq!(
         patched,
         json!({"user": "ann", "user_number": number, "display_name": "Ann", "avatar_url": "", "data": ""})
     );
-    assert_eq!(world.done("GET", ann, Value::Null).await, patched);
+    assert_eq!(world.get(ann).await, patched);
     assert_eq!(
         world.with_key(&world.keys[1], "GET", ann, Value::Null).await.0,
         404
@@ -41,16 +41,14 @@ async fn profiles_are_patched_alone_and_in_batches_and_belong_to_one_app() {
     let full =
         |user| json!({"user": user, "display_name": name, "avatar_url": url, "data": "d".repeat(1_024)});
     let batch = json!({"profiles": users.iter().map(full).collect::<Vec<_>>()});
-    let stored = world.done("PATCH", "/v1/profiles", batch.clone()).await;
+    let stored = world.patch("/v1/profiles", batch.clone()).await;
     let mut echoed = stored.clone();
     for profile in echoed["profiles"].as_array_mut().unwrap() {
         assert!(profile.as_object_mut().unwrap().remove("user_number").is_some());
     }
     assert_eq!(echoed, batch);
     assert_eq!(
-        world
-            .done("POST", "/v1/profiles/query", json!({"users": users}))
-            .await,
+        world.post("/v1/profiles/query", json!({"users": users})).await,
         stored
     );
 
@@ -67,7 +65,7 @@ async fn profiles_are_patched_alone_and_in_batches_and_belong_to_one_app() {
     }
     let query = json!({"users": ["bob", "ann", "ann"]});
     assert_eq!(
-        world.done("POST", "/v1/profiles/query", query).await,
+        world.post("/v1/profiles/query", query).await,
         json!({"profiles": [patched]})
     );
     let query = json!({"users": vec!["ann"; 101]});
@@ -80,24 +78,20 @@ async fn profiles_are_patched_alone_and_in_batches_and_belong_to_one_app() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn titles_and_settings_are_patched_field_by_field() {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     for (path, title) in [
         ("/v1/groups/town/profile", "Town"),
         ("/v1/groups/town/channels/hall/profile", "Hall"),
     ] {
-        assert_eq!(
-            world.done("GET", path, Value::Null).await,
-            json!({"title": "", "topic": ""})
-        );
-        world.done("PATCH", path, json!({"title": title})).await;
-        let patched = world.done("PATCH", path, json!({"topic": "one\ntwo"})).await;
+        assert_eq!(world.get(path).await, json!({"title": "", "topic": ""}));
+        world.patch(path, json!({"title": title})).await;
+        let patched = world.patch(path, json!({"topic": "one\ntwo"})).await;
         assert_eq!(patched, json!({"title": title, "topic": "one\ntwo"}));
         assert_eq!(
             world.refused("PATCH", path, json!({"title": "one\ntwo"})).await,
             (400, 105)
         );
-        assert_eq!(world.done("GET", path, Value::Null).await, patched);
+        assert_eq!(world.get(path).await, patched);
     }
     for (path, code) in [
         ("/v1/groups/city/profile", 300),
@@ -112,16 +106,13 @@ async fn titles_and_settings_are_patched_field_by_field() {
 
     let settings = |profiles, titles| json!({"clients_set_profiles": profiles, "clients_set_titles": titles, "notification_level": null, "direct_chats": false, "events": false});
     assert_eq!(
-        world.done("PATCH", "/v1/settings", settings(true, true)).await,
+        world.patch("/v1/settings", settings(true, true)).await,
         settings(true, true)
     );
     world
-        .done("PATCH", "/v1/settings", json!({"clients_set_titles": null}))
+        .patch("/v1/settings", json!({"clients_set_titles": null}))
         .await;
-    assert_eq!(
-        world.done("GET", "/v1/settings", Value::Null).await,
-        settings(true, false)
-    );
+    assert_eq!(world.get("/v1/settings").await, settings(true, false));
     let (_, other) = world
         .with_key(&world.keys[1], "GET", "/v1/settings", Value::Null)
         .await;

@@ -9,9 +9,8 @@ const TOWN: &str = "/v1/groups/town/push/policy";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_group_overrides_the_policy_of_its_app() {
-    let world = World::start().await;
-    world.town().await;
-    let defaults = world.done("GET", APP, Value::Null).await;
+    let world = World::with_town().await;
+    let defaults = world.get(APP).await;
     let effective = json!({
         "small_group_windows_s": {"named": 0, "wide": 0, "ordinary": 0},
         "large_group_windows_s": {"named": 0, "wide": 300, "ordinary": 300},
@@ -21,12 +20,12 @@ async fn a_group_overrides_the_policy_of_its_app() {
 
     let templates = json!({"de-CH": {"title": "{group}", "body": "{text}"}});
     let policy = json!({"large_group_window_s": 60, "previews": false, "content_types": ["text/*"], "templates": templates});
-    let app = world.done("PUT", APP, policy).await;
-    assert_eq!(world.done("PUT", APP, app["policy"].clone()).await, app);
+    let app = world.put(APP, policy).await;
+    assert_eq!(world.put(APP, app["policy"].clone()).await, app);
     let templates = json!({"DE-ch": {"title": "{channel}"}});
     let policy =
         json!({"wide_window_s": 5, "grouping": "channel", "sender_roles": ["mod"], "templates": templates});
-    let town = world.done("PUT", TOWN, policy).await;
+    let town = world.put(TOWN, policy).await;
     let effective = json!({
         "small_group_windows_s": {"named": 0, "wide": 5, "ordinary": 0},
         "large_group_windows_s": {"named": 0, "wide": 5, "ordinary": 60},
@@ -35,26 +34,26 @@ async fn a_group_overrides_the_policy_of_its_app() {
     });
     assert_eq!(town["effective"], effective);
     assert_eq!(town["policy"]["previews"], Value::Null);
-    assert_eq!(world.done("GET", TOWN, Value::Null).await, town);
-    assert_eq!(world.done("GET", APP, Value::Null).await, app);
+    assert_eq!(world.get(TOWN).await, town);
+    assert_eq!(world.get(APP).await, app);
 
     let other = &world.keys[1];
     assert_eq!(world.with_key(other, "GET", APP, Value::Null).await.1, defaults);
     assert_eq!(world.with_key(other, "PUT", TOWN, json!({})).await.0, 404);
 
-    let inherited = world.done("DELETE", TOWN, Value::Null).await;
+    let inherited = world.delete(TOWN).await;
     assert_eq!(
         inherited,
         json!({"policy": defaults["policy"], "effective": app["effective"]})
     );
-    assert_eq!(world.done("DELETE", APP, Value::Null).await, defaults);
+    assert_eq!(world.delete(APP).await, defaults);
     world.node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_invalid_policy_is_refused_with_its_path_and_changes_nothing() {
     let world = World::start().await;
-    let before = world.done("PUT", APP, json!({"named_window_s": 3600})).await;
+    let before = world.put(APP, json!({"named_window_s": 3600})).await;
     for (policy, expected) in [
         (
             json!({"wide_window_s": 3601}),
@@ -83,31 +82,27 @@ async fn an_invalid_policy_is_refused_with_its_path_and_changes_nothing() {
         let text = world.invalid("PUT", APP, policy).await;
         assert!(text.contains(expected), "{text}");
     }
-    assert_eq!(world.done("GET", APP, Value::Null).await, before);
+    assert_eq!(world.get(APP).await, before);
     assert_eq!(world.refused("GET", TOWN, Value::Null).await.0, 404);
     world.node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_without_an_engine_is_reported_and_stores_a_pause() {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     world.send("ann", "hello", "1").await;
     let paused = json!({"all": true, "providers": []});
-    assert_eq!(world.done("POST", "/v1/push/pause", Value::Null).await, paused);
+    assert_eq!(world.post("/v1/push/pause", Value::Null).await, paused);
     let worker = |shard| json!({"shard": shard, "node": 1, "state": "not_configured", "error": null});
     assert_eq!(
-        world.done("GET", "/v1/push/status", Value::Null).await,
+        world.get("/v1/push/status").await,
         json!({"healthy": false, "workers": [worker(1), worker(2)], "providers": [], "paused": paused})
     );
     let (_, other) = world
         .with_key(&world.keys[1], "GET", "/v1/push/status", Value::Null)
         .await;
     assert_eq!(other["paused"]["all"], false);
-    assert_eq!(
-        world.done("POST", "/v1/push/resume", Value::Null).await["all"],
-        false
-    );
+    assert_eq!(world.post("/v1/push/resume", Value::Null).await["all"], false);
 
     let text = world
         .invalid("POST", "/v1/push/pause", json!({"provider": "Relay"}))

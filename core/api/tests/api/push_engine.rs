@@ -79,14 +79,11 @@ const EXPLAIN: &str = "/v1/users/bob/groups/town/channels/hall/messages/1-1/push
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_back_end_pauses_tests_and_explains_its_own_pushes() {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     let engine = host_engine(&world);
     for name in ["phone", "tv"] {
         let device = json!({"provider": "relay", "token": name});
-        world
-            .done("PUT", &format!("/v1/users/bob/devices/{name}"), device)
-            .await;
+        world.put(&format!("/v1/users/bob/devices/{name}"), device).await;
     }
     world.until(STATUS, |status| status["healthy"] == true).await;
     pause_a_provider(&world).await;
@@ -97,7 +94,7 @@ async fn a_back_end_pauses_tests_and_explains_its_own_pushes() {
 }
 
 async fn pause_a_provider(world: &World) {
-    let status = world.done("GET", STATUS, Value::Null).await;
+    let status = world.get(STATUS).await;
     assert!(
         status["providers"][0]["name"] == "relay" && !status.to_string().contains("foreign"),
         "{status}"
@@ -108,9 +105,7 @@ async fn pause_a_provider(world: &World) {
         let text = json!("no push provider foreign is configured; the app has relay");
         assert_eq!((code.as_u16(), &refusal["error"]["text"]), (404, &text));
     }
-    let paused = world
-        .done("POST", "/v1/push/pause", json!({"provider": "relay"}))
-        .await;
+    let paused = world.post("/v1/push/pause", json!({"provider": "relay"})).await;
     assert_eq!(paused, json!({"all": false, "providers": ["relay"]}));
     world
         .until(STATUS, |status| status["providers"][0]["paused"] == true)
@@ -129,22 +124,19 @@ async fn explain_a_held_message(world: &World) {
         explained["notifies"] == true && explained["devices"][0]["progress"]["paused"] == true,
         "{explained}"
     );
-    world
-        .done("POST", "/v1/push/resume", json!({"provider": "relay"}))
-        .await;
+    world.post("/v1/push/resume", json!({"provider": "relay"})).await;
     world.until(EXPLAIN, has_stage("done")).await;
     world
         .until(STATUS, |status| status["providers"][0]["sent"] == 1)
         .await;
 
     world
-        .done(
-            "PUT",
+        .put(
             "/v1/users/bob/groups/town/notifications",
             json!({"level": "none"}),
         )
         .await;
-    let explained = world.done("GET", EXPLAIN, Value::Null).await;
+    let explained = world.get(EXPLAIN).await;
     assert!(
         explained["skip"] == "level" && explained["level"]["rule"] == "group_setting",
         "{explained}"
@@ -153,12 +145,12 @@ async fn explain_a_held_message(world: &World) {
 
 async fn test_the_devices(world: &World) {
     let test = "/v1/users/bob/push/test";
-    let tested = world.done("POST", test, json!({"device": "phone"})).await;
+    let tested = world.post(test, json!({"device": "phone"})).await;
     assert_eq!(
         tested,
         json!({"devices": [{"name": "phone", "provider": "relay", "accepted": true, "error": null}]})
     );
-    let tv = &world.done("POST", test, Value::Null).await["devices"][1];
+    let tv = &world.post(test, Value::Null).await["devices"][1];
     assert!(
         tv["accepted"] == false && tv["error"].to_string().contains("not a phone"),
         "{tv}"

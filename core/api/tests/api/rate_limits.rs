@@ -21,8 +21,7 @@ async fn as_operator(world: &World, request: LimitsRequest) -> LimitsReply {
 
 /// A town whose app has the operator's limits of 100 messages a second, and of 5 messages a second and 50 connections for each user.
 async fn limited_town() -> World {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     let set = |scope, kind, limit| {
         let target = Target::Operator(scope);
         let rule = Rule { target, kind, limit };
@@ -62,10 +61,7 @@ async fn the_most_specific_limit_is_shown_with_its_source() {
     let world = limited_town().await;
     let connection = json!({"max": 50, "count_only": false, "source": "operator"});
     let of_user = |rate, source| json!({"message": shown(rate, source), "connection": connection});
-    let (get, patch) = (
-        |path| world.done("GET", path, Value::Null),
-        |path, body| world.done("PATCH", path, body),
-    );
+    let (get, patch) = (|path| world.get(path), |path, body| world.patch(path, body));
     assert_eq!(get(BOT).await, of_user(5, "operator"));
     assert_eq!(
         patch(EACH_USER, json!({"message": {"rate": 2}})).await,
@@ -174,16 +170,14 @@ async fn an_invalid_limit_is_refused_with_the_reason_and_changes_nothing() {
 async fn a_deletion_removes_the_limits_even_as_a_retry() {
     let world = limited_town().await;
     let limit = json!({"message": {"rate": 50}});
-    let delete = |path| world.done("DELETE", path, Value::Null);
-    world.done("PATCH", TOWN, limit.clone()).await;
-    world.done("PATCH", HALL, limit.clone()).await;
+    let delete = |path| world.delete(path);
+    world.patch(TOWN, limit.clone()).await;
+    world.patch(HALL, limit.clone()).await;
     delete("/v1/groups/town/channels/hall").await;
     assert_unknown(&world, HALL, 301).await;
     assert_eq!(stored(&world).await, 1);
-    world
-        .done("PUT", "/v1/groups/town/channels/hall", Value::Null)
-        .await;
-    world.done("PATCH", HALL, limit).await;
+    world.put("/v1/groups/town/channels/hall", Value::Null).await;
+    world.patch(HALL, limit).await;
 
     let app = world.keys[0].app().clone();
     let list = LimitsRequest::List {
@@ -211,7 +205,7 @@ async fn no_limit_is_removed_by_name_once_the_name_can_be_reused() {
     let world = limited_town().await;
     for path in ["/v1/groups/town/channels/hall", "/v1/groups/town"] {
         world.cluster.asked();
-        world.done("DELETE", path, Value::Null).await;
+        world.delete(path).await;
         let asked = world.cluster.asked();
         let deletion = asked
             .iter()
@@ -241,11 +235,9 @@ async fn a_poll_returns_only_changed_rules_of_edges_and_a_back_end_cannot_act_as
     };
     let first = poll(0).await.unwrap();
     assert_eq!(first.rules.len(), 1);
-    world.done("PATCH", HALL, json!({"message": {"rate": 1}})).await;
+    world.patch(HALL, json!({"message": {"rate": 1}})).await;
     assert_eq!(poll(first.version).await, None);
-    world
-        .done("PATCH", HALL, json!({"history_bytes": {"rate": 1_000}}))
-        .await;
+    world.patch(HALL, json!({"history_bytes": {"rate": 1_000}})).await;
     assert_eq!(poll(first.version).await.unwrap().rules.len(), 2);
 
     let target = Target::Operator(Scope::App);

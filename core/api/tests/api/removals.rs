@@ -1,6 +1,6 @@
 //! Bulk removal, and the join time of members.
 
-use serde_json::{Value, json};
+use serde_json::json;
 use throng_protocol::cluster::{Reply, Request, UserRequest};
 use throng_protocol::ids::UserId;
 
@@ -10,9 +10,8 @@ const REMOVALS: &str = "/v1/groups/town/removals";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn members_are_removed_in_bulk_and_by_their_join_time() {
-    let world = World::start().await;
-    world.town().await;
-    let members = async || world.done("GET", "/v1/groups/town/members", Value::Null).await["members"].clone();
+    let world = World::with_town().await;
+    let members = async || world.get("/v1/groups/town/members").await["members"].clone();
     let before = members().await;
     let joined = |name: &str| {
         let mut members = before.as_array().unwrap().iter();
@@ -24,7 +23,7 @@ async fn members_are_removed_in_bulk_and_by_their_join_time() {
     let users = ["ann", "bob", "stranger", "eve", "bob"];
     let remove = async |after_ms: u64| {
         let body = json!({"users": users, "joined_after_ms": after_ms});
-        world.done("POST", REMOVALS, body).await
+        world.post(REMOVALS, body).await
     };
     for seconds in [0, joined_ms / 1_000] {
         let body = json!({"users": users, "joined_after_ms": seconds});
@@ -41,16 +40,16 @@ async fn members_are_removed_in_bulk_and_by_their_join_time() {
         assert_eq!(remove(joined_ms - 1).await, result);
     }
     assert_eq!(members().await.as_array().unwrap().len(), 1);
-    let rest = world.done("POST", REMOVALS, json!({"users": users})).await;
+    let rest = world.post(REMOVALS, json!({"users": users})).await;
     assert_eq!(rest["removed"], 1);
 
     // A full request, whose unknown names lie between the members of each shard.
     let crowd: Vec<String> = (0..500).map(|n| format!("user-{n}")).collect();
     let joining: Vec<&String> = crowd.iter().step_by(5).collect();
     world
-        .done("POST", "/v1/groups/town/members", json!({"users": joining}))
+        .post("/v1/groups/town/members", json!({"users": joining}))
         .await;
-    let full = world.done("POST", REMOVALS, json!({"users": crowd})).await;
+    let full = world.post(REMOVALS, json!({"users": crowd})).await;
     assert_eq!(full["removed"], 100);
     assert_eq!(members().await, json!([]));
 

@@ -83,6 +83,13 @@ impl World {
         Self::start_in(tempfile::tempdir().unwrap()).await
     }
 
+    /// [`Self::start`] with the [`Self::town`].
+    pub async fn with_town() -> Self {
+        let world = Self::start().await;
+        world.town().await;
+        world
+    }
+
     pub async fn start_in(folder: TempDir) -> Self {
         let ca = DevCa::open(&folder.path().join("ca")).unwrap();
         let files = ca.node(PeerId::Core(ME), CLUSTER).unwrap();
@@ -245,6 +252,26 @@ impl World {
         answer
     }
 
+    pub async fn get(&self, path: &str) -> Value {
+        self.done("GET", path, Value::Null).await
+    }
+
+    pub async fn delete(&self, path: &str) -> Value {
+        self.done("DELETE", path, Value::Null).await
+    }
+
+    pub async fn put(&self, path: &str, body: Value) -> Value {
+        self.done("PUT", path, body).await
+    }
+
+    pub async fn post(&self, path: &str, body: Value) -> Value {
+        self.done("POST", path, body).await
+    }
+
+    pub async fn patch(&self, path: &str, body: Value) -> Value {
+        self.done("PATCH", path, body).await
+    }
+
     /// What must be refused, with its status and code.
     pub async fn refused(&self, method: &str, path: &str, body: Value) -> (u16, u64) {
         let (status, answer) = self.ask(method, path, body.clone()).await;
@@ -264,11 +291,11 @@ impl World {
     }
 
     pub async fn send(&self, sender: &str, text: &str, key: &str) -> (StatusCode, Value) {
-        self.post("hall", json!({"sender": sender, "text": text}), key)
+        self.post_message("hall", json!({"sender": sender, "text": text}), key)
             .await
     }
 
-    pub async fn post(&self, channel: &str, message: Value, key: &str) -> (StatusCode, Value) {
+    pub async fn post_message(&self, channel: &str, message: Value, key: &str) -> (StatusCode, Value) {
         let request = HttpRequest::post(format!("/v1/groups/town/channels/{channel}/messages"))
             .header("authorization", format!("Bearer {}", self.keys[0].reveal()))
             .header("idempotency-key", key)
@@ -278,12 +305,16 @@ impl World {
 
     /// A group `town` of ann, bob and eve with the channel `hall`; how many of them were let in.
     pub async fn town(&self) -> u64 {
-        self.done("PUT", "/v1/groups/town", json!({"creator": "ann"}))
-            .await;
-        self.done("PUT", "/v1/groups/town/channels/hall", Value::Null)
-            .await;
+        self.put("/v1/groups/town", json!({"creator": "ann"})).await;
+        self.put("/v1/groups/town/channels/hall", Value::Null).await;
         let users = json!({"users": ["ann", "bob", "eve", "bob"]});
-        let joined = self.done("POST", "/v1/groups/town/members", users).await;
+        let joined = self.post("/v1/groups/town/members", users).await;
         joined["joined"].as_u64().unwrap()
     }
+}
+
+/// Asserts the status of a response and the name of its error.
+#[track_caller]
+pub fn assert_error((status, body): &(StatusCode, Value), expected: StatusCode, name: &str) {
+    assert_eq!((*status, &body["error"]["name"]), (expected, &json!(name)));
 }

@@ -8,10 +8,9 @@ const NONE: Value = Value::Null;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn users_are_listed_and_found_by_name_and_number() {
-    let world = World::start().await;
-    world.town().await;
-    let loner = world.done("PATCH", "/v1/users/zoe/profile", json!({})).await;
-    world.done("PUT", "/v1/users/eve/devices/phone", json!({})).await;
+    let world = World::with_town().await;
+    let loner = world.patch("/v1/users/zoe/profile", json!({})).await;
+    world.put("/v1/users/eve/devices/phone", json!({})).await;
     let mut listed = Vec::new();
     for limit in [1, 3, 500] {
         let (mut users, mut owners, mut after) = (Vec::new(), Vec::new(), Some(String::new()));
@@ -63,7 +62,7 @@ async fn finding_a_direct_chat_creates_nothing() {
     let world = World::start().await;
     assert_eq!(world.refused("GET", "/v1/direct/ann/bob", NONE).await.0, 404);
     assert_eq!(world.done("GET", "/v1/users", NONE).await["users"], json!([]));
-    let mut chat = world.done("PUT", "/v1/direct/ann/bob", NONE).await;
+    let mut chat = world.put("/v1/direct/ann/bob", NONE).await;
     chat["created"] = false.into();
     assert_eq!(world.done("GET", "/v1/direct/bob/ann", NONE).await, chat);
 }
@@ -72,11 +71,11 @@ async fn finding_a_direct_chat_creates_nothing() {
 async fn a_back_end_marks_a_direct_chat_as_read_which_counts_at_the_level_mentions() {
     let world = World::start().await;
     world
-        .done("PATCH", "/v1/settings", json!({"notification_level": "mentions"}))
+        .patch("/v1/settings", json!({"notification_level": "mentions"}))
         .await;
     let policy = json!({"sender_roles": ["staff"], "ordinary_window_s": 60});
-    world.done("PUT", "/v1/push/policy", policy).await;
-    let chat = world.done("PUT", "/v1/direct/ann/bob", NONE).await;
+    world.put("/v1/push/policy", policy).await;
+    let chat = world.put("/v1/direct/ann/bob", NONE).await;
     let group = format!("groups/{}", chat["group"].as_str().unwrap());
     let policy = world.done("GET", &format!("/v1/{group}/push/policy"), NONE).await["effective"].take();
     assert_eq!(
@@ -89,7 +88,7 @@ async fn a_back_end_marks_a_direct_chat_as_read_which_counts_at_the_level_mentio
     for _ in 0..3 {
         let message = json!({"sender": "ann", "text": "hello"});
         world
-            .done("POST", &format!("/v1/{group}/channels/chat/messages"), message)
+            .post(&format!("/v1/{group}/channels/chat/messages"), message)
             .await;
     }
     let read = format!("/v1/users/bob/{group}/channels/chat/read");
@@ -98,7 +97,7 @@ async fn a_back_end_marks_a_direct_chat_as_read_which_counts_at_the_level_mentio
         (json!({"place": "1-1"}), "1-2", 1),
         (NONE, "1-3", 0),
     ] {
-        assert_eq!(world.done("PUT", &read, body).await["place"], place);
+        assert_eq!(world.put(&read, body).await["place"], place);
         let counts = world.done("GET", "/v1/users/bob/unread", NONE).await;
         assert_eq!([&counts["badge"], &counts["mentions"]], [badge, 0]);
     }
@@ -115,9 +114,8 @@ async fn a_back_end_marks_a_direct_chat_as_read_which_counts_at_the_level_mentio
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_deletion_reports_whether_its_object_existed() {
-    let world = World::start().await;
-    world.town().await;
-    world.done("PATCH", "/v1/settings", json!({"events": true})).await;
+    let world = World::with_town().await;
+    world.patch("/v1/settings", json!({"events": true})).await;
     let bob = json!({"users": ["bob"]});
     for (method, path, body) in [
         ("PUT", "groups/town/roles/mod", json!({"permissions": []})),

@@ -74,8 +74,7 @@ impl Receiver {
         let transport = HttpTransport::new(world.cluster.webhook_policy(), None, Proxy::Never);
         tokio::spawn(deliver(world.cluster.clone(), Arc::new(transport), stop.clone()));
         world
-            .done(
-                "PUT",
+            .put(
                 HOOK,
                 json!({"url": url, "types": ["message.created"], "since": "oldest"}),
             )
@@ -105,7 +104,7 @@ async fn a_retry_has_the_same_id_and_no_recalled_body() {
     let first = receiver.next().await;
     receiver.world.send("ann", "d", "d").await;
     let recall = "/v1/groups/town/channels/hall/messages/1-2/recall";
-    receiver.world.done("POST", recall, Value::Null).await;
+    receiver.world.post(recall, Value::Null).await;
     let id = first.id.clone();
     assert_eq!(first.respond(500), "abc");
     let retry = receiver.next().await;
@@ -130,7 +129,7 @@ async fn an_event_that_is_always_refused_is_isolated_and_can_be_skipped() {
     let in_flight = receiver.next().await;
     let [refused, later] = [0, 1].map(|at| json!({"event": in_flight.events[at]["id"]}));
     let (world, skip) = (&receiver.world, format!("{HOOK}/skip"));
-    let status = world.done("GET", HOOK, Value::Null).await;
+    let status = world.get(HOOK).await;
     assert!(
         status["next_event"] == refused["event"] && status["lag_ms"].as_u64() >= Some(4_000),
         "{status}"
@@ -143,7 +142,7 @@ async fn an_event_that_is_always_refused_is_isolated_and_can_be_skipped() {
     );
     for _ in 0..2 {
         assert_eq!(
-            world.done("POST", &skip, refused.clone()).await["next_event"],
+            world.post(&skip, refused.clone()).await["next_event"],
             later["event"]
         );
     }
@@ -162,10 +161,7 @@ async fn status_413_halves_the_batch_and_410_disables_the_webhook() {
         .until(HOOK, |status| status["state"] == "disabled")
         .await;
     assert_eq!(status["delivered"], 2);
-    receiver
-        .world
-        .done("DELETE", &format!("{HOOK}/pause"), Value::Null)
-        .await;
+    receiver.world.delete(&format!("{HOOK}/pause")).await;
     assert!(receiver.next().await.respond(200).starts_with("cd"));
 }
 
@@ -200,32 +196,30 @@ async fn a_rewind_holds_against_the_request_in_flight() {
     receiver.world.send("ann", "b", "b").await;
     let in_flight = receiver.next().await;
     let (world, pause) = (&receiver.world, format!("{HOOK}/pause"));
-    assert_eq!(world.done("PUT", &pause, Value::Null).await["state"], "paused");
+    assert_eq!(world.put(&pause, Value::Null).await["state"], "paused");
     world
-        .done("POST", &format!("{HOOK}/seek"), json!({"since": "oldest"}))
+        .post(&format!("{HOOK}/seek"), json!({"since": "oldest"}))
         .await;
     assert_eq!(in_flight.respond(200), "b");
     world.send("ann", "c", "c").await;
-    world.done("DELETE", &pause, Value::Null).await;
+    world.delete(&pause).await;
     receiver.expect(&[("abc", 200)]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_webhook_belongs_to_its_app_and_keeps_its_secret() {
     let Receiver { world, url, .. } = &Receiver::start("").await;
-    let secret = world.done("PUT", HOOK, json!({"url": url})).await["secret"].clone();
+    let secret = world.put(HOOK, json!({"url": url})).await["secret"].clone();
     let unpadded = secret.as_str().unwrap().trim_end_matches('=');
     assert_eq!(
-        world
-            .done("PUT", HOOK, json!({"url": url, "secret": unpadded}))
-            .await["secret"],
+        world.put(HOOK, json!({"url": url, "secret": unpadded})).await["secret"],
         secret
     );
-    let rotated = world.done("POST", &format!("{HOOK}/rotate"), Value::Null).await;
+    let rotated = world.post(&format!("{HOOK}/rotate"), Value::Null).await;
     assert!(rotated["secret"] != secret && rotated["previous_secret_until_ms"].is_u64());
     for (overlap, until_ms) in [(200_000, &rotated["previous_secret_until_ms"]), (0, &Value::Null)] {
         let again = json!({"secret": rotated["secret"], "overlap_seconds": overlap});
-        let again = world.done("POST", &format!("{HOOK}/rotate"), again).await;
+        let again = world.post(&format!("{HOOK}/rotate"), again).await;
         assert_eq!(again["previous_secret_until_ms"], *until_ms);
     }
     assert_eq!(
@@ -235,13 +229,7 @@ async fn a_webhook_belongs_to_its_app_and_keeps_its_secret() {
             .0,
         409
     );
-    assert!(
-        !world
-            .done("GET", "/v1/webhooks", Value::Null)
-            .await
-            .to_string()
-            .contains("whsec_")
-    );
+    assert!(!world.get("/v1/webhooks").await.to_string().contains("whsec_"));
     // The URL is only parsed.
     let private = world
         .invalid("PUT", HOOK, json!({"url": "https://10.0.0.7/"}))
@@ -260,8 +248,8 @@ async fn a_webhook_belongs_to_its_app_and_keeps_its_secret() {
         403,
         "its events are off"
     );
-    world.done("GET", HOOK, Value::Null).await;
-    world.done("DELETE", HOOK, Value::Null).await;
+    world.get(HOOK).await;
+    world.delete(HOOK).await;
     assert_eq!(
         world
             .refused("PUT", &format!("{HOOK}/pause"), Value::Null)

@@ -9,18 +9,15 @@ use crate::support::World;
 
 /// A town with one of everything that paths refer to.
 async fn furnished() -> World {
-    let world = World::start().await;
-    world.town().await;
+    let world = World::with_town().await;
     world.send("ann", "hello", "first").await;
     let role = json!({"permissions": []});
-    world.done("PUT", "/v1/groups/town/roles/mod", role).await;
-    world
-        .done("PUT", "/v1/groups/town/user-groups/staff", Value::Null)
-        .await;
-    world.done("PATCH", "/v1/settings", json!({"events": true})).await;
+    world.put("/v1/groups/town/roles/mod", role).await;
+    world.put("/v1/groups/town/user-groups/staff", Value::Null).await;
+    world.patch("/v1/settings", json!({"events": true})).await;
     // No worker runs here.
     world
-        .done("PUT", "/v1/webhooks/hook", json!({"url": "http://127.0.0.1:1/"}))
+        .put("/v1/webhooks/hook", json!({"url": "http://127.0.0.1:1/"}))
         .await;
     world
 }
@@ -288,7 +285,7 @@ async fn a_wrong_value_in_a_path_or_a_query_is_reported_with_its_name() {
 async fn an_element_of_a_list_is_reported_with_its_index() {
     let world = furnished().await;
     let message = json!({"text": "hello", "qualities": {"mentions": {"users": ["ann", 7]}}});
-    let answer = world.post("hall", message, "second").await;
+    let answer = world.post_message("hall", message, "second").await;
     let text = complaint(&answer).unwrap();
     assert!(text.contains("`qualities.mentions.users[1]`"), "{text}");
 }
@@ -326,7 +323,7 @@ async fn only_an_empty_array_stands_for_an_object() {
         ("b", json!({"text": "hello", "qualities": {"mentions": []}})),
         ("c", json!({"text": "hello", "expansion": []})),
     ] {
-        let (status, answer) = world.post("hall", message, key).await;
+        let (status, answer) = world.post_message("hall", message, key).await;
         assert_eq!(status, StatusCode::OK, "{answer}");
     }
 }
