@@ -56,6 +56,12 @@ fn config(world: &World, edges: Vec<String>) -> ClientConfig {
     config
 }
 
+/// Connects to a new edge `edge-1` over QUIC.
+async fn quic_client(world: &Arc<World>) -> Client {
+    let config = config(world, vec![world.edge("edge-1")]);
+    Client::connect(config).await.unwrap()
+}
+
 async fn take(subscription: &mut Subscription, count: usize) -> Vec<Delivery> {
     let mut taken = Vec::new();
     for _ in 0..count {
@@ -83,9 +89,7 @@ fn assert_follows(after: u64, taken: &[Delivery]) {
 async fn a_client_sends_reads_history_and_receives_what_it_subscribed_to() {
     let (world, (group, channel)) = (World::new(), names());
     world.append(&group, &channel, 3, 10);
-    let client = Client::connect(config(&world, vec![world.edge("edge-1")]))
-        .await
-        .unwrap();
+    let client = quic_client(&world).await;
     client.create_group(&group).await.unwrap();
     client.create_channel(&group, &channel).await.unwrap();
     client.join(&group).await.unwrap();
@@ -142,9 +146,7 @@ async fn a_dropped_connection_resumes_on_another_edge_without_loss_or_repeat() {
 #[tokio::test]
 async fn sends_whose_acks_are_lost_are_stored_once_and_answered_once_in_order() {
     let (world, (group, channel)) = (World::new(), names());
-    let client = Client::connect(config(&world, vec![world.edge("edge-1")]))
-        .await
-        .unwrap();
+    let client = quic_client(&world).await;
     world.lose_acks.store(2, Ordering::SeqCst);
     world.refuse_sends.store(2, Ordering::SeqCst);
     let sends = (0..10u64).map(|n| {
@@ -218,9 +220,7 @@ async fn a_slow_application_stops_the_reading_of_deliveries_and_loses_none() {
 #[tokio::test]
 async fn a_frozen_client_goes_on_where_it_stood() {
     let (world, (group, channel)) = (World::new(), names());
-    let client = Client::connect(config(&world, vec![world.edge("edge-1")]))
-        .await
-        .unwrap();
+    let client = quic_client(&world).await;
     let mut entries = client.subscribe(&group, &channel, From::Head).await.unwrap();
     let frozen = client.pause_reading(Duration::from_millis(300));
     world.append(&group, &channel, 100, 10);
@@ -291,9 +291,7 @@ async fn nobody_there_is_said_after_the_time_given() {
 #[tokio::test]
 async fn a_body_over_the_limit_is_refused_with_the_protocols_code() {
     let (world, (group, channel)) = (World::new(), names());
-    let client = Client::connect(config(&world, vec![world.edge("edge-1")]))
-        .await
-        .unwrap();
+    let client = quic_client(&world).await;
     let refused = client
         .send(&group, &channel, vec![0u8; 131_073])
         .await
@@ -377,9 +375,7 @@ async fn end_of(subscription: &mut Subscription) -> RequestError {
 #[tokio::test]
 async fn a_kicked_clients_subscription_ends_with_its_code_and_a_new_one_begins_after_joining_again() {
     let (world, (group, channel)) = (World::new(), names());
-    let client = Client::connect(config(&world, vec![world.edge("edge-1")]))
-        .await
-        .unwrap();
+    let client = quic_client(&world).await;
     let mut entries = client.subscribe(&group, &channel, From::Head).await.unwrap();
     world.append(&group, &channel, 30, 10);
     world.kick();
@@ -399,9 +395,7 @@ async fn a_kicked_clients_subscription_ends_with_its_code_and_a_new_one_begins_a
 #[tokio::test]
 async fn a_client_that_was_away_when_it_was_kicked_learns_it_when_it_resumes() {
     let (world, (group, channel)) = (World::new(), names());
-    let client = Client::connect(config(&world, vec![world.edge("edge-1")]))
-        .await
-        .unwrap();
+    let client = quic_client(&world).await;
     let mut entries = client.subscribe(&group, &channel, From::Head).await.unwrap();
     world.append(&group, &channel, 3, 10);
     take(&mut entries, 3).await;
@@ -426,9 +420,7 @@ async fn a_client_that_was_away_when_it_was_kicked_learns_it_when_it_resumes() {
 #[tokio::test]
 async fn leaving_ends_the_groups_subscriptions_of_this_client() {
     let (world, (group, channel)) = (World::new(), names());
-    let client = Client::connect(config(&world, vec![world.edge("edge-1")]))
-        .await
-        .unwrap();
+    let client = quic_client(&world).await;
     let mut entries = client.subscribe(&group, &channel, From::Head).await.unwrap();
     client.leave(&group).await.unwrap();
     assert_eq!(end_of(&mut entries).await.code, Some(Code::NotMember));
@@ -437,9 +429,7 @@ async fn leaving_ends_the_groups_subscriptions_of_this_client() {
 #[tokio::test]
 async fn a_kick_and_a_mute_tell_where_they_do_not_hold_yet() {
     let (world, (group, channel)) = (World::new(), names());
-    let client = Client::connect(config(&world, vec![world.edge("edge-1")]))
-        .await
-        .unwrap();
+    let client = quic_client(&world).await;
     let bob = UserId::new("bob").unwrap();
     let done = client.kick(&group, &bob).await.unwrap();
     assert!(done.is_done() && done.version == 4);
@@ -459,9 +449,7 @@ async fn a_kick_and_a_mute_tell_where_they_do_not_hold_yet() {
 async fn a_subscription_a_sync_and_history_may_begin_at_a_time_stamp() {
     let (world, (group, channel)) = (World::new(), names());
     world.append(&group, &channel, 8, 10);
-    let client = Client::connect(config(&world, vec![world.edge("edge-1")]))
-        .await
-        .unwrap();
+    let client = quic_client(&world).await;
     let mut entries = client.subscribe(&group, &channel, From::Ts(Ts(5))).await.unwrap();
     assert_eq!(
         (entries.start().seq, entries.start_ts(), entries.start_reason()),

@@ -31,9 +31,7 @@ fn gap(after: u64, before: u64) -> NotLoaded {
 #[tokio::test]
 async fn whoever_comes_back_sees_the_newest_page_and_loads_the_rest_from_either_end() {
     let (world, (group, channel)) = (World::new(), names());
-    let client = Client::connect(config(&world, vec![world.edge("edge-1")]))
-        .await
-        .unwrap();
+    let client = quic_client(&world).await;
     let mut timeline = Timeline::default();
     world.append(&group, &channel, 5, 10);
     let mut entries = client.resume(&group, &channel, &mut timeline).await.unwrap();

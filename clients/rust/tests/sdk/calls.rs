@@ -53,9 +53,7 @@ async fn sends_of_many_tasks_are_stored_in_the_order_in_which_they_began() {
 #[tokio::test]
 async fn a_mute_and_its_end_are_carried_out_in_their_order() {
     let (world, (group, _)) = (World::new(), names());
-    let client = Client::connect(config(&world, vec![world.edge("edge-1")]))
-        .await
-        .unwrap();
+    let client = quic_client(&world).await;
     let bob = UserId::new("bob").unwrap();
     let calls = (1..=50).map(|until_ms| client.mute_until(&group, &bob, until_ms));
     futures_util::future::try_join_all(calls).await.unwrap();

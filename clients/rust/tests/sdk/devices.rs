@@ -8,9 +8,7 @@ use super::*;
 async fn activity_survives_a_reconnect_but_not_the_background() {
     let world = World::new();
     world.has_capabilities.store(true, Ordering::SeqCst);
-    let client = Client::connect(config(&world, vec![world.edge("edge-1")]))
-        .await
-        .unwrap();
+    let client = quic_client(&world).await;
     let mut reports = world.activity.subscribe();
     client.set_active(true);
     reports.wait_for(|reports| reports.len() == 1).await.unwrap();
@@ -28,9 +26,7 @@ async fn activity_survives_a_reconnect_but_not_the_background() {
 #[tokio::test]
 async fn a_sign_out_by_the_back_end_closes_the_client_with_its_reason() {
     let world = World::new();
-    let client = Client::connect(config(&world, vec![world.edge("edge-1")]))
-        .await
-        .unwrap();
+    let client = quic_client(&world).await;
     world.tell(
         "edge-1",
         Error::new(0, Code::TokenInvalid, "the user was signed out"),

@@ -5,8 +5,7 @@ use throng_client::{Epoch, ReadUpTo};
 use throng_protocol::message::{ListChanged, ListRead, Message};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::moves::client_of;
-use super::net::Net;
+use super::moves::simulated;
 use super::*;
 
 /// Sends a frame and lets it arrive.
@@ -26,9 +25,7 @@ fn requests(world: &World) -> Vec<usize> {
 async fn each_list_requests_only_its_changed_rows_also_after_a_cancellation() {
     let (world, (group, channel)) = (World::new(), names());
     world.append(&group, &channel, 3, 10);
-    let net = Net::new(&world);
-    let (address, _edge) = net.edge("edge-1", 20);
-    let client = Client::connect(client_of(&net, &[&address], 7)).await.unwrap();
+    let client = Client::connect(simulated(&world)).await.unwrap();
     let mut first = client.channel_list().unwrap();
     first.changed().await.unwrap();
     let mut second = first.clone();
@@ -72,9 +69,7 @@ async fn each_list_requests_only_its_changed_rows_also_after_a_cancellation() {
 async fn a_live_list_waits_out_the_budget_even_beyond_the_request_deadline() {
     let (world, (group, channel)) = (World::new(), names());
     world.append(&group, &channel, 3, 10);
-    let net = Net::new(&world);
-    let (address, _edge) = net.edge("edge-1", 20);
-    let mut config = client_of(&net, &[&address], 7);
+    let mut config = simulated(&world);
     config.request_deadline = Duration::from_secs(2);
     let client = Client::connect(config).await.unwrap();
     world.lists_limited_ms.store(8_000, Ordering::SeqCst);
@@ -93,9 +88,7 @@ async fn a_live_list_waits_out_the_budget_even_beyond_the_request_deadline() {
 async fn a_live_list_shows_each_page_of_capped_groups() {
     let (world, (group, channel)) = (World::new(), names());
     world.append(&group, &channel, 3, 10);
-    let net = Net::new(&world);
-    let (address, _edge) = net.edge("edge-1", 20);
-    let client = Client::connect(client_of(&net, &[&address], 7)).await.unwrap();
+    let client = Client::connect(simulated(&world)).await.unwrap();
     let (mut list, patience) = (client.channel_list().unwrap(), Duration::from_secs(1));
     for more in [true, true, false] {
         world.pages_lists.store(more, Ordering::SeqCst);

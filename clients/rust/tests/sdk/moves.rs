@@ -17,6 +17,13 @@ pub fn client_of(net: &Net, edges: &[&String], seed: u64) -> ClientConfig {
     config
 }
 
+/// The configuration of a client of one simulated edge, `edge-1`, with a round trip of 20 ms.
+pub fn simulated(world: &Arc<World>) -> ClientConfig {
+    let net = Net::new(world);
+    let (address, _) = net.edge("edge-1", 20);
+    client_of(&net, &[&address], 7)
+}
+
 fn edge_of(client: &Client) -> String {
     match &*client.state().borrow() {
         State::Open { edge, .. } => edge.to_string(),

@@ -6,8 +6,7 @@ use throng_client::{Chat, Epoch, Place, ReadUpTo, StoreError, Stored};
 use throng_protocol::message::{ListChanged, ListRead};
 use tokio::time::{advance, interval, timeout};
 
-use super::moves::client_of;
-use super::net::Net;
+use super::moves::simulated;
 use super::*;
 
 /// A store that has entries of every channel, and counts the writes of hidden messages.
@@ -75,9 +74,7 @@ async fn until_shown(chat: &Chat, count: usize) {
 #[tokio::test(start_paused = true)]
 async fn a_position_that_falls_due_does_not_undo_a_later_mark_as_unread() {
     let (world, (group, channel)) = (World::new(), names());
-    let net = Net::new(&world);
-    let (address, _edge) = net.edge("edge-1", 20);
-    let client = Client::connect(client_of(&net, &[&address], 7)).await.unwrap();
+    let client = Client::connect(simulated(&world)).await.unwrap();
     // The driver picks at random between the timer and the call.
     for generation in 0..20 {
         client.has_left(&group, &channel, read(generation, 8));
@@ -98,9 +95,7 @@ async fn a_position_that_falls_due_does_not_undo_a_later_mark_as_unread() {
 async fn a_delayed_position_has_the_generation_that_the_list_had_at_the_call() {
     let (world, (group, channel)) = (World::new(), names());
     world.append(&group, &channel, 9, 10);
-    let net = Net::new(&world);
-    let (address, _edge) = net.edge("edge-1", 20);
-    let client = Client::connect(client_of(&net, &[&address], 7)).await.unwrap();
+    let client = Client::connect(simulated(&world)).await.unwrap();
     let _chat = client.chat(&group, &channel).unwrap();
     let mark_elsewhere = |generation| {
         *world.read.lock().unwrap() = read(generation, 4);
@@ -137,12 +132,7 @@ async fn a_busy_private_channel_costs_a_list_read_every_five_seconds_and_no_writ
     let (world, (group, channel)) = (World::new(), names());
     world.append(&group, &channel, 3, 10);
     world.hidden.lock().unwrap().push(Seq(1));
-    let net = Net::new(&world);
-    let (address, _edge) = net.edge("edge-1", 20);
-    let (mut config, store) = (
-        client_of(&net, &[&address], 7),
-        Arc::new(CountingStore::default()),
-    );
+    let (mut config, store) = (simulated(&world), Arc::new(CountingStore::default()));
     config.store = store.clone();
     let _client = Client::connect(config).await.unwrap();
     for_seconds(60, || world.tell("edge-1", ListChanged::default())).await;
@@ -160,9 +150,7 @@ async fn a_busy_private_channel_costs_a_list_read_every_five_seconds_and_no_writ
 async fn a_list_read_that_has_failed_is_retried() {
     let (world, (group, channel)) = (World::new(), names());
     world.append(&group, &channel, 3, 10);
-    let net = Net::new(&world);
-    let (address, _edge) = net.edge("edge-1", 20);
-    let mut config = client_of(&net, &[&address], 7);
+    let mut config = simulated(&world);
     config.request_deadline = Duration::from_secs(2);
     let client = Client::connect(config).await.unwrap();
     let chat = client.chat(&group, &channel).unwrap();
@@ -184,9 +172,7 @@ async fn a_chat_receives_messages_while_the_hidden_set_is_unavailable() {
     world.hidden.lock().unwrap().push(Seq(1));
     world.refuses_hidden.store(true, Ordering::SeqCst);
     world.refuses_lists.store(true, Ordering::SeqCst);
-    let net = Net::new(&world);
-    let (address, _edge) = net.edge("edge-1", 20);
-    let client = Client::connect(client_of(&net, &[&address], 7)).await.unwrap();
+    let client = Client::connect(simulated(&world)).await.unwrap();
     let chat = client.chat(&group, &channel).unwrap();
     for_seconds(1, || ()).await;
     world.append(&group, &channel, 1, 10);

@@ -37,6 +37,17 @@ fn limited(members: u64, per_second: u32) -> Script {
     }
 }
 
+fn with_quota(per_day: u64, reserve_percent: u8) -> Options {
+    let quota = Some(Quota {
+        per_day,
+        reserve_percent,
+    });
+    Options {
+        quota,
+        ..Options::default()
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn only_the_failed_pushes_of_a_batch_are_sent_again() {
     let (_, script) = start(Script {
@@ -211,15 +222,8 @@ async fn a_delay_that_another_worker_was_given_holds_for_all() {
 #[tokio::test(start_paused = true)]
 async fn a_quota_counts_all_workers_and_keeps_a_share_for_mentions_by_name() {
     let (app, provider, day) = (app(), "relay".to_owned(), day_of(NOW_MS));
-    let quota = Some(Quota {
-        per_day: 100,
-        reserve_percent: 20,
-    });
     let (engine, script) = start(Script {
-        options: Options {
-            quota,
-            ..Options::default()
-        },
+        options: with_quota(100, 20),
         peer: Some(LimitStatus {
             sent_today: 30,
             ..LimitStatus::default()
@@ -320,15 +324,8 @@ async fn a_token_that_always_fails_blocks_its_round_only_while_no_other_push_is_
 
 #[tokio::test(start_paused = true)]
 async fn a_worker_that_has_not_loaded_its_usage_frees_no_quota() {
-    let quota = Some(Quota {
-        per_day: 100,
-        reserve_percent: 0,
-    });
     let (_, script) = start(Script {
-        options: Options {
-            quota,
-            ..Options::default()
-        },
+        options: with_quota(100, 0),
         peer: Some(LimitStatus::default()),
         peer_state: Some(WorkerState::Starting),
         ..Script::of(50)
@@ -349,15 +346,8 @@ async fn a_worker_that_has_not_loaded_its_usage_frees_no_quota() {
 
 #[tokio::test(start_paused = true)]
 async fn explain_reports_the_quota_until_the_next_day() {
-    let quota = Some(Quota {
-        per_day: 10,
-        reserve_percent: 0,
-    });
     let (engine, script) = start(Script {
-        options: Options {
-            quota,
-            ..Options::default()
-        },
+        options: with_quota(10, 0),
         usage: vec![DailyUsage {
             app: app(),
             provider: "relay".to_owned(),
