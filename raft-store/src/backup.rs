@@ -244,7 +244,7 @@ pub struct BackupFolder {
     crc: crc32fast::Hasher,
     /// The end of what came, which may be the tail.
     held: Vec<u8>,
-    _lock: File,
+    _lock: folder::Lock,
 }
 
 impl BackupFolder {

@@ -2,7 +2,6 @@
 //! WAL.
 
 use std::fmt;
-use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use crate::lmdb::pages::{self, Corruption};
@@ -14,7 +13,7 @@ use crate::wal;
 #[derive(Debug)]
 pub struct ClosedStore {
     dir: PathBuf,
-    _lock: File,
+    _lock: folder::Lock,
 }
 
 impl ClosedStore {

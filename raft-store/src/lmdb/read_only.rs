@@ -3,7 +3,6 @@
 //! WAL records that are not checkpointed are replayed into a memtable instead of LMDB.
 
 use std::fmt;
-use std::fs::File;
 use std::path::Path;
 
 use heed::{CommitOrAbort, Env, EnvFlags, MdbError, WithoutTls};
@@ -26,7 +25,7 @@ pub struct ReadOnlyStore {
     level: Level,
     metrics: StoreMetrics,
     failure: watch::Sender<Option<StoreFailure>>,
-    _lock: Option<File>,
+    _lock: Option<folder::Lock>,
 }
 
 impl fmt::Debug for ReadOnlyStore {

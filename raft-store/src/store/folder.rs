@@ -116,7 +116,7 @@ pub(crate) struct Folder {
     dir: PathBuf,
     /// What its format names.
     level: Mutex<Level>,
-    _lock: File,
+    _lock: Lock,
 }
 
 impl Folder {
@@ -180,8 +180,19 @@ pub(crate) fn noted_damage(dir: &Path) -> Result<Option<String>, OpenError> {
     }
 }
 
+/// The lock of a directory, held until dropped.
+#[derive(Debug)]
+pub(crate) struct Lock(File);
+
+impl Drop for Lock {
+    fn drop(&mut self) {
+        // Closing is not enough: a child process has a copy of the descriptor between its fork and its exec, which keeps the lock.
+        let _ = self.0.unlock();
+    }
+}
+
 /// Locks a folder, creating it.
-pub(crate) fn lock(dir: &Path) -> Result<File, OpenError> {
+pub(crate) fn lock(dir: &Path) -> Result<Lock, OpenError> {
     let io_error = |error| OpenError::io(dir, error);
     create_dir_durably(dir).map_err(io_error)?;
     let file = File::options()
@@ -191,7 +202,7 @@ pub(crate) fn lock(dir: &Path) -> Result<File, OpenError> {
         .open(dir.join(LOCK_FILE))
         .map_err(io_error)?;
     match file.try_lock() {
-        Ok(()) => Ok(file),
+        Ok(()) => Ok(Lock(file)),
         Err(fs::TryLockError::WouldBlock) => Err(OpenError::Locked { dir: dir.to_owned() }),
         Err(fs::TryLockError::Error(error)) => Err(io_error(error)),
     }
@@ -199,14 +210,14 @@ pub(crate) fn lock(dir: &Path) -> Result<File, OpenError> {
 
 /// Keeps writers out of a directory without writing to it. `None` if it has no lock file, and so no writer, or if its file system has
 /// no locks, as some read-only shares.
-pub(crate) fn lock_shared(dir: &Path) -> Result<Option<File>, OpenError> {
+pub(crate) fn lock_shared(dir: &Path) -> Result<Option<Lock>, OpenError> {
     let file = match File::open(dir.join(LOCK_FILE)) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(OpenError::io(dir, error)),
     };
     match file.try_lock_shared() {
-        Ok(()) => Ok(Some(file)),
+        Ok(()) => Ok(Some(Lock(file))),
         Err(fs::TryLockError::WouldBlock) => Err(OpenError::Locked { dir: dir.to_owned() }),
         Err(fs::TryLockError::Error(_)) => Ok(None),
     }
@@ -290,6 +301,21 @@ pub(crate) fn is_damage(error: &io::Error) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_dropped_lock_is_released_although_its_descriptor_was_duplicated() {
+        let dir = tempfile::tempdir().unwrap();
+        let takes: [fn(&Path) -> Lock; 2] =
+            [|dir| lock(dir).unwrap(), |dir| lock_shared(dir).unwrap().unwrap()];
+        for take in takes {
+            let held = take(dir.path());
+            // As in a forked child.
+            let _inherited = held.0.try_clone().unwrap();
+            assert!(matches!(lock(dir.path()), Err(OpenError::Locked { .. })));
+            drop(held);
+            lock(dir.path()).unwrap();
+        }
+    }
 
     #[test]
     fn what_the_system_refuses_is_no_damage() {
