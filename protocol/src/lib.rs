@@ -14,6 +14,8 @@ pub mod device;
 pub mod encoding;
 pub mod fair;
 pub mod frame;
+#[doc(hidden)]
+pub mod hex;
 pub mod ids;
 pub mod inbox;
 pub mod limits;

@@ -4,6 +4,7 @@
 //! record that fails the check is never returned.
 
 use bytes::{BufMut, Bytes, BytesMut};
+use throng_protocol::hex;
 
 use crate::store::Table;
 
@@ -30,7 +31,7 @@ impl RecordError {
     pub fn new(table: Table, key: &[u8], reason: impl Into<String>) -> Self {
         Self {
             table,
-            key: hex(key),
+            key: hex::encode(key),
             reason: reason.into(),
         }
     }
@@ -89,15 +90,6 @@ fn checksum(key: &[u8], payload: &[u8]) -> u32 {
     crc.update(key);
     crc.update(payload);
     crc.finalize()
-}
-
-fn hex(bytes: &[u8]) -> String {
-    use std::fmt::Write as _;
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        // Writing into a string cannot fail.
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use bytes::Bytes;
 use throng_output::failure::Failure;
 use throng_protocol::cluster::{AppKey, TokenAlgorithm};
+use throng_protocol::hex;
 use throng_server_api::token::{self, TOKEN_SECONDS_MAX};
 
 use crate::cluster_file::ClusterFile;
@@ -30,7 +31,7 @@ pub fn key(kid: &str, secret: &str) -> AppKey {
 /// A random secret of 256 bits, in hexadecimal. The text itself is the key.
 pub fn new_secret() -> String {
     let secret: [u8; 32] = rand::random();
-    secret.iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(&secret)
 }
 
 /// A random key id, so that concurrent commands choose different ones.

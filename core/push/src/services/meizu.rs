@@ -2,9 +2,10 @@
 
 use md5::{Digest, Md5};
 use serde_json::{Value, json};
+use throng_protocol::hex;
 
 use super::content::notify_id;
-use super::vendor::{self, Answer, Batch, Limit, Meaning, Vendor, hex, nested, number, strings};
+use super::vendor::{self, Answer, Batch, Limit, Meaning, Vendor, nested, number, strings};
 use super::{Adapter, Request, Service, SettingError, Settings};
 
 pub(super) const SERVICE: Service = Service {
@@ -100,11 +101,8 @@ fn signature(fields: &[(&str, String)], secret: &str) -> String {
     let add = |hash: Md5, (name, value): &(&str, String)| {
         hash.chain_update(name).chain_update("=").chain_update(value)
     };
-    hex(&fields
-        .iter()
-        .fold(Md5::new(), add)
-        .chain_update(secret)
-        .finalize())
+    let hash = fields.iter().fold(Md5::new(), add);
+    hex::encode(&hash.chain_update(secret).finalize())
 }
 
 fn meaning(code: i64) -> Meaning {

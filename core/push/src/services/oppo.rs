@@ -2,10 +2,11 @@
 
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
+use throng_protocol::hex;
 
 use super::content::notify_id;
 use super::post::Post;
-use super::vendor::{self, Answer, Batch, Limit, Meaning, Template, Vendor, hex, nested, number};
+use super::vendor::{self, Answer, Batch, Limit, Meaning, Template, Vendor, nested, number};
 use super::{Adapter, Context, Login, Request, Service, SettingError, Settings};
 
 pub(super) const SERVICE: Service = Service {
@@ -118,7 +119,7 @@ impl Vendor for Oppo {
 
     fn login(&self, context: &Context<'_>) -> Result<Login, String> {
         let timestamp = context.now_ms.to_string();
-        let sign = hex(&Sha256::digest(format!(
+        let sign = hex::encode(&Sha256::digest(format!(
             "{}{timestamp}{}",
             self.app_key, self.master_secret
         )));

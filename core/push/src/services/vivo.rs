@@ -2,10 +2,11 @@
 
 use md5::{Digest, Md5};
 use serde_json::{Value, json};
+use throng_protocol::hex;
 
 use super::content::notify_id;
 use super::post::Post;
-use super::vendor::{self, Answer, Batch, Limit, Meaning, Vendor, hex, number};
+use super::vendor::{self, Answer, Batch, Limit, Meaning, Vendor, number};
 use super::{Adapter, Context, Login, Request, Service, SettingError, Settings};
 
 pub(super) const SERVICE: Service = Service {
@@ -100,7 +101,7 @@ impl Vendor for Vivo {
             secret,
             ..
         } = self;
-        let sign = hex(&Md5::digest(format!(
+        let sign = hex::encode(&Md5::digest(format!(
             "{app_id}{app_key}{}{secret}",
             context.now_ms
         )));
@@ -126,7 +127,7 @@ impl Vendor for Vivo {
         let mut request_id = [0; 16];
         let filled = batch.context.random.fill(&mut request_id);
         filled.map_err(|_| "the system's random number generator has failed")?;
-        body["requestId"] = hex(&request_id).into();
+        body["requestId"] = hex::encode(&request_id).into();
         body["appId"] = self.app_id.into();
         if self.is_sandbox {
             body["pushMode"] = TEST_PUSH.into();

@@ -13,6 +13,7 @@ use throng_admin::probe::look;
 use throng_output::failure::{Exit, Failure};
 use throng_output::tell;
 use throng_protocol::cluster::DigestReply;
+use throng_protocol::hex;
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::model::Level;
 use throng_protocol::placement::{META_SHARD, NodeInfo};
@@ -206,7 +207,7 @@ impl Check<'_> {
             let reply = self.admin.digest(node, shard, index).await;
             match reply.map_err(Missing::Unavailable)? {
                 DigestReply::Done { records, hash } => {
-                    return Ok((records, hash.iter().map(|byte| format!("{byte:02x}")).collect()));
+                    return Ok((records, hex::encode(&hash)));
                 }
                 DigestReply::Missed(reason) => return Err(Missing::Missed(reason)),
                 DigestReply::Behind(applied) if applied > progress.0 => progress = (applied, Instant::now()),

@@ -11,6 +11,7 @@ use throng_admin::api_key;
 use throng_admin::cluster_file::write_private;
 use throng_output::failure::Failure;
 use throng_output::{json, own_folder};
+use throng_protocol::hex;
 
 use super::ports;
 use super::topology::Topology;
@@ -319,7 +320,7 @@ fn with_page(layout: &mut Layout) -> Result<(), Failure> {
         let key: [u8; 16] = rand::random();
         layout.page = Some(Page {
             addr: process(layout)?.addr,
-            key: key.iter().map(|byte| format!("{byte:02x}")).collect(),
+            key: hex::encode(&key),
         });
     }
     Ok(())

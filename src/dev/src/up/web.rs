@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use throng_protocol::hex;
 use throng_transport::tls::{TlsError, fingerprint};
 use url::Url;
 
@@ -30,7 +31,7 @@ pub fn parse_origin(text: &str) -> Result<String, String> {
 /// The hex SHA-256 of the certificate that edges present to clients.
 pub fn certificate_hash(tls: &Path) -> Result<String, TlsError> {
     let hash = fingerprint(&tls.join("public.pem"))?;
-    Ok(hash.iter().map(|byte| format!("{byte:02x}")).collect())
+    Ok(hex::encode(&hash))
 }
 
 /// Puts the hash of the current certificate first, and returns whether that changed `hashes`. An unreadable file changes nothing,

@@ -15,6 +15,7 @@ use throng_core::STORE_FOLDER;
 use throng_output::collect::CollectTree as _;
 use throng_output::failure::Failure;
 use throng_output::own_folder;
+use throng_protocol::hex;
 
 use super::repair::ASIDE;
 use crate::config::{CoreFile, parse_plain};
@@ -166,8 +167,7 @@ fn certificates(pem: &str) -> BTreeSet<String> {
     let bodies = blocks.filter_map(|block| block.split("-----END").next());
     let hash = |body: &str| {
         let body: String = body.split_whitespace().collect();
-        let digest = Sha256::digest(body);
-        digest.iter().map(|byte| format!("{byte:02x}")).collect()
+        hex::encode(&Sha256::digest(body))
     };
     bodies.map(hash).collect_tree()
 }
