@@ -3,6 +3,16 @@
 use std::env;
 use std::path::PathBuf;
 
+use throng_output::failure::Failure;
+
+/// The file of this program, for starting it again as a child.
+pub fn binary() -> Result<PathBuf, Failure> {
+    env::current_exe().map_err(|error| {
+        let what = format!("this binary cannot be found: {error}");
+        Failure::new(what, "throng", "reinstall it")
+    })
+}
+
 /// A command line of this program, for a shell.
 pub fn command<'a>(args: impl IntoIterator<Item = &'a str>) -> String {
     let cargo = env::var_os("CARGO").is_some();

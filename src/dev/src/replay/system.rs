@@ -61,13 +61,7 @@ impl System {
                 ),
                 _ => Failure::io("creating a directory", &place, &error),
             })?;
-        let binary = std::env::current_exe().map_err(|error| {
-            Failure::new(
-                format!("this binary cannot be found: {error}"),
-                "throng",
-                "reinstall it",
-            )
-        })?;
+        let binary = crate::called::binary()?;
         let mut child = Command::new(&binary)
             .args(["up", "--supervised", "--edges", &edges.to_string(), "--dir"])
             .arg(dir.path())

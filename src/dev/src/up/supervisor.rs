@@ -183,13 +183,7 @@ fn start(plan: &Plan) -> Result<(Child, Option<ChildStdin>), Failure> {
         .append(true)
         .open(&plan.log)
         .map_err(|error| Failure::io("opening the log", &plan.log, &error))?;
-    let binary = std::env::current_exe().map_err(|error| {
-        Failure::new(
-            format!("this binary cannot be found: {error}"),
-            "throng",
-            "reinstall it",
-        )
-    })?;
+    let binary = crate::called::binary()?;
     let mut command = Command::new(&binary);
     for (name, _) in std::env::vars_os().filter(|(name, _)| is_for_nodes(name)) {
         // Each child has a configuration of its own. Settings for one node would reach them all.
