@@ -1,4 +1,4 @@
-"""The Python driver of the SDK scenario (clients/ffi/bindgen/tests/languages): maps JSON lines to the public API."""
+"""The Python driver of the SDK scenario (tests/sdk/languages): maps JSON lines to the public API."""
 
 import asyncio
 import inspect

@@ -46,7 +46,7 @@ const LEFT_OUT: &[(&str, &str)] = &[
     ),
     (
         "clients/swift/docs.sh",
-        "clients/ffi/bindgen/tests/languages/swift.rs runs it",
+        "tests/sdk/languages/swift.rs runs it",
     ),
     (
         "swift build",
@@ -196,7 +196,7 @@ const ELSEWHERE: &[(&str, &str, &str)] = &[
     (
         "clients/rust/README.md",
         "--example bot",
-        "clients/ffi/bindgen/tests/languages/rust.rs, which also talks to the bot",
+        "tests/sdk/languages/rust.rs, which also talks to the bot",
     ),
 ];
 

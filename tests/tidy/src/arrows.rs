@@ -152,6 +152,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     // A judge must not share code, and so bugs, with the implementations.
     ("throng-conformance", &[]),
     ("throng-lin", &[]),
+    ("throng-sdk-tests", &[]),
     (
         "throng-power",
         &["throng-protocol", "throng-state", "throng-raft-store"],
@@ -242,7 +243,7 @@ pub const ALLOWED_IN_TESTS: &[(&str, &[&str])] = &[
     ("throng-server-api", &["throng-core", "throng-push"]),
     // Other languages load the library, and talk to a whole system.
     (
-        "throng-bindgen",
+        "throng-sdk-tests",
         &[
             "throng-client",
             "throng-ffi",

@@ -1,7 +1,7 @@
 //! SDK parity: every client frame and event of the protocol has a method in every SDK.
 //!
 //! `clients/features.toml` maps methods to frames. The frames come from the table of types in the SPEC, and the methods from the
-//! public declarations in each SDK's sources. That the methods work is tested by the scenario in `clients/ffi/bindgen`.
+//! public declarations in each SDK's sources. That the methods work is tested by the scenario in `tests/sdk`.
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 

@@ -1,4 +1,4 @@
-// The behaviour that the scenario does not cover. clients/ffi/bindgen/tests/languages/swift.rs provides the cluster.
+// The behaviour that the scenario does not cover. tests/sdk/languages/swift.rs provides the cluster.
 import Foundation
 import Throng
 import XCTest

@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 use crate::example;
 use crate::stage::{Observer, Stage, built, first_program, program, said};
 
-const PROJECT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../python");
+const PROJECT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../clients/python");
 
 /// A directory with the package as a wheel installs it.
 static INSTALLED: LazyLock<PathBuf> = LazyLock::new(|| {
@@ -25,7 +25,7 @@ static INSTALLED: LazyLock<PathBuf> = LazyLock::new(|| {
         }
     }
     let library = built("libthrong_ffi.so");
-    let mut bindgen = Command::new(env!("CARGO_BIN_EXE_throng-bindgen"));
+    let mut bindgen = Command::new(built("throng-bindgen"));
     bindgen.args(["generate", "--language", "python", "--no-format", "--out-dir"]);
     said(bindgen.arg(&native).arg(&library));
     fs::copy(&library, native.join("libthrong_ffi.so")).expect("copied");

@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde_json::Value;
 use throng_cluster::process::{Binary, Running};
 
-pub const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../..");
+pub const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
 /// How long a system may take to come up on a busy machine.
 const START: Duration = Duration::from_secs(90);

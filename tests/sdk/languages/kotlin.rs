@@ -32,10 +32,7 @@ fn maven(build: &Path) -> Command {
         .arg(format!("{ROOT}/clients/kotlin/pom.xml"))
         .arg(property("build", build))
         .arg(property("library", &built("libthrong_ffi.so")))
-        .arg(property(
-            "bindgen",
-            Path::new(env!("CARGO_BIN_EXE_throng-bindgen")),
-        ))
+        .arg(property("bindgen", &built("throng-bindgen")))
         .env("JAVA_TOOL_OPTIONS", SHORT_RUN.join(" "));
     maven
 }

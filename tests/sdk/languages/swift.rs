@@ -67,7 +67,7 @@ pub fn observer() -> Option<Observer> {
 #[test]
 fn the_committed_bindings_are_those_of_the_library() {
     let folder = tempfile::tempdir().expect("a folder");
-    let mut generate = Command::new(env!("CARGO_BIN_EXE_throng-bindgen"));
+    let mut generate = Command::new(built("throng-bindgen"));
     generate.args(["generate", "--language", "swift", "--no-format", "--out-dir"]);
     said(generate.arg(folder.path()).arg(built("libthrong_ffi.so")));
     for (module, name) in [("ThrongFFI", "ThrongFFI.swift"), ("throng_ffi", "throng_ffi.h")] {
