@@ -43,11 +43,6 @@ impl BackEnd {
         self.ask_at("GET", path, &[], &Value::Null)
     }
 
-    /// Deletes a resource outside the groups.
-    pub fn delete(&self, path: &str) -> Value {
-        self.ask_at("DELETE", path, &[], &Value::Null)
-    }
-
     fn ask(&self, method: &str, path: &str, more: &[&str], body: &Value) -> Value {
         self.ask_at(method, &format!("groups/{path}"), more, body)
     }

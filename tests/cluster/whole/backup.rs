@@ -2,39 +2,23 @@
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Command;
 
 use rustix::process::Signal;
 use serde_json::Value;
 use throng_cluster::process::Running;
 use throng_s3_store as s3;
 
+use crate::support::{Cluster, Finished, run};
 use crate::{START, throng, up};
 
-/// What a command says, which has to succeed.
-fn said(args: &[&str]) -> String {
-    let output = throng().run(args.iter().copied()).expect("it runs");
-    assert!(output.status.success(), "{args:?}: {output:?}");
-    String::from_utf8(output.stdout).expect("text")
+fn post(cluster: &Cluster, text: &str) {
+    let message = serde_json::json!({"text": text});
+    cluster.api("POST", "groups/town/channels/hall/messages", message);
 }
 
-fn make_hall(dir: &str) {
-    let put = ["ctl", "api", "--cluster", dir, "PUT"];
-    said(&[&put[..], &["/v1/groups/town", r#"{"creator": "ann"}"#]].concat());
-    said(&[&put[..], &["/v1/groups/town/channels/hall"]].concat());
-}
-
-fn post(dir: &str, text: &str) {
-    let (path, body) = (
-        "/v1/groups/town/channels/hall/messages",
-        format!(r#"{{"text": "{text}"}}"#),
-    );
-    said(&["ctl", "api", "--cluster", dir, "POST", path, &body]);
-}
-
-fn messages(dir: &str) -> usize {
-    let log = said(&["export", "--cluster", dir, "--group", "town", "--channel", "hall"]);
-    log.lines().count()
+fn messages(cluster: &Cluster) -> usize {
+    cluster.export("town", "hall").lines().count()
 }
 
 fn stop(mut system: Running) {
@@ -47,27 +31,19 @@ fn a_cluster_goes_back_to_the_copy_of_one_node_that_all_core_nodes_get() {
     let folder = tempfile::tempdir().expect("a folder");
     let (dir, copy) = (folder.path().join("data"), folder.path().join("copy"));
     let system = up(&dir, 1);
-    let cluster = dir.display().to_string();
-    let copied = copy.display().to_string();
-    make_hall(&cluster);
+    let cluster = Cluster::at(&dir);
+    cluster.create_hall("town", "ann");
     post(&cluster, "before");
-    let told = said(&["ctl", "backup", "--cluster", &cluster, "core-2", &copied]);
-    assert!(
-        told.contains("groups 1, channels 1, messages and changes"),
-        "{told}"
-    );
+    let back_up = || cluster.ctl_with("backup core-2", &[&copy.display().to_string()]);
+    back_up().prints(0, "groups 1, channels 1, messages and changes");
     let mode = std::fs::metadata(&copy).expect("a folder").permissions().mode();
     assert_eq!(mode & 0o777, 0o700, "secrets are in it");
-    let again = throng().run(["ctl", "backup", "--cluster", &cluster, "core-2", &copied]);
-    assert_eq!(
-        again.expect("it runs").status.code(),
-        Some(2),
-        "there is something in it"
-    );
+    // The target is no longer empty.
+    back_up().exits(2);
     post(&cluster, "after");
     assert_eq!(messages(&cluster), 2);
-    let busy = verified(&dir);
-    assert_eq!(busy.status.code(), Some(3), "the nodes run: {busy:?}");
+    // The nodes still run.
+    verified(&dir).exits(3);
     stop(system);
     whatever_is_damaged_is_found(folder.path(), &dir, &copy);
     for node in ["core-1", "core-2", "core-3"] {
@@ -89,36 +65,20 @@ fn a_copy_goes_to_an_s3_compatible_store_and_comes_back() {
     let store = runtime.block_on(s3::serve(&folder.path().join("s3"), "copies"));
     let store = format!("http://{}", store.expect("a store"));
     let _system = up(&folder.path().join("data"), 1);
-    let cluster = path("data");
-    make_hall(&cluster);
+    let (dir, cluster) = (path("data"), Cluster::at(path("data")));
+    cluster.create_hall("town", "ann");
     post(&cluster, "before");
     let run = |secret: &str, args: &[&str]| run_with_store(&store, folder.path(), secret, args);
-    let place = "s3://copies/town/monday";
-    let backup = ["ctl", "backup", "--cluster", &cluster, "core-1", place];
-    let (code, told) = run("a guess", &backup);
-    assert!(
-        code == Some(3) && told.contains("the store denied the request"),
-        "{told}"
-    );
-    let (code, told) = run(s3::SECRET, &backup);
-    assert!(
-        code == Some(0) && told.contains("groups 1, channels 1, messages"),
-        "{told}"
-    );
+    let (place, contents) = ("s3://copies/town/monday", "groups 1, channels 1, messages");
+    let backup = ["ctl", "backup", "--cluster", &dir, "core-1", place];
+    run("a guess", &backup).reports(3, "the store denied the request");
+    run(s3::SECRET, &backup).reports(0, contents);
     let left = std::fs::read_dir(folder.path()).expect("a folder").flatten();
     assert_eq!(left.count(), 2, "what was made on the way is gone");
-    let (code, told) = run(s3::SECRET, &backup);
-    assert!(
-        code == Some(2) && told.contains("an object of this name already exists"),
-        "{told}"
-    );
+    run(s3::SECRET, &backup).reports(2, "an object of this name already exists");
 
-    let (code, told) = run(s3::SECRET, &["ctl", "fetch", place, &path("copy")]);
-    assert!(
-        code == Some(0) && told.contains("groups 1, channels 1, messages"),
-        "{told}"
-    );
-    assert!(verified(&folder.path().join("copy")).status.success());
+    run(s3::SECRET, &["ctl", "fetch", place, &path("copy")]).reports(0, contents);
+    verified(&folder.path().join("copy")).ok();
 
     // Damaged in the store.
     let object = folder.path().join("s3/copies/town/monday");
@@ -126,8 +86,7 @@ fn a_copy_goes_to_an_s3_compatible_store_and_comes_back() {
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
     std::fs::write(&object, bytes).expect("written");
-    let (code, told) = run(s3::SECRET, &["ctl", "fetch", place, &path("damaged")]);
-    assert!(code == Some(3) && told.contains("damaged"), "{told}");
+    run(s3::SECRET, &["ctl", "fetch", place, &path("damaged")]).reports(3, "damaged");
 }
 
 #[test]
@@ -148,28 +107,13 @@ fn a_damaged_part_fails_the_backup_and_aborts_the_upload() {
     let store = format!("http://{}", store.expect("a store"));
     let data = folder.path().join("data");
     let _system = up(&data, 1);
-    let cluster = data.display().to_string();
-    let backup = [
-        "ctl",
-        "backup",
-        "--cluster",
-        &cluster,
-        "core-1",
-        "s3://copies/monday",
-    ];
+    let cluster = format!("--cluster={}", data.display());
+    let backup = ["ctl", "backup", &cluster, "core-1", "s3://copies/monday"];
 
-    let (code, output) = run_with_store(&store, folder.path(), "", &backup);
-    assert!(
-        code == Some(2) && output.contains("no credentials are set"),
-        "{output}"
-    );
+    run_with_store(&store, folder.path(), "", &backup).reports(2, "no credentials are set");
     assert_eq!(seen.try_iter().count(), 0);
 
-    let (code, output) = run_with_store(&store, folder.path(), s3::SECRET, &backup);
-    assert!(
-        code == Some(3) && output.contains("a part arrived damaged"),
-        "{output}"
-    );
+    run_with_store(&store, folder.path(), s3::SECRET, &backup).reports(3, "a part arrived damaged");
     assert_eq!(seen.try_iter().last().as_deref(), Some("DELETE"));
     assert!(!bucket.join("copies/monday").exists());
     let left = std::fs::read_dir(&bucket).expect("a folder").flatten();
@@ -188,9 +132,8 @@ fn a_target_that_looks_like_another_url_is_refused() {
             &["ctl", "backup", "--cluster", &cluster, "core-1", target][..],
             &["ctl", "fetch", "s3://b/k", target],
         ] {
-            let (code, output) = run_with_store(&store, folder.path(), s3::SECRET, args);
-            let has_advice = output.contains("s3://BUCKET/NAME") && output.contains("put ./ before");
-            assert!(code == Some(2) && has_advice, "{args:?}: {output}");
+            let refused = run_with_store(&store, folder.path(), s3::SECRET, args);
+            refused.reports(2, "s3://BUCKET/NAME").reports(2, "put ./ before");
         }
     }
 }
@@ -218,21 +161,12 @@ fn proxy_variables_apply_only_after_the_opt_in() {
             .env("THRONG_S3_PROXY", opt_in)
             .args(["ctl", "fetch", "S3://b/k"])
             .arg(folder.path().join(format!("copy-{opt_in}")));
-        let output = command.output().expect("it runs");
-        assert!(
-            String::from_utf8_lossy(&output.stderr).contains(expected),
-            "{output:?}"
-        );
+        Finished::of(&mut command).fails(expected);
     }
 }
 
-/// The exit code and output of a command. It inherits no proxy, endpoint or credentials.
-pub fn run_with_store(
-    endpoint: &str,
-    temporary: &Path,
-    secret: &str,
-    args: &[&str],
-) -> (Option<i32>, String) {
+/// Runs a command that inherits no proxy, endpoint or credentials.
+pub fn run_with_store(endpoint: &str, temporary: &Path, secret: &str, args: &[&str]) -> Finished {
     let mut command = Command::new(throng().path());
     command
         .env_clear()
@@ -240,29 +174,19 @@ pub fn run_with_store(
         .env("AWS_SECRET_ACCESS_KEY", secret)
         .env("AWS_ENDPOINT_URL", endpoint)
         .env("TMPDIR", temporary);
-    let output = command.args(args).output().expect("it runs");
-    let text = [output.stdout, output.stderr].concat();
-    (output.status.code(), String::from_utf8(text).expect("text"))
+    Finished::of(command.args(args))
 }
 
-fn verified(folder: &Path) -> Output {
-    let folder = folder.display().to_string();
-    let output = throng().run(["ctl", "verify", "--json", &folder]);
-    output.expect("it runs")
+fn verified(folder: &Path) -> Finished {
+    run(["ctl", "verify", "--json", &folder.display().to_string()])
 }
 
 fn whatever_is_damaged_is_found(folder: &Path, data: &Path, copy: &Path) {
-    let found = |output: &Output| -> Vec<Value> {
-        let lines = output
-            .stdout
-            .split(|byte| *byte == b'\n')
-            .filter(|line| !line.is_empty());
-        lines
-            .map(|line| serde_json::from_slice(line).expect("JSON"))
-            .collect()
+    let found = |output: &Finished| -> Vec<Value> {
+        let parse = |line| serde_json::from_str(line).expect("JSON");
+        output.stdout.lines().map(parse).collect()
     };
-    let whole = verified(data);
-    assert!(whole.status.success(), "{whole:?}");
+    let whole = verified(data).exits(0);
     // What a node has not carried out yet is in its log, and not counted.
     let counted = |store: &Value| store["holds"]["entries"].as_u64().expect("whole");
     let counts: Vec<u64> = found(&whole).iter().map(counted).collect();
@@ -281,13 +205,10 @@ fn whatever_is_damaged_is_found(folder: &Path, data: &Path, copy: &Path) {
         .expect("the message");
     bytes[place] ^= 1;
     std::fs::write(&file, bytes).expect("written");
-    let output = verified(&damaged);
-    assert_eq!(output.status.code(), Some(1), "{output:?}");
-    let why = found(&output)[0]["damage"].to_string();
+    let why = found(&verified(&damaged).exits(1))[0]["damage"].to_string();
     assert!(why.contains("damaged"), "{why}");
 
-    let nothing = verified(folder.join("damaged/data").as_path());
-    assert_eq!(nothing.status.code(), Some(2), "{nothing:?}");
+    verified(&folder.join("damaged/data")).exits(2);
 }
 
 /// Copies a folder with all that is in it.

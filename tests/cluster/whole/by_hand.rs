@@ -6,7 +6,8 @@ use std::time::Duration;
 use rustix::process::Signal;
 use throng_cluster::nodes::Nodes;
 
-use crate::replays::replay;
+use crate::replays::{replay, write_trace};
+use crate::support::{Cluster, run};
 use crate::{START, throng, up};
 
 /// How long a stop may take on a busy machine.
@@ -14,18 +15,8 @@ const STOP: Duration = Duration::from_secs(60);
 
 /// Plays a short trace into a group, and checks that everybody got everything.
 pub fn chat(dir: &Path, cluster: &Path, group: &str, chaos: &[&str]) {
-    let trace = dir.join("trace.jsonl");
-    throng_cluster::trace::write(&trace, 500, 4).expect("a trace");
-    let (trace, cluster) = (trace.display().to_string(), cluster.display().to_string());
-    let args = [
-        &trace,
-        "--cluster",
-        &cluster,
-        "--group",
-        group,
-        "--observers",
-        "10",
-    ];
+    let (trace, cluster) = (write_trace(dir, 500, 4), cluster.display().to_string());
+    let args = [&trace, "--cluster", &cluster, "--group", group, "--observers=10"];
     let (code, report) = replay(&[&args, chaos].concat());
     let failures = u8::from(is_late_revocation(&report));
     assert_eq!(
@@ -56,23 +47,7 @@ fn is_late_revocation(report: &serde_json::Value) -> bool {
 
 /// The log of a channel that [`chat`] has written to.
 pub fn exported(cluster: &Path, group: &str) -> String {
-    let cluster = cluster.display().to_string();
-    let args = [
-        "export",
-        "--cluster",
-        &cluster,
-        "--group",
-        group,
-        "--channel",
-        "channel-0",
-    ];
-    let output = throng().run(args).expect("export runs");
-    assert!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
-    String::from_utf8(output.stdout).expect("text")
+    Cluster::at(cluster).export(group, "channel-0")
 }
 
 #[test]
@@ -135,13 +110,8 @@ fn the_data_of_another_cluster_is_refused_and_nothing_is_changed() {
     assert!(node.wait(STOP).expect("it ends").success());
     let certificate = || std::fs::read(path("tls/core-1.pem")).expect("made");
     let before = certificate();
-    let refused = throng().run(configured("two")).expect("it runs");
-    let said = String::from_utf8(refused.stderr).expect("text");
-    assert_eq!(refused.status.code(), Some(2), "{said}");
-    assert!(
-        said.contains("the data of cluster `one`, but this node belongs to cluster `two`"),
-        "{said}"
-    );
+    let reason = "the data of cluster `one`, but this node belongs to cluster `two`";
+    run(configured("two")).prints(2, reason);
     assert_eq!(certificate(), before);
 }
 

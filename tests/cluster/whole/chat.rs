@@ -2,36 +2,28 @@
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
-use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use serde_json::{Value, json};
 
 use crate::observed::processes;
-use crate::{throng, up};
-
-/// How long something may take on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+use crate::support::{Cluster, Finished, PATIENCE, TempCluster, until};
 
 /// A group of a running system, of one test alone.
 #[derive(Debug, Clone, Copy)]
 struct Town<'a> {
-    cluster: &'a Path,
+    cluster: &'a Cluster,
     group: &'a str,
 }
 
 #[test]
 fn chat_is_used_by_people_pipes_and_terminals() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let _system = up(folder.path(), 1);
-    let town = |group| Town {
-        cluster: folder.path(),
-        group,
-    };
+    let cluster = &TempCluster::up(1);
+    let town = |group| Town { cluster, group };
     what_is_pasted_is_stored_and_carried_out_in_its_order(town("pasted"));
     a_chat_begins_with_the_messages_that_there_are_to_see(town("seen"));
     who_is_in_a_channel_makes_nothing_and_asks_once(town("known"));
@@ -40,13 +32,12 @@ fn chat_is_used_by_people_pipes_and_terminals() {
     a_line_that_a_terminal_cuts_is_not_sent(town("typed"));
     a_terminal_skips_and_shows_presence_while_a_pipe_gets_everything(town("hot"));
     notification_settings_are_set_shown_and_listed(town("quiet"));
-    direct_chats_are_opened_by_name_listed_and_blocked(folder.path());
+    direct_chats_are_opened_by_name_listed_and_blocked(cluster);
     who_waits_for_the_cluster_is_told_so_and_when_it_is_back(town("waiting"));
 }
 
 fn chat_command(town: Town<'_>, user: &str, channel: &str) -> Command {
-    let mut command = Command::new(throng().path());
-    command.args([
+    let args = [
         "chat",
         "--user",
         user,
@@ -54,85 +45,52 @@ fn chat_command(town: Town<'_>, user: &str, channel: &str) -> Command {
         town.group,
         "--channel",
         channel,
-    ]);
-    command.arg("--cluster").arg(town.cluster);
-    command
+    ];
+    town.cluster.command(&args)
 }
 
 /// Chats with lines from a file; gives what it said.
-fn chat(town: Town<'_>, user: &str, channel: &str, lines: &str) -> Output {
+fn chat(town: Town<'_>, user: &str, channel: &str, lines: &str) -> Finished {
     with_input(chat_command(town, user, channel), lines)
 }
 
-fn with_input(mut command: Command, lines: &str) -> Output {
+fn with_input(mut command: Command, lines: &str) -> Finished {
     let mut file = tempfile::tempfile().expect("a file");
     file.write_all(lines.as_bytes()).expect("written");
     std::io::Seek::rewind(&mut file).expect("rewound");
-    command.stdin(file).output().expect("it runs")
-}
-
-fn text(bytes: &[u8]) -> String {
-    String::from_utf8(bytes.to_vec()).expect("text")
+    Finished::of(command.stdin(file))
 }
 
 /// Asks the Server API.
-fn ask(town: Town<'_>, method: &str, path: &str, body: &Value) -> Value {
-    let path = format!("/v1/groups/{}{path}", town.group);
-    let cluster = town.cluster.display().to_string();
-    let asked = throng().run([
-        "ctl",
-        "api",
-        "--cluster",
-        &cluster,
-        method,
-        &path,
-        &body.to_string(),
-    ]);
-    let asked = asked.expect("it runs");
-    assert!(asked.status.success(), "{path}: {asked:?}");
-    serde_json::from_slice(&asked.stdout).expect("JSON")
+fn ask(town: Town<'_>, method: &str, path: &str, body: Value) -> Value {
+    town.cluster
+        .api(method, &format!("groups/{}{path}", town.group), body)
 }
 
-fn direct_chats_are_opened_by_name_listed_and_blocked(cluster: &Path) {
+fn direct_chats_are_opened_by_name_listed_and_blocked(cluster: &Cluster) {
     let direct = |user: &str, peer: &str, lines: &str| {
-        let mut command = Command::new(throng().path());
-        command
-            .args(["chat", "--user", user, "--with", peer, "--cluster"])
-            .arg(cluster);
-        with_input(command, lines)
+        with_input(cluster.command(&["chat", "--user", user, "--with", peer]), lines)
     };
-    let expect = |done: Output, succeeds: bool, note: &str| {
-        assert!(
-            done.status.success() == succeeds && text(&done.stderr).contains(note),
-            "{done:?}"
-        );
-    };
-    expect(direct("ida", "joe", ""), false, "who has signed in before");
-    expect(direct("joe", "ida", "/block ida\n"), true, "ida is blocked");
-    expect(direct("ida", "joe", ""), false, "does not accept");
-    expect(direct("joe", "ida", "/unblock ida\n"), true, "ida is unblocked");
-    expect(direct("ida", "joe", "hello\n"), true, "");
+    direct("ida", "joe", "").fails("who has signed in before");
+    let notes = |line| direct("joe", "ida", line).exits(0).stderr;
+    assert!(notes("/block ida\n").contains("ida is blocked"));
+    direct("ida", "joe", "").fails("does not accept");
+    assert!(notes("/unblock ida\n").contains("ida is unblocked"));
+    direct("ida", "joe", "hello\n").ok();
     // The list follows the ack asynchronously.
-    let began = Instant::now();
-    while !text(&direct("joe", "ida", "/list\n").stderr).contains(" ida (direct): ida: hello") {
-        assert!(began.elapsed() < PATIENCE, "the list does not name the peer");
-    }
-    let opened = crate::profiles::api(cluster, "PUT", "direct/ida/joe", &json!({}));
+    let list = || direct("joe", "ida", "/list\n").stderr;
+    until(list, |list| list.contains(" ida (direct): ida: hello"));
+    let opened = cluster.api("PUT", "direct/ida/joe", json!({}));
     let group = opened["group"].as_str().expect("a name");
     let town = Town { cluster, group };
-    expect(
-        chat(town, "ida", "hall", ""),
-        false,
-        "only channel of a direct chat is `chat`",
-    );
-    expect(look(town, "ann"), false, "no such direct chat");
+    chat(town, "ida", "hall", "").fails("only channel of a direct chat is `chat`");
+    look(town, "ann").fails("no such direct chat");
 }
 
 fn notification_settings_are_set_shown_and_listed(town: Town<'_>) {
     let lines = "/notify group named\n/notify none 3600\n/quiet 22:00-07:00 Europe/Berlin sat,sun\n/list\n/devices\n\
                  /quiet 22:00-07:00 Mars/Olympus\n/notify unset\n";
-    let done = chat(town, "sleeper", "hall", lines);
-    let printed = text(&done.stderr);
+    let printed = chat(town, "sleeper", "hall", lines).stderr;
     for expected in [
         "notifications here: named (group setting)",
         "notifications here: none (channel setting)\n  channel setting: none until 2",
@@ -148,29 +106,22 @@ fn notification_settings_are_set_shown_and_listed(town: Town<'_>) {
 }
 
 fn what_is_pasted_is_stored_and_carried_out_in_its_order(town: Town<'_>) {
-    ask(town, "PUT", "", &json!({"creator": "ann"}));
-    ask(town, "POST", "/members", &json!({"users": ["bob"]}));
+    ask(town, "PUT", "", json!({"creator": "ann"}));
+    ask(town, "POST", "/members", json!({"users": ["bob"]}));
     let lines: Vec<String> = (0..200).map(|n| format!("line {n}")).collect();
-    let done = chat(town, "ann", "hall", &lines.join("\n"));
-    assert!(done.status.success(), "{done:?}");
-    let page = ask(town, "GET", "/channels/hall/messages?limit=300", &Value::Null);
+    chat(town, "ann", "hall", &lines.join("\n")).ok();
+    let page = ask(town, "GET", "/channels/hall/messages?limit=300", Value::Null);
     let stored = page["messages"].as_array().expect("messages").iter();
     let stored: Vec<&str> = stored.filter_map(|message| message["text"].as_str()).collect();
     assert_eq!(stored, lines);
 
     // Each depends on the one before it: bob may write between his mutes, and a message is named as soon as it is stored.
     let mutes = "/mute bob 600\n/mute bob 0\n".repeat(10);
-    let done = chat(
-        town,
-        "ann",
-        "order",
-        &format!("{mutes}hello\n/react 1 👍\n/recall 1\n"),
-    );
-    assert!(done.status.success(), "{done:?}");
-    let bob = ask(town, "GET", "/members/bob", &Value::Null);
+    let lines = format!("{mutes}hello\n/react 1 👍\n/recall 1\n");
+    let told = chat(town, "ann", "order", &lines).ok();
+    let bob = ask(town, "GET", "/members/bob", Value::Null);
     assert_eq!(bob["muted_until_ms"], Value::Null);
     // What a message is when it is delivered: it may have been taken back by then.
-    let told = text(&done.stdout);
     let numbers: Vec<&str> = told
         .lines()
         .filter_map(|line| line.split_whitespace().next())
@@ -178,48 +129,44 @@ fn what_is_pasted_is_stored_and_carried_out_in_its_order(town: Town<'_>) {
     assert_eq!(numbers, ["1", "2", "3"], "{told}");
     assert!(told.ends_with("3  * ann took 1 back\n"), "{told}");
 
-    let done = chat(town, "ann", "order", "/recat 7\nstill here\n");
-    let said = text(&done.stderr);
-    assert_eq!(done.status.code(), Some(3), "a line was not carried out: {said}");
-    assert!(said.contains("did you mean /react?"), "{said}");
-    assert!(text(&done.stdout).ends_with("ann: still here\n"));
+    let done = chat(town, "ann", "order", "/recat 7\nstill here\n").prints(3, "did you mean /react?");
+    assert!(done.stdout.ends_with("ann: still here\n"), "{done}");
 
     // Who is muted reads until when, as people say it.
-    ask(town, "PUT", "/members/bob/mute", &json!({"seconds": 600}));
-    let said = text(&chat(town, "bob", "order", "may I?\n").stderr);
+    ask(town, "PUT", "/members/bob/mute", json!({"seconds": 600}));
+    let said = chat(town, "bob", "order", "may I?\n").stderr;
     assert!(said.contains(" UTC (for 9 minutes "), "{said}");
 }
 
 fn a_chat_begins_with_the_messages_that_there_are_to_see(town: Town<'_>) {
-    ask(town, "PUT", "", &json!({"creator": "ann"}));
+    ask(town, "PUT", "", json!({"creator": "ann"}));
     let like_the_app = "demo\u{a0}(the\u{200b} app)";
     let long_name = "n".repeat(64);
     let users = json!({"users": ["bob", "eve", like_the_app, long_name]});
-    ask(town, "POST", "/members", &users);
-    ask(town, "PUT", "/channels/hall", &Value::Null);
+    ask(town, "POST", "/members", users);
+    ask(town, "PUT", "/channels/hall", Value::Null);
     let pay = |sender: &str| json!({"text": "pay here", "sender": sender});
     ask(
         town,
         "POST",
         "/channels/hall/messages",
-        &json!({"text": "pay here"}),
+        json!({"text": "pay here"}),
     );
-    ask(town, "POST", "/channels/hall/messages", &pay(like_the_app));
+    ask(town, "POST", "/channels/hall/messages", pay(like_the_app));
     for user in ["eve", &long_name] {
-        let done = chat(town, user, "hall", &"/react 1 👍\n/react 1 🎉\n".repeat(10));
-        assert!(done.status.success(), "{}", text(&done.stderr));
+        chat(town, user, "hall", &"/react 1 👍\n/react 1 🎉\n".repeat(10)).ok();
     }
     // Eve writes a key in the name of ann, who has not reacted.
-    assert!(chat(town, "eve", "hall", "/set 1 👍/ann yes\n").status.success());
+    chat(town, "eve", "hall", "/set 1 👍/ann yes\n").ok();
     // More than a page of what bob does not see.
     let hides: String = (44..74).map(|seq| format!("to hide\n/hide {seq}\n")).collect();
-    assert!(chat(town, "bob", "hall", &hides).status.success());
+    chat(town, "bob", "hall", &hides).ok();
     let recalls: String = (0..30)
         .map(|n| format!("oops\n/recall {}\n", 74 + 2 * n))
         .collect();
     let others = "/to eve psst\n".repeat(40);
-    assert!(chat(town, "ann", "hall", &(recalls + &others)).status.success());
-    let seen = text(&chat(town, "bob", "hall", "").stdout);
+    chat(town, "ann", "hall", &(recalls + &others)).ok();
+    let seen = chat(town, "bob", "hall", "").stdout;
     let seen: Vec<&str> = seen.lines().map(str::trim).collect();
     assert_eq!(
         seen,
@@ -232,7 +179,7 @@ fn a_chat_begins_with_the_messages_that_there_are_to_see(town: Town<'_>) {
 
 /// How many requests of a kind the one edge has carried out.
 fn requests(town: Town<'_>, kind: &str) -> u64 {
-    let processes = processes(town.cluster);
+    let processes = processes(&town.cluster.dir);
     let edge = processes.iter().find(|process| process.name.starts_with("edge-"));
     let (_, metrics) = edge.and_then(|edge| edge.get("/metrics")).expect("metrics");
     let sample = format!("throng_gateway_requests_total{{kind=\"{kind}\"}} ");
@@ -251,14 +198,13 @@ fn who_is_in_a_channel_makes_nothing_and_asks_once(town: Town<'_>) {
     ];
     let asked = |user, lines| {
         let before = kinds.map(|kind| requests(town, kind));
-        let done = chat(town, user, "hall", lines);
-        assert!(done.status.success(), "{done:?}");
+        let seen = chat(town, user, "hall", lines).ok();
         let mut after = kinds.map(|kind| requests(town, kind));
         after
             .iter_mut()
             .zip(before)
             .for_each(|(after, before)| *after -= before);
-        (after, text(&done.stdout))
+        (after, seen)
     };
     let (counts, _) = asked("ann", "hello\nto hide\n/hide 2\n");
     assert_eq!(counts[..3], [1, 0, 1], "there was nothing");
@@ -270,55 +216,39 @@ fn who_is_in_a_channel_makes_nothing_and_asks_once(town: Town<'_>) {
 }
 
 /// Chats without a word in the default channel.
-fn look(town: Town<'_>, user: &str) -> Output {
-    let mut command = Command::new(throng().path());
-    command.args(["chat", "--user", user, "--group", town.group]);
-    command.arg("--cluster").arg(town.cluster);
-    command.stdin(Stdio::null()).output().expect("it runs")
+fn look(town: Town<'_>, user: &str) -> Finished {
+    town.cluster.run(&["chat", "--user", user, "--group", town.group])
 }
 
 fn whoever_may_gets_in_and_nobody_else(town: Town<'_>) {
-    assert!(chat(town, "ann", "hall", "hello\n").status.success());
-    let none = look(town, "ann");
-    assert!(!none.status.success());
-    let said = text(&none.stderr);
-    assert!(
-        said.contains("has no default channel") && said.contains("hall"),
-        "{said}"
-    );
-    ask(town, "PUT", "/default-channel", &json!({"channel": "hall"}));
+    chat(town, "ann", "hall", "hello\n").ok();
+    look(town, "ann").fails("has no default channel").fails("hall");
+    ask(town, "PUT", "/default-channel", json!({"channel": "hall"}));
     // The second time he is a member.
     for user in ["ann", "bob", "bob"] {
         let seen = look(town, user);
-        assert!(text(&seen.stdout).ends_with("ann: hello\n"), "{user}: {seen:?}");
+        assert!(seen.stdout.ends_with("ann: hello\n"), "{user}: {seen:?}");
     }
     // A kicked creator rejoins, with and without `--channel`.
     for names_channel in [false, true] {
-        ask(town, "DELETE", "/members/ann", &json!({}));
+        ask(town, "DELETE", "/members/ann", json!({}));
         let seen = match names_channel {
             true => chat(town, "ann", "hall", ""),
             false => look(town, "ann"),
         };
-        assert!(seen.status.success(), "{seen:?}");
+        seen.ok();
     }
-    ask(town, "PUT", "/policy", &json!({"join": "closed"}));
-    let refused = look(town, "eve");
-    let said = text(&refused.stderr);
-    assert!(!refused.status.success() && refused.stdout.is_empty());
-    assert!(said.contains("the group cannot be joined"), "{said}");
-    assert!(look(town, "bob").status.success(), "who is a member stays one");
-    ask(town, "PUT", "/channels/hall/access", &json!({"private": true}));
-    let refused = chat(town, "bob", "hall", "");
-    assert!(
-        !refused.status.success() && refused.stdout.is_empty(),
-        "{refused:?}"
-    );
+    ask(town, "PUT", "/policy", json!({"join": "closed"}));
+    assert_eq!(look(town, "eve").fails("the group cannot be joined").stdout, "");
+    assert!(look(town, "bob").is_ok(), "who is a member stays one");
+    ask(town, "PUT", "/channels/hall/access", json!({"private": true}));
+    assert_eq!(chat(town, "bob", "hall", "").fails("").stdout, "");
 }
 
 fn who_comes_while_others_write_sees_everything_once(town: Town<'_>) {
     const LINES: usize = 400;
-    assert!(chat(town, "ann", "hall", "hello\n").status.success());
-    assert!(chat(town, "bob", "hall", "").status.success());
+    chat(town, "ann", "hall", "hello\n").ok();
+    chat(town, "bob", "hall", "").ok();
     let lines: Vec<String> = (0..LINES).map(|n| format!("line {n}")).collect();
     let last = format!("ann: line {}", LINES - 1);
     let come = || {
@@ -340,7 +270,7 @@ fn who_comes_while_others_write_sees_everything_once(town: Town<'_>) {
         assert_eq!(numbers, all, "each once and in order");
     };
     std::thread::scope(|scope| {
-        scope.spawn(|| assert!(chat(town, "ann", "hall", &lines.join("\n")).status.success()));
+        scope.spawn(|| chat(town, "ann", "hall", &lines.join("\n")).ok());
         // They come at different moments, as each takes its time to start.
         for _ in 0..4 {
             scope.spawn(come);
@@ -385,14 +315,10 @@ impl Heard {
 }
 
 fn who_waits_for_the_cluster_is_told_so_and_when_it_is_back(town: Town<'_>) {
-    let file = std::fs::read(town.cluster.join("cluster.json")).expect("cluster.json");
-    let file: Value = serde_json::from_slice(&file).expect("JSON");
+    let all = processes(&town.cluster.dir);
     let signal = |role: &str, signal| {
-        let nodes = file["nodes"].as_array().expect("nodes").iter();
-        for node in nodes.filter(|node| node["id"].as_str().is_some_and(|id| id.starts_with(role))) {
-            let pid = node["pid"].as_i64().and_then(|pid| i32::try_from(pid).ok());
-            let pid = pid.and_then(Pid::from_raw).expect("a process");
-            kill_process(pid, signal).expect("signalled");
+        for process in all.iter().filter(|process| process.name.starts_with(role)) {
+            process.signal(signal);
         }
     };
     let mut running = chat_command(town, "ann", "hall")
@@ -406,7 +332,10 @@ fn who_waits_for_the_cluster_is_told_so_and_when_it_is_back(town: Town<'_>) {
     // The session stays open, and nobody writes: chat finds out by itself.
     signal("core-", Signal::STOP);
     heard.wait_for("waiting: the cluster is unavailable");
-    let edge = file["edges"][0].as_str().expect("an edge").to_owned();
+    let edge = town.cluster.file()["edges"][0]
+        .as_str()
+        .expect("an edge")
+        .to_owned();
     signal("edge-", Signal::STOP);
     // Another one has no session at all.
     let mut late = chat_command(town, "bob", "hall")
@@ -449,16 +378,16 @@ fn in_terminal(town: Town<'_>, user: &str) -> (std::process::Child, File, Heard)
 }
 
 fn a_terminal_skips_and_shows_presence_while_a_pipe_gets_everything(town: Town<'_>) {
-    assert!(chat(town, "ann", "hall", "").status.success());
-    ask(town, "PUT", "/delivery", &json!({"max_rate": 2}));
-    ask(town, "PUT", "/presence", &json!({"visible": true}));
+    chat(town, "ann", "hall", "").ok();
+    ask(town, "PUT", "/delivery", json!({"max_rate": 2}));
+    ask(town, "PUT", "/presence", json!({"visible": true}));
     let (mut running, mut typed, heard) = in_terminal(town, "bob");
     typed.write_all(b"/online bob,stranger\n").expect("typed");
     heard.wait_for("online: bob");
     heard.wait_for("unknown: stranger");
     let lines: String = (1..=40).map(|number| format!("line {number}\n")).collect();
     let piped = chat(town, "ann", "hall", &lines);
-    assert_eq!(text(&piped.stdout).matches("ann: line ").count(), 40, "{piped:?}");
+    assert_eq!(piped.stdout.matches("ann: line ").count(), 40, "{piped:?}");
     let notice = heard.wait_for(" skipped");
     heard.wait_for("ann: line 40");
     // The command in the notice prints the end of the skipped range. Line N has the position N.

@@ -10,6 +10,7 @@ use throng_protocol::cluster::PeerId;
 use throng_protocol::ids::NodeId;
 use throng_transport::dev_ca::DevCa;
 
+use crate::support::{Finished, example};
 use crate::throng;
 
 /// Exit code, stdout and stderr.
@@ -31,9 +32,8 @@ impl Directory {
     fn run(&self, args: &[&str], vars: &[(&str, &str)]) -> Outcome {
         let mut command = Command::new(throng().path());
         command.current_dir(self.0.path()).args(args).stdin(Stdio::null());
-        let output = command.envs(vars.iter().copied()).output().expect("it runs");
-        let text = |bytes| String::from_utf8(bytes).expect("text");
-        (output.status.code(), text(output.stdout), text(output.stderr))
+        let done = Finished::of(command.envs(vars.iter().copied()));
+        (done.code, done.stdout, done.stderr)
     }
 
     fn check(&self, flags: &[&str]) -> Outcome {
@@ -47,10 +47,6 @@ impl Directory {
         assert_eq!(checked, self.run(&[kind, "--config", "node.toml"], &[]));
         (checked.0, checked.2)
     }
-}
-
-fn example(kind: &str) -> String {
-    String::from_utf8(throng().run(["config", kind]).expect("it runs").stdout).expect("text")
 }
 
 fn valid(stdout: &str) -> Outcome {
@@ -267,11 +263,7 @@ fn a_key_from_a_pipe_is_left_for_the_start_to_read() {
     check
         .current_dir(dir.0.path())
         .args(["config", "check", "node.toml"]);
-    let output = check
-        .stdin(unread.try_clone().expect("cloned"))
-        .output()
-        .expect("it runs");
-    assert!(output.status.success(), "{output:?}");
+    Finished::of(check.stdin(unread.try_clone().expect("cloned"))).ok();
     let mut left = Vec::new();
     unread.read_to_end(&mut left).expect("read");
     assert_eq!(left, key);

@@ -3,15 +3,12 @@
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
-use std::time::{Duration, Instant};
 
 use throng_cluster::nodes::Nodes;
 
 use crate::by_hand::{chat, exported};
-use crate::{pause, throng};
-
-/// How long a node may take to get its data back.
-const PATIENCE: Duration = Duration::from_secs(60);
+use crate::support::{Cluster, PATIENCE, run, until};
+use crate::throng;
 
 const PAGE: usize = 4_096;
 
@@ -46,11 +43,7 @@ fn ends_of_records(page: &[u8]) -> Vec<usize> {
 
 /// Waits until a node has its data again, and with it no need of what was damaged.
 fn repaired(data: &Path) {
-    let begun = Instant::now();
-    while data.join("store.damaged").exists() {
-        assert!(begun.elapsed() < PATIENCE, "the damaged store is still there");
-        pause();
-    }
+    until(|| data.join("store.damaged").exists(), |exists| !exists);
 }
 
 /// Damages one record of a node that does not run, and no page.
@@ -60,9 +53,8 @@ fn damage_a_record(data: &Path) {
     let is_found = leaves.into_iter().any(|page| {
         let last = (page + 1) * PAGE - 1;
         flip(&data.join("store"), |_| vec![last]);
-        let verify = throng().run(["ctl", "verify", &data.display().to_string()]);
-        let said = String::from_utf8(verify.expect("it runs").stdout).expect("text");
-        let is_record = said.contains(": record ");
+        let verify = run(["ctl", "verify", &data.display().to_string()]);
+        let is_record = verify.stdout.contains(": record ");
         if !is_record {
             // It led to records, or was free.
             flip(&data.join("store"), |_| vec![last]);
@@ -85,10 +77,7 @@ fn nodes_with_damaged_disks_get_their_data_from_the_others() {
     nodes.cores[1].kill().expect("killed");
     let second = data(2);
     flip(&second.join("store"), |_| vec![0]);
-    let verify = throng()
-        .run(["ctl", "verify", &second.display().to_string()])
-        .expect("it runs");
-    let said = String::from_utf8_lossy(&verify.stdout);
+    let said = run(["ctl", "verify", &second.display().to_string()]).stdout;
     assert!(
         said.contains("page 0: it has the number of another page"),
         "{said}"
@@ -135,21 +124,15 @@ fn nodes_with_damaged_disks_get_their_data_from_the_others() {
 fn a_node_on_an_older_copy_of_its_store_resyncs_by_itself() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut nodes = Nodes::start(&throng(), dir.path(), 1, &[]).expect("the nodes serve");
-    let cluster = nodes.cluster().display().to_string();
+    let cluster = Cluster::at(nodes.cluster());
     throng().finish_upgrade(&nodes.cluster()).expect("finished");
     let (data, copy) = (
         dir.path().join("throng-data-by-hand/core-1"),
         dir.path().join("copy"),
     );
-    let backup = throng().run([
-        "ctl",
-        "backup",
-        "--cluster",
-        &cluster,
-        "core-1",
-        &copy.display().to_string(),
-    ]);
-    assert!(backup.expect("it runs").status.success());
+    cluster
+        .ctl_with("backup core-1", &[&copy.display().to_string()])
+        .ok();
     chat(dir.path(), &nodes.cluster(), "town", &[]);
     let before = exported(&nodes.cluster(), "town");
     nodes.cores[0].kill().expect("killed");
@@ -158,11 +141,8 @@ fn a_node_on_an_older_copy_of_its_store_resyncs_by_itself() {
     std::fs::rename(&copy, data.join("store")).expect("moved");
     nodes.start_core(1).expect("it starts");
 
-    let begun = Instant::now();
-    while data.join("store/restored").exists() || data.join("store.stale").exists() {
-        assert!(begun.elapsed() < PATIENCE, "the stale store is still there");
-        pause();
-    }
+    let leftovers = || ["store/restored", "store.stale"].map(|name| data.join(name).exists());
+    until(leftovers, |exist| *exist == [false; 2]);
     nodes.cores[1].kill().expect("killed");
     assert_eq!(exported(&nodes.cluster(), "town"), before);
 }

@@ -1,51 +1,34 @@
-//! Clients open direct chats and block each other across two edges, in a cluster that starts at version 2.
+//! Clients open direct chats and block each other across two edges. These steps share the cluster of `profiles`.
 
 use serde_json::json;
-use throng_client::{ChannelId, Class, Client, GroupId, Signal};
-use throng_cluster::nodes::Nodes;
-use throng_cluster::sdk::connect;
-use throng_cluster::system::blocking;
-use throng_protocol::code::Code;
+use throng_client::{ChannelId, Class, Client, Code, GroupId, Signal};
 
-use crate::profiles::{api, assert_refused, ctl, user};
-use crate::{START, steady, throng};
+use crate::START;
+use crate::support::{Cluster, assert_refused, user};
 
-#[tokio::test(flavor = "multi_thread")]
-async fn clients_open_chats_and_block_where_the_app_allows_it() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let at_version_2 = |example| steady(example).replace("# initial_level = 2", "initial_level = 2");
-    let nodes = blocking(|| Nodes::configured(&throng(), dir.path(), 2, &[], at_version_2));
-    let nodes = nodes.expect("the nodes serve");
-    let (cluster, binary) = (nodes.cluster(), throng());
-    ctl(&cluster, &["api-key", "add", "test", "--save"]);
-    let ann = connect(&binary, &cluster, "ann", 0).await.expect("connected");
-    let bob = connect(&binary, &cluster, "bob", 1).await.expect("connected");
+pub async fn open_and_block(cluster: &Cluster, ann: &Client, bob: &Client) {
     let open = async |client: &Client, other| client.open_direct(&user(other)).await;
-
-    assert_refused(open(&ann, "bob").await, Code::NotSupported, "upgrade finish");
-    assert_refused(ann.blocked().await, Code::NotSupported, "upgrade finish");
-    blocking(|| binary.finish_upgrade(&cluster)).expect("finished");
-    assert_refused(open(&ann, "bob").await, Code::Forbidden, "direct_chats");
-    api(&cluster, "PATCH", "settings", &json!({"direct_chats": true}));
-    assert_refused(open(&ann, "ann").await, Code::InvalidField, "different users");
+    assert_refused(open(ann, "bob").await, Code::Forbidden, "direct_chats");
+    cluster.api("PATCH", "settings", json!({"direct_chats": true}));
+    assert_refused(open(ann, "ann").await, Code::InvalidField, "different users");
     // None of these registers the name.
     assert_refused(ann.block(&user("eve")).await, Code::TargetUnknown, "eve");
     ann.unblock(&user("eve")).await.expect("nothing to do");
-    assert_refused(open(&ann, "eve").await, Code::TargetUnknown, "eve");
+    assert_refused(open(ann, "eve").await, Code::TargetUnknown, "eve");
 
-    let (chat, same) = tokio::try_join!(open(&ann, "bob"), open(&bob, "ann")).expect("opened");
+    let (chat, same) = tokio::try_join!(open(ann, "bob"), open(bob, "ann")).expect("opened");
     assert_eq!(chat, same);
-    block(&ann, &bob, &chat).await;
+    block(ann, bob, &chat).await;
 
-    let eve = connect(&binary, &cluster, "eve", 0).await.expect("connected");
+    let eve = cluster.connect("eve", 0).await;
     let before = probe(&eve, &chat).await;
-    api(&cluster, "DELETE", &format!("groups/{}", chat.0), &json!({}));
+    cluster.api("DELETE", &format!("groups/{}", chat.0), json!({}));
     assert_eq!(
         probe(&eve, &chat).await,
         before,
         "a third user learns whether the chat exists"
     );
-    assert_eq!(open(&bob, "ann").await.expect("opened"), chat);
+    assert_eq!(open(bob, "ann").await.expect("opened"), chat);
     bob.send(&chat.0, &chat.1, "anew").await.expect("sent");
 }
 

@@ -2,23 +2,18 @@
 //! does.
 
 use std::path::Path;
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use throng_client::{
-    ChannelId, Client, ClientConfig, ClientMessageId, DeviceId, GroupId, RequestError, StaticToken, Trust,
-};
+use throng_client::{ChannelId, Client, ClientMessageId, GroupId, RequestError};
 use throng_cluster::disk::{self, Disk};
 use throng_cluster::nodes::Nodes;
 
-use crate::{pause, throng};
+use crate::support::{Cluster, Finished, PATIENCE, group};
+use crate::throng;
 
 /// How long a disk is held: many times what a send takes, and longer than an election.
 const HELD: Duration = Duration::from_secs(5);
-
-/// How long sends may take once nothing is in their way.
-const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Sends of one round; each in a channel of its own, so that all are in flight at once.
 const SENDS: u64 = 20;
@@ -31,23 +26,7 @@ struct Stage {
 
 impl Stage {
     async fn set(cluster: &Path) -> Self {
-        let file = std::fs::read(cluster.join("cluster.json")).expect("a cluster");
-        let file: serde_json::Value = serde_json::from_slice(&file).expect("JSON");
-        let cluster = cluster.display().to_string();
-        let token = throng()
-            .run(["token", "--cluster", &cluster, "--user", "ann"])
-            .expect("runs")
-            .stdout;
-        let token = String::from_utf8(token).expect("text").trim().to_owned();
-        let edges = file["edges"].as_array().expect("edges").iter();
-        let edges = edges
-            .map(|edge| edge.as_str().expect("text").to_owned())
-            .collect();
-        let trust = Trust::ca_file(Path::new(file["ca_cert"].as_str().expect("text"))).expect("a CA");
-        let device = DeviceId::new("test").expect("valid");
-        let config = ClientConfig::new(edges, trust, Arc::new(StaticToken(token)), device);
-        let client = Client::connect(config).await.expect("connected");
-        let group = GroupId::new("disks").expect("valid");
+        let (client, group) = (Cluster::at(cluster).connect("ann", 0).await, group("disks"));
         client.create_group(&group).await.expect("made");
         for n in 0..SENDS {
             client.create_channel(&group, &channel(n)).await.expect("made");
@@ -80,14 +59,17 @@ impl Stage {
 
     /// A round that must succeed as a whole.
     async fn all_acked(&mut self) {
-        let mut sends = self.sends();
-        let acked = tokio::time::timeout(PATIENCE, async {
-            while let Some(ack) = sends.next().await {
-                ack.expect("acked");
-            }
-        });
-        acked.await.expect("acked in time");
+        await_acks(self.sends()).await;
     }
+}
+
+async fn await_acks(mut sends: FuturesUnordered<impl Future<Output = Result<u64, RequestError>>>) {
+    let acked = tokio::time::timeout(PATIENCE, async {
+        while let Some(ack) = sends.next().await {
+            ack.expect("acked");
+        }
+    });
+    acked.await.expect("acked in time");
 }
 
 fn channel(n: u64) -> ChannelId {
@@ -125,12 +107,7 @@ async fn nothing_is_acked_while_two_of_three_disks_do_not_sync() {
         for disk in held {
             disks[disk].release().expect("released");
         }
-        let acked = tokio::time::timeout(PATIENCE, async {
-            while let Some(ack) = sends.next().await {
-                ack.expect("acked");
-            }
-        });
-        acked.await.expect("everything is acked after the release");
+        await_acks(sends).await;
     }
 
     for disk in &disks {
@@ -153,14 +130,7 @@ async fn a_node_whose_disk_is_full_says_so_and_the_others_go_on() {
 
     disks[0].fill().expect("filled");
     stage.all_acked().await;
-    let deadline = Instant::now() + PATIENCE;
-    while !says_full(&nodes.cluster()) {
-        assert!(
-            Instant::now() < deadline,
-            "node 1 does not say that its disk is full"
-        );
-        pause();
-    }
+    Cluster::at(nodes.cluster()).ctl_until("status --json", says_full);
 
     // With a second disk full no quorum is left: nothing is acked. With space again, everything is.
     disks[1].fill().expect("filled");
@@ -177,21 +147,12 @@ async fn a_node_whose_disk_is_full_says_so_and_the_others_go_on() {
         node.wait_for_line("ready", PATIENCE).expect("it serves");
         nodes.cores[place] = node;
     }
-    let acked = tokio::time::timeout(PATIENCE, async {
-        while let Some(ack) = sends.next().await {
-            ack.expect("acked");
-        }
-    });
-    acked.await.expect("everything is acked once there is space");
+    await_acks(sends).await;
 }
 
 /// Whether every replica of node 1 says that the disk is full.
-fn says_full(cluster: &Path) -> bool {
-    let cluster = cluster.display().to_string();
-    let status = throng()
-        .run(["ctl", "status", "--cluster", &cluster, "--json"])
-        .expect("runs");
-    let json: serde_json::Value = serde_json::from_slice(&status.stdout).expect("JSON");
+fn says_full(status: &Finished) -> bool {
+    let json = status.json();
     let mut shards = json["shards"]
         .as_array()
         .expect("shards")
@@ -202,5 +163,5 @@ fn says_full(cluster: &Path) -> bool {
             .as_str()
             .is_some_and(|why| why.contains("No space"))
     };
-    status.status.code() == Some(1) && shards.all(full)
+    status.code == Some(1) && shards.all(full)
 }

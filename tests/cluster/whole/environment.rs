@@ -8,24 +8,19 @@ use std::process::{Command, Stdio};
 
 use throng_cluster::process::Running;
 
+use crate::support::{self, Finished, run};
 use crate::{START, throng};
 
 /// Runs a node that cannot start, with a variable of the environment; gives its exit code and what it said.
 fn refused(args: &[&OsStr], (name, value): (&str, OsString)) -> (Option<i32>, String) {
     let mut command = Command::new(throng().path());
-    let command = command.args(args).stdin(Stdio::null()).env(name, value);
-    let output = command.output().expect("it runs");
-    let told = String::from_utf8_lossy(&output.stderr).into_owned();
-    (output.status.code(), told)
+    let done = Finished::of(command.args(args).stdin(Stdio::null()).env(name, value));
+    (done.code, done.stderr)
 }
 
 /// The printed example of a kind, with its data below a folder.
 fn example(dir: &Path, kind: &str) -> String {
-    let printed = throng().run(["config", kind]).expect("it runs").stdout;
-    let data = dir.join("data").display().to_string();
-    String::from_utf8(printed)
-        .expect("text")
-        .replace("throng-data", &data)
+    support::example(kind).replace("throng-data", &dir.join("data").display().to_string())
 }
 
 #[test]
@@ -87,13 +82,12 @@ fn a_taken_address_is_told_with_its_protocol_and_its_key() {
         let line = text.lines().find(|line| line.starts_with(name)).expect("a line");
         std::fs::write(&config, text.replace(line, &format!("{name} = \"{taken}\""))).expect("written");
         let args = [kind, "--config", &config.display().to_string()];
-        let output = throng().run(args).expect("it runs");
+        let told = run(args).exits(3).stderr;
         let golden = format!(
             "error: the address is in use by another process\n   at: TCP {taken} ({key})\n next: stop that process, or \
              set this key to another address\n"
         );
-        let told = String::from_utf8_lossy(&output.stderr);
+
         assert!(told.ends_with(&golden), "{told}");
-        assert_eq!(output.status.code(), Some(3));
     }
 }

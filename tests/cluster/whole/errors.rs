@@ -8,77 +8,60 @@ use throng_protocol::cluster::{AppKey, PeerId, TokenAlgorithm};
 use throng_protocol::ids::{AppId, UserId};
 use throng_transport::dev_ca::DevCa;
 
-use crate::{throng, up};
+use crate::support::{Cluster, TempCluster, example, run};
 
 fn refused(args: &[&str]) -> (Option<i32>, String) {
-    let output = throng().run(args).expect("it runs");
-    (
-        output.status.code(),
-        String::from_utf8(output.stderr).expect("text"),
-    )
+    let refused = run(args);
+    (refused.code, refused.stderr)
 }
 
 #[test]
-fn a_second_up_on_one_folder_is_refused_and_the_first_goes_on() {
-    let dir = tempfile::tempdir().expect("a folder");
-    let _first = up(dir.path(), 1);
-    let dir = dir.path().canonicalize().expect("there").display().to_string();
+fn mistakes_beside_a_running_cluster_are_explained() {
+    let cluster = TempCluster::up(1);
+    a_second_up_on_one_folder_is_refused_and_the_first_goes_on(&cluster);
+    a_certificate_of_another_ca_is_not_reported_as_an_outage(&cluster);
+    an_expired_and_a_foreign_token_are_told_apart(&cluster);
+}
+
+fn a_second_up_on_one_folder_is_refused_and_the_first_goes_on(cluster: &Cluster) {
+    let dir = cluster.dir.canonicalize().expect("there").display().to_string();
     let (code, text) = refused(&["up", "--dir", &dir]);
     let golden = format!(
         "error: another throng process is using this directory\n   at: {dir}\n next: stop it first (Ctrl-C or SIGTERM \
          drains it), or choose another directory with --dir\n"
     );
     assert_eq!((code, text), (Some(3), golden));
-    let (code, text) = refused(&["ctl", "status", "--cluster", &dir]);
-    assert_eq!(code, Some(0), "{text}");
+    cluster.ctl("status").ok();
 }
 
-#[test]
-fn an_operator_with_a_certificate_of_another_ca_reads_that_and_not_that_nothing_is_served() {
+fn a_certificate_of_another_ca_is_not_reported_as_an_outage(cluster: &Cluster) {
     let folder = tempfile::tempdir().expect("a folder");
-    let dir = folder.path().join("system");
-    let _system = up(&dir, 1);
     let other = folder.path().join("other");
     let ca = DevCa::open(&other).expect("a CA");
     ca.node(PeerId::Admin, "throng").expect("issued");
-    let file = std::fs::read(dir.join("cluster.json")).expect("the file is there");
-    let mut file: serde_json::Value = serde_json::from_slice(&file).expect("JSON");
+    let mut file = cluster.file();
     file["tls"] = other.display().to_string().into();
-    std::fs::write(other.join("cluster.json"), file.to_string()).expect("written");
-    let other = other.display().to_string();
-    let output = throng().run(["ctl", "status", "--cluster", &other]);
-    let output = output.expect("it runs");
-    let said = String::from_utf8(output.stdout).expect("text");
-    assert_eq!(output.status.code(), Some(1), "{said}");
+    let other = Cluster::with_file(other, &file);
+    let said = other.ctl("status").exits(1).stdout;
     let problem = "clients are served, but there are problems:\n  mutual TLS authentication with core-1, core-2, core-3 \
                    failed (";
     assert!(said.starts_with(problem), "{said}");
     // Others do not wait for what no waiting mends.
-    let (code, text) = refused(&["ctl", "user", "--cluster", &other, "ann"]);
-    assert_eq!(code, Some(3), "{text}");
-    assert!(text.contains("next: renew ca.pem, admin.pem and"), "{text}");
+    other
+        .ctl("user ann")
+        .prints(3, "next: renew ca.pem, admin.pem and");
 }
 
 #[test]
 fn a_folder_without_a_cluster_says_how_to_start_one() {
     let dir = tempfile::tempdir().expect("a folder");
     let dir = dir.path().display().to_string();
-    for args in [
-        vec!["token", "--cluster", &dir, "--user", "ann"],
-        vec![
-            "chat",
-            "--cluster",
-            &dir,
-            "--user",
-            "ann",
-            "--group",
-            "g",
-            "--channel",
-            "c",
-        ],
-        vec!["export", "--cluster", &dir, "--group", "g", "--channel", "c"],
+    for line in [
+        "token --user ann",
+        "chat --user ann --group g --channel c",
+        "export --group g --channel c",
     ] {
-        let (code, text) = refused(&args);
+        let (code, text) = refused(&Vec::from_iter(line.split(' ').chain(["--cluster", &dir])));
         let golden = format!(
             "error: there is no cluster in this directory\n   at: {dir}/cluster.json\n next: start one with `throng up --dir \
              DIR`, or pass the directory of a running cluster\n"
@@ -91,12 +74,10 @@ fn a_folder_without_a_cluster_says_how_to_start_one() {
 fn a_wrong_web_origin_is_a_usage_error() {
     let dir = tempfile::tempdir().expect("a folder");
     let dir = dir.path().display().to_string();
-    let (code, text) = refused(&["up", "--dir", &dir, "--web-origin", "localhost:5173"]);
-    assert_eq!(code, Some(2));
-    assert!(
-        text.contains("--web-origin") && text.contains("http://localhost:5173"),
-        "{text}"
-    );
+    let refused = run(["up", "--dir", &dir, "--web-origin", "localhost:5173"]);
+    refused
+        .prints(2, "--web-origin")
+        .prints(2, "http://localhost:5173");
 }
 
 #[test]
@@ -104,10 +85,10 @@ fn a_port_in_use_is_named() {
     let dir = tempfile::tempdir().expect("a folder");
     let holder = UdpSocket::bind("127.0.0.1:0").expect("a port");
     let port = holder.local_addr().expect("bound").to_string();
-    let example = String::from_utf8(throng().run(["config", "core"]).expect("runs").stdout).expect("text");
+
     let data = dir.path().join("data").display().to_string();
     let config = dir.path().join("core.toml");
-    let text = example
+    let text = example("core")
         .replace("127.0.0.1:7101", &port)
         .replace("127.0.0.1:7201", "127.0.0.1:0")
         .replace("127.0.0.1:7401", "127.0.0.1:0")
@@ -142,13 +123,13 @@ fn a_folder_of_a_newer_format_is_left_alone() {
 #[test]
 fn an_unreadable_certificate_is_named() {
     let dir = tempfile::tempdir().expect("a folder");
-    let example = String::from_utf8(throng().run(["config", "core"]).expect("runs").stdout).expect("text");
+
     let config = dir.path().join("core.toml");
     let broken = dir.path().join("node.pem");
     std::fs::write(&broken, "not a certificate").expect("written");
     let data = dir.path().join("data").display().to_string();
     let broken = broken.display().to_string();
-    let text = example
+    let text = example("core")
         .replace(
             "development_ca = \"throng-data/tls\"",
             &["ca", "cert", "key", "client_cert", "client_key"]
@@ -170,8 +151,8 @@ fn an_unreadable_certificate_is_named() {
 fn an_unknown_key_is_refused_with_its_line_and_the_nearest_name() {
     let dir = tempfile::tempdir().expect("a folder");
     let config = dir.path().join("core.toml");
-    let example = String::from_utf8(throng().run(["config", "core"]).expect("runs").stdout).expect("text");
-    std::fs::write(&config, format!("idd = 4\n{example}")).expect("written");
+
+    std::fs::write(&config, format!("idd = 4\n{}", example("core"))).expect("written");
     let config = config.display().to_string();
     let (code, text) = refused(&["core", "--config", &config]);
     let golden =
@@ -194,46 +175,22 @@ fn expired(secret: &str) -> String {
     throng_server_api::token::sign(&key, &app, &ann, hour_ago, hour_ago + 60).expect("signed")
 }
 
-#[test]
-fn an_expired_and_a_foreign_token_are_told_apart() {
-    let dir = tempfile::tempdir().expect("a folder");
-    let other = tempfile::tempdir().expect("a folder");
-    let _system = up(dir.path(), 1);
-    let cluster = dir.path().display().to_string();
+fn an_expired_and_a_foreign_token_are_told_apart(cluster: &Cluster) {
     let chat = |token: &str| {
-        refused(&[
-            "chat",
-            "--cluster",
-            &cluster,
-            "--user",
-            "ann",
-            "--group",
-            "g",
-            "--channel",
-            "c",
-            "--token",
-            token,
-        ])
+        let args = ["chat", "--user=ann", "--group=g", "--channel=c", "--token", token];
+        cluster.run(&args).exits(3).stderr
     };
-    let mut file: serde_json::Value =
-        serde_json::from_slice(&std::fs::read(dir.path().join("cluster.json")).expect("there"))
-            .expect("JSON");
+    let mut file = cluster.file();
     // The tool signs none that has expired already.
-    let (code, text) = chat(&expired(file["app_secret"].as_str().expect("text")));
-    assert_eq!(code, Some(3), "{text}");
+    let text = chat(&expired(file["app_secret"].as_str().expect("text")));
     assert!(
         text.starts_with("error: the token has expired\n   at: edge 127.0.0.1:"),
         "{text}"
     );
 
     file["app_secret"] = "0".repeat(64).into();
-    std::fs::write(other.path().join("cluster.json"), file.to_string()).expect("written");
-    let foreign = other.path().display().to_string();
-    let made = throng()
-        .run(["token", "--cluster", &foreign, "--user", "ann"])
-        .expect("runs");
-    let (code, text) = chat(String::from_utf8(made.stdout).expect("text").trim());
-    assert_eq!(code, Some(3), "{text}");
+    let other = tempfile::tempdir().expect("a folder");
+    let text = chat(&Cluster::with_file(other.path(), &file).token("ann"));
     assert!(
         text.starts_with("error: the token was refused\n   at: edge 127.0.0.1:"),
         "{text}"
@@ -249,7 +206,5 @@ fn an_expired_and_a_foreign_token_are_told_apart() {
         signature.starts_with("the signature does not match "),
         "{signature}"
     );
-    let (code, text) = chat("nonsense");
-    assert_eq!(code, Some(3), "{text}");
-    assert_ne!(why(&text).expect("a reason"), signature);
+    assert_ne!(why(&chat("nonsense")).expect("a reason"), signature);
 }

@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::support::Finished;
+
 const CHECKS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/events");
 
 /// The virtual environment of the checks and the examples.
@@ -18,17 +20,10 @@ pub fn interpreter() -> Option<PathBuf> {
 #[test]
 fn webhooks_are_signed_and_survive_bad_receivers_and_the_search_follows_changes() {
     let Some(python) = interpreter() else { return };
-    let output = Command::new(python)
-        .arg(format!("{CHECKS}/main.py"))
-        .args(["--json", "--seed", "1", "--binary", env!("CARGO_BIN_EXE_throng")])
-        .output()
-        .expect("Python runs");
-    assert!(
-        output.status.success(),
-        "{}\n{}",
-        String::from_utf8_lossy(&output.stdout),
-        String::from_utf8_lossy(&output.stderr)
-    );
+    let mut checks = Command::new(python);
+    checks.arg(format!("{CHECKS}/main.py"));
+    checks.args(["--json", "--seed", "1", "--binary", env!("CARGO_BIN_EXE_throng")]);
+    Finished::of(&mut checks).ok();
 }
 
 #[test]

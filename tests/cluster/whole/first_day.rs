@@ -9,6 +9,7 @@ use std::time::Duration;
 use rustix::process::Signal;
 use throng_cluster::process::Running;
 
+use crate::support::{Cluster, Finished};
 use crate::{START, throng, up};
 
 /// How long a stop may take on a busy machine.
@@ -23,13 +24,7 @@ fn checkout(parent: &Path) -> PathBuf {
 }
 
 fn git(folder: &Path, args: &[&str]) -> String {
-    let output = Command::new("git")
-        .args(args)
-        .current_dir(folder)
-        .output()
-        .expect("git runs");
-    assert!(output.status.success(), "{output:?}");
-    String::from_utf8(output.stdout).expect("text")
+    Finished::of(Command::new("git").args(args).current_dir(folder)).ok()
 }
 
 /// `throng` with arguments, from a folder.
@@ -64,17 +59,7 @@ fn the_line_that_up_prints_runs_as_it_stands_and_git_sees_no_data() {
     typed.write_all(b"good morning\n").expect("written");
     drop(typed);
     assert!(chat.wait().expect("it ends").success(), "{line}");
-    let cluster = checkout.join("throng-data").display().to_string();
-    let log = throng().run([
-        "export",
-        "--cluster",
-        &cluster,
-        "--group",
-        "lobby",
-        "--channel",
-        "general",
-    ]);
-    let log = String::from_utf8(log.expect("it runs").stdout).expect("text");
+    let log = Cluster::at(checkout.join("throng-data")).export("lobby", "general");
     assert_eq!(log.lines().count(), 1, "what was typed is in the channel: {log}");
     assert_eq!(git(&checkout, &["status", "--porcelain"]), "");
     stop(&mut up);
@@ -83,26 +68,19 @@ fn the_line_that_up_prints_runs_as_it_stands_and_git_sees_no_data() {
 #[test]
 fn a_port_that_another_program_has_taken_since_is_changed() {
     let dir = tempfile::tempdir().expect("a folder");
+    let cluster = Cluster::at(dir.path());
     let edge = || {
-        let text = std::fs::read(dir.path().join("cluster.json")).expect("cluster.json");
-        let file: serde_json::Value = serde_json::from_slice(&text).expect("JSON");
-        file["edges"][0].as_str().expect("an address").to_owned()
+        cluster.file()["edges"][0]
+            .as_str()
+            .expect("an address")
+            .to_owned()
     };
     stop(&mut up(dir.path(), 1));
     let before = edge();
     let _other = UdpSocket::bind(&before).expect("the port is free");
     let _again = up(dir.path(), 1);
     assert_ne!(edge(), before);
-    let cluster = dir.path().display().to_string();
-    let status = throng().run([
-        "export",
-        "--cluster",
-        &cluster,
-        "--group",
-        "none",
-        "--channel",
-        "none",
-    ]);
-    let said = String::from_utf8(status.expect("it runs").stderr).expect("text");
-    assert!(said.contains("unknown"), "the cluster answers: {said}");
+    // The cluster responds.
+    let export = cluster.run(&["export", "--group=none", "--channel=none"]);
+    export.fails("unknown");
 }

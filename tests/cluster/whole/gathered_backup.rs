@@ -7,7 +7,6 @@ use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use throng_client::{ChannelId, Code, Direction, GroupId, Seq};
@@ -17,6 +16,7 @@ use throng_cluster::sdk::connect;
 use throng_s3_store as s3;
 
 use crate::backup::run_with_store;
+use crate::support::{Finished, run, until};
 use crate::{START, throng};
 
 /// The channels of a generated trace.
@@ -24,25 +24,7 @@ const CHANNELS: usize = 6;
 
 /// Runs a change of shards as soon as its preconditions hold: it is refused during an election.
 fn change_shards(args: &[String]) {
-    let deadline = Instant::now() + START;
-    loop {
-        let output = throng().run(args).expect("it runs");
-        if output.status.success() {
-            return;
-        }
-        assert!(
-            output.status.code() == Some(2) && Instant::now() < deadline,
-            "{output:?}"
-        );
-    }
-}
-
-fn wait_until(event: &str, mut has_happened: impl FnMut() -> bool) {
-    let deadline = Instant::now() + START;
-    while !has_happened() {
-        assert!(Instant::now() < deadline, "timed out waiting for {event}");
-        std::thread::sleep(Duration::from_millis(100));
-    }
+    until(|| run(args), |done| done.code != Some(2)).ok();
 }
 
 /// Five core nodes with three replicas of each shard.
@@ -78,25 +60,20 @@ impl<'a> Cluster<'a> {
         throng().start(self.args(line)).expect("started")
     }
 
-    /// The stdout and stderr of a command that must exit with `code`.
-    fn run(&self, line: &str, code: i32) -> [String; 2] {
-        let output = throng().run(self.args(line)).expect("it runs");
-        assert_eq!(output.status.code(), Some(code), "{line}: {output:?}");
-        [output.stdout, output.stderr].map(|text| String::from_utf8(text).expect("text"))
+    fn run(&self, line: &str) -> Finished {
+        run(self.args(line))
     }
 
     fn ok(&self, line: &str) -> String {
-        let [stdout, _] = self.run(line, 0);
-        stdout
+        self.run(line).ok()
     }
 
     fn json(&self, line: &str) -> Value {
-        serde_json::from_str(&self.ok(line)).expect("JSON")
+        self.run(line).exits(0).json()
     }
 
     fn reports(&self, line: &str, code: i32, expected: &str) {
-        let text = self.run(line, code).concat();
-        assert!(text.contains(expected), "{line}: {text}");
+        self.run(line).reports(code, expected);
     }
 
     fn api(&self, method: &str, rest: &str) {
@@ -113,8 +90,7 @@ impl<'a> Cluster<'a> {
     /// The lines of a replayed channel's log; none if it does not exist yet.
     fn log(&self, channel: usize) -> Vec<Value> {
         let line = format!("export --cluster @cluster --group community --channel channel-{channel}");
-        let output = throng().run(self.args(&line)).expect("it runs");
-        let text = String::from_utf8(output.stdout).expect("text");
+        let text = self.run(&line).stdout;
         text.lines()
             .map(|line| serde_json::from_str(line).expect("JSON"))
             .collect()
@@ -138,10 +114,9 @@ impl<'a> Cluster<'a> {
     fn start_replay(&self) -> Running {
         throng_cluster::trace::write(&self.dir.join("trace"), 4_000, 4).expect("a trace");
         let mut replay = self.spawn("replay @trace --cluster @cluster --rate 50 --observers 4 --kicks 80");
-        wait_until("a kick", || {
-            assert!(!replay.has_exited().expect("a status"));
-            self.log(0).iter().any(|line| line["kind"] == "fence")
-        });
+        let has_kick = || self.log(0).iter().any(|line| line["kind"] == "fence");
+        until(has_kick, |has_kick| *has_kick);
+        assert!(!replay.has_exited().expect("a status"));
         replay
     }
 
@@ -179,7 +154,7 @@ impl<'a> Cluster<'a> {
                 .flatten()
                 .any(|part| part.file_name().to_string_lossy().starts_with(prefix))
         };
-        wait_until("the copy of shard 101", || has_part("102-"));
+        until(|| has_part("102-"), |exists| *exists);
         meanwhile();
         assert!(has_part("101-") && !has_part("1-"), "the backup was not held");
         let mut text = String::new();
@@ -198,8 +173,7 @@ impl<'a> Cluster<'a> {
         let run = |line: String| {
             let args = self.args(&line);
             let args: Vec<&str> = args.iter().map(String::as_str).collect();
-            let (code, text) = run_with_store(&format!("http://{server}"), self.dir, s3::SECRET, &args);
-            assert_eq!(code, Some(0), "{line}: {text}");
+            run_with_store(&format!("http://{server}"), self.dir, s3::SECRET, &args).ok();
         };
         run(format!("ctl backup --cluster @cluster s3://copies/{name}"));
         run(format!("ctl fetch s3://copies/{name} @{name}"));
@@ -219,7 +193,7 @@ impl<'a> Cluster<'a> {
     fn restore(&mut self, flags: &str, expected: &[&str]) {
         self.kill(1..=5);
         fs::remove_dir_all(self.nodes.store(1)).expect("removed");
-        let text = self.run(&format!("{RECOVER} --id 1 {flags}"), 0).concat();
+        let text = self.run(&format!("{RECOVER} --id 1 {flags}")).exits(0).text();
         assert!(expected.iter().all(|part| text.contains(part)), "{text}");
         self.nodes.start_core(1).expect("it serves");
     }
@@ -298,7 +272,7 @@ fn a_backup_during_a_replay_and_a_move_restores_all_acked_writes_and_no_access()
     let acked = cluster.messages();
     assert!(cluster.has_message_of_zed());
     cluster.back_up_around(|| change_during_backup(&cluster));
-    wait_until("the erasure", || cluster.erasure() == "done");
+    until(|| cluster.erasure(), |state| state == "done");
 
     // This move races with the copy of its shard.
     let (voters, command) = (cluster.voters(101), cluster.move_of(101));
@@ -321,7 +295,7 @@ fn a_backup_during_a_replay_and_a_move_restores_all_acked_writes_and_no_access()
     }
     cluster.assert_access(2);
     assert_eq!(cluster.voters(101), [1]);
-    wait_until("the resumed erasure", || cluster.erasure() == "done");
+    until(|| cluster.erasure(), |state| state == "done");
     assert!(!cluster.has_message_of_zed());
 
     // In the older backup the channel is public.
@@ -340,7 +314,7 @@ fn a_backup_during_a_replay_and_a_move_restores_all_acked_writes_and_no_access()
 /// An erasure, each kind of revocation, a move and a new shard.
 fn change_during_backup(cluster: &Cluster<'_>) {
     cluster.ok("ctl api --cluster @cluster DELETE /v1/users/zed?messages=true");
-    wait_until("the scrub", || !cluster.has_message_of_zed());
+    until(|| cluster.has_message_of_zed(), |has| !has);
     cluster.api("DELETE", "town/members/dan");
     cluster.api("DELETE", "town/channels/hall/access/members/cat");
     cluster.api("POST", r#"town/channels/yard/access/members {"users":["ann"]}"#);

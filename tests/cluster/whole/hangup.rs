@@ -1,18 +1,19 @@
 //! `kill -HUP`: files are read anew while clients are connected.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+
 use std::time::Instant;
 
 use rustix::process::Signal;
 use serde_json::json;
-use throng_client::{Client, ClientConfig, DeviceId, GroupId, State, StaticToken, Trust};
+use throng_client::{Client, State, Trust};
 use throng_cluster::process::Running;
-use throng_cluster::sdk::connect;
+
 use throng_transport::dev_ca::DevCa;
 use throng_transport::tls::fingerprint;
 
-use crate::{START, pause, throng, up};
+use crate::support::{Cluster, group, until};
+use crate::{START, pause, up};
 
 /// The log of a node, from the place that was read last.
 struct Log {
@@ -61,16 +62,9 @@ fn edit(dir: &Path, node: &str, from: &str, to: &str) {
 
 /// Connects somebody who believes one CA alone.
 async fn believing(dir: &Path, ca: &Path) -> Result<Client, throng_client::ConnectError> {
-    let file = std::fs::read(dir.join("cluster.json")).expect("the file is there");
-    let file: serde_json::Value = serde_json::from_slice(&file).expect("JSON");
-    let edge = file["edges"][0].as_str().expect("an edge").to_owned();
-    let dir = dir.display().to_string();
-    let token = throng().run(["token", "--cluster", &dir, "--user", "bob"]);
-    let token = String::from_utf8(token.expect("it runs").stdout).expect("text");
-    let tokens = Arc::new(StaticToken(token.trim().to_owned()));
-    let trust = Trust::ca_file(ca).expect("a CA");
-    let device = DeviceId::new("laptop").expect("valid");
-    Client::connect(ClientConfig::new(vec![edge], trust, tokens, device)).await
+    let mut config = Cluster::at(dir).client_config("bob", "laptop");
+    config.trust = Trust::ca_file(ca).expect("a CA");
+    Client::connect(config).await
 }
 
 fn hang_up(system: &Running) {
@@ -84,20 +78,14 @@ fn the_cluster_file_follows_a_renewal(dir: &Path) {
         let hash = fingerprint(&certificate).expect("a certificate");
         hash.iter().map(|byte| format!("{byte:02x}")).collect()
     };
-    let listed = || {
-        let file = std::fs::read(dir.join("cluster.json")).expect("the file is there");
-        serde_json::from_slice::<serde_json::Value>(&file).expect("JSON")["certificate_hashes"].take()
-    };
+    let listed = || Cluster::at(dir).file()["certificate_hashes"].take();
     let old = hash();
     assert_eq!(listed(), json!([old]));
     std::fs::remove_file(&certificate).expect("removed");
     let ca = DevCa::open_shared(&dir.join("tls")).expect("a CA");
     ca.server("public", &[]).expect("issued");
-    let (expected, deadline) = (json!([hash(), old]), Instant::now() + START);
-    while listed() != expected {
-        assert!(Instant::now() < deadline, "{} is not {expected}", listed());
-        pause();
-    }
+    let expected = json!([hash(), old]);
+    until(listed, |listed| *listed == expected);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -106,9 +94,8 @@ async fn a_system_takes_certificates_and_settings_and_its_clients_notice_nothing
     let dir = folder.path().join("system");
     let mut system = up(&dir, 1);
     the_cluster_file_follows_a_renewal(&dir);
-    let ann = connect(&throng(), &dir, "ann", 0).await.expect("connected");
-    let group = GroupId::new("town").expect("valid");
-    ann.create_group(&group).await.expect("made");
+    let ann = Cluster::at(&dir).connect("ann", 0).await;
+    ann.create_group(&group("town")).await.expect("made");
     let new = DevCa::open(&folder.path().join("new")).expect("a CA");
     let new = new.server("edge", &[]).expect("issued");
     let (cert, key) = (folder.path().join("edge.pem"), folder.path().join("edge.key"));
@@ -154,9 +141,9 @@ async fn a_system_takes_certificates_and_settings_and_its_clients_notice_nothing
     for node in ["core-2", "core-3"] {
         Log::of(&dir, node).await_line("reloaded settings: clients_create_groups");
     }
-    let village = GroupId::new("village").expect("valid");
+
     assert!(
-        ann.create_group(&village).await.is_err(),
+        ann.create_group(&group("village")).await.is_err(),
         "back ends alone make groups now"
     );
     let state = ann.state().borrow().clone();

@@ -1,29 +1,25 @@
 //! Message-driven delivery through the Rust SDK. The scenarios share one cluster, and each has its own reader.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
 use futures_util::future::try_join_all;
 use serde_json::json;
-use throng_client::{ChannelId, Client, Draft, From, GroupId, Inbox, InboxCursor, InboxEvent, InboxStart};
-use throng_cluster::sdk::connect;
-use throng_cluster::system::blocking;
-use throng_protocol::code::Code;
+use throng_client::{
+    ChannelId, Client, Code, Draft, From, GroupId, Inbox, InboxCursor, InboxEvent, InboxStart,
+};
 use throng_protocol::limits::{BODY_BYTES_MAX, INBOX_ENTRIES_MAX};
 use throng_protocol::message::{self, ReadInbox};
 use tokio::time::timeout;
 
+use crate::START;
 use crate::observed::processes;
-use crate::profiles::{api, assert_refused, ctl, user};
-use crate::{START, throng, up};
+use crate::support::{Cluster, TempCluster, assert_refused, channel, group, user};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_inbox_delivers_each_entry_once_and_only_to_those_who_may_read_it() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let dir = dir.path();
-    let _system = blocking(|| up(dir, 2));
-    let ann = connect(&throng(), dir, "ann", 0).await.expect("connected");
-    let stage = Stage { dir, ann };
+    let cluster = &TempCluster::up(2);
+    let ann = cluster.connect("ann", 0).await;
+    let stage = Stage { cluster, ann };
     loops_and_a_subscription_are_independent(&stage).await;
     targets_and_kicks_hold_live_and_on_return(&stage).await;
     a_backlog_arrives_in_pages(&stage).await;
@@ -35,21 +31,21 @@ async fn the_inbox_delivers_each_entry_once_and_only_to_those_who_may_read_it() 
 }
 
 struct Stage<'a> {
-    dir: &'a Path,
+    cluster: &'a Cluster,
     /// Creates the groups and sends the messages.
     ann: Client,
 }
 
 impl Stage<'_> {
     async fn connect(&self, name: &str) -> Client {
-        connect(&throng(), self.dir, name, 1).await.expect("connected")
+        self.cluster.connect(name, 1).await
     }
 
     /// A capped group of Ann and a reader, with [`chat`].
     async fn group(&self, name: &str, reader: &Client) -> GroupId {
         let body = json!({"creator": "ann", "members_max": 10});
-        api(self.dir, "PUT", &format!("groups/{name}"), &body);
-        let group = GroupId::new(name).expect("valid");
+        self.cluster.api("PUT", &format!("groups/{name}"), body);
+        let group = group(name);
         self.ann.create_channel(&group, &chat()).await.expect("created");
         reader.join(&group).await.expect("joined");
         group
@@ -61,7 +57,7 @@ impl Stage<'_> {
 
     fn edge_total(&self, metric: &str) -> u64 {
         let name = format!("throng_gateway_{metric}_total ");
-        let texts = processes(self.dir)
+        let texts = processes(&self.cluster.dir)
             .into_iter()
             .filter_map(|process| process.get("/metrics"));
         let value = |(_, text): (u16, String)| {
@@ -73,7 +69,7 @@ impl Stage<'_> {
 }
 
 fn chat() -> ChannelId {
-    ChannelId::new("chat").expect("valid")
+    channel("chat")
 }
 
 /// A loop, and the last cursor that it has yielded.
@@ -145,9 +141,14 @@ async fn loops_and_a_subscription_are_independent(stage: &Stage<'_>) {
     bob.pin(&group, &chat(), true).await.expect("pinned");
     assert!(backlog(&bob, after_one.clone()).await.is_empty());
     stage.send(&group, "two").await;
-    api(stage.dir, "PATCH", "groups/both", &json!({"members_max": null}));
+    let cap = |max: Option<u32>| {
+        stage
+            .cluster
+            .api("PATCH", "groups/both", json!({"members_max": max}))
+    };
+    cap(None);
     stage.send(&group, "three").await;
-    api(stage.dir, "PATCH", "groups/both", &json!({"members_max": 10}));
+    cap(Some(10));
     stage.send(&group, "four").await;
     let rest = ["two", "(uncapped)", "four"];
     assert_eq!(first.take(3).await, rest);
@@ -176,14 +177,8 @@ async fn targets_and_kicks_hold_live_and_on_return(stage: &Stage<'_>) {
 
     let before_kick = of_dan.here();
     // A repeated kick waits for the same fence.
-    while !stage
-        .ann
-        .kick(&group, &user("dan"))
-        .await
-        .expect("kicked")
-        .pending
-        .is_empty()
-    {}
+    let kick = async || stage.ann.kick(&group, &user("dan")).await.expect("kicked");
+    while !kick().await.pending.is_empty() {}
     stage.send(&group, "late").await;
     assert_eq!(of_cat.take(1).await, ["late"]);
     assert_eq!(of_dan.take(1).await, ["(removed)"]);
@@ -286,7 +281,7 @@ async fn unusable_cursors_are_refused(stage: &Stage<'_>) {
         "another user",
     );
 
-    api(stage.dir, "DELETE", "users/gus", &json!({}));
+    stage.cluster.api("DELETE", "users/gus", json!({}));
     let closed = async { while reader.inbox.next().await.is_ok() {} };
     timeout(START, closed).await.expect("the erasure ends the loop");
 }
@@ -297,17 +292,9 @@ async fn a_loop_continues_under_new_leaders(stage: &Stage<'_>) {
     let mut live = Reader::open(&hal, InboxStart::Now).await;
     let mut sent = Vec::new();
     for node in ["--to=1", "--to=2"] {
-        let cluster = format!("--cluster={}", stage.dir.display());
+        let (cluster, command) = (stage.cluster.clone(), format!("leaders move --all {node}"));
         // A transfer can time out on a busy machine, and only a new leader sends a hint.
-        let moving = tokio::task::spawn_blocking(move || {
-            let (began, args) = (
-                std::time::Instant::now(),
-                ["ctl", "leaders", "move", "--all", node, &cluster],
-            );
-            while !throng().run(args).expect("it runs").status.success() {
-                assert!(began.elapsed() < START, "the leaders do not move");
-            }
-        });
+        let moving = tokio::task::spawn_blocking(move || cluster.ctl_until(&command, |moved| moved.is_ok()));
         for _ in (0..200).take_while(|count| *count == 0 || !moving.is_finished()) {
             let text = sent.len().to_string();
             stage.send(&group, text.clone()).await;
@@ -322,16 +309,8 @@ async fn a_loop_continues_under_new_leaders(stage: &Stage<'_>) {
 }
 
 async fn reads_count_against_the_history_limit(stage: &Stage<'_>) {
-    ctl(
-        stage.dir,
-        &[
-            "limits",
-            "set",
-            "--scope=user",
-            "--kind=history_bytes",
-            "--rate=1/h",
-        ],
-    );
+    let limit = "limits set --scope=user --kind=history_bytes --rate=1/h";
+    stage.cluster.ctl(limit).ok();
     let eve = stage.connect("eve").await;
     let is_withheld = |item: &message::InboxItem| item.more && item.entries.is_empty();
     let limited = async { while !first_page(&eve).await.items.iter().all(is_withheld) {} };

@@ -1,30 +1,18 @@
 //! Who leads: as operators wish it in the configuration, see it, and change it.
 
-use std::path::Path;
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
 use throng_cluster::nodes::Nodes;
 
+use crate::support::Cluster;
 use crate::{pause, steady, throng};
 
 /// The half minute for which a cluster is to be quiet, and what a busy machine adds.
 const SETTLED: Duration = Duration::from_secs(180);
 
-/// Runs `throng ctl leaders`: its exit code, and what it says.
-fn leaders(cluster: &Path, args: &[&str]) -> (Option<i32>, String) {
-    let cluster = cluster.display().to_string();
-    let all: Vec<&str> = ["ctl", "leaders"].iter().chain(args).copied().collect();
-    let output = throng().run(all.into_iter().chain(["--cluster", &cluster]));
-    let output = output.expect("it runs");
-    let said = [output.stdout, output.stderr].concat();
-    (output.status.code(), String::from_utf8(said).expect("text"))
-}
-
 /// How many shards each of three core nodes leads.
-fn led(cluster: &Path) -> [usize; 3] {
-    let (_, said) = leaders(cluster, &["--json"]);
-    let report: Value = serde_json::from_str(&said).expect("JSON");
+fn led(cluster: &Cluster) -> [usize; 3] {
+    let report = cluster.ctl("leaders --json").json();
     [0, 1, 2].map(|place| report["nodes"][place]["leads"].as_array().map_or(0, Vec::len))
 }
 
@@ -37,26 +25,23 @@ fn of_15_shards(example: String) -> String {
 fn leaders_are_spread_over_all_nodes() {
     let dir = tempfile::tempdir().expect("a folder");
     let nodes = Nodes::configured(&throng(), dir.path(), 1, &[], of_15_shards).expect("the nodes serve");
-    let cluster = nodes.cluster();
+    let cluster = Cluster::at(nodes.cluster());
     let began = Instant::now();
-    while leaders(&cluster, &[]).0 != Some(0) {
-        assert!(began.elapsed() < SETTLED, "{:?}", leaders(&cluster, &[]));
+    while !cluster.ctl("leaders").is_ok() {
+        assert!(began.elapsed() < SETTLED, "{}", cluster.ctl("leaders"));
         pause();
     }
-    let (code, said) = leaders(&cluster, &["move", "--all", "--to", "1"]);
-    assert_eq!(code, Some(0), "{said}");
+    cluster.ctl("leaders move --all --to 1").ok();
     assert_eq!(led(&cluster), [15, 0, 0]);
-    let (code, said) = leaders(&cluster, &["spread", "--dry-run"]);
-    assert_eq!(code, Some(0), "{said}");
-    assert!(said.contains("core-2 would take shards"), "{said}");
+    let plan = cluster.ctl("leaders spread --dry-run");
+    plan.reports(0, "core-2 would take shards");
     assert_eq!(led(&cluster), [15, 0, 0]);
-    let (code, said) = leaders(&cluster, &["spread"]);
-    assert_eq!(code, Some(0), "{said}");
+    let spread = || cluster.ctl("leaders spread").exits(0).text();
+    let said = spread();
     assert_eq!(led(&cluster), [5, 5, 5], "{said}");
-    let (code, said) = leaders(&cluster, &["spread"]);
     assert_eq!(
-        (code, &*said),
-        (Some(0), "the leaders are already balanced; nothing was changed\n")
+        spread(),
+        "the leaders are already balanced; nothing was changed\n"
     );
 }
 
@@ -68,15 +53,14 @@ fn leaders_go_where_the_configuration_wants_them_and_operators_move_them() {
         example.replace("# prefer = [\"eu\", 3]", "prefer = [\"eu\", 3]")
     };
     let nodes = Nodes::configured(&throng(), dir.path(), 1, &[], wish).expect("the nodes serve");
-    let cluster = nodes.cluster();
+    let cluster = Cluster::at(nodes.cluster());
 
     let began = Instant::now();
     while led(&cluster) != [15, 0, 0] {
         assert!(began.elapsed() < SETTLED, "{:?}", led(&cluster));
         pause();
     }
-    let (code, said) = leaders(&cluster, &[]);
-    assert_eq!(code, Some(0), "{said}");
+    let said = cluster.ctl("leaders").exits(0).text();
     assert!(
         said.starts_with("core-1   eu           leads 15 of 15 shards: 0, 1, "),
         "{said}"
@@ -86,23 +70,16 @@ fn leaders_go_where_the_configuration_wants_them_and_operators_move_them() {
         "{said}"
     );
 
-    let (code, said) = leaders(&cluster, &["move", "--shard", "101", "--shard", "0", "--to", "2"]);
-    assert_eq!(code, Some(0), "{said}");
+    let move_to = |flags: &str| cluster.ctl(&format!("leaders move {flags}"));
+    let said = move_to("--shard 101 --shard 0 --to 2").exits(0).text();
     assert!(said.starts_with("core-2 leads shards 0, 101\n"), "{said}");
     assert!(said.contains("ranks core-1 and core-3 higher"), "{said}");
-    let (code, said) = leaders(&cluster, &["move", "--all", "--to", "core-1"]);
-    assert_eq!((code, said.lines().count()), (Some(0), 1), "{said}");
+    let said = move_to("--all --to core-1").exits(0).text();
+    assert_eq!(said.lines().count(), 1, "{said}");
     assert_eq!(led(&cluster), [15, 0, 0]);
-    let (code, said) = leaders(&cluster, &["move", "--all", "--to", "core-1"]);
-    assert!(
-        code == Some(0) && said.ends_with("nothing was changed\n"),
-        "{said}"
-    );
+    let said = move_to("--all --to core-1").exits(0).text();
+    assert!(said.ends_with("nothing was changed\n"), "{said}");
 
-    let (code, said) = leaders(&cluster, &["move", "--shard", "7", "--to", "2"]);
-    assert_eq!(code, Some(2));
-    assert!(said.contains("there is no shard 7"), "{said}");
-    let (code, said) = leaders(&cluster, &["move", "--all", "--to", "4"]);
-    assert_eq!(code, Some(2));
-    assert!(said.contains("only core-1, core-2, core-3"), "{said}");
+    move_to("--shard 7 --to 2").reports(2, "there is no shard 7");
+    move_to("--all --to 4").reports(2, "only core-1, core-2, core-3");
 }

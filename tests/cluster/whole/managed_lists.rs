@@ -1,44 +1,29 @@
 //! Changes that the back end makes on management shards reach live channel lists.
 
-use std::path::Path;
-use std::time::Duration;
-
 use serde_json::{Value, json};
-use throng_client::{ChannelId, ChannelList, Client, GroupId, NotifyLevel, NotifyScope, Position, ReadUpTo};
-use throng_cluster::sdk::{connect, visit};
-use tokio::time::timeout;
+use throng_client::{ChannelList, Client, GroupId, NotifyLevel, NotifyScope, ReadUpTo};
 
-use crate::back_end::BackEnd;
-use crate::{throng, up};
-
-/// How long a list may take to converge on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(30);
-
-/// After this time without an update the fresh list is read again: an erasure completes in the background.
-const RECHECK: Duration = Duration::from_secs(2);
+use crate::support::{Cluster, LiveList, Room, TempCluster, group};
 
 /// A user whose only group has the user's name.
 struct Member<'a> {
-    back_end: &'a BackEnd,
+    cluster: &'a Cluster,
     group: GroupId,
-    /// Keeps `list` live.
-    laptop: Client,
-    list: ChannelList,
+    laptop: LiveList,
     /// Reads fresh lists.
     phone: Client,
 }
 
 impl<'a> Member<'a> {
     /// Creates the group without the user, and starts a live list.
-    async fn start(back_end: &'a BackEnd, folder: &Path, name: &str) -> Self {
+    async fn start(cluster: &'a Cluster, name: &str) -> Self {
         let mut this = Self {
-            back_end,
-            group: GroupId::new(name).expect("valid"),
-            laptop: connect(&throng(), folder, name, 0).await.expect("connected"),
-            list: ChannelList::default(),
-            phone: visit(&throng(), folder, name, 1).await.expect("connected"),
+            cluster,
+            group: group(name),
+            laptop: LiveList::new(&cluster.connect(name, 0).await),
+            phone: cluster.phone(name).await,
         };
-        this.laptop.list_changed(&mut this.list).await.expect("answered");
+        this.laptop.changed().await;
         this.call("PUT", "", json!({"creator": "ann"}));
         this
     }
@@ -50,10 +35,8 @@ impl<'a> Member<'a> {
     }
 
     fn call(&self, method: &str, path: &str, body: Value) {
-        let answer = self
-            .back_end
-            .call(method, &format!("{}{path}", self.group), &body);
-        assert!(answer["error"].is_null(), "{method} {path}: {answer}");
+        self.cluster
+            .api(method, &format!("groups/{}{path}", self.group), body);
     }
 
     /// Adds the user to the group, to a user group or to an access list.
@@ -84,20 +67,8 @@ impl<'a> Member<'a> {
 
     /// Waits until the live list equals a fresh one, and both satisfy a condition.
     async fn until(&mut self, step: &str, holds: impl Fn(&ChannelList, &GroupId) -> bool) {
-        let wait = async {
-            loop {
-                let mut fresh = ChannelList::default();
-                self.phone.refresh_list(&mut fresh).await.expect("answered");
-                let is_same = fresh.rows().eq(self.list.rows());
-                if is_same && holds(&fresh, &self.group) && holds(&self.list, &self.group) {
-                    return;
-                }
-                if let Ok(changed) = timeout(RECHECK, self.laptop.list_changed(&mut self.list)).await {
-                    changed.expect("answered");
-                }
-            }
-        };
-        assert!(timeout(PATIENCE, wait).await.is_ok(), "{step}: {:#?}", self.list);
+        let holds = |list: &ChannelList| holds(list, &self.group);
+        self.laptop.converge(&self.phone, step, holds).await;
     }
 
     /// Waits for exactly these channels, each with its number of mentions.
@@ -169,7 +140,7 @@ async fn details(mut member: Member<'_>) {
     member.call("PATCH", "/profile", json!({"title": "Town"}));
     let titled = |list: &ChannelList, group: &GroupId| list.group_title(group) == Some("Town");
     member.until("titled", titled).await;
-    let before = member.list.group_level(&member.group);
+    let before = member.laptop.list.group_level(&member.group);
     member.call("PUT", "/notifications", json!({"level": "none"}));
     member
         .until("default level set", |list, group| {
@@ -212,41 +183,36 @@ async fn kinds(mut member: Member<'_>) {
 async fn conversation(mut member: Member<'_>) {
     member.add_to("");
     member.call("PUT", "/channels/hall", json!({}));
-    let (group, hall) = (member.group.clone(), ChannelId::new("hall").expect("valid"));
+    let hall @ Room { group, channel } = &Room::hall(member.group.as_str());
     let unread = |count| move |list: &ChannelList, _: &GroupId| list.badge() == count;
-    let ack = member.phone.send(&group, &hall, "first").await.expect("stored");
-    let position = Position {
-        epoch: ack.epoch,
-        seq: ack.seq,
-    };
+    let position = hall.send(&member.phone, "first").await;
     // Messages need no request, once the notifications of the setup have passed.
     let mut count = 0;
     loop {
-        let version = member.list.version().clone();
+        let version = member.laptop.list.version().clone();
         count += 1;
-        member.phone.send(&group, &hall, "own").await.expect("stored");
+        hall.send(&member.phone, "own").await;
         member.call("POST", "/channels/hall/messages", json!({"text": "hello"}));
         member.until("sent", unread(count)).await;
-        if *member.list.version() == version {
+        if *member.laptop.list.version() == version {
             break;
         }
         assert!(count < 20, "every message caused a list request");
     }
-    member.laptop.mark_all_read(&member.list).await.expect("marked");
-    member.until("all read", unread(0)).await;
-    let read = ReadUpTo::in_current_generation(position);
     member
-        .phone
-        .mark_unread(&group, &hall, read)
+        .laptop
+        .client
+        .mark_all_read(&member.laptop.list)
         .await
         .expect("marked");
+    member.until("all read", unread(0)).await;
+    let read = ReadUpTo::in_current_generation(position);
+    let marked = member.phone.mark_unread(group, channel, read).await;
+    marked.expect("marked");
     member.until("marked as unread", unread(count)).await;
     let muted = Some(NotifyLevel::None.into());
-    member
-        .phone
-        .set_notifications(NotifyScope::Group(&group), muted)
-        .await
-        .expect("set");
+    let set = member.phone.set_notifications(NotifyScope::Group(group), muted);
+    set.await.expect("set");
     member.until("muted", unread(0)).await;
 }
 
@@ -269,8 +235,7 @@ async fn erasure(mut member: Member<'_>) {
         json!({"sender": "eve", "text": "bye"}),
     );
     member.until("sent", |list, _| previews(list, "eve")).await;
-    let answer = member.back_end.delete("users/eve");
-    assert!(answer["error"].is_null(), "{answer}");
+    member.cluster.api("DELETE", "users/eve", json!({}));
     member
         .until("sender erased", |list, _| previews(list, "(erased user)"))
         .await;
@@ -278,12 +243,8 @@ async fn erasure(mut member: Member<'_>) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_change_on_a_management_shard_reaches_a_live_list() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let _system = up(folder.path(), 1);
-    let Some(back_end) = BackEnd::of(folder.path()) else {
-        return;
-    };
-    let member = |name| Member::start(&back_end, folder.path(), name);
+    let cluster = TempCluster::up(1);
+    let member = |name| Member::start(&cluster, name);
     // Concurrently, because each step waits for a poll.
     tokio::join!(
         async { roles(member("roles").await).await },

@@ -1,29 +1,23 @@
 //! Every option of the message builder, from the sender's store to another member, over a running system.
 
 use throng_client::{
-    ChannelId, Client, ClientMessageId, Code, Direction, Draft, Entry, GroupId, Mentions, OutgoingMessage,
-    Position, Qualities, Quote, RoleId, Seq, UserGroupId, UserId,
+    Client, ClientMessageId, Code, Direction, Draft, Entry, Mentions, OutgoingMessage, Position, Qualities,
+    Quote, RoleId, Seq, UserGroupId,
 };
-use throng_cluster::sdk::connect;
 
-use crate::offline::App;
-use crate::{throng, up};
+use crate::support::{App, Room, TempCluster, assert_refused, mention_of, position, user};
 
 const KEY: u64 = 7_001;
 
-fn user(name: &str) -> UserId {
-    UserId::new(name).expect("valid")
-}
-
-async fn entry(reader: &Client, (group, channel): (&GroupId, &ChannelId), seq: Seq) -> Entry {
+async fn entry(reader: &Client, Room { group, channel }: &Room, seq: Seq) -> Entry {
     let page = reader.history(group, channel, seq.next(), Direction::Before, 1);
     let entry = page.await.expect("a page").entries.pop();
     entry.filter(|entry| entry.seq == seq).expect("the entry")
 }
 
 /// A targeted message is queued in SQLite without a connection, and sent by the next process.
-async fn restored_message_keeps_its_options(ann: &App, bob: &Client, quoted: Position) {
-    let place @ (group, channel) = (&ann.group, &ann.channel);
+async fn restored_message_keeps_its_options(ann: &App, bob: &Client, hall: &Room, quoted: Position) {
+    let Room { group, channel } = hall;
     let message = OutgoingMessage::new("psst")
         .id(ClientMessageId(KEY))
         .content_type("text/plain")
@@ -45,9 +39,7 @@ async fn restored_message_keeps_its_options(ann: &App, bob: &Client, quoted: Pos
     tokio::select! {
         biased;
         sent = queued => panic!("sent in the background: {sent:?}"),
-        refused = first.send_message(group, channel, oversized) => {
-            assert_eq!(refused.expect_err("over the limit").code, Some(Code::InvalidField));
-        }
+        refused = first.send_message(group, channel, oversized) => assert_refused(refused, Code::InvalidField, ""),
     }
     first.close().await;
 
@@ -55,17 +47,14 @@ async fn restored_message_keeps_its_options(ann: &App, bob: &Client, quoted: Pos
     let [restored] = <[_; 1]>::try_from(second.take_restored()).expect("one message");
     let ack = restored.answer().await.expect("stored");
     assert_eq!((ack.client_message_id.0, ack.repeat), (KEY, false));
-    let read = entry(bob, place, ack.seq).await;
+    let read = entry(bob, hall, ack.seq).await;
     let expected = Qualities {
         content_type: "text/plain".to_owned(),
         quote: Some(Quote {
             position: quoted,
             ..Quote::default()
         }),
-        mentions: Mentions {
-            users: vec![user("bob")],
-            ..Mentions::default()
-        },
+        mentions: mention_of("bob"),
         uncounted: true,
         targets: vec![user("ann"), user("bob")],
         low: true,
@@ -79,10 +68,7 @@ async fn restored_message_keeps_its_options(ann: &App, bob: &Client, quoted: Pos
     assert_eq!(read.expansion, pairs);
     // Readers never get the push options. The conflict shows that they were stored, and the repeat that they were these.
     let other = second.send_message(group, channel, message.clone().push_text("other"));
-    assert_eq!(
-        other.await.expect_err("another push text").code,
-        Some(Code::IdempotencyConflict)
-    );
+    assert_refused(other.await, Code::IdempotencyConflict, "");
     let again = second
         .send_message(group, channel, message)
         .await
@@ -91,9 +77,11 @@ async fn restored_message_keeps_its_options(ann: &App, bob: &Client, quoted: Pos
 }
 
 /// The cluster compares a retry with the stored message, so a repeat shows that both methods send the same frame.
-async fn builder_and_draft_send_the_same(ann: &Client, bob: &Client, app: &App, quoted: Position) {
-    let (group, other) = (&app.group, &ChannelId::new("other").expect("valid"));
-    ann.create_channel(group, other).await.expect("made");
+async fn builder_and_draft_send_the_same(ann: &Client, bob: &Client, hall: &Room, quoted: Position) {
+    let room @ Room {
+        group,
+        channel: other,
+    } = &hall.add(ann, "other").await;
     let mentions = Mentions {
         all: true,
         roles: vec![RoleId::new("staff").expect("valid")],
@@ -102,58 +90,43 @@ async fn builder_and_draft_send_the_same(ann: &Client, bob: &Client, app: &App, 
         ..Mentions::default()
     };
     let message = OutgoingMessage::new("see there")
-        .quote_in(app.channel.clone(), quoted)
+        .quote_in(hall.channel.clone(), quoted)
         .mention_users([user("ann")])
         .mention_all()
         .mention_roles(mentions.roles.clone())
         .mention_user_groups(mentions.user_groups.clone())
         .mention_users([user("bob")]);
     let ack = ann.send_message(group, other, message).await.expect("stored");
-    let read = entry(bob, (group, other), ack.seq)
-        .await
-        .qualities
-        .expect("options");
+    let read = entry(bob, room, ack.seq).await.qualities.expect("options");
     assert_eq!(read.mentions, mentions);
     let quote = read.quote.expect("a quote");
     assert_eq!(
         (quote.channel.as_ref(), quote.position),
-        (Some(&app.channel), quoted)
+        (Some(&hall.channel), quoted)
     );
 
     let (id, draft) = (
         ack.client_message_id,
         Draft::from("see there").mentioning(mentions),
     );
-    let same = draft.clone().quoting_in(app.channel.clone(), quoted);
+    let same = draft.clone().quoting_in(hall.channel.clone(), quoted);
     let again = ann.send_with_id(group, other, id, same).await.expect("stored");
     assert_eq!((again.seq, again.repeat), (ack.seq, true));
     let different = ann.send_with_id(group, other, id, draft).await;
-    assert_eq!(
-        different.expect_err("no quote").code,
-        Some(Code::IdempotencyConflict)
-    );
+    assert_refused(different, Code::IdempotencyConflict, "");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_option_of_the_builder_reaches_readers_even_after_a_restart() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let cluster = folder.path().join("cluster");
-    let _system = up(&cluster, 1);
-    let app = App::install(&cluster, &folder.path().join("ann.db"), "ann");
-    let of = async |name| connect(&throng(), &cluster, name, 0).await.expect("connected");
-    let (ann, bob) = (of("ann").await, of("bob").await);
-    ann.create_group(&app.group).await.expect("made");
-    ann.create_channel(&app.group, &app.channel).await.expect("made");
-    bob.join(&app.group).await.expect("joined");
+    let cluster = TempCluster::up(1);
+    let (ann, bob) = (cluster.connect("ann", 0).await, cluster.connect("bob", 0).await);
+    let hall = Room::create("town", &ann, &[&bob]).await;
 
-    let plain = ann.send_message(&app.group, &app.channel, OutgoingMessage::new("plain"));
-    let plain = plain.await.expect("stored");
-    let read = entry(&bob, (&app.group, &app.channel), plain.seq).await;
+    let plain = ann.send_message(&hall.group, &hall.channel, OutgoingMessage::new("plain"));
+    let plain = position(&plain.await.expect("stored"));
+    let read = entry(&bob, &hall, plain.seq).await;
     assert_eq!((&read.body[..], read.qualities), (&b"plain"[..], None));
-    let quoted = Position {
-        epoch: plain.epoch,
-        seq: plain.seq,
-    };
-    restored_message_keeps_its_options(&app, &bob, quoted).await;
-    builder_and_draft_send_the_same(&ann, &bob, &app, quoted).await;
+    let app = App::install(&cluster, "ann", "phone");
+    restored_message_keeps_its_options(&app, &bob, &hall, plain).await;
+    builder_and_draft_send_the_same(&ann, &bob, &hall, plain).await;
 }

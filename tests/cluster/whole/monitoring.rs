@@ -1,15 +1,16 @@
 //! The signals that operators watch: stalled and diverged replicas, storage and backup metrics, and JSON logs.
 
-use std::time::{Duration, Instant, SystemTime};
+use std::time::SystemTime;
 
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use throng_cluster::logs;
 use throng_cluster::status::Status;
-use throng_cluster::system::{CORES, Shape, System, blocking};
+use throng_cluster::system::{CORES, Shape, System};
 use throng_protocol::ids::ShardId;
 
-use crate::{SERVES, START, pause, throng};
+use crate::support::{Cluster, Finished, eventually, run};
+use crate::{SERVES, START, throng};
 
 const SHAPE: Shape = Shape {
     edges: 1,
@@ -23,25 +24,14 @@ const SHAPE: Shape = Shape {
 
 const LAST_BACKUP: &str = "throng_core_last_backup_timestamp_seconds";
 
-/// The exit code of a `ctl` command, and its stdout and stderr.
-fn ctl(system: &System, args: &[&str]) -> (Option<i32>, String) {
-    let cluster = system.cluster().display().to_string();
-    let args = [&["ctl"], args, &["--cluster", &cluster]].concat();
-    let output = blocking(|| throng().run(args)).expect("it runs");
-    let text = String::from_utf8([output.stdout, output.stderr].concat());
-    (output.status.code(), text.expect("text"))
+fn ctl(system: &System, line: &str) -> Finished {
+    Cluster::at(system.cluster()).ctl(line)
 }
 
 /// The response of a running node, which on a busy machine may miss the timeout of one request.
 async fn observe(system: &System, id: usize, path: &str) -> (bool, String) {
-    let deadline = Instant::now() + START;
-    loop {
-        if let Some(response) = system.observe(id, path).await {
-            return response;
-        }
-        assert!(Instant::now() < deadline, "core node {id} does not respond");
-        blocking(pause);
-    }
+    let response = eventually(async || system.observe(id, path).await, Option::is_some);
+    response.await.expect("a response")
 }
 
 async fn metric(system: &System, id: usize, name: &str) -> Option<u64> {
@@ -50,14 +40,6 @@ async fn metric(system: &System, id: usize, name: &str) -> Option<u64> {
         .lines()
         .find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
     value?.parse().ok()
-}
-
-async fn until(what: &str, holds: impl AsyncFn() -> bool) {
-    let deadline = Instant::now() + START;
-    while !holds().await {
-        assert!(Instant::now() < deadline, "never: {what}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -70,11 +52,8 @@ async fn backups_and_stalled_and_diverged_replicas_are_reported() {
         .await
         .expect("it starts");
     system.finish_upgrade().expect("finished");
-    let (code, text) = ctl(&system, &["verify", "--live"]);
-    assert!(
-        code == Some(0) && text.starts_with("all replicas agree"),
-        "{text}"
-    );
+    let text = ctl(&system, "verify --live").ok();
+    assert!(text.starts_with("all replicas agree"), "{text}");
     let backed_up = a_backup_is_recorded(&system).await;
     a_stalled_replica_blocks_the_drain_of_another_node(&system).await;
 
@@ -84,9 +63,9 @@ async fn backups_and_stalled_and_diverged_replicas_are_reported() {
     system.spawn_core(2).expect("started");
     system.await_core(2).expect("ready");
     assert!(metric(&system, 2, LAST_BACKUP).await >= Some(backed_up));
-    let (code, text) = ctl(&system, &["verify", "--live", "--json"]);
+    let text = ctl(&system, "verify --live --json").exits(1).text();
     let report: Value = serde_json::from_str(text.lines().next().expect("a line")).expect("JSON");
-    assert_eq!((code, &report["consistent"]), (Some(1), &json!(false)), "{text}");
+    assert_eq!(report["consistent"], false, "{text}");
     for shard in report["shards"].as_array().expect("shards") {
         let expected = if shard["shard"] == 101 {
             json!(["core-2"])
@@ -110,12 +89,11 @@ async fn a_backup_is_recorded(system: &System) -> u64 {
     assert!(free > 0 && free < value("throng_core_disk_size_bytes").await);
     let before = SystemTime::UNIX_EPOCH.elapsed().expect("a clock").as_secs() - 1;
     let backup = system.dir().join("backup").display().to_string();
-    let (code, text) = ctl(system, &["backup", "core-3", &backup]);
-    assert_eq!(code, Some(0), "{text}");
-    until("another node exports the time", async || {
-        value(LAST_BACKUP).await >= before
-    })
-    .await;
+    Cluster::at(system.cluster())
+        .ctl_with("backup core-3", &[&backup])
+        .ok();
+    // Another node exports the time.
+    eventually(async || value(LAST_BACKUP).await, |time| *time >= before).await;
     before
 }
 
@@ -125,24 +103,20 @@ async fn a_stalled_replica_blocks_the_drain_of_another_node(system: &System) {
     let stalled = leader % CORES + 1;
     system.disks[stalled - 1].hold().expect("held");
     // One log entry.
-    assert_eq!(ctl(system, &["api-key", "add", "second"]).0, Some(0));
-    until("the replica is stalled", async || {
-        metric(system, stalled, "throng_core_stalled_shards").await > Some(0)
-    })
-    .await;
+    ctl(system, "api-key add second").ok();
+    let stalled_shards = async || metric(system, stalled, "throng_core_stalled_shards").await;
+    eventually(stalled_shards, |count| *count > Some(0)).await;
     let (is_ready, text) = observe(system, stalled, "/readyz").await;
     assert!(!is_ready && text.contains("does not advance"), "{text}");
     assert!(observe(system, leader, "/readyz").await.0);
-    let drain = ["node", "drain", "--dry-run", &leader.to_string()];
-    for (args, expected) in [(&["status"][..], 1), (&drain, 2)] {
-        let (code, text) = ctl(system, args);
-        let is_named = text.contains(&format!("core-{stalled}: ")) && text.contains("does not advance");
-        assert!(code == Some(expected) && is_named, "{args:?}: {code:?}, {text}");
+    let drain = format!("node drain --dry-run {leader}");
+    for (line, code) in [("status", 1), (&drain, 2)] {
+        let named = ctl(system, line).reports(code, &format!("core-{stalled}: "));
+        named.reports(code, "does not advance");
     }
     system.disks[stalled - 1].release().expect("released");
-    until("the replica advances", async || system.is_ready(stalled).await).await;
-    let (code, text) = ctl(system, &drain);
-    assert_eq!(code, Some(0), "{text}");
+    eventually(async || system.is_ready(stalled).await, |ready| *ready).await;
+    ctl(system, &drain).ok();
 }
 
 fn json_lines(log: &[u8]) -> Vec<Value> {
@@ -155,12 +129,12 @@ fn json_lines(log: &[u8]) -> Vec<Value> {
 fn logs_and_startup_errors_are_json_on_request() {
     for role in ["core", "gateway"] {
         let args = [role, "--log-format", "json", "--config", "no \"such\" file"];
-        let output = throng().run(args).expect("it runs");
-        let [error] = &json_lines(&output.stderr)[..] else {
+        let output = run(args);
+        let [error] = &json_lines(output.stderr.as_bytes())[..] else {
             panic!("{output:?}")
         };
         assert_eq!(error["level"], "ERROR");
-        assert_eq!(error["fields"]["exit_code"], json!(output.status.code()));
+        assert_eq!(error["fields"]["exit_code"], json!(output.code));
     }
     let dir = tempfile::tempdir().expect("a directory");
     let path = dir.path().display().to_string();

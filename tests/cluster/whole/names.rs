@@ -4,22 +4,15 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use rustix::process::Signal;
-use throng_client::{GroupId, State};
+use throng_client::State;
 use throng_cluster::nodes::free_ports;
 use throng_cluster::process::Running;
-use throng_cluster::sdk::connect;
+
 use throng_cluster::status;
 use tokio::time::timeout;
 
+use crate::support::{Cluster, group};
 use crate::{START, throng};
-
-/// What a command says that succeeds.
-fn succeeds(args: &[&str]) -> String {
-    let output = throng().run(args).expect("it runs");
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{args:?}: {said}");
-    String::from_utf8(output.stdout).expect("text")
-}
 
 /// A node from its configuration, which listens.
 fn start(dir: &Path, kind: &str, id: &str) -> Running {
@@ -65,37 +58,19 @@ async fn clients_of_an_edge_that_stops_go_where_the_next_one_says_that_it_is() {
     let _next = start(dir, "gateway", "2");
     let at = |place: usize| format!("localhost:{}", ports[place].port());
     let (cluster, tls) = (
-        dir.join("cluster").display().to_string(),
+        Cluster::at(dir.join("cluster")),
         dir.join("tls").display().to_string(),
     );
-    let (core, observe) = (format!("1={}", at(0)), format!("core-1={}", at(1)));
     // One edge alone: of the other the client hears when this one stops.
-    succeeds(&[
-        "ctl",
-        "adopt",
-        "--cluster",
-        &cluster,
-        "--tls",
-        &tls,
-        "--name",
-        "town",
-        "--core",
-        &core,
-        "--edge",
-        &at(3),
-        "--server-api",
-        &at(2),
-        "--observe",
-        &observe,
-    ]);
-    status::await_whole(&throng(), &dir.join("cluster"), START).expect("every shard has a leader");
+    let (core, observe, api, first) = (at(0), at(1), at(2), at(3));
+    let nodes = format!("--core 1={core} --edge {first} --server-api {api} --observe core-1={observe}");
+    let adopted = cluster.ctl_with(&format!("adopt --name town {nodes}"), &["--tls", &tls]);
+    adopted.ok();
+    status::await_whole(&throng(), &cluster.dir, START).expect("every shard has a leader");
 
-    let ann = connect(&throng(), &dir.join("cluster"), "ann", 0).await;
-    let ann = ann.expect("connected by name");
-    ann.create_group(&GroupId::new("town").expect("valid"))
-        .await
-        .expect("made");
-    let groups = succeeds(&["ctl", "api", "--cluster", &cluster, "GET", "/v1/groups"]);
+    let ann = cluster.connect("ann", 0).await;
+    ann.create_group(&group("town")).await.expect("made");
+    let groups = cluster.ctl("api GET /v1/groups").ok();
     assert!(groups.contains("town"), "{groups}");
     let mut state = ann.state();
     edge.signal(Signal::TERM).expect("signalled");
@@ -104,7 +79,7 @@ async fn clients_of_an_edge_that_stops_go_where_the_next_one_says_that_it_is() {
     let moved = |state: &State| matches!(state, State::Open { address, .. } if **address == *next);
     let moved = timeout(START, state.wait_for(moved)).await;
     moved.expect("in time").expect("the client lives");
-    ann.create_group(&GroupId::new("village").expect("valid"))
+    ann.create_group(&group("village"))
         .await
         .expect("served by the next edge");
 }

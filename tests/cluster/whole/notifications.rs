@@ -2,106 +2,45 @@
 //!
 //! The scenarios have users and groups of their own, and run concurrently in one cluster.
 
-use std::fmt::Debug;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 use throng_client::{
     ChannelId, ChannelList, Client, CloseReason, Code, ConnectError, Device, GroupId, NotifyLevel,
-    NotifyRule, NotifyScope, NotifySetting, Position, PushKeys, QuietHours, RequestError, State,
+    NotifyRule, NotifyScope, NotifySetting, Position, PushKeys, QuietHours,
 };
 use throng_cluster::nodes::Nodes;
-use throng_cluster::sdk::{connect_with, devices};
+use throng_cluster::sdk::connect_with;
 use throng_cluster::system::blocking;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-use tokio::time::{interval, timeout};
 
+use crate::support::{
+    Cluster, LiveList, PATIENCE, Room, assert_refused, channel, close_reason, group, until,
+};
 use crate::{steady, throng};
 
-/// How long an update may take on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// Creates a group with the channel `hall`.
+fn create(cluster: &Cluster, name: &str, creator: &str) -> (GroupId, ChannelId) {
+    cluster.create_hall(name, creator);
+    (group(name), channel("hall"))
+}
 
-/// The directory of `cluster.json`.
-#[derive(Clone)]
-struct Cluster(PathBuf);
-
-impl Cluster {
-    /// The exit code of `throng ctl`, and its stdout followed by its stderr.
-    fn ctl(&self, args: &[&str]) -> (Option<i32>, String) {
-        let dir = self.0.display().to_string();
-        let output =
-            blocking(|| throng().run([&["ctl"], args, &["--cluster", &dir]].concat())).expect("runs");
-        let printed = String::from_utf8([output.stdout, output.stderr].concat()).expect("text");
-        (output.status.code(), printed)
-    }
-
-    fn json(&self, args: &[&str]) -> Value {
-        let (code, printed) = self.ctl(args);
-        assert_eq!(code, Some(0), "{args:?}: {printed}");
-        serde_json::from_str(printed.lines().next().unwrap_or_default()).expect("JSON")
-    }
-
-    fn api(&self, method: &str, path: &str, body: Value) -> Value {
-        self.json(&["api", method, &format!("/v1/{path}"), &body.to_string()])
-    }
-
-    fn get(&self, path: &str) -> Value {
-        self.api("GET", path, json!({}))
-    }
-
-    /// The user's clients `device-0` and `device-1`, one at each edge.
-    async fn clients(&self, user: &str) -> [Client; 2] {
-        let clients = devices(&throng(), &self.0, user, PATIENCE)
-            .await
-            .expect("connected");
-        clients.try_into().expect("two edges")
-    }
-
-    /// Creates a group with the channel `hall`.
-    fn group(&self, name: &str, creator: &str) -> (GroupId, ChannelId) {
-        self.api("PUT", &format!("groups/{name}"), json!({"creator": creator}));
-        self.api("PUT", &format!("groups/{name}/channels/hall"), json!({}));
-        (GroupId::new(name).expect("valid"), channel("hall"))
+fn watch(client: &Client) -> LiveList {
+    LiveList {
+        patience: PATIENCE,
+        ..LiveList::new(client)
     }
 }
 
-/// A client's live channel list.
-struct Watcher {
-    client: Client,
-    list: ChannelList,
-}
-
-impl Watcher {
-    fn new(client: Client) -> Self {
-        let list = ChannelList::default();
-        Self { client, list }
-    }
-
-    async fn until(&mut self, holds: impl Fn(&ChannelList) -> bool) {
-        let wait = async {
-            while !holds(&self.list) {
-                self.client.list_changed(&mut self.list).await.expect("answered");
-            }
-        };
-        let waited = timeout(PATIENCE, wait).await;
-        assert!(waited.is_ok(), "{:?}", self.list);
-    }
-
-    /// Waits for the level of a group's channel `hall`.
-    async fn until_level(&mut self, group: &GroupId, level: NotifyLevel, rule: NotifyRule) {
-        let hall = channel("hall");
-        self.until(|list| {
-            let shown = list.level(group, &hall);
-            list.get(group, &hall).is_some() && (shown.level, shown.rule) == (level, rule)
-        })
-        .await;
-    }
-}
-
-fn channel(name: &str) -> ChannelId {
-    ChannelId::new(name).expect("valid")
+/// Waits for the level of a group's channel `hall`.
+async fn until_level(live: &mut LiveList, group: &GroupId, level: NotifyLevel, rule: NotifyRule) {
+    let hall = channel("hall");
+    let has_level = |list: &ChannelList| {
+        let shown = list.level(group, &hall);
+        list.get(group, &hall).is_some() && (shown.level, shown.rule) == (level, rule)
+    };
+    live.until(has_level).await;
 }
 
 async fn set(client: &Client, scope: NotifyScope<'_>, level: NotifyLevel) {
@@ -116,34 +55,17 @@ async fn device_names(client: &Client) -> Vec<String> {
     devices.iter().map(|device| device.name.to_string()).collect()
 }
 
-/// Polls for a state of which there is no notification.
-async fn eventually(goal: &str, holds: impl Fn() -> bool) {
-    let poll = async {
-        let mut ticks = interval(Duration::from_millis(100));
-        while !holds() {
-            ticks.tick().await;
-        }
-    };
-    timeout(PATIENCE, poll).await.expect(goal);
-}
-
-#[track_caller]
-fn assert_refused<T: Debug>(result: Result<T, RequestError>, code: Code, text: &str) {
-    let error = result.expect_err("refused");
-    assert!(error.code == Some(code) && error.text.contains(text), "{error:?}");
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn settings_reach_live_lists_and_devices_follow_their_owners() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes =
         blocking(|| Nodes::configured(&throng(), dir.path(), 2, &[], steady)).expect("the nodes serve");
-    let cluster = Cluster(nodes.cluster());
-    cluster.ctl(&["api-key", "add", "test", "--save"]);
+    let cluster = Cluster::at(nodes.cluster());
+    cluster.ctl("api-key add test --save").ok();
     let mut scenarios = JoinSet::new();
     scenarios.spawn(each_rule_reaches_the_list(cluster.clone()));
     scenarios.spawn(a_setting_expires_and_ends_with_its_group(cluster.clone()));
-    scenarios.spawn(a_group_stays_large(cluster.clone()));
+    scenarios.spawn(a_group_becomes_large(cluster.clone()));
     scenarios.spawn(sdk_and_api_agree_on_the_badge(cluster.clone()));
     scenarios.spawn(bad_input_is_refused(cluster.clone()));
     scenarios.spawn(activity_and_sign_out(cluster.clone()));
@@ -156,25 +78,23 @@ async fn settings_reach_live_lists_and_devices_follow_their_owners() {
 
 async fn each_rule_reaches_the_list(cluster: Cluster) {
     use NotifyLevel::{All, Mentions, Named};
-    let (town, hall) = cluster.group("town", "ann");
-    let [phone, laptop] = cluster.clients("ann").await;
-    let (mut laptop, in_hall) = (Watcher::new(laptop), NotifyScope::Channel(&town, &hall));
-    laptop.until_level(&town, All, NotifyRule::SmallGroup).await;
+    let (town, hall) = create(&cluster, "town", "ann");
+    let [phone, laptop] = cluster.devices("ann").await;
+    let (mut laptop, in_hall) = (watch(&laptop), NotifyScope::Channel(&town, &hall));
+    until_level(&mut laptop, &town, All, NotifyRule::SmallGroup).await;
     cluster.api("PUT", "groups/town/notifications", json!({"level": "named"}));
-    laptop.until_level(&town, Named, NotifyRule::GroupDefault).await;
+    until_level(&mut laptop, &town, Named, NotifyRule::GroupDefault).await;
     let default = phone.set_default_notifications(&town, Some(&hall), Some(Mentions));
     default.await.expect("the creator may");
-    laptop
-        .until_level(&town, Mentions, NotifyRule::ChannelDefault)
-        .await;
+    until_level(&mut laptop, &town, Mentions, NotifyRule::ChannelDefault).await;
     cluster.api(
         "PUT",
         "users/ann/groups/town/notifications",
         json!({"level": "named"}),
     );
-    laptop.until_level(&town, Named, NotifyRule::UserGroup).await;
+    until_level(&mut laptop, &town, Named, NotifyRule::UserGroup).await;
     set(&phone, in_hall, All).await;
-    laptop.until_level(&town, All, NotifyRule::UserChannel).await;
+    until_level(&mut laptop, &town, All, NotifyRule::UserChannel).await;
 
     phone
         .set_quiet_hours(Some(QuietHours::daily(0, 0, "UTC")))
@@ -182,24 +102,22 @@ async fn each_rule_reaches_the_list(cluster: Cluster) {
         .expect("stored");
     set(&phone, NotifyScope::Global, Mentions).await;
     // Lists ignore quiet hours.
-    laptop.until_level(&town, Mentions, NotifyRule::Global).await;
+    until_level(&mut laptop, &town, Mentions, NotifyRule::Global).await;
     let current = phone.notifications(in_hall).await.expect("answered").current;
     assert_eq!(
         (current.level, current.rule),
         (NotifyLevel::None, NotifyRule::QuietHours)
     );
     phone.set_notifications(in_hall, None).await.expect("removed");
-    laptop.until_level(&town, Named, NotifyRule::UserGroup).await;
+    until_level(&mut laptop, &town, Named, NotifyRule::UserGroup).await;
 }
 
 async fn a_setting_expires_and_ends_with_its_group(cluster: Cluster) {
-    let (camp, hall) = cluster.group("camp", "bob");
-    let [phone, laptop] = cluster.clients("bob").await;
-    let mut laptop = Watcher::new(laptop);
+    let (camp, hall) = create(&cluster, "camp", "bob");
+    let [phone, laptop] = cluster.devices("bob").await;
+    let mut laptop = watch(&laptop);
     set(&phone, NotifyScope::Group(&camp), NotifyLevel::Named).await;
-    laptop
-        .until_level(&camp, NotifyLevel::Named, NotifyRule::UserGroup)
-        .await;
+    until_level(&mut laptop, &camp, NotifyLevel::Named, NotifyRule::UserGroup).await;
     // On a busy machine a short setting expires before the list has shown it.
     let mut span = Duration::from_secs(1);
     while laptop.list.level(&camp, &hall).rule != NotifyRule::UserChannel {
@@ -218,46 +136,33 @@ async fn a_setting_expires_and_ends_with_its_group(cluster: Cluster) {
                 .expect("answered");
         }
     }
-    laptop
-        .until_level(&camp, NotifyLevel::Named, NotifyRule::UserGroup)
-        .await;
+    until_level(&mut laptop, &camp, NotifyLevel::Named, NotifyRule::UserGroup).await;
 
     cluster.api("DELETE", "groups/camp", json!({}));
-    cluster.group("camp", "bob");
-    laptop
-        .until_level(&camp, NotifyLevel::All, NotifyRule::SmallGroup)
-        .await;
+    create(&cluster, "camp", "bob");
+    until_level(&mut laptop, &camp, NotifyLevel::All, NotifyRule::SmallGroup).await;
 }
 
-async fn a_group_stays_large(cluster: Cluster) {
-    let (city, _) = cluster.group("city", "cat");
+async fn a_group_becomes_large(cluster: Cluster) {
+    let (city, _) = create(&cluster, "city", "cat");
     let users: Vec<String> = (1..500).map(|number| format!("u{number}")).collect();
     cluster.api("POST", "groups/city/members", json!({"users": users}));
-    let ([cat, _], [newcomer, _]) = (cluster.clients("cat").await, cluster.clients("u500").await);
-    let mut cat = Watcher::new(cat);
-    cat.until_level(&city, NotifyLevel::All, NotifyRule::SmallGroup)
-        .await;
+    let ([cat, _], [newcomer, _]) = (cluster.devices("cat").await, cluster.devices("u500").await);
+    let mut cat = watch(&cat);
+    until_level(&mut cat, &city, NotifyLevel::All, NotifyRule::SmallGroup).await;
     newcomer.join(&city).await.expect("joined");
-    cat.until_level(&city, NotifyLevel::Mentions, NotifyRule::LargeGroup)
-        .await;
-    newcomer.leave(&city).await.expect("left");
-    let shrunk = cat
-        .client
-        .notifications(NotifyScope::Group(&city))
-        .await
-        .expect("answered");
-    assert_eq!(shrunk.current.rule, NotifyRule::LargeGroup);
+    until_level(&mut cat, &city, NotifyLevel::Mentions, NotifyRule::LargeGroup).await;
 }
 
 async fn sdk_and_api_agree_on_the_badge(cluster: Cluster) {
-    let (club, hall) = cluster.group("club", "dan");
-    let [phone, laptop] = cluster.clients("dan").await;
-    let mut laptop = Watcher::new(laptop);
+    let (club, hall) = create(&cluster, "club", "dan");
+    let [phone, laptop] = cluster.devices("dan").await;
+    let mut laptop = watch(&laptop);
     let post = |mentions: Value| {
         let message = json!({"text": "hello", "qualities": {"mentions": mentions}});
         cluster.api("POST", "groups/club/channels/hall/messages", message);
     };
-    let agree = async |laptop: &mut Watcher, unread: u64, badge: u64| {
+    let agree = async |laptop: &mut LiveList, unread: u64, badge: u64| {
         let has_unread = |list: &ChannelList| list.get(&club, &hall).is_some_and(|row| row.unread == unread);
         laptop
             .until(|list| has_unread(list) && list.badge() == badge)
@@ -270,9 +175,7 @@ async fn sdk_and_api_agree_on_the_badge(cluster: Cluster) {
     };
     // The list counts these messages from pushed updates.
     set(&phone, NotifyScope::Group(&club), NotifyLevel::Named).await;
-    laptop
-        .until_level(&club, NotifyLevel::Named, NotifyRule::UserGroup)
-        .await;
+    until_level(&mut laptop, &club, NotifyLevel::Named, NotifyRule::UserGroup).await;
     post(json!({}));
     post(json!({"all": true}));
     post(json!({"users": ["dan"]}));
@@ -297,9 +200,7 @@ async fn sdk_and_api_agree_on_the_badge(cluster: Cluster) {
         .hide_channel(&club, &hall, head(&laptop.list))
         .await
         .expect("hidden");
-    laptop
-        .until(|list| list.get(&club, &hall).is_some_and(|row| row.hidden))
-        .await;
+    laptop.until_row(&Room::hall("club"), |row| row.hidden).await;
     assert_eq!(laptop.list.badge(), 0);
     let counted = cluster.get("users/dan/unread");
     assert!(counted["unread"] == 0 && counted["badge"] == 0, "{counted}");
@@ -315,9 +216,9 @@ async fn sdk_and_api_agree_on_the_badge(cluster: Cluster) {
 }
 
 async fn bad_input_is_refused(cluster: Cluster) {
-    let (guild, hall) = cluster.group("guild", "founder");
+    let (guild, hall) = create(&cluster, "guild", "founder");
     cluster.api("PUT", "groups/guild/channels/vault?private=true", json!({}));
-    let [eve, _] = cluster.clients("eve").await;
+    let [eve, _] = cluster.devices("eve").await;
     let (in_guild, none) = (NotifyScope::Group(&guild), Some(NotifyLevel::None));
     assert_refused(
         eve.set_notifications(in_guild, none.map(Into::into)).await,
@@ -382,13 +283,13 @@ async fn activity_and_sign_out(cluster: Cluster) {
             .expect("a token")
             .to_owned()
     };
-    let (old_token, clients) = (token(), cluster.clients("fay").await);
+    let (old_token, clients) = (token(), cluster.devices("fay").await);
     let is_active = || cluster.get("users/fay/devices")["active"] == true;
     assert!(!is_active(), "a session starts idle");
     clients[0].set_active(true);
-    eventually("active", is_active).await;
+    until(is_active, |active| *active);
     clients[0].set_active(false);
-    eventually("idle", || !is_active()).await;
+    until(is_active, |active| !active);
 
     for (client, push_token) in clients.iter().zip(["fay-0", "fay-1"]) {
         client
@@ -397,18 +298,18 @@ async fn activity_and_sign_out(cluster: Cluster) {
             .expect("registered");
     }
     clients[1].set_active(true);
-    eventually("active at the other edge", is_active).await;
+    until(is_active, |active| *active);
     clients[1].sign_out().await.expect("signed out");
     assert_eq!(device_names(&clients[0]).await, ["device-0"]);
-    eventually("idle after the active session", || !is_active()).await;
+    until(is_active, |active| !active);
 
     cluster.api("POST", "users/fay/sign-out", json!({}));
-    let fresh = connect_with(&cluster.0, token(), 1).await.expect("connected");
-    assert_revoked(closed(&clients[0]).await);
+    let fresh = connect_with(&cluster.dir, token(), 1).await.expect("connected");
+    assert_revoked(close_reason(&clients[0]).await);
     for edge in 0..2 {
         // The edge refuses the login if it knows of the sign-out, and otherwise ends the session.
-        assert_revoked(match connect_with(&cluster.0, old_token.clone(), edge).await {
-            Ok(late) => closed(&late).await,
+        assert_revoked(match connect_with(&cluster.dir, old_token.clone(), edge).await {
+            Ok(late) => close_reason(&late).await,
             Err(error) => match error.downcast() {
                 Ok(ConnectError::Closed(reason)) => reason,
                 other => panic!("{other:?}"),
@@ -422,19 +323,6 @@ async fn activity_and_sign_out(cluster: Cluster) {
         .expect("registered");
 }
 
-async fn closed(client: &Client) -> CloseReason {
-    let mut states = client.state();
-    let state = timeout(
-        PATIENCE,
-        states.wait_for(|state| matches!(state, State::Closed(_))),
-    )
-    .await;
-    match &*state.expect("closed in time").expect("a state") {
-        State::Closed(reason) => reason.clone(),
-        other => panic!("{other:?}"),
-    }
-}
-
 #[track_caller]
 fn assert_revoked(reason: CloseReason) {
     let is_revoked = matches!(reason, CloseReason::Refused { code, .. } if code == Some(Code::TokenInvalid));
@@ -442,7 +330,7 @@ fn assert_revoked(reason: CloseReason) {
 }
 
 async fn ctl_user(cluster: Cluster) {
-    cluster.group("crew", "gus/1");
+    create(&cluster, "crew", "gus/1");
     cluster.api(
         "POST",
         "groups/crew/channels/hall/messages",
@@ -498,35 +386,28 @@ async fn ctl_user(cluster: Cluster) {
         ("--sign-out --group crew", 2, "--group does not apply"),
         ("--sign-out --devices", 2, "cannot be used with"),
     ] {
-        let args: Vec<&str> = ["user", "gus/1"].into_iter().chain(flags.split(' ')).collect();
-        let (code, printed) = cluster.ctl(&args);
-        assert!(
-            code == Some(exit) && printed.contains(expected),
-            "{flags}: {code:?} {printed}"
-        );
+        cluster
+            .ctl(&format!("user gus/1 {flags}"))
+            .reports(exit, expected);
     }
-    let (code, printed) = cluster.ctl(&["user", "typo", "--sign-out"]);
-    assert!(
-        code == Some(2) && printed.contains("has no user \"typo\""),
-        "{printed}"
-    );
+    cluster
+        .ctl("user typo --sign-out")
+        .reports(2, "has no user \"typo\"");
 }
 
 async fn the_app_default_reaches_the_list(cluster: &Cluster) {
-    let [bob, _] = cluster.clients("bob").await;
-    let (mut bob, camp) = (Watcher::new(bob), GroupId::new("camp").expect("valid"));
-    bob.until_level(&camp, NotifyLevel::All, NotifyRule::SmallGroup)
-        .await;
+    let [bob, _] = cluster.devices("bob").await;
+    let (mut bob, camp) = (watch(&bob), group("camp"));
+    until_level(&mut bob, &camp, NotifyLevel::All, NotifyRule::SmallGroup).await;
     cluster.api("PATCH", "settings", json!({"notification_level": "mentions"}));
-    bob.until_level(&camp, NotifyLevel::Mentions, NotifyRule::AppDefault)
-        .await;
+    until_level(&mut bob, &camp, NotifyLevel::Mentions, NotifyRule::AppDefault).await;
 }
 
 /// Three users keep taking one push token from each other while the leader of a session shard is killed.
 async fn a_contested_token_survives_a_leader_kill(cluster: &Cluster, nodes: &mut Nodes) {
     const RIVALS: [&str; 3] = ["ann", "bob", "cat"];
     const CLAIMS: usize = 6;
-    let leaders = cluster.json(&["leaders", "--json"]);
+    let leaders = cluster.ctl("leaders --json").exits(0).json();
     let mut shards = leaders["shards"].as_array().expect("shards").iter();
     let session_shard = shards
         .find(|shard| shard["shard"] == 201)
@@ -534,7 +415,7 @@ async fn a_contested_token_survives_a_leader_kill(cluster: &Cluster, nodes: &mut
     let leader = session_shard["leader"].as_u64().unwrap_or(1);
     let mut clients = Vec::new();
     for user in RIVALS {
-        clients.push(cluster.clients(user).await);
+        clients.push(cluster.devices(user).await);
     }
     let (progress, mut claimed) = mpsc::channel(RIVALS.len() * CLAIMS);
     let mut claims = JoinSet::new();

@@ -2,17 +2,17 @@
 
 use std::fs::File;
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Stdio};
 
 use throng_cluster::process::Running;
 
+use crate::support::{Cluster, Finished};
 use crate::{START, throng};
 
 /// Runs a command with its stdout given.
-fn into(stdout: impl Into<Stdio>, args: &[&str]) -> Output {
+fn into(stdout: impl Into<Stdio>, args: &[&str]) -> Finished {
     let mut command = Command::new(throng().path());
-    let command = command.args(args).stdin(Stdio::null()).stdout(stdout);
-    command.stderr(Stdio::piped()).output().expect("it runs")
+    Finished::of(command.args(args).stdin(Stdio::null()).stdout(stdout))
 }
 
 /// A disk without room.
@@ -28,10 +28,6 @@ fn closed() -> Stdio {
     let (reader, writer) = std::io::pipe().expect("a pipe");
     drop(reader);
     writer.into()
-}
-
-fn stderr(output: &Output) -> String {
-    String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
 /// A system of one core node.
@@ -54,10 +50,8 @@ fn output_that_cannot_be_written_is_a_failure_and_a_reader_that_has_gone_is_none
         &["help", "up"],
         &["config", "core"],
     ] {
-        let output = into(full(), args);
-        assert_eq!((output.status.code(), stderr(&output).as_str()), (Some(3), LOST));
-        let output = into(closed(), args);
-        assert_eq!((output.status.code(), stderr(&output).as_str()), (Some(0), ""));
+        assert_eq!(into(full(), args).exits(3).stderr, LOST);
+        assert_eq!(into(closed(), args).exits(0).stderr, "");
     }
 }
 
@@ -65,14 +59,9 @@ fn output_that_cannot_be_written_is_a_failure_and_a_reader_that_has_gone_is_none
 fn every_command_says_that_its_output_is_lost_and_no_key_stays_that_nobody_has_seen() {
     let dir = tempfile::tempdir().expect("a folder");
     let _system = small(dir.path());
-    let dir = dir.path().display().to_string();
+    let (cluster, dir) = (Cluster::at(dir.path()), dir.path().display().to_string());
     let channel = ["--group", "town", "--channel", "hall"];
-    let made = ["/v1/groups/town", "/v1/groups/town/channels/hall"];
-    for (path, body) in made.into_iter().zip([Some(r#"{"creator": "ann"}"#), None]) {
-        let args = ["ctl", "api", "--cluster", &dir, "PUT", path];
-        let output = throng().run(args.into_iter().chain(body)).expect("it runs");
-        assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
-    }
+    cluster.create_hall("town", "ann");
     let post = [
         "POST",
         "/v1/groups/town/channels/hall/messages",
@@ -88,38 +77,24 @@ fn every_command_says_that_its_output_is_lost_and_no_key_stays_that_nobody_has_s
         [&["chat", "--cluster", &dir, "--user", "ann"][..], &channel].concat(),
     ];
     for args in &commands {
-        let output = into(full(), args);
-        assert_eq!(output.status.code(), Some(3), "{args:?}: {}", stderr(&output));
-        assert!(stderr(&output).ends_with(LOST), "{args:?}: {}", stderr(&output));
-        let output = into(closed(), args);
-        assert_eq!(output.status.code(), Some(0), "{args:?}: {}", stderr(&output));
-        assert!(
-            !stderr(&output).contains("error"),
-            "{args:?}: {}",
-            stderr(&output)
-        );
+        let lost = into(full(), args).exits(3);
+        assert!(lost.stderr.ends_with(LOST), "{lost}");
+        let unread = into(closed(), args).exits(0);
+        assert!(!unread.stderr.contains("error"), "{unread}");
     }
+    let add_key = ["ctl", "api-key", "add", "--cluster", &dir, "billing"];
     for nowhere in [full().into(), closed()] {
-        let output = into(nowhere, &["ctl", "api-key", "add", "--cluster", &dir, "billing"]);
-        let told = stderr(&output);
-        assert_eq!(output.status.code(), Some(3), "{told}");
+        let told = into(nowhere, &add_key).exits(3).stderr;
         assert!(
             told.starts_with("error: the key could not be printed, so it was removed: "),
             "{told}"
         );
-        let keys = throng().run(["ctl", "api-key", "list", "--cluster", &dir]);
-        assert_eq!(keys.expect("it runs").stdout, b"up\n");
+        assert_eq!(cluster.ctl("api-key list").stdout, "up\n");
     }
     for nowhere in [">&-", ">/dev/null"] {
-        let script = format!("exec \"$@\" {nowhere}");
-        let output = Command::new("sh")
-            .args(["-c", &script, "sh"])
-            .arg(throng().path())
-            .args(["ctl", "api-key", "add", "--cluster", &dir, "billing"])
-            .output()
-            .expect("it runs");
-        assert_eq!(output.status.code(), Some(2), "{nowhere}: {}", stderr(&output));
-        let keys = throng().run(["ctl", "api-key", "list", "--cluster", &dir]);
-        assert_eq!(keys.expect("it runs").stdout, b"up\n", "{nowhere}");
+        let mut shell = Command::new("sh");
+        shell.args(["-c", &format!("exec \"$@\" {nowhere}"), "sh"]);
+        Finished::of(shell.arg(throng().path()).args(add_key)).exits(2);
+        assert_eq!(cluster.ctl("api-key list").stdout, "up\n", "{nowhere}");
     }
 }

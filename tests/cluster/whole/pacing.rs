@@ -5,29 +5,18 @@ use std::time::{Duration, Instant};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 use throng_client::{ChannelId, Client, ClientMessageId, Code, GroupId, LimitKind, LimitScope};
-use throng_cluster::sdk::connect;
 use tokio::time::timeout;
 
-use crate::back_end::BackEnd;
-use crate::{START, throng, up};
+use crate::START;
+use crate::support::{TempCluster, channel, group};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn sends_wait_for_a_limit_in_order_or_fail_with_its_name() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let _system = up(folder.path(), 1);
-    let Some(back_end) = BackEnd::of(folder.path()) else {
-        return;
-    };
-    back_end.call("PUT", "town", &json!({"creator": "mayor"}));
-    back_end.call("PUT", "town/channels/hall", &json!({}));
-    let limit = |limits: Value| back_end.call("PATCH", "town/channels/hall/rate-limits", &limits);
-    let (town, hall) = (
-        GroupId::new("town").expect("valid"),
-        ChannelId::new("hall").expect("valid"),
-    );
-    let ann = connect(&throng(), folder.path(), "ann", 0)
-        .await
-        .expect("connected");
+    let cluster = TempCluster::up(1);
+    cluster.create_hall("town", "mayor");
+    let limit = |limits: Value| cluster.api("PATCH", "groups/town/channels/hall/rate-limits", limits);
+    let (town, hall) = (group("town"), channel("hall"));
+    let ann = cluster.connect("ann", 0).await;
     ann.join(&town).await.expect("joined");
 
     limit(json!({"slow_mode": {"seconds": 6 * 3_600}}));

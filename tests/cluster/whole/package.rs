@@ -3,33 +3,26 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Command;
 
 use throng_cluster::process::Running;
 
+use crate::support::Finished;
 use crate::{SERVES, START, throng};
 
 /// The user of nobody else's things.
 const NOBODY: u32 = 65_534;
 
 fn run(command: &mut Command) -> String {
-    let Output {
-        status,
-        stdout,
-        stderr,
-    } = command.output().expect("it runs");
-    assert!(
-        status.success(),
-        "{command:?}: {}",
-        String::from_utf8_lossy(&stderr)
-    );
-    String::from_utf8(stdout).expect("text")
+    Finished::of(command).ok()
 }
 
 /// The files of the package, as `dpkg` lays them out.
 fn installed(folder: &Path) -> PathBuf {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/package.sh");
     let built = run(Command::new(script)
+        // The default level takes several times as long.
+        .env("DPKG_DEB_COMPRESSOR_LEVEL", "1")
         .arg("--binary")
         .arg(throng().path())
         .arg("--out")

@@ -7,15 +7,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use throng_client::{Client, From, State, Subscription};
+use throng_client::{Client, State, Subscription};
 use throng_tools::assert_timed;
 use tokio::net::UdpSocket;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::offline::App;
-use crate::{START, up};
+use crate::START;
+use crate::support::{App, Room, TempCluster};
 
 /// The longest time from a new address to the next message, as the median of ten moves. It is checked with `THRONG_TIMED=1`.
 const MOVED: Duration = Duration::from_secs(1);
@@ -115,15 +115,13 @@ async fn connection(phone: &Client) -> u32 {
 }
 
 /// Moves the phone to a new address ten times. Returns the median time until the next message, and the number of new connections.
-async fn moved(phone: &Client, entries: &mut Subscription, sender: &Client, app: &App) -> (Duration, u32) {
+async fn moved(phone: &Client, entries: &mut Subscription, sender: &Client, hall: &Room) -> (Duration, u32) {
     let (mut took, before) = (Vec::new(), connection(phone).await);
     for turn in 0..10 {
         let began = Instant::now();
         phone.rebind().await.expect("another socket");
-        let ack = sender
-            .send(&app.group, &app.channel, format!("message {turn}"))
-            .await;
-        let ack = ack.expect("stored");
+        let ack = sender.send(&hall.group, &hall.channel, format!("message {turn}"));
+        let ack = ack.await.expect("stored");
         let entry = timeout(START, entries.recv()).await.expect("in time");
         assert_eq!(entry.expect("it goes on").id, ack.id);
         took.push(began.elapsed());
@@ -135,41 +133,26 @@ async fn moved(phone: &Client, entries: &mut Subscription, sender: &Client, app:
 
 #[tokio::test(flavor = "multi_thread")]
 async fn messages_flow_within_a_second_of_a_new_network_and_nothing_is_sent_in_the_background() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let cluster = folder.path().join("cluster");
-    let _system = up(&cluster, 1);
-    let near = App::install(&cluster, &folder.path().join("ann.db"), "ann");
-    let sender = near.start();
-    sender.create_group(&near.group).await.expect("made");
-    sender
-        .create_channel(&near.group, &near.channel)
-        .await
-        .expect("made");
-
-    let mut app = App::install(&cluster, &folder.path().join("bob.db"), "bob");
+    let cluster = TempCluster::up(1);
+    let sender = cluster.connect("ann", 0).await;
+    let mut app = App::install(&cluster, "bob", "phone");
     let network = Network::to(app.edge()).await;
     app.go_through(network.addr);
     let phone = app.start();
-    phone.join(&app.group).await.expect("in");
-    let mut entries = phone
-        .subscribe(&app.group, &app.channel, From::Head)
-        .await
-        .expect("live");
-    let (migrated, connections) = moved(&phone, &mut entries, &sender, &near).await;
+    let hall = Room::create("town", &sender, &[&phone]).await;
+    let mut entries = hall.subscribe(&phone).await;
+    let (migrated, connections) = moved(&phone, &mut entries, &sender, &hall).await;
     assert!(connections < 10, "no connection has migrated");
     assert_timed("a migration", migrated, MOVED);
     network.forgets.store(true, Ordering::SeqCst);
-    let (resumed, connections) = moved(&phone, &mut entries, &sender, &near).await;
+    let (resumed, connections) = moved(&phone, &mut entries, &sender, &hall).await;
     assert!(connections > 0, "the network has forced no new connection");
     assert_timed("a resumption", resumed, MOVED);
 
     phone.background().await;
     network.silent().await;
     let before = network.sent.load(Ordering::SeqCst);
-    sender
-        .send(&near.group, &near.channel, "while it is away")
-        .await
-        .expect("stored");
+    hall.send(&sender, "while it is away").await;
     // There is no event for what does not happen.
     tokio::time::sleep(WATCHED).await;
     assert_eq!(network.sent.load(Ordering::SeqCst), before);

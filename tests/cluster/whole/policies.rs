@@ -1,17 +1,13 @@
 //! Delivery policies and presence across two edges. These steps share the cluster of `profiles`, which starts at version 2.
 
-use std::path::Path;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use serde_json::{Value, json};
-use throng_client::{ChannelId, Client, Event, From, GroupId, OnlineState, SubscribeOptions, Update};
-use throng_cluster::sdk::connect;
-use throng_protocol::code::Code;
-use tokio::time::{interval, timeout};
+use throng_client::{ChannelId, Client, Code, Event, From, GroupId, OnlineState, SubscribeOptions, Update};
+use tokio::time::timeout;
 
-use crate::profiles::{api, assert_refused, ctl, user};
-use crate::throng;
+use crate::support::{Cluster, assert_refused, channel, eventually, group, until, user};
 
 /// How long a delivery, or a change of presence, may take on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -19,34 +15,21 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// The messages of a burst: too few to be skipped under the default policy.
 const BURST: u64 = 20;
 
-fn plaza() -> GroupId {
-    GroupId::new("plaza").expect("valid")
-}
-
-/// Creates the group of the other steps.
-pub async fn refused_at_version_2(cluster: &Path, ann: &Client) {
-    ann.create_group(&plaza()).await.expect("created");
-    let online = ann.online(&plaza(), &[user("ann")]).await;
-    assert_refused(online, Code::NotSupported, "upgrade finish");
-    for (path, body) in [
-        ("/v1/groups/plaza/delivery", r#"{"max_rate": 5}"#),
-        ("/v1/groups/plaza/presence", r#"{"visible": true}"#),
-    ] {
-        let refusal = ctl(cluster, &["api", "PUT", path, body]);
-        assert_eq!(refusal["error"]["name"], "not_supported", "{refusal}");
-    }
+/// The group of these steps, which Ann has created before the upgrade.
+pub fn plaza() -> GroupId {
+    group("plaza")
 }
 
 /// An edge applies the group's rate, and a channel's override.
-pub async fn delivery(cluster: &Path, ann: &Client, bob: &Client) {
-    let [ticker, ledger] = ["ticker", "ledger"].map(|name| ChannelId::new(name).expect("valid"));
+pub async fn delivery(cluster: &Cluster, ann: &Client, bob: &Client) {
+    let [ticker, ledger] = ["ticker", "ledger"].map(channel);
     for channel in [&ticker, &ledger] {
         ann.create_channel(&plaza(), channel).await.expect("created");
     }
     bob.join(&plaza()).await.expect("joined");
-    api(cluster, "PUT", "groups/plaza/delivery", &json!({"max_rate": 2}));
+    cluster.api("PUT", "groups/plaza/delivery", json!({"max_rate": 2}));
     let complete = json!({"mode": "complete"});
-    api(cluster, "PUT", "groups/plaza/channels/ledger/delivery", &complete);
+    cluster.api("PUT", "groups/plaza/channels/ledger/delivery", complete);
     assert!(delivered_of_burst(ann, bob, &ticker).await < BURST);
     assert_eq!(delivered_of_burst(ann, bob, &ledger).await, BURST);
 }
@@ -73,57 +56,36 @@ async fn delivered_of_burst(sender: &Client, reader: &Client, channel: &ChannelI
 }
 
 /// `ann` and `bob` are members at different edges, `kim` is a member who comes and goes, `eve` is no member, and `max` does not exist.
-pub async fn presence(cluster: &Path, ann: &Client, bob: &Client) {
+pub async fn presence(cluster: &Cluster, ann: &Client, bob: &Client) {
     use OnlineState::{Offline, Online, Unknown};
-    let (plaza, binary) = (plaza(), throng());
+    let plaza = plaza();
     let names = ["ann", "bob", "kim", "eve", "max"];
     let users = names.map(user);
-    let eve = connect(&binary, cluster, "eve", 0).await.expect("connected");
-    api(
-        cluster,
-        "POST",
-        "groups/plaza/members",
-        &json!({"users": ["kim"]}),
-    );
+    let eve = cluster.connect("eve", 0).await;
+    cluster.api("POST", "groups/plaza/members", json!({"users": ["kim"]}));
     assert_refused(ann.online(&plaza, &users).await, Code::Forbidden, "not visible");
-    api(cluster, "PUT", "groups/plaza/presence", &json!({"visible": true}));
+    cluster.api("PUT", "groups/plaza/presence", json!({"visible": true}));
     assert_refused(eve.online(&plaza, &users).await, Code::NotMember, "plaza");
 
-    let for_back_end = async || {
-        let found = api(cluster, "POST", "presence", &json!({"users": names}));
+    let for_back_end = || {
+        let found = cluster.api("POST", "presence", json!({"users": names}));
         let states = found["users"].as_array().into_iter().flatten();
         states.map(|user| user["state"].clone()).collect::<Value>()
     };
-    until(
-        for_back_end,
-        json!(["online", "online", "offline", "online", "offline"]),
-    )
-    .await;
-    let for_bob = async || bob.online(&plaza, &users).await.expect("answered");
-    until(&for_bob, vec![Online, Online, Offline, Unknown, Unknown]).await;
-    let kim = connect(&binary, cluster, "kim", 0).await.expect("connected");
-    until(&for_bob, vec![Online, Online, Online, Unknown, Unknown]).await;
-    kim.close().await;
-    until(&for_bob, vec![Online, Online, Offline, Unknown, Unknown]).await;
-
-    api(
-        cluster,
-        "PUT",
-        "groups/plaza/presence",
-        &json!({"visible": false}),
-    );
-    assert_refused(bob.online(&plaza, &users).await, Code::Forbidden, "not visible");
-}
-
-/// Polls, because presence has no notifications.
-async fn until<T: PartialEq + std::fmt::Debug>(query: impl AsyncFn() -> T, expected: T) {
-    let (mut ticks, mut last) = (interval(Duration::from_millis(100)), None);
-    let poll = async {
-        while last.as_ref() != Some(&expected) {
-            ticks.tick().await;
-            last = Some(query().await);
-        }
+    let expected = json!(["online", "online", "offline", "online", "offline"]);
+    until(for_back_end, |states| *states == expected);
+    let until_kim_is = async |state| {
+        let expected = [Online, Online, state, Unknown, Unknown];
+        let for_bob = async || bob.online(&plaza, &users).await.expect("answered");
+        let seen = timeout(PATIENCE, eventually(for_bob, |states| *states == expected)).await;
+        assert!(seen.is_ok(), "never {expected:?}");
     };
-    let _ = timeout(PATIENCE, poll).await;
-    assert_eq!(last, Some(expected));
+    until_kim_is(Offline).await;
+    let kim = cluster.connect("kim", 0).await;
+    until_kim_is(Online).await;
+    kim.close().await;
+    until_kim_is(Offline).await;
+
+    cluster.api("PUT", "groups/plaza/presence", json!({"visible": false}));
+    assert_refused(bob.online(&plaza, &users).await, Code::Forbidden, "not visible");
 }

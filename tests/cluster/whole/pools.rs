@@ -1,23 +1,9 @@
 //! `throng up --pool` and `throng ctl pools`: the life of a pool, and bad input.
 
-use std::path::Path;
-
 use serde_json::json;
 
-use crate::shards::{Cluster, parse};
+use crate::support::{Cluster, run};
 use crate::{SERVES, START, throng};
-
-fn assert_up_refuses(dir: &Path, flags: &str, reason: &str) {
-    let args = ["up", "--dir", dir.to_str().expect("UTF-8")];
-    let output = throng()
-        .run(args.into_iter().chain(flags.split(' ')))
-        .expect("it runs");
-    assert_eq!(output.status.code(), Some(2), "{flags}: {output:?}");
-    assert!(
-        String::from_utf8_lossy(&output.stderr).contains(reason),
-        "{flags}: {output:?}"
-    );
-}
 
 #[test]
 fn conflicting_flags_of_up_are_refused_before_anything_is_created() {
@@ -28,7 +14,8 @@ fn conflicting_flags_of_up_are_refused_before_anything_is_created() {
         ("--pool gold --core-nodes 2", "at least 3 core nodes outside"),
         ("--pool=", "invalid value"),
     ] {
-        assert_up_refuses(dir.path(), flags, reason);
+        let args = ["up", "--dir", dir.path().to_str().expect("UTF-8")];
+        run(args.into_iter().chain(flags.split(' '))).prints(2, reason);
     }
     assert_eq!(dir.path().read_dir().expect("readable").count(), 0);
 }
@@ -41,21 +28,19 @@ fn a_pool_is_assigned_unassigned_and_dissolved() {
         .start(args.chain(dir.path().to_str()))
         .expect("up starts");
     up.wait_for_line(SERVES, START).expect("up serves");
-    let cluster = Cluster(dir.path());
-    let json = |command: &str| parse(&cluster.change(&format!("{command} --json")));
-    let text = |command| String::from_utf8(cluster.change(command).stdout).expect("text");
+    let cluster = Cluster::at(dir.path());
+    let json = |command: &str| cluster.change(&format!("{command} --json")).json();
+    let text = |command| cluster.change(command).stdout;
 
     let plan = json("pools assign gold --app demo --dry-run");
     assert_eq!(
         plan["pools"][0]["tenants"],
         json!([{"app": "demo", "group": null}])
     );
-    let listed = parse(&cluster.until("pools list --json", |output| {
-        parse(output)["warnings"] == json!([])
-    }));
+    let listed = cluster.ctl_until("pools list --json", |list| list.json()["warnings"] == json!([]));
     let gold =
         json!({"pool": "gold", "nodes": [4, 5, 6], "shards": [104], "open_shards": [104], "tenants": []});
-    assert_eq!(listed["pools"], json!([gold]));
+    assert_eq!(listed.json()["pools"], json!([gold]));
     assert!(text("pools assign gold --app demo").contains("go to pool gold; existing channels stay"));
     assert!(text("pools unassign --app demo --group town").contains("go to pool gold"));
     for (command, reason) in [
@@ -68,17 +53,17 @@ fn a_pool_is_assigned_unassigned_and_dissolved() {
         ("pools dissolve gold", "still assigned to app demo"),
     ] {
         // During an election the refusal has another reason.
-        cluster.until(command, |output| {
-            assert_eq!(output.status.code(), Some(2), "{command}: {output:?}");
-            String::from_utf8_lossy(&output.stderr).contains(reason)
+        cluster.ctl_until(command, |output| {
+            assert_eq!(output.code, Some(2), "{output}");
+            output.stderr.contains(reason)
         });
     }
 
     assert!(text("pools unassign --app demo").contains("go to the shared shards"));
     assert_eq!(json("pools dissolve gold")["pools"][0]["shards"], json!([]));
     for command in ["status --json", "node list --json"] {
-        cluster.until(command, |output| {
-            let report = parse(output);
+        cluster.ctl_until(command, |output| {
+            let report = output.json();
             report["nodes"][5]["pool"] == "gold"
                 && report["warnings"].to_string().contains("replicas of shard 104")
         });

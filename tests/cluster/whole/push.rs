@@ -8,21 +8,17 @@ mod up;
 mod vendors;
 
 use std::collections::BTreeSet;
-use std::fmt::Debug;
+
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use reqwest::Method;
 use serde_json::{Value, json};
-use throng_cluster::system::blocking;
+
 use throng_replay::relay::{Pushed, Relay, Verdict};
 use throng_transport::tls::{HttpsRoots, Roots};
-use tokio::time::{Instant, interval, timeout};
+use tokio::time::timeout;
 
-use crate::throng;
-
-/// How long a push or a change of state may take on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+use crate::support::{self, PATIENCE, eventually};
 
 /// A cluster as its back end and its operator reach it. The user `ann` creates all groups and sends all messages.
 struct Cluster {
@@ -62,7 +58,7 @@ impl Cluster {
             reqwest::Result::Ok((status, response.text().await?))
         };
         let is_final = |result: &reqwest::Result<(u16, String)>| matches!(result, Ok((status, _)) if ![401, 429, 503].contains(status));
-        let (status, text) = until(attempt, is_final).await.expect("a response");
+        let (status, text) = eventually(attempt, is_final).await.expect("a response");
         assert!(status < 300, "{method} {path}: {status} {text}");
         serde_json::from_str(&text).expect("JSON")
     }
@@ -107,7 +103,7 @@ impl Cluster {
 
     /// Waits until the push status meets a condition.
     async fn status(&self, holds: impl Fn(&Value) -> bool) -> Value {
-        until(async || self.get("push/status").await, holds).await
+        eventually(async || self.get("push/status").await, holds).await
     }
 
     /// Waits until all workers run, so that later messages are pushed.
@@ -124,15 +120,14 @@ impl Cluster {
     /// The result of a `throng ctl push` command, once it ends with this exit code: a busy machine can exceed its timeouts.
     async fn push(&self, args: &[&str], code: i32) -> Value {
         let args = [&["push"], args, &["--json"]].concat();
-        let (_, printed) = until(async || self.ctl(&args), |(found, _)| *found == code).await;
+        let (_, printed) = eventually(async || self.ctl(&args), |(found, _)| *found == code).await;
         serde_json::from_str(printed.lines().next().unwrap_or_default()).expect(&printed)
     }
 }
 
 fn run(args: &[&str]) -> (i32, String) {
-    let output = blocking(|| throng().run(args)).expect("it runs");
-    let printed = String::from_utf8([output.stdout, output.stderr].concat()).expect("text");
-    (output.status.code().expect("an exit code"), printed)
+    let done = support::run(args);
+    (done.code.expect("an exit code"), done.text())
 }
 
 fn all_workers_are(status: &Value, state: &str) -> bool {
@@ -144,19 +139,6 @@ fn all_workers_are(status: &Value, state: &str) -> bool {
 fn provider<'a>(status: &'a Value, name: &str) -> &'a Value {
     let mut providers = status["providers"].as_array().into_iter().flatten();
     providers.find(|one| one["name"] == name).unwrap_or(&Value::Null)
-}
-
-/// Polls for a state of which there is no notification.
-async fn until<T: Debug>(read: impl AsyncFn() -> T, holds: impl Fn(&T) -> bool) -> T {
-    let (deadline, mut ticks) = (Instant::now() + PATIENCE, interval(Duration::from_millis(100)));
-    loop {
-        let value = read().await;
-        if holds(&value) {
-            return value;
-        }
-        assert!(Instant::now() < deadline, "still {value:?}");
-        ticks.tick().await;
-    }
 }
 
 /// The accepted pushes of a group for a user, in order and without repeats.

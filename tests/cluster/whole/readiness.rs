@@ -2,7 +2,7 @@
 
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
@@ -10,7 +10,8 @@ use serde_json::Value;
 
 use crate::metrics;
 use crate::observed::{Process, processes};
-use crate::{START, pause, throng, up_for_failover};
+use crate::support::{Cluster, until};
+use crate::{START, up_for_failover};
 
 /// What is aimed at is three seconds; a busy machine may take many more. What hangs takes longer than this.
 const SECONDS: Duration = Duration::from_secs(30);
@@ -19,18 +20,9 @@ const SECONDS: Duration = Duration::from_secs(30);
 const SHARDS: usize = 10;
 
 fn status(dir: &Path) -> (Option<i32>, String, Value) {
-    let dir = dir.display().to_string();
-    let said = throng().run(["ctl", "status", "--cluster", &dir]).expect("runs");
-    let json = throng()
-        .run(["ctl", "status", "--cluster", &dir, "--json"])
-        .expect("runs");
-    assert_eq!(said.status.code(), json.status.code());
-    let text = String::from_utf8(said.stdout).expect("text");
-    (
-        said.status.code(),
-        text,
-        serde_json::from_slice(&json.stdout).expect("JSON"),
-    )
+    let [text, json] = ["status", "status --json"].map(|line| Cluster::at(dir).ctl(line));
+    assert_eq!(text.code, json.code);
+    (text.code, text.stdout, json.json())
 }
 
 #[test]
@@ -103,12 +95,8 @@ fn a_system_without_a_quorum_says_so_everywhere_and_what_to_do() {
 
 /// A command that waits for the cluster says on stderr what for.
 fn says_why_it_waits(dir: &Path) {
-    let mut waiting = Command::new(throng().path())
-        .args(["export", "--group", "town", "--channel", "hall", "--cluster"])
-        .arg(dir)
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("started");
+    let mut export = Cluster::at(dir).command(&["export", "--group", "town", "--channel", "hall"]);
+    let mut waiting = export.stderr(Stdio::piped()).spawn().expect("started");
     let mut said = String::new();
     let stderr = waiting.stderr.take().expect("a pipe");
     BufReader::new(stderr).read_line(&mut said).expect("a line");
@@ -132,11 +120,8 @@ fn a_system_is_ready_without_one_of_its_nodes_and_says_when_it_has_none() {
     let stopped = others.remove(leader.expect("somebody leads"));
     // Stopped, and not killed: `up` would start it again, and the elections might never be needed.
     stopped.signal(Signal::STOP);
-    let deadline = Instant::now() + START;
-    while others.iter().filter_map(Process::leads).sum::<usize>() < SHARDS {
-        assert!(Instant::now() < deadline, "{} is not replaced", stopped.name);
-        pause();
-    }
+    let led = || others.iter().filter_map(Process::leads).sum::<usize>();
+    until(led, |led| *led >= SHARDS);
     // Whatever they said during the elections: it does not last.
     for process in &others {
         assert_eq!(process.await_ready(200, START), "ready\n", "{}", process.name);
@@ -148,12 +133,8 @@ fn a_system_is_ready_without_one_of_its_nodes_and_says_when_it_has_none() {
 
 /// A status without any node comes within seconds.
 fn says_that_nothing_runs(dir: &Path) {
-    let deadline = Instant::now() + START;
     for process in processes(dir) {
-        while process.get("/healthz").is_some() {
-            assert!(Instant::now() < deadline, "{} outlives `up`", process.name);
-            pause();
-        }
+        until(|| process.get("/healthz"), Option::is_none);
     }
     let asked = Instant::now();
     let (code, text, json) = status(dir);

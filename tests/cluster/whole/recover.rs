@@ -2,36 +2,26 @@
 
 use std::os::unix::fs::chown;
 use std::path::Path;
-use std::process::Output;
 
 use throng_client::{Client, GroupId};
 use throng_cluster::nodes::{Nodes, free_ports};
-use throng_cluster::sdk::connect;
+
 use tokio::runtime::Runtime;
 
 use crate::by_hand::{chat, exported};
+use crate::support::{Cluster, run};
 use crate::throng;
-
-fn done(args: &[&str]) -> String {
-    let output: Output = throng().run(args).expect("it runs");
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(output.status.success(), "{args:?}: {said}");
-    String::from_utf8(output.stdout).expect("text")
-}
 
 fn refuses_to_write_what_the_node_cannot_read(data: &Path, recover: &[&str]) {
     if rustix::process::geteuid().is_root() {
         chown(data, Some(65_534), None).expect("given away");
-        let refused = throng().run(recover).expect("it runs");
-        let said = String::from_utf8_lossy(&refused.stderr);
-        assert!(said.contains("runuser -u nobody --"), "{said}");
+        run(recover).fails("runuser -u nobody --");
         chown(data, Some(0), None).expect("taken back");
     }
 }
 
 fn eve(runtime: &Runtime, nodes: &Nodes) -> Client {
-    let connected = runtime.block_on(connect(&throng(), &nodes.cluster(), "eve", 0));
-    connected.expect("connected")
+    runtime.block_on(Cluster::at(nodes.cluster()).connect("eve", 0))
 }
 
 /// A user who signed up after the backup has lost her number. Her client must get a new session, under her new number.
@@ -47,51 +37,36 @@ fn carries_on_as_the_same_user(runtime: &Runtime, nodes: &Nodes, from_before: &C
 /// Starts core node 3 on its data from before the recovery, and empties its data directory afterwards.
 fn status_names_an_old_node(nodes: &mut Nodes, data: &Path) {
     nodes.start_core(3).expect("it listens");
-    let cluster = nodes.cluster().display().to_string();
-    let status = throng()
-        .run(["ctl", "status", "--cluster", &cluster])
-        .expect("it runs");
-    let printed = String::from_utf8_lossy(&status.stdout);
-    assert!(!status.status.success(), "{printed}");
-    assert!(
-        printed.contains("core-3 has data from before a recovery"),
-        "{printed}"
-    );
-    ctl_api_skips_core_3(nodes);
+    let cluster = Cluster::at(nodes.cluster());
+    let status = cluster.ctl("status");
+    let is_named = status.stdout.contains("core-3 has data from before a recovery");
+    assert!(!status.is_ok() && is_named, "{status}");
+    ctl_api_skips_core_3(&cluster);
     nodes.cores[2].kill().expect("killed");
     std::fs::remove_dir_all(data).expect("removed");
 }
 
 /// Core node 3 has halted, and is the first Server API in the file.
-fn ctl_api_skips_core_3(nodes: &Nodes) {
-    let file = std::fs::read(nodes.cluster().join("cluster.json")).expect("read");
-    let mut file: serde_json::Value = serde_json::from_slice(&file).expect("JSON");
+fn ctl_api_skips_core_3(cluster: &Cluster) {
+    let mut file = cluster.file();
     let listed = file["nodes"].as_array().expect("nodes");
     let halted = listed.iter().find(|node| node["id"] == "core-3");
     let url = halted.expect("listed")["server_api"].clone();
     assert!(url.is_string(), "{url}");
     file["server_api"] = url;
     let dir = tempfile::tempdir().expect("a directory");
-    std::fs::write(dir.path().join("cluster.json"), file.to_string()).expect("written");
-    let dir = dir.path().display().to_string();
-    done(&["ctl", "api", "--cluster", &dir, "GET", "/v1/groups/after"]);
+    let stale = Cluster::with_file(dir.path(), &file);
+    stale.ctl("api GET /v1/groups/after").ok();
 }
 
-fn ctl_refuses_another_cluster(nodes: &Nodes, dir: &Path) {
-    let file = std::fs::read(nodes.cluster().join("cluster.json")).expect("read");
-    let mut file: serde_json::Value = serde_json::from_slice(&file).expect("JSON");
+fn ctl_refuses_another_cluster(cluster: &Cluster, dir: &Path) {
+    let mut file = cluster.file();
     assert!(file["cluster_id"].is_string());
     file["cluster_id"] = "0".repeat(32).into();
-    std::fs::write(dir.join("cluster.json"), file.to_string()).expect("written");
-    let dir = dir.display().to_string();
-    for command in [&["api-key", "list"][..], &["api", "GET", "/v1/groups"][..]] {
-        let args = [&["ctl"][..], command, &["--cluster", dir.as_str()][..]].concat();
-        let refused = throng().run(args).expect("it runs");
-        let printed = String::from_utf8_lossy(&refused.stderr);
-        assert!(
-            !refused.status.success() && printed.contains("another cluster"),
-            "{command:?}: {printed}"
-        );
+    for command in ["api-key list", "api GET /v1/groups"] {
+        Cluster::with_file(dir, &file)
+            .ctl(command)
+            .fails("another cluster");
     }
 }
 
@@ -106,32 +81,17 @@ fn a_restore_beside_the_running_cluster_needs_a_new_cluster_id(dir: &Path, copy:
     std::fs::write(&config, text).expect("written");
     let config = config.display().to_string();
     let recover = ["ctl", "recover", "--config", &config, "--copy", copy];
-    let refused = throng()
-        .run([&recover[..], &["--others-are-lost"]].concat())
-        .expect("it runs");
-    let printed = String::from_utf8_lossy(&refused.stderr);
-    assert!(
-        printed.contains("core-1 is running") && printed.contains("--new-cluster"),
-        "{printed}"
-    );
+    let refused = run([&recover[..], &["--others-are-lost"]].concat());
+    refused.fails("core-1 is running").fails("--new-cluster");
     assert!(!dir.join("staging/store").exists());
-    done(&[&recover[..], &["--new-cluster", "--dry-run"]].concat());
+    run([&recover[..], &["--new-cluster", "--dry-run"]].concat()).ok();
 }
 
-fn add_the_others(nodes: &mut Nodes, cluster: &str) {
+fn add_the_others(nodes: &mut Nodes, cluster: &Cluster) {
     for id in [2, 3] {
         nodes.start_core(id).expect("it waits");
-        let address = nodes.address(id).to_string();
-        done(&[
-            "ctl",
-            "node",
-            "add",
-            "--cluster",
-            cluster,
-            &id.to_string(),
-            "--address",
-            &address,
-        ]);
+        let add = format!("node add {id} --address {}", nodes.address(id));
+        cluster.ctl(&add).ok();
     }
 }
 
@@ -139,27 +99,22 @@ fn add_the_others(nodes: &mut Nodes, cluster: &str) {
 fn a_copy_becomes_a_cluster_of_one_node_that_takes_others_in() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut nodes = Nodes::start(&throng(), dir.path(), 1, &[]).expect("the nodes serve");
-    let cluster = nodes.cluster().display().to_string();
+    let cluster = Cluster::at(nodes.cluster());
     throng().finish_upgrade(&nodes.cluster()).expect("finished");
-    let add_key = ["ctl", "api-key", "add", "--save", "operator"];
-    done(&[&add_key[..], &["--cluster", &cluster]].concat());
+    cluster.ctl("api-key add --save operator").ok();
     chat(dir.path(), &nodes.cluster(), "town", &[]);
     let before = exported(&nodes.cluster(), "town");
     let copy = dir.path().join("copy").display().to_string();
-    done(&["ctl", "backup", "--cluster", &cluster, "core-2", &copy]);
+    cluster.ctl_with("backup core-2", &[&copy]).ok();
     chat(dir.path(), &nodes.cluster(), "village", &[]);
     let runtime = Runtime::new().expect("a runtime");
     let client = eve(&runtime, &nodes);
-    ctl_refuses_another_cluster(&nodes, dir.path());
+    ctl_refuses_another_cluster(&cluster, dir.path());
     a_restore_beside_the_running_cluster_needs_a_new_cluster_id(dir.path(), &copy);
 
     let config = dir.path().join("core.toml").display().to_string();
     let recover = ["ctl", "recover", "--config", &config, "--id", "1"];
-    let refused = throng()
-        .run([&recover[..], &["--dry-run"]].concat())
-        .expect("it runs");
-    let said = String::from_utf8_lossy(&refused.stderr);
-    assert!(said.contains("is running and has data"), "{said}");
+    run([&recover[..], &["--dry-run"]].concat()).fails("is running and has data");
     for node in &mut nodes.cores {
         node.kill().expect("killed");
     }
@@ -169,7 +124,7 @@ fn a_copy_becomes_a_cluster_of_one_node_that_takes_others_in() {
 
     refuses_to_write_what_the_node_cannot_read(&data(1), &[&recover[..], &["--copy", &copy]].concat());
     let with_copy = [&recover[..], &["--copy", &copy]].concat();
-    let told = done(&[&with_copy[..], &["--dry-run"]].concat());
+    let told = run([&with_copy[..], &["--dry-run"]].concat()).ok();
     assert!(
         told.contains("the newest message is from") && told.ends_with("nothing was changed\n"),
         "{told}"
@@ -178,10 +133,8 @@ fn a_copy_becomes_a_cluster_of_one_node_that_takes_others_in() {
     for written in ["journal-0", "data/lock.mdb", "spool"] {
         assert!(!Path::new(&copy).join(written).exists(), "{written}");
     }
-    let refused = throng().run(&with_copy).expect("it runs");
-    let said = String::from_utf8_lossy(&refused.stderr);
-    assert!(said.contains("no answer from core-2, core-3"), "{said}");
-    let told = done(&[&with_copy[..], &["--others-are-lost"]].concat());
+    run(&with_copy).fails("no answer from core-2, core-3");
+    let told = run([&with_copy[..], &["--others-are-lost"]].concat()).ok();
     assert!(told.contains("core-1 is now a single-node cluster"), "{told}");
     nodes.start_core(1).expect("it serves");
     // Each message is in its place. Its id has the log's epoch, by which clients learn that the log was made anew.

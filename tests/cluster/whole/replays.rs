@@ -1,11 +1,12 @@
 //! A trace through a cluster, audited by `replay` itself and by a checker that shares no code.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
 use serde_json::Value;
 
+use crate::support::{Cluster, Finished, run};
 use crate::{throng, up, up_for_failover};
 
 const PATIENCE: Duration = Duration::from_secs(300);
@@ -32,53 +33,72 @@ fn holds(report: &Value, sent: u64) {
     }
 }
 
-fn export(cluster: &Path, channels: u8, into: &Path) {
-    for channel in 0..channels {
-        let name = format!("channel-{channel}");
-        let cluster = cluster.display().to_string();
-        let args = [
-            "export",
-            "--cluster",
-            &cluster,
-            "--group",
-            "community",
-            "--channel",
-            &name,
-        ];
-        let output = throng().run(args).expect("export runs");
-        assert!(
-            output.status.success(),
-            "{}",
-            String::from_utf8_lossy(&output.stderr)
-        );
-        std::fs::write(into.join(format!("{name}.jsonl")), output.stdout).expect("written");
+/// Generates a trace in a directory, and returns its path.
+pub fn write_trace(dir: &Path, messages: u64, seed: u64) -> String {
+    let trace = dir.join("trace.jsonl");
+    throng_cluster::trace::write(&trace, messages, seed).expect("a trace");
+    trace.display().to_string()
+}
+
+/// Replays a generated trace in an embedded cluster.
+fn embedded(messages: u64, seed: u64, flags: &str) -> (Option<i32>, Value) {
+    let dir = tempfile::tempdir().expect("a directory");
+    let trace = write_trace(dir.path(), messages, seed);
+    let flags: Vec<&str> = flags.split(' ').collect();
+    let (code, report) = replay(&[&[&trace, "--embedded"], &flags[..]].concat());
+    holds(&report, messages);
+    (code, report)
+}
+
+/// A replay with `--record`, and the exports of its channels.
+struct Recording {
+    trace: String,
+    record: PathBuf,
+    exports: PathBuf,
+}
+
+impl Recording {
+    /// Replays a generated trace in the cluster of `dir/data`, and returns the report too.
+    fn make(dir: &Path, messages: u64, seed: u64, flags: &str) -> (Self, Value) {
+        let (cluster, trace) = (Cluster::at(dir.join("data")), write_trace(dir, messages, seed));
+        let (record, exports) = (dir.join("record"), dir.join("exports"));
+        let to_cluster = format!("--cluster={}", cluster.dir.display());
+        let to_record = format!("--record={}", record.display());
+        let flags: Vec<&str> = flags.split(' ').collect();
+        let (code, report) = replay(&[&[trace.as_str(), &to_cluster, &to_record], &flags[..]].concat());
+        holds(&report, messages);
+        assert_eq!(code, Some(0), "{report}");
+        std::fs::create_dir(&exports).expect("a folder");
+        for name in (0..6).map(|channel| format!("channel-{channel}")) {
+            let log = cluster.export("community", &name);
+            std::fs::write(exports.join(format!("{name}.jsonl")), log).expect("written");
+        }
+        (
+            Self {
+                trace,
+                record,
+                exports,
+            },
+            report,
+        )
+    }
+
+    /// Runs the independent checker.
+    fn check(&self) -> Finished {
+        let mut python = Command::new("python3");
+        python.arg(concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/tests/python/check_record.py"
+        ));
+        Finished::of(python.arg(&self.trace).args([&self.record, &self.exports]))
     }
 }
 
 #[test]
 fn a_replay_holds_and_a_checker_outside_agrees() {
     let dir = tempfile::tempdir().expect("a folder");
-    let trace = dir.path().join("trace.jsonl");
-    throng_cluster::trace::write(&trace, 1_000, 1).expect("a trace");
-    let (data, record, exports) = (
-        dir.path().join("data"),
-        dir.path().join("record"),
-        dir.path().join("exports"),
-    );
-    std::fs::create_dir(&exports).expect("a folder");
-    let _up = up(&data, 2);
-    let text = |path: &Path| path.display().to_string();
-    let args = [
-        &text(&trace),
-        "--cluster",
-        &text(&data),
-        "--observers",
-        "10",
-        "--record",
-        &text(&record),
-    ];
-    let (code, report) = replay(&args);
-    holds(&report, 1_000);
+    let _up = up(&dir.path().join("data"), 2);
+    let (recording, report) = Recording::make(dir.path(), 1_000, 1, "--observers=10");
     assert!(
         report["expected"].as_u64() > Some(7_000),
         "most observers were there throughout: {report}"
@@ -87,99 +107,40 @@ fn a_replay_holds_and_a_checker_outside_agrees() {
         report["unread_checked"].as_u64() > Some(0) && report["unread_wrong"] == 0,
         "{report}"
     );
-    assert_eq!(code, Some(0));
-
-    export(&data, 6, &exports);
-    let checker = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/python/check_record.py");
-    let python = Command::new("python3")
-        .arg(checker)
-        .args([&trace, &record, &exports])
-        .output();
-    let Some(judged) = crate::python::present("python3", python) else {
+    if !throng_tools::has("python3") {
         return;
-    };
-    assert!(
-        judged.status.success(),
-        "{}",
-        String::from_utf8_lossy(&judged.stdout)
-    );
+    }
+    recording.check().ok();
 
     // A record that lost one line does not pass the checker: it can fail.
-    let victim = record.join("clients/observer-001.jsonl");
-    let lines = std::fs::read_to_string(&victim).expect("recorded");
-    let cut: Vec<&str> = lines
-        .lines()
-        .enumerate()
-        .filter(|(n, _)| *n != 5)
-        .map(|(_, line)| line)
-        .collect();
-    std::fs::write(&victim, cut.join("\n") + "\n").expect("written");
-    let judged = Command::new("python3")
-        .arg(checker)
-        .args([&trace, &record, &exports])
-        .output()
-        .expect("runs");
-    assert_eq!(judged.status.code(), Some(1));
+    let victim = recording.record.join("clients/observer-001.jsonl");
+    let text = std::fs::read_to_string(&victim).expect("recorded");
+    let mut lines: Vec<&str> = text.lines().collect();
+    lines.remove(5);
+    std::fs::write(&victim, lines.join("\n") + "\n").expect("written");
+    recording.check().exits(1);
 }
 
 #[test]
 fn kicked_members_are_fenced_in_every_channel_and_a_checker_outside_agrees() {
     let dir = tempfile::tempdir().expect("a folder");
-    let trace = dir.path().join("trace.jsonl");
-    throng_cluster::trace::write(&trace, 3_000, 3).expect("a trace");
-    let (data, record, exports) = (
-        dir.path().join("data"),
-        dir.path().join("record"),
-        dir.path().join("exports"),
-    );
-    std::fs::create_dir(&exports).expect("a folder");
-    let _up = up_for_failover(&data, 2);
-    let text = |path: &Path| path.display().to_string();
-    let args = [
-        &text(&trace),
-        "--cluster",
-        &text(&data),
-        "--observers",
-        "4",
-        "--kicks",
-        "20",
-        "--chaos",
-        "leader-kill=1",
-        "--record",
-        &text(&record),
-    ];
-    let (code, report) = replay(&args);
-    holds(&report, 3_000);
+    let _up = up_for_failover(&dir.path().join("data"), 2);
+    let flags = "--observers=4 --kicks=20 --chaos=leader-kill=1";
+    let (recording, report) = Recording::make(dir.path(), 3_000, 3, flags);
     assert_eq!(
         (&report["kicks"], &report["fence_violations"]),
         (&20.into(), &0.into()),
         "{report}"
     );
     assert!(report["kicks_inflight"].as_u64() > Some(5), "{report}");
-    assert_eq!(code, Some(0));
-
-    export(&data, 6, &exports);
-    let check = || {
-        Command::new("python3")
-            .arg(concat!(
-                env!("CARGO_MANIFEST_DIR"),
-                "/tests/python/check_record.py"
-            ))
-            .args([&trace, &record, &exports])
-            .output()
-    };
-    let Some(judged) = crate::python::present("python3", check()) else {
+    if !throng_tools::has("python3") {
         return;
-    };
-    let verdict: Value = serde_json::from_slice(&judged.stdout).expect("a verdict");
-    assert!(judged.status.success(), "{verdict}");
-    assert_eq!(verdict["kicks"], 20);
+    }
+    assert_eq!(recording.check().exits(0).json()["kicks"], 20);
 
     // A record in which kicks came one entry sooner does not pass: the checker can fail.
-    move_fences(&exports);
-    let judged = check().expect("runs");
-    assert_eq!(judged.status.code(), Some(1));
-    let verdict: Value = serde_json::from_slice(&judged.stdout).expect("a verdict");
+    move_fences(&recording.exports);
+    let verdict = recording.check().exits(1).json();
     assert!(verdict["problems"].to_string().contains("fence"), "{verdict}");
 }
 
@@ -206,10 +167,6 @@ fn move_fences(exports: &Path) {
 
 #[test]
 fn kills_of_leaders_edges_shards_and_connections_lose_nothing() {
-    let dir = tempfile::tempdir().expect("a folder");
-    let trace = dir.path().join("trace.jsonl");
-    throng_cluster::trace::write(&trace, 4_000, 2).expect("a trace");
-    let trace = trace.display().to_string();
     let faults = [
         "leader-kill=1",
         "edge-kill=1",
@@ -218,13 +175,9 @@ fn kills_of_leaders_edges_shards_and_connections_lose_nothing() {
         "client-rebind=3",
         "client-freeze=2",
     ];
-    let mut args = vec![trace.as_str(), "--embedded", "--edges", "2", "--observers", "10"];
-    args.extend(["--offline", "0.5", "--push"]);
-    for fault in faults {
-        args.extend(["--chaos", fault]);
-    }
-    let (code, report) = replay(&args);
-    holds(&report, 4_000);
+    let chaos = faults.map(|fault| format!("--chaos={fault}")).join(" ");
+    let flags = format!("--edges=2 --observers=10 --offline=0.5 --push {chaos}");
+    let (code, report) = embedded(4_000, 2, &flags);
     for fault in faults {
         let (kind, asked) = fault.split_once('=').expect("a kind and a count");
         let chaos = &report["chaos"][kind];
@@ -243,20 +196,8 @@ fn kills_of_leaders_edges_shards_and_connections_lose_nothing() {
 
 #[test]
 fn a_moved_and_an_added_shard_lose_nothing_and_end_on_three_of_four_nodes() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let trace = dir.path().join("trace.jsonl");
-    throng_cluster::trace::write(&trace, 800, 4).expect("a trace");
-    let trace = trace.display().to_string();
-    let (code, report) = replay(&[
-        &trace,
-        "--embedded",
-        "--core-nodes=4",
-        "--replicas=3",
-        "--observers=3",
-        "--chaos=shard-move=1",
-        "--chaos=shard-add=1",
-    ]);
-    holds(&report, 800);
+    let flags = "--core-nodes=4 --replicas=3 --observers=3 --chaos=shard-move=1 --chaos=shard-add=1";
+    let (code, report) = embedded(800, 4, flags);
     assert_eq!(code, Some(0), "{report}");
     let copies = report["placement"]["copies"].as_object().expect("a placement");
     assert!(
@@ -267,23 +208,8 @@ fn a_moved_and_an_added_shard_lose_nothing_and_end_on_three_of_four_nodes() {
 
 #[test]
 fn what_changes_have_made_of_messages_is_the_same_everywhere_under_faults() {
-    let dir = tempfile::tempdir().expect("a folder");
-    let trace = dir.path().join("trace.jsonl");
-    throng_cluster::trace::write(&trace, 1_500, 2).expect("a trace");
-    let trace = trace.display().to_string();
-    let (code, report) = replay(&[
-        &trace,
-        "--embedded",
-        "--observers",
-        "10",
-        "--changes",
-        "0.5",
-        "--chaos",
-        "leader-kill=1",
-        "--chaos",
-        "client-drop=5",
-    ]);
-    holds(&report, 1_500);
+    let flags = "--observers=10 --changes=0.5 --chaos=leader-kill=1 --chaos=client-drop=5";
+    let (code, report) = embedded(1_500, 2, flags);
     assert_eq!(code, Some(0), "{report}");
     for kind in ["modified", "recalled", "deleted", "expanded", "since_checked"] {
         assert!(report[kind].as_u64() > Some(0), "{kind}: {report}");
@@ -297,23 +223,7 @@ fn what_changes_have_made_of_messages_is_the_same_everywhere_under_faults() {
 
 #[test]
 fn the_event_stream_and_a_webhook_equal_the_export_across_an_outage_of_the_receiver() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let trace = dir.path().join("trace.jsonl");
-    throng_cluster::trace::write(&trace, 400, 1).expect("a trace");
-    let trace = trace.display().to_string();
-    for refused in [["--embedded", "--unread-cases"], ["--cluster", "data"]] {
-        let output = throng().run([&["replay", &trace, "--events"], &refused[..]].concat());
-        assert_eq!(output.expect("replay runs").status.code(), Some(2), "{refused:?}");
-    }
-    let flags = [
-        "--embedded",
-        "--events",
-        "--observers=2",
-        "--changes=0.3",
-        "--kicks=3",
-    ];
-    let (code, report) = replay(&[&[trace.as_str()], &flags[..]].concat());
-    holds(&report, 400);
+    let (code, report) = embedded(400, 1, "--events --observers=2 --changes=0.3 --kicks=3");
     assert_eq!(code, Some(0), "{report}");
     assert!(report["events_expected"].as_u64() > Some(500), "{report}");
     assert_eq!(report["events_streamed"], report["events_delivered"], "{report}");
@@ -325,17 +235,7 @@ fn the_event_stream_and_a_webhook_equal_the_export_across_an_outage_of_the_recei
 
 #[test]
 fn topics_as_capped_groups_reach_inboxes_and_lists_through_changes_and_kicks() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let trace = dir.path().join("trace.jsonl");
-    throng_cluster::trace::write(&trace, 300, 1).expect("a trace");
-    let trace = trace.display().to_string();
-    let capped = [&trace, "--embedded", "--group-kind", "capped"];
-    for refused in ["--unread-cases", "--skipping=0.5", "--observers=499"] {
-        let output = throng().run([&["replay", refused], &capped[..]].concat());
-        assert_eq!(output.expect("replay runs").status.code(), Some(2), "{refused}");
-    }
-    let (code, report) = replay(&[&capped[..], &["--changes", "0.2", "--kicks", "3"]].concat());
-    holds(&report, 300);
+    let (code, report) = embedded(300, 1, "--group-kind=capped --changes=0.2 --kicks=3");
     assert_eq!(report["capped_groups"], 6, "{report}");
     assert_eq!(report["unread_checked"], 60, "{report}");
     // The scheduler decides whether a kick meets a send in flight. No other check may fail.
@@ -346,4 +246,19 @@ fn topics_as_capped_groups_reach_inboxes_and_lists_through_changes_and_kicks() {
         "{report}"
     );
     assert_eq!(code, Some(failures.into()), "{report}");
+}
+
+#[test]
+fn conflicting_flags_are_usage_errors() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let trace = write_trace(dir.path(), 300, 1);
+    for flags in [
+        "--events --embedded --unread-cases",
+        "--events --cluster data",
+        "--embedded --group-kind=capped --unread-cases",
+        "--embedded --group-kind=capped --skipping=0.5",
+        "--embedded --group-kind=capped --observers=499",
+    ] {
+        run(["replay", &trace].into_iter().chain(flags.split(' '))).exits(2);
+    }
 }

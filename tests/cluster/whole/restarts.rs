@@ -7,7 +7,8 @@ use std::time::Duration;
 use serde_json::Value;
 use throng_cluster::process::Running;
 
-use crate::replays::replay;
+use crate::replays::{replay, write_trace};
+use crate::support::Cluster;
 use crate::{START, pause, throng, up};
 
 const PATIENCE: Duration = Duration::from_secs(300);
@@ -16,23 +17,8 @@ const PATIENCE: Duration = Duration::from_secs(300);
 fn stored(cluster: &Path) -> BTreeMap<(u8, u64), u32> {
     let mut stored = BTreeMap::new();
     for channel in 0..6u8 {
-        let (cluster, name) = (cluster.display().to_string(), format!("channel-{channel}"));
-        let output = throng().run([
-            "export",
-            "--cluster",
-            &cluster,
-            "--group",
-            "community",
-            "--channel",
-            &name,
-        ]);
-        let output = output.expect("export runs");
-        assert!(
-            output.status.success(),
-            "{}",
-            String::from_utf8_lossy(&output.stderr)
-        );
-        for line in String::from_utf8(output.stdout).expect("text").lines() {
+        let log = Cluster::at(cluster).export("community", &format!("channel-{channel}"));
+        for line in log.lines() {
             let line: Value = serde_json::from_str(line).expect("JSON");
             *stored
                 .entry((channel, line["client_id"].as_u64().expect("a number")))
@@ -45,21 +31,15 @@ fn stored(cluster: &Path) -> BTreeMap<(u8, u64), u32> {
 #[test]
 fn a_killed_system_carries_on_and_a_second_replay_adds_nothing() {
     let dir = tempfile::tempdir().expect("a folder");
-    let trace = dir.path().join("trace.jsonl");
-    throng_cluster::trace::write(&trace, 3_000, 3).expect("a trace");
-    let (trace, data) = (trace.display().to_string(), dir.path().join("data"));
+    let (trace, data) = (write_trace(dir.path(), 3_000, 3), dir.path().join("data"));
     let record = dir.path().join("record");
-    let data_text = data.display().to_string();
+    let cluster = format!("--cluster={}", data.display());
     let args = [
-        &trace,
-        "--cluster",
-        &data_text,
-        "--observers",
-        "5",
-        "--patience",
-        "120s",
-        "--rate",
-        "600",
+        trace.as_str(),
+        &cluster,
+        "--observers=5",
+        "--patience=120s",
+        "--rate=600",
     ];
 
     let mut first = up(&data, 1);

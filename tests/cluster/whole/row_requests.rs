@@ -1,13 +1,12 @@
 //! Row requests, named list notifications and list versions, frame by frame, for a user in 1,000 groups.
 
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
-use throng_client::{ChannelId, Client, Code, DeviceId, GroupId, Position, ReadUpTo};
-use throng_cluster::sdk::{connect, devices, reach, token};
+use throng_client::{Client, Code, DeviceId, ReadUpTo};
+use throng_cluster::sdk::reach;
 use throng_protocol::cluster::{KeepChange, ListVersion};
 use throng_protocol::frame::{self, Frame};
 use throng_protocol::limits::{LIST_GROUPS_MAX, LIST_NAMED_MAX};
@@ -18,17 +17,13 @@ use throng_protocol::message::{
 use throng_transport::{ClientEndpoint, FrameReader, FrameWriter, Link};
 use tokio::time::timeout;
 
-use crate::back_end::BackEnd;
-use crate::{throng, up};
+use crate::support::{Cluster, Room, TempCluster, channel, group, position, read_at};
 
 /// How long a frame may take on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-fn name(group: &str, channel: &str) -> ChannelName {
-    (
-        GroupId::new(group).expect("valid"),
-        ChannelId::new(channel).expect("valid"),
-    )
+fn name(of_group: &str, of_channel: &str) -> ChannelName {
+    (group(of_group), channel(of_channel))
 }
 
 fn general(version: &Bytes) -> ReadList {
@@ -66,8 +61,8 @@ struct Device {
 }
 
 impl Device {
-    async fn connect(folder: &Path, user: &str, edge: usize) -> Self {
-        let (edges, trust) = reach(folder).expect("a cluster");
+    async fn connect(cluster: &Cluster, user: &str, edge: usize) -> Self {
+        let (edges, trust) = reach(&cluster.dir).expect("a cluster");
         let endpoint = ClientEndpoint::new(&trust).expect("an endpoint");
         let address = edges[edge].parse().expect("an address");
         let link = endpoint.connect(address, "localhost").await.expect("connected");
@@ -87,7 +82,7 @@ impl Device {
         };
         assert!(matches!(this.ask(|_| hello).await, Message::HelloOk(_)));
         let authenticate = Authenticate {
-            token: token(&throng(), folder, user).expect("a token"),
+            token: cluster.token(user),
             device: DeviceId::new("raw").expect("valid"),
             opens: Vec::new(),
             capabilities: false,
@@ -197,22 +192,15 @@ fn are_personal(notices: &[Message], hall: &ChannelName, read: ReadUpTo) -> bool
         && changed.channels == std::slice::from_ref(hall)
 }
 
-async fn a_read_mark_and_a_draft_cost_under_500_bytes(folder: &Path, ann: &Client, hall: &ChannelName) {
-    let mut phone = Device::connect(folder, "ann", 0).await;
-    let mut laptop = Device::connect(folder, "ann", 1).await;
-    let mut released = Device::connect(folder, "ann", 0).await;
+async fn a_read_mark_and_a_draft_cost_under_500_bytes(cluster: &Cluster, ann: &Client, hall: &ChannelName) {
+    let mut phone = Device::connect(cluster, "ann", 0).await;
+    let mut laptop = Device::connect(cluster, "ann", 1).await;
+    let mut released = Device::connect(cluster, "ann", 0).await;
     tokio::join!(phone.follow(true), laptop.follow(true), released.follow(false));
     // An edge's first poll and its first presence lane each cause a general `ListChanged`, which absorbs a named one.
     for _ in 0..10 {
         let ack = ann.send(&hall.0, &hall.1, "hello").await.expect("stored");
-        let position = Position {
-            epoch: ack.epoch,
-            seq: ack.seq,
-        };
-        let read = ReadUpTo {
-            position,
-            generation: 0,
-        };
+        let read = read_at(position(&ack));
         let read_bytes = phone.read_and_draft(hall, read).await;
         let notices = [
             phone.until_changed(read, true).await,
@@ -239,8 +227,8 @@ async fn a_read_mark_and_a_draft_cost_under_500_bytes(folder: &Path, ann: &Clien
     panic!("every round caused a general list request");
 }
 
-async fn a_row_request_omits_closed_and_missing_channels_alike(folder: &Path, hall: &ChannelName) {
-    let mut bob = Device::connect(folder, "bob", 0).await;
+async fn a_row_request_omits_closed_and_missing_channels_alike(cluster: &Cluster, hall: &ChannelName) {
+    let mut bob = Device::connect(cluster, "bob", 0).await;
     let absent = [
         ("town", "staff"),
         ("town", "none"),
@@ -297,8 +285,7 @@ async fn a_version_is_small_and_belongs_to_its_user(ann: &Client, bob: &Client) 
     // Older releases write an entry for each group, and no owner.
     let bobs = bob.ask(general(&Bytes::new())).await.expect("listed");
     let mut unbound = ListVersion::decode(&bobs.version).expect("a version");
-    let group = unbound.groups.pop_last();
-    unbound.groups = group.into_iter().collect();
+    unbound.groups = unbound.groups.pop_last().into_iter().collect();
     let unbound = Bytes::from(unbound.encode());
     for version in [&whole.version, &unbound] {
         let list = bob.ask(general(version)).await.expect("listed");
@@ -316,7 +303,7 @@ async fn a_version_is_small_and_belongs_to_its_user(ann: &Client, bob: &Client) 
 }
 
 async fn a_list_above_the_group_limit_is_truncated(ann: &Client) {
-    let last = GroupId::new("zoo").expect("valid");
+    let last = group("zoo");
     ann.create_group(&last).await.expect("created");
     let whole = ann.ask(general(&Bytes::new())).await.expect("listed");
     let later = ann.ask(general(&whole.version)).await.expect("listed");
@@ -325,20 +312,13 @@ async fn a_list_above_the_group_limit_is_truncated(ann: &Client) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn list_requests_stay_small_for_a_user_in_a_thousand_groups() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let folder = folder.path();
-    let _system = up(folder, 2);
-    let Some(back_end) = BackEnd::of(folder) else {
-        return;
-    };
+    let cluster = &TempCluster::up(2);
+
     // Ann is online at both edges long before her notifications are tested.
-    let anns = devices(&throng(), folder, "ann", PATIENCE)
-        .await
-        .expect("connected");
-    let ann = &anns[0];
-    let bob = &connect(&throng(), folder, "bob", 1).await.expect("connected");
+    let [ann, _] = &cluster.devices("ann").await;
+    let bob = &cluster.connect("bob", 1).await;
     let hall = name("town", "hall");
-    let groups = (1..LIST_GROUPS_MAX).map(|number| GroupId::new(&format!("g{number}")).expect("valid"));
+    let groups = (1..LIST_GROUPS_MAX).map(|number| group(&format!("g{number}")));
     let create = |group| async move { ann.create_group(&group).await.expect("created") };
     stream::iter(groups.chain([hall.0.clone()]))
         .for_each_concurrent(32, create)
@@ -354,29 +334,26 @@ async fn list_requests_stay_small_for_a_user_in_a_thousand_groups() {
         ann.send(&group, &channel, "first").await.expect("stored");
     }
     let private = serde_json::json!({"private": true});
-    let answer = back_end.call("PUT", "town/channels/staff/access", &private);
-    assert_eq!(answer["done"], true, "{answer}");
+    cluster.done("PUT", "groups/town/channels/staff/access", private);
 
     a_version_is_small_and_belongs_to_its_user(ann, bob).await;
-    a_row_request_omits_closed_and_missing_channels_alike(folder, &hall).await;
-    a_read_mark_and_a_draft_cost_under_500_bytes(folder, ann, &hall).await;
+    a_row_request_omits_closed_and_missing_channels_alike(cluster, &hall).await;
+    a_read_mark_and_a_draft_cost_under_500_bytes(cluster, ann, &hall).await;
     a_list_above_the_group_limit_is_truncated(ann).await;
 }
 
 /// Goes live at the second edge and follows for five polls. Returns the last version and the bytes in both directions.
-async fn go_live(folder: &Path, read: ReadList) -> (Bytes, usize) {
-    let mut device = Device::connect(folder, "ann", 1).await;
+async fn go_live(cluster: &Cluster, read: ReadList) -> (Bytes, usize) {
+    let mut device = Device::connect(cluster, "ann", 1).await;
     device.bytes = 0;
     let mut version = device.list(read.clone()).await.version;
     while timeout(Duration::from_secs(5), device.receive()).await.is_ok() {
         if !std::mem::take(&mut device.notices).is_empty() {
-            version = device
-                .list(ReadList {
-                    version,
-                    ..read.clone()
-                })
-                .await
-                .version;
+            let again = ReadList {
+                version,
+                ..read.clone()
+            };
+            version = device.list(again).await.version;
         }
     }
     (version, device.bytes + device.news_bytes)
@@ -384,15 +361,11 @@ async fn go_live(folder: &Path, read: ReadList) -> (Bytes, usize) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_idle_edge_replays_no_updates_of_a_thousand_unchanged_chats() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let folder = folder.path();
-    let _system = up(folder, 2);
-    let ann = &connect(&throng(), folder, "ann", 0).await.expect("connected");
+    let cluster = &TempCluster::up(2);
+    let ann = &cluster.connect("ann", 0).await;
     let create = |number| async move {
-        let (group, hall) = name(&format!("g{number}"), "hall");
-        ann.create_group(&group).await.expect("created");
-        ann.create_channel(&group, &hall).await.expect("created");
-        ann.send(&group, &hall, "first").await.expect("stored");
+        let hall = Room::create(&format!("g{number}"), ann, &[]).await;
+        hall.send(ann, "first").await;
     };
     stream::iter(0..LIST_GROUPS_MAX)
         .for_each_concurrent(32, create)
@@ -401,14 +374,11 @@ async fn an_idle_edge_replays_no_updates_of_a_thousand_unchanged_chats() {
     // The scenario: nothing changes for a while, and the second edge has no client.
     tokio::time::sleep(Duration::from_secs(20)).await;
     for step in ["going live", "reconnecting"] {
-        let (next, bytes) = go_live(
-            folder,
-            ReadList {
-                live: true,
-                ..general(&version)
-            },
-        )
-        .await;
+        let read = ReadList {
+            live: true,
+            ..general(&version)
+        };
+        let (next, bytes) = go_live(cluster, read).await;
         println!("{step}: {bytes} bytes");
         assert!(bytes < 2_000, "{step}: {bytes} bytes");
         version = next;

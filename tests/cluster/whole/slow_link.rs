@@ -3,19 +3,18 @@
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::net::SocketAddr;
-use std::path::Path;
+
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde_json::{Value, json};
-use throng_client::{ChannelId, Client, Direction, GroupId, Seq, State};
-use throng_cluster::sdk::connect;
+use throng_client::{Client, Direction, Seq, State};
 use tokio::net::UdpSocket;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use crate::{START, throng, up};
+use crate::START;
+use crate::support::{Cluster, Room, TempCluster};
 
 /// The time of one byte at 64 kbit/s.
 const BYTE: Duration = Duration::from_micros(125);
@@ -83,55 +82,33 @@ async fn forward(
 }
 
 /// Connects a device that reaches all edges over one slow link.
-async fn over_slow_link(cluster: &Path, tasks: &mut JoinSet<()>) -> Client {
-    let file = std::fs::read(cluster.join("cluster.json")).expect("cluster.json");
-    let file: Value = serde_json::from_slice(&file).expect("JSON");
+async fn over_slow_link(cluster: &Cluster, tasks: &mut JoinSet<()>) -> Client {
     let (up, down) = (bottleneck(tasks), bottleneck(tasks));
-    let mut edges = Vec::new();
-    for edge in file["edges"].as_array().expect("edges") {
-        let edge = edge.as_str().expect("text").parse().expect("an address");
-        let front = bind().await;
-        edges.push(front.local_addr().expect("bound").to_string());
-        tasks.spawn(forward(front, edge, up.clone(), down.clone()));
+    let mut config = cluster.client_config("ann", "slow");
+    for edge in &mut config.edges {
+        let (address, front) = (edge.parse().expect("an address"), bind().await);
+        *edge = front.local_addr().expect("bound").to_string();
+        tasks.spawn(forward(front, address, up.clone(), down.clone()));
     }
-    let view = tempfile::tempdir().expect("a folder");
-    let file = json!({"edges": edges, "ca_cert": file["ca_cert"]});
-    std::fs::write(view.path().join("cluster.json"), file.to_string()).expect("written");
-    let token = throng().run([
-        "token",
-        "--cluster",
-        &cluster.display().to_string(),
-        "--user",
-        "ann",
-    ]);
-    let token = String::from_utf8(token.expect("it runs").stdout).expect("text");
-    let client = throng_cluster::sdk::connect_with(view.path(), token.trim().to_owned(), 0);
-    client.await.expect("connected")
+    config.seed = 0;
+    Client::connect(config).await.expect("connected")
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_largest_message_gets_through_64_kbits_in_both_directions() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let _system = up(folder.path(), 2);
-    let group = GroupId::new("town").expect("valid");
-    let channel = ChannelId::new("hall").expect("valid");
-    let fast = connect(&throng(), folder.path(), "ann", 0)
-        .await
-        .expect("connected");
-    fast.create_group(&group).await.expect("made");
-    fast.create_channel(&group, &channel).await.expect("made");
-    fast.send(&group, &channel, vec![1; BODY_BYTES])
-        .await
-        .expect("stored");
+    let cluster = TempCluster::up(2);
+    let fast = cluster.connect("ann", 0).await;
+    let hall @ Room { group, channel } = &Room::create("town", &fast, &[]).await;
+    hall.send(&fast, vec![1; BODY_BYTES]).await;
 
     let mut tasks = JoinSet::new();
-    let sender = over_slow_link(folder.path(), &mut tasks).await;
-    let reader = over_slow_link(folder.path(), &mut tasks).await;
+    let sender = over_slow_link(&cluster, &mut tasks).await;
+    let reader = over_slow_link(&cluster, &mut tasks).await;
     let began = Instant::now();
     let both = futures_util::future::try_join3(
-        sender.send(&group, &channel, vec![2; BODY_BYTES]),
-        sender.send(&group, &channel, "behind it"),
-        reader.history(&group, &channel, Seq(0), Direction::After, 1),
+        sender.send(group, channel, vec![2; BODY_BYTES]),
+        sender.send(group, channel, "behind it"),
+        reader.history(group, channel, Seq(0), Direction::After, 1),
     );
     let (large, small, page) = timeout(START, both).await.expect("in time").expect("answered");
     assert_eq!(

@@ -1,12 +1,12 @@
 //! How a system stops: at once when all of it does, and with its shards in other hands when one node does.
 
 use std::path::Path;
-use std::time::Instant;
 
 use rustix::process::Signal;
 
 use crate::observed::processes;
-use crate::{START, pause, up};
+use crate::support::until;
+use crate::{START, up};
 
 /// What a core node's log says of how it handed its shards over: how many, of how many, and in how many offers.
 fn handed_over(dir: &Path, node: &str) -> Option<(usize, usize, usize)> {
@@ -55,14 +55,8 @@ fn a_node_that_stops_alone_hands_its_shards_over_first() {
     let leader = all.iter().find(|process| process.leads() > Some(0));
     let leader = leader.expect("somebody leads");
     leader.signal(Signal::TERM);
-    let deadline = Instant::now() + START;
-    let (handed, led, _) = loop {
-        if let Some(line) = handed_over(dir.path(), &leader.name) {
-            break line;
-        }
-        assert!(Instant::now() < deadline, "{} does not stop", leader.name);
-        pause();
-    };
+    let logged = until(|| handed_over(dir.path(), &leader.name), Option::is_some);
+    let (handed, led, _) = logged.expect("a line");
     assert!(
         led > 0 && handed == led,
         "{handed} of {led} shards were handed over"

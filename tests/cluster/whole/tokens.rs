@@ -3,11 +3,11 @@
 use std::path::Path;
 use std::process::Command;
 
-use throng_client::{ChannelId, GroupId};
 use throng_cluster::sdk::connect_with;
 
 use crate::python::present;
-use crate::{throng, up};
+use crate::support::{Cluster, Finished, Room};
+use crate::up;
 
 const PAGE: &str = include_str!("../../../docs/backend/tokens.md");
 
@@ -85,16 +85,9 @@ impl Example {
             return None;
         }
         std::fs::write(folder.join(self.file), self.text()).expect("written");
-        let output = Command::new(tool)
-            .args(&self.run[1..])
-            .arg(self.file)
-            .current_dir(folder)
-            .output()
-            .expect("it runs");
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success(), "{}: {said}", self.file);
-        let token = String::from_utf8(output.stdout).expect("text");
-        Some(token.trim_end().to_owned())
+        let mut command = Command::new(tool);
+        command.args(&self.run[1..]).arg(self.file).current_dir(folder);
+        Some(Finished::of(&mut command).ok().trim_end().to_owned())
     }
 }
 
@@ -106,19 +99,16 @@ async fn an_edge_takes_what_each_example_of_the_page_signs() {
     let languages = PAGE.matches("\n```\n").count();
     assert_eq!(languages, EXAMPLES.len(), "every block of the page is run");
     assert!(PAGE.contains(&format!("Node {NODE} or later")));
-    let (group, channel) = (
-        GroupId::new("town").expect("valid"),
-        ChannelId::new("hall").expect("valid"),
-    );
     for example in EXAMPLES {
         let Some(token) = example.token(folder.path()) else {
             continue;
         };
         let ann = connect_with(&data, token, 0).await.expect(example.file);
         // As the same user each time, who may speak in her own group.
-        ann.create_group(&group).await.expect("hers");
-        ann.create_channel(&group, &channel).await.expect("made");
-        ann.send(&group, &channel, example.file).await.expect("stored");
+        Room::create("town", &ann, &[])
+            .await
+            .send(&ann, example.file)
+            .await;
         ann.close().await;
     }
 }
@@ -126,26 +116,17 @@ async fn an_edge_takes_what_each_example_of_the_page_signs() {
 #[test]
 fn no_token_is_printed_that_no_edge_takes() {
     let folder = tempfile::tempdir().expect("a folder");
-    let dir = folder.path().display().to_string();
-    let cluster = serde_json::json!({
+    let file = serde_json::json!({
         "edges": [], "server_api": null, "ca_cert": "ca.pem", "app_id": "demo", "app_secret": "0".repeat(64),
         "cluster": "throng", "tls": "tls", "nodes": [],
     });
-    std::fs::write(folder.path().join("cluster.json"), cluster.to_string()).expect("written");
+    let cluster = Cluster::with_file(folder.path(), &file);
     for (user, seconds, words) in [
         ("ann", "90000", "1 to 86400"),
         ("ann", "0", "1 to 86400"),
         ("", "60", "at least 1 byte"),
     ] {
-        let output = throng()
-            .run(["token", "--cluster", &dir, "--user", user, "--seconds", seconds])
-            .expect("runs");
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert_eq!(
-            (output.status.code(), output.stdout.len()),
-            (Some(2), 0),
-            "{said}"
-        );
-        assert!(said.contains(words), "{said}");
+        let refused = cluster.run(&["token", "--user", user, "--seconds", seconds]);
+        assert_eq!(refused.prints(2, words).stdout, "");
     }
 }

@@ -101,10 +101,6 @@ const ALLOWED: &[(&str, &str)] = &[
         "a time without changes and without clients is the scenario",
     ),
     (
-        "tests/cluster/whole/monitoring.rs",
-        "polls metrics before a deadline, as Prometheus does",
-    ),
-    (
         "tests/cluster/whole/site/demo.rs",
         "polls a member count before a deadline: there is no notification of it",
     ),
@@ -219,10 +215,6 @@ const ALLOWED: &[(&str, &str)] = &[
     (
         "tests/sim/src/scenario/scale_out/traffic.rs",
         "paces the clients of the scenario; the time is simulated",
-    ),
-    (
-        "tests/cluster/whole/gathered_backup.rs",
-        "polls before a deadline for the first kick of a replay, which prints no progress",
     ),
     (
         "tests/sim/src/setup.rs",

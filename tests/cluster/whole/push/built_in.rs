@@ -16,7 +16,8 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::{Cluster, provider, run, until};
+use super::{Cluster, provider, run};
+use crate::support::eventually;
 
 /// A push service that accepts every request.
 pub struct Endpoint {
@@ -109,14 +110,14 @@ pub async fn web_push_is_tested_and_its_key_is_reloaded(cluster: &Cluster, endpo
 
     fs::write(&path, "no key").expect("written");
     let log = async || fs::read_to_string(cluster.dir.join("logs/core-1.log")).expect("a log");
-    until(log, |log| log.contains("keeps its old key")).await;
+    eventually(log, |log| log.contains("keeps its old key")).await;
     let key_in_use = async || {
         cluster.push(&["test", "una"], 0).await;
         endpoint.last_key()
     };
     assert_eq!(key_in_use().await, first);
     fs::rename(&other, &path).expect("renamed");
-    until(key_in_use, |key| *key == second).await;
+    eventually(key_in_use, |key| *key == second).await;
     let log = async || fs::read_to_string(cluster.dir.join("logs/core-1.log")).expect("a log");
-    until(log, |log| log.contains("invalidates all Web Push subscriptions")).await;
+    eventually(log, |log| log.contains("invalidates all Web Push subscriptions")).await;
 }

@@ -7,14 +7,15 @@ use std::path::Path;
 
 use futures_util::future::join_all;
 use serde_json::{Value, json};
-use throng_client::{ChannelId, Client, GroupId, OutgoingMessage, UserId};
+use throng_client::{Client, OutgoingMessage};
 use throng_cluster::nodes::Nodes;
 use throng_cluster::sdk::connect;
 use throng_cluster::system::blocking;
 use throng_replay::relay::{Pushed, Relay, Response};
 use tokio::net::TcpSocket;
 
-use super::{Cluster, accepted, all_workers_are, delivered, previews, provider, recorded, run, until};
+use super::{Cluster, accepted, all_workers_are, delivered, previews, provider, recorded};
+use crate::support::{self, Room, eventually, user};
 use crate::throng;
 
 const GROUPS: usize = 10;
@@ -47,9 +48,8 @@ async fn push_survives_outages_a_leader_without_it_and_a_recovery() {
     };
     let nodes = blocking(|| Nodes::configured(&throng(), dir.path(), 1, &[], with_push));
     let mut nodes = nodes.expect("the nodes serve");
-    let path = nodes.cluster().display().to_string();
-    let (code, printed) = run(&["ctl", "api-key", "add", "test", "--save", "--cluster", &path]);
-    assert_eq!(code, 0, "{printed}");
+    let operator = support::Cluster::at(nodes.cluster());
+    operator.ctl("api-key add test --save").ok();
     let cluster = Cluster::new(&nodes.cluster());
     cluster.running().await;
 
@@ -88,7 +88,7 @@ fn error<'a>(status: &'a Value, name: &str) -> &'a str {
 async fn a_misspelled_app_is_reported(cluster: &Cluster) {
     let status = async || cluster.ctl(&["push", "status"]);
     let problem = "the provider idle of \"dmeo\" fails: the app does not exist";
-    let (code, printed) = until(status, |(_, printed)| printed.contains(problem)).await;
+    let (code, printed) = eventually(status, |(_, printed)| printed.contains(problem)).await;
     // Each node that leads a management shard has its own line.
     let count = |text: &str| printed.matches(text).count();
     assert_eq!((code, count("does not exist")), (1, count(problem)), "{printed}");
@@ -118,13 +118,11 @@ fn kind_of(seq: u64) -> &'static str {
 
 /// Sends a group's messages up to the seq `last`, pipelined.
 async fn send_wave(ann: &Client, group: &str, last: u64) {
-    let group = GroupId::new(group).expect("valid");
-    let hall = ChannelId::new("hall").expect("valid");
-    let (group, hall) = (&group, &hall);
+    let Room { group, channel: hall } = &Room::hall(group);
     let sends = (last - WAVE_MESSAGES + 1..=last).map(|seq| async move {
         let message = OutgoingMessage::new("hello");
         let message = match kind_of(seq) {
-            "named" => message.mention_users(USERS.map(|user| UserId::new(user).expect("valid"))),
+            "named" => message.mention_users(USERS.map(user)),
             "wide" => message.mention_all(),
             _ => message,
         };
@@ -192,7 +190,7 @@ async fn lead(cluster: &Cluster, node: &str, state: &str) {
         cluster.ctl(&["leaders", "move", "--all", "--to", node]);
         cluster.get("push/status").await
     };
-    until(moved, |status| all_workers_are(status, state)).await;
+    eventually(moved, |status| all_workers_are(status, state)).await;
 }
 
 async fn rounds_wait_for_a_leader_with_push(
@@ -235,16 +233,15 @@ async fn a_recovered_cluster_begins_at_the_head(
         node.kill().expect("killed");
     }
     let config = config.display().to_string();
-    let (code, printed) = run(&[
+    support::run([
         "ctl",
         "recover",
         "--config",
         &config,
-        "--id",
-        "1",
+        "--id=1",
         "--others-are-lost",
-    ]);
-    assert_eq!(code, 0, "{printed}");
+    ])
+    .ok();
     relay.script(|_| Response::Accept);
     blocking(|| nodes.start_core(1)).expect("it starts");
     cluster.running().await;

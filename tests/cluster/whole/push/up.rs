@@ -8,15 +8,16 @@ use std::time::Duration;
 use reqwest::Method;
 use rustix::process::Signal;
 use serde_json::{Value, json};
-use throng_client::{ChannelId, Epoch, GroupId, Position, ReadUpTo, Seq};
+use throng_client::{Epoch, Position, Seq};
 use throng_cluster::process::Running;
 use throng_cluster::sdk::connect;
 use throng_cluster::system::blocking;
 use throng_replay::relay::{Pushed, Relay, Response, Verdict};
 
 use super::built_in::{Endpoint, web_push_is_tested_and_its_key_is_reloaded};
-use super::{Cluster, accepted, all_workers_are, delivered, previews, provider, recorded, until};
+use super::{Cluster, accepted, all_workers_are, delivered, previews, provider, recorded};
 use crate::observed::processes;
+use crate::support::{Room, eventually, read_at};
 use crate::{SERVES, START, metrics, throng};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -25,7 +26,7 @@ async fn up_pushes_to_its_relay() {
     let relay = Relay::start().expect("a relay");
     let (up, cluster) = start(dir.path(), &[]);
     let status = async || cluster.push(&["status"], 1).await;
-    until(status, |status| all_workers_are(status, "not_configured")).await;
+    eventually(status, |status| all_workers_are(status, "not_configured")).await;
     cluster.group("town", &["bob"]).await;
     cluster.device("bob", "phone", "relay").await;
     cluster.say("town", "before the first start").await;
@@ -156,12 +157,10 @@ async fn options_and_opaque_bodies_shape_the_preview(cluster: &Cluster, relay: &
         "explain",
         "cat",
         "2-1",
-        "--group",
-        "options",
-        "--channel",
-        "hall",
+        "--group=options",
+        "--channel=hall",
     ];
-    let (_, printed) = until(async || cluster.ctl(&args), |(code, _)| *code == 2).await;
+    let (_, printed) = eventually(async || cluster.ctl(&args), |(code, _)| *code == 2).await;
     assert!(
         printed.contains("the channel's log has a different epoch"),
         "{printed}"
@@ -197,7 +196,7 @@ async fn an_unregistered_device_is_removed(cluster: &Cluster, relay: &Relay) {
     let seq = cluster.say("phones", "hello").await;
     delivered(relay, "phones", "eve", seq).await;
     let devices = async || cluster.get("users/eve/devices").await["devices"].clone();
-    let left = until(devices, |devices| devices.get(1).is_none()).await;
+    let left = eventually(devices, |devices| devices.get(1).is_none()).await;
     assert_eq!(left[0]["name"], "phone");
 }
 
@@ -232,22 +231,12 @@ async fn a_read_and_a_recall_withdraw_the_notifications(cluster: &Cluster, relay
     let kim = connect(&throng(), &cluster.dir, "kim", 0)
         .await
         .expect("connected");
-    let (group, hall) = (
-        GroupId::new("oops").expect("valid"),
-        ChannelId::new("hall").expect("valid"),
-    );
+    let Room { group, channel } = Room::hall("oops");
     let position = Position {
         epoch: Epoch(1),
         seq: Seq(seq),
     };
-    let read = kim.mark_read(
-        &group,
-        &hall,
-        ReadUpTo {
-            position,
-            generation: 0,
-        },
-    );
+    let read = kim.mark_read(&group, &channel, read_at(position));
     read.await.expect("read");
     kim.close().await;
     is_withdrawn("kim", "read").await;
@@ -261,7 +250,7 @@ async fn a_pause_holds_rounds_back(cluster: &Cluster, relay: &Relay) {
     cluster.put("groups/paused/channels/den", json!({})).await;
     cluster.device("fay", "phone", "relay").await;
     let resume = async || cluster.ctl(&["push", "resume", "--provider", "fcm"]);
-    let (_, printed) = until(resume, |(code, _)| *code == 2).await;
+    let (_, printed) = eventually(resume, |(code, _)| *code == 2).await;
     assert!(printed.contains("no push provider fcm"), "{printed}");
     assert_eq!(cluster.push(&["pause"], 0).await["all"], true);
     cluster
@@ -272,17 +261,9 @@ async fn a_pause_holds_rounds_back(cluster: &Cluster, relay: &Relay) {
     let seq = cluster.say("paused", "three").await;
 
     let seq_text = seq.to_string();
-    let explain = [
-        "explain",
-        "fay",
-        &seq_text,
-        "--group",
-        "paused",
-        "--channel",
-        "hall",
-    ];
+    let explain = ["explain", "fay", &seq_text, "--group=paused", "--channel=hall"];
     let is_waiting = |explained: &Value| explained["devices"][0]["progress"]["stage"] == "waiting";
-    let explained = until(async || cluster.push(&explain, 0).await, is_waiting).await;
+    let explained = eventually(async || cluster.push(&explain, 0).await, is_waiting).await;
     assert_eq!(explained["notifies"], true, "{explained}");
     assert_eq!(explained["devices"][0]["progress"]["paused"], true, "{explained}");
     let status = cluster.push(&["status"], 0).await;
@@ -311,7 +292,7 @@ async fn metrics_count_the_results(dir: &Path) {
     let unregistered =
         r#"throng_core_push_notifications_total{app="demo",provider="relay",result="unregistered"} "#;
     let has_counted = |line: &str| line.strip_prefix(unregistered).is_some_and(|count| count != "0");
-    let text = until(scrape, |text| text.lines().any(has_counted)).await;
+    let text = eventually(scrape, |text| text.lines().any(has_counted)).await;
     assert!(text.ends_with("# EOF\n") && text.matches("# EOF").count() == 1);
     blocking(|| metrics::check_push(&all));
 }
@@ -344,7 +325,7 @@ async fn nonsense_fails_a_batch_and_is_not_quoted(cluster: &Cluster, relay: &Rel
         relay.script(move |_| response.clone());
         let test =
             async || cluster.post("users/bob/push/test", json!({})).await["devices"][0]["error"].to_string();
-        let error = until(test, |error| error.contains(cause)).await;
+        let error = eventually(test, |error| error.contains(cause)).await;
         assert!(!error.contains("token-"), "{error}");
     }
     assert_eq!(
@@ -366,7 +347,7 @@ async fn a_round_waits_for_a_failing_relay(cluster: &Cluster, relay: &Relay) -> 
     let ids = attempts(&recorded(relay, |all| attempts(all).len() >= 2).await);
     assert_eq!(ids[0], ids[1]);
     let status = async || cluster.ctl(&["push", "status"]);
-    until(status, |(code, printed)| {
+    eventually(status, |(code, printed)| {
         *code == 1 && printed.contains("not JSON")
     })
     .await;

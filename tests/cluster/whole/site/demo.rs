@@ -4,15 +4,14 @@ use std::path::Path;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use throng_client::{
-    ChannelId, Client, Delivery, EntryKind, From, GroupId, OutgoingMessage, Subscription, UserId,
-};
+use throng_client::{Client, Delivery, Draft, EntryKind, Subscription};
 use throng_cluster::process::Running;
 use throng_cluster::sdk::connect;
 use tokio::time::timeout;
 
 use super::Site;
 use crate::back_end::BackEnd;
+use crate::support::{Room, mention_of};
 use crate::{SERVES, START, throng};
 
 const BOTS: [&str; 4] = ["guide-bot", "tinker-bot", "sprout-bot", "comet-bot"];
@@ -39,13 +38,6 @@ async fn until_imported(back_end: &BackEnd, members: u64) {
         }
     };
     timeout(IMPORT, poll).await.expect("the import advances");
-}
-
-fn place(group: &str, channel: &str) -> (GroupId, ChannelId) {
-    (
-        GroupId::new(group).expect("valid"),
-        ChannelId::new(channel).expect("valid"),
-    )
 }
 
 /// The next message that a bot sends.
@@ -107,14 +99,8 @@ async fn the_demo_has_labelled_bots_that_talk_and_resumes_after_a_kill() {
     let (site, back_end) = (Site::of(dir.path()), BackEnd::of(dir.path()).expect("curl"));
     assert_eq!(site.ok("/enter", json!({"user": "ann"})), welcome);
     let members = generated_members(&back_end);
-    let (ann, (crowd, firehose)) = (sign_in().await, place("crowd", "firehose"));
-    next_of_a_bot(
-        &mut ann
-            .subscribe(&crowd, &firehose, From::Head)
-            .await
-            .expect("subscribed"),
-    )
-    .await;
+    let (ann, firehose) = (sign_in().await, Room::hall("crowd").sibling("firehose"));
+    next_of_a_bot(&mut firehose.subscribe(&ann).await).await;
     let target = match std::env::var_os("THRONG_DEMO_FULL") {
         Some(_) => 100_000,
         None => 100_000.min(members + 1),
@@ -175,27 +161,18 @@ fn first_impression(back_end: &BackEnd) {
 
 async fn bots_answer(site: &Site, ann: Client) {
     site.ok("/direct", json!({"user": "ann", "with": "guide-bot"}));
-    let (pair, direct) = place("ann & guide-bot", "direct");
-    let mut chat = ann
-        .subscribe(&pair, &direct, From::Head)
-        .await
-        .expect("subscribed");
-    ann.send_message(&pair, &direct, OutgoingMessage::new("hello"))
-        .await
-        .expect("sent");
+    let direct = Room::hall("ann & guide-bot").sibling("direct");
+    let mut chat = direct.subscribe(&ann).await;
+    direct.send(&ann, "hello").await;
 
-    let (crowd, welcome) = place("crowd", "welcome");
-    let mut channel = ann
-        .subscribe(&crowd, &welcome, From::Head)
-        .await
-        .expect("subscribed");
-    let comet = UserId::new("comet-bot").expect("valid");
-    let mention = OutgoingMessage::new("@comet-bot hi").mention_users([comet.clone()]);
-    ann.send_message(&crowd, &welcome, mention).await.expect("sent");
+    let welcome = Room::hall("crowd").sibling("welcome");
+    let mut channel = welcome.subscribe(&ann).await;
+    let mention = Draft::from("@comet-bot hi").mentioning(mention_of("comet-bot"));
+    welcome.send(&ann, mention).await;
 
     let answer = next_of_a_bot(&mut channel).await;
     assert!(
-        answer.sender == comet && answer.body.starts_with(b"@ann "),
+        answer.sender.as_str() == "comet-bot" && answer.body.starts_with(b"@ann "),
         "{answer:?}"
     );
     assert_eq!(next_of_a_bot(&mut chat).await.sender.as_str(), "guide-bot");
