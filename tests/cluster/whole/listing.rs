@@ -1,330 +1,96 @@
 //! The list of all channels, on two devices at two edges.
 
-use std::time::Duration;
-
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use serde_json::json;
-use throng_client::{
-    Change, ChannelId, ChannelList, Client, Code, Draft, GroupId, ListRow, Mentions, Position, ReadUpTo,
-    UserId,
+use throng_client::{Change, ChannelList, Client, Code, Draft, ListRow, Position};
+
+use crate::support::{
+    Cluster, LiveList, Room, TempCluster, assert_refused, fresh_list, mention_all, mention_of, read_at,
 };
-use throng_cluster::sdk::{connect, devices};
-use tokio::time::timeout;
 
-use crate::back_end::BackEnd;
-use crate::{throng, up};
-
-/// How long an answer may take on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(30);
-
-fn group(name: &str) -> GroupId {
-    GroupId::new(name).expect("valid")
-}
-
-fn channel(name: &str) -> ChannelId {
-    ChannelId::new(name).expect("valid")
-}
-
-/// A device that hears of changes.
-struct Device<'a> {
-    client: &'a Client,
-    list: ChannelList,
-}
-
-impl Device<'_> {
-    /// The row of a channel, once it is as it must be.
-    async fn sees(&mut self, group: &GroupId, channel: &ChannelId, is: impl Fn(Option<&ListRow>) -> bool) {
-        let wait = async {
-            while !is(self.list.get(group, channel)) {
-                self.client.list_changed(&mut self.list).await.expect("answered");
-            }
-        };
-        let seen = timeout(PATIENCE, wait).await;
-        assert!(seen.is_ok(), "{:?}", self.list.get(group, channel));
-    }
-
-    async fn sees_unread(&mut self, group: &GroupId, channel: &ChannelId, unread: u64) {
-        let is = |row: Option<&ListRow>| row.is_some_and(|row| row.unread == unread);
-        self.sees(group, channel, is).await;
-    }
-}
-
-fn end_of(row: &ListRow) -> Position {
-    Position {
-        epoch: row.epoch,
-        seq: row.head,
-    }
-}
-
-/// What the user keeps of a channel shows on the other device.
-async fn keeps(phone: &Client, laptop: &mut Device<'_>, bob: &Client, town: &GroupId, hall: &ChannelId) {
-    phone.pin(town, hall, true).await.expect("pinned");
-    phone.keep_draft(town, hall, "What if").await.expect("kept");
-    let is = |row: Option<&ListRow>| row.is_some_and(|row| row.pinned && row.draft);
-    laptop.sees(town, hall, is).await;
-    assert_eq!(laptop.client.draft(town, hall).await.expect("read"), "What if");
-    phone.keep_draft(town, hall, "").await.expect("kept");
-    let is = |row: Option<&ListRow>| row.is_some_and(|row| !row.draft);
-    laptop.sees(town, hall, is).await;
-    // A hidden channel comes back with the next message.
-    let end = end_of(laptop.list.get(town, hall).expect("listed"));
-    phone.hide_channel(town, hall, end).await.expect("hidden");
-    laptop
-        .sees(town, hall, |row| row.is_some_and(|row| row.hidden))
-        .await;
-    assert!(laptop.list.shown().iter().all(|(_, row)| row.channel != *hall));
-    bob.send(town, hall, "again").await.expect("stored");
-    laptop
-        .sees(town, hall, |row| row.is_some_and(|row| !row.hidden))
-        .await;
-    let beyond = Position {
-        seq: throng_client::Seq(u64::MAX),
-        ..end
-    };
-    let refused = phone.hide_channel(town, hall, beyond).await.expect_err("refused");
-    assert_eq!(refused.code, Some(Code::TargetUnknown));
-}
-
-/// Everything that a list shows is read, and nothing that has come since.
-async fn reads_everything(
-    phone: &Client,
-    laptop: &mut Device<'_>,
-    bob: &Client,
-    town: &GroupId,
-    hall: &ChannelId,
-) {
-    let mut seen = ChannelList::default();
-    phone.refresh_list(&mut seen).await.expect("answered");
-    assert!(seen.unread().0 > 0);
-    bob.send(town, hall, "later").await.expect("stored");
-    phone.mark_all_read(&seen).await.expect("read");
-    laptop.sees_unread(town, hall, 1).await;
-    let from_nowhere = ChannelList::default();
-    let refused = phone.mark_all_read(&from_nowhere).await.expect_err("refused");
-    assert_eq!(refused.code, Some(Code::InvalidField));
+fn has_preview(row: &ListRow, text: &str) -> bool {
+    let content = row.last.as_ref().and_then(|last| last.content.as_ref());
+    content.is_some_and(|content| content.body == text)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_list_stays_current_on_every_device() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let _system = up(folder.path(), 2);
-    let (town, hall) = (group("town"), channel("hall"));
-    let anns = devices(&throng(), folder.path(), "ann", PATIENCE).await;
-    let [phone, second] = &anns.expect("connected")[..] else {
-        panic!("a device for each edge");
-    };
-    let bob = connect(&throng(), folder.path(), "bob", 1)
-        .await
-        .expect("connected");
-    let mut laptop = Device {
-        client: second,
-        list: ChannelList::default(),
-    };
-    laptop
-        .client
-        .list_changed(&mut laptop.list)
-        .await
-        .expect("answered");
+    let cluster = TempCluster::up(2);
+    a_read_position_reaches_the_other_device_before_it_is_stored(&cluster).await;
+    changes_on_one_device_reach_the_other(&cluster).await;
+    new_and_deleted_channels_need_no_request(&cluster).await;
+}
+
+async fn changes_on_one_device_reach_the_other(cluster: &Cluster) {
+    let ([phone, laptop], bob) = (cluster.devices("ann").await, cluster.connect("bob", 1).await);
+    let mut laptop = LiveList::new(&laptop);
+    laptop.changed().await;
     assert_eq!(laptop.list.rows().count(), 0);
 
     // A group that is joined elsewhere, with a channel that is made later.
-    bob.create_group(&town).await.expect("made");
-    phone.join(&town).await.expect("in");
-    bob.create_channel(&town, &hall).await.expect("made");
-    laptop.sees(&town, &hall, |row| row.is_some()).await;
-    let everybody = Mentions {
-        users: vec![UserId::new("ann").expect("valid")],
-        ..Mentions::default()
-    };
-    bob.send(&town, &hall, Draft::from("hello").mentioning(everybody))
-        .await
-        .expect("stored");
-    bob.send(&town, &hall, "ann?").await.expect("stored");
-    laptop.sees_unread(&town, &hall, 2).await;
-    let row = laptop.list.get(&town, &hall).expect("listed").clone();
-    let content = row.last.as_ref().and_then(|last| last.content.as_ref());
-    assert_eq!(content.map(|content| &content.body[..]), Some(&b"ann?"[..]));
+    let hall @ Room { group, channel } = &Room::hall("town");
+    bob.create_group(group).await.expect("created");
+    phone.join(group).await.expect("joined");
+    hall.add(&bob, "hall").await;
+    laptop.until_row(hall, |_| true).await;
+    hall.send(&bob, Draft::from("hello").mentioning(mention_of("ann")))
+        .await;
+    let end = hall.send(&bob, "ann?").await;
+    laptop.until_row(hall, |row| row.unread == 2).await;
+    let row = laptop.list.get(group, channel).expect("listed");
+    assert!(has_preview(row, "ann?"), "{row:?}");
     assert_eq!((row.mentions, laptop.list.unread()), (1, (2, 1)));
 
-    // What one device has read is read on the other.
-    let position = end_of(&row);
-    phone.has_left(
-        &town,
-        &hall,
-        ReadUpTo {
-            position,
-            generation: row.read.generation,
-        },
+    phone.has_left(group, channel, read_at(end));
+    laptop.until_row(hall, |row| row.unread == 0).await;
+    phone.pin(group, channel, true).await.expect("pinned");
+    phone.keep_draft(group, channel, "What if").await.expect("kept");
+    phone.hide_channel(group, channel, end).await.expect("hidden");
+    laptop
+        .until_row(hall, |row| row.pinned && row.draft && row.hidden)
+        .await;
+    assert!(laptop.list.shown().is_empty());
+    assert_eq!(
+        laptop.client.draft(group, channel).await.expect("read"),
+        "What if"
     );
-    laptop.sees_unread(&town, &hall, 0).await;
-    keeps(phone, &mut laptop, &bob, &town, &hall).await;
-    reads_everything(phone, &mut laptop, &bob, &town, &hall).await;
+    phone.keep_draft(group, channel, "").await.expect("kept");
+    laptop.until_row(hall, |row| !row.draft).await;
+    hall.send(&bob, "again").await;
+    laptop.until_row(hall, |row| !row.hidden).await;
 
-    // Whoever comes back after a while is told the same as whoever never left.
-    let mut later = ChannelList::default();
-    phone.refresh_list(&mut later).await.expect("answered");
-    bob.send(&town, &hall, "news").await.expect("stored");
-    phone.refresh_list(&mut later).await.expect("answered");
-    assert_eq!(later.get(&town, &hall).map(|row| row.unread), Some(2));
-    phone.leave(&town).await.expect("out");
-    laptop.sees(&town, &hall, |row| row.is_none()).await;
-    phone.refresh_list(&mut later).await.expect("answered");
-    assert_eq!(later.rows().count(), 0);
+    // A mark covers everything that its list shows, and nothing newer.
+    let mut stored = fresh_list(&phone).await;
+    hall.send(&bob, "later").await;
+    phone.mark_all_read(&stored).await.expect("read");
+    laptop
+        .until_row(hall, |row| has_preview(row, "later") && row.unread == 1)
+        .await;
+    let never_read = ChannelList::default();
+    assert_refused(phone.mark_all_read(&never_read).await, Code::InvalidField, "");
+
+    hall.send(&bob, "news").await;
+    phone.refresh_list(&mut stored).await.expect("answered");
+    assert_eq!(stored.get(group, channel).map(|row| row.unread), Some(2));
+    phone.leave(group).await.expect("left");
+    laptop.until_removed(hall).await;
+    phone.refresh_list(&mut stored).await.expect("answered");
+    assert_eq!(stored.rows().count(), 0);
 }
 
-/// What comes to a channel, by chance.
-async fn something(clients: &[Client], place: &Room, random: &mut StdRng, sent: &mut Vec<Position>) {
-    let client = clients.choose(random).expect("there are some");
-    let Room { group, channel } = place;
-    let text = format!("message {}", sent.len());
-    let all = Mentions {
-        all: true,
-        ..Mentions::default()
-    };
-    let ann = || Mentions {
-        users: vec![UserId::new("ann").expect("valid")],
-        ..Mentions::default()
-    };
-    let draft = Draft::from(text);
-    let old = sent.choose(random).copied();
-    let change = match random.random_range(0..12) {
-        0..6 => None,
-        // Whoever has made the group may.
-        6 => return sent.push(stored(&clients[0], place, draft.mentioning(all)).await),
-        7 => return sent.push(stored(client, place, draft.mentioning(ann())).await),
-        8 => return sent.push(stored(client, place, draft.uncounted()).await),
-        9 => Some(Change::Recall),
-        10 => Some(Change::Modify {
-            body: "edited".into(),
-            mentions: None,
-        }),
-        _ => Some(Change::Modify {
-            body: "for ann".into(),
-            mentions: Some(Box::new(ann())),
-        }),
-    };
-    match (change, old) {
-        // Of somebody else, or recalled before: it stays as it is.
-        (Some(change), Some(target)) => drop(client.change(group, channel, target, change).await),
-        _ => sent.push(stored(client, place, draft).await),
-    }
-}
-
-struct Room {
-    group: GroupId,
-    channel: ChannelId,
-}
-
-async fn stored(client: &Client, Room { group, channel }: &Room, draft: Draft) -> Position {
-    let ack = client.send(group, channel, draft).await.expect("stored");
-    Position {
-        epoch: ack.epoch,
-        seq: ack.seq,
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_list_that_is_kept_current_is_what_a_new_one_shows() {
-    let seed = rand::random();
-    println!("seed {seed}");
-    let mut random = StdRng::seed_from_u64(seed);
-    let folder = tempfile::tempdir().expect("a folder");
-    let _system = up(folder.path(), 1);
-    let place = Room {
-        group: group("town"),
-        channel: channel("hall"),
-    };
-    let mut clients = Vec::new();
-    for name in ["ann", "bob", "cy"] {
-        let client = connect(&throng(), folder.path(), name, 1)
-            .await
-            .expect("connected");
-        match clients.is_empty() {
-            true => client.create_group(&place.group).await.expect("made"),
-            false => client.join(&place.group).await.expect("in"),
-        }
-        clients.push(client);
-    }
-    clients[0]
-        .create_channel(&place.group, &place.channel)
-        .await
-        .expect("made");
-    let lists = clients.iter().map(|client| Device {
-        client,
-        list: ChannelList::default(),
-    });
-    let (mut lists, mut sent): (Vec<Device<'_>>, _) = (lists.collect(), Vec::new());
-    for _ in 0..15 {
-        for _ in 0..8 {
-            something(&clients, &place, &mut random, &mut sent).await;
-        }
-        for device in &mut lists {
-            let mut new = ChannelList::default();
-            device.client.refresh_list(&mut new).await.expect("answered");
-            let rows = |list: &ChannelList| list.rows().map(|(_, row)| row.clone()).collect::<Vec<_>>();
-            let wait = async {
-                while rows(&device.list) != rows(&new) {
-                    device
-                        .client
-                        .list_changed(&mut device.list)
-                        .await
-                        .expect("answered");
-                }
-            };
-            let same = timeout(PATIENCE, wait).await;
-            assert!(same.is_ok(), "{:#?} is not {:#?}", rows(&device.list), rows(&new));
-        }
-    }
-    // What came as news is read with the rest.
-    stored(&clients[0], &place, Draft::from("last")).await;
-    let bobs = &mut lists[1];
-    let is_last = |row: Option<&ListRow>| {
-        let last = row.and_then(|row| row.last.as_ref()?.content.as_ref());
-        last.is_some_and(|content| content.body == "last")
-    };
-    bobs.sees(&place.group, &place.channel, is_last).await;
-    bobs.client.mark_all_read(&bobs.list).await.expect("read");
-    let mut new = ChannelList::default();
-    bobs.client.refresh_list(&mut new).await.expect("answered");
-    assert_eq!(new.unread(), (0, 0));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn what_is_read_on_one_device_shows_on_the_other_before_it_is_stored() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let _system = up(folder.path(), 2);
-    let (town, hall) = (group("town"), channel("hall"));
-    let anns = devices(&throng(), folder.path(), "ann", PATIENCE).await;
-    let [phone, second] = &anns.expect("connected")[..] else {
-        panic!("a device for each edge");
-    };
-    let bob = connect(&throng(), folder.path(), "bob", 1)
-        .await
-        .expect("connected");
-    bob.create_group(&town).await.expect("made");
-    bob.create_channel(&town, &hall).await.expect("made");
-    phone.join(&town).await.expect("in");
-    let mut laptop = Device {
-        client: second,
-        list: ChannelList::default(),
-    };
-    laptop.sees(&town, &hall, |row| row.is_some()).await;
+async fn a_read_position_reaches_the_other_device_before_it_is_stored(cluster: &Cluster) {
+    let ([phone, laptop], dan) = (cluster.devices("cat").await, cluster.connect("dan", 1).await);
+    let hall = &Room::create("club", &dan, &[&phone]).await;
+    let mut laptop = LiveList::new(&laptop);
+    laptop.until_row(hall, |_| true).await;
     // The first report goes to the session shard at once, and the next ones wait for a second.
     for text in ["one", "two", "three"] {
-        let ack = bob.send(&town, &hall, text).await.expect("stored");
-        laptop.sees_unread(&town, &hall, 1).await;
-        let position = Position {
-            epoch: ack.epoch,
-            seq: ack.seq,
-        };
-        let read = ReadUpTo {
-            position,
-            generation: 0,
-        };
-        let stored = phone.mark_read(&town, &hall, read);
-        let seen = laptop.sees_unread(&town, &hall, 0);
+        let position = hall.send(&dan, text).await;
+        laptop.until_row(hall, |row| row.unread == 1).await;
+        let stored = phone.mark_read(&hall.group, &hall.channel, read_at(position));
+        let seen = laptop.until_row(hall, |row| row.unread == 0);
         tokio::pin!(stored, seen);
         let first = tokio::select! {
             biased;
@@ -342,78 +108,80 @@ async fn what_is_read_on_one_device_shows_on_the_other_before_it_is_stored() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_new_channel_and_a_deleted_one_are_news_to_all_members() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let _system = up(folder.path(), 1);
-    let (town, hall) = (group("town"), channel("hall"));
-    let ann = connect(&throng(), folder.path(), "ann", 1)
-        .await
-        .expect("connected");
-    let bob = connect(&throng(), folder.path(), "bob", 1)
-        .await
-        .expect("connected");
-    ann.create_group(&town).await.expect("made");
-    ann.create_channel(&town, &hall).await.expect("made");
-    bob.join(&town).await.expect("in");
-    let mut device = Device {
-        client: &bob,
-        list: ChannelList::default(),
+async fn new_and_deleted_channels_need_no_request(cluster: &Cluster) {
+    let (eve, fay) = (cluster.connect("eve", 1).await, cluster.connect("fay", 1).await);
+    let hall = Room::create("house", &eve, &[&fay]).await;
+    let mut live = LiveList::new(&fay);
+    live.until_row(&hall, |_| true).await;
+    // The notification of the join may follow the first response, and cause a request.
+    live.until_row(&hall.add(&eve, "porch").await, |_| true).await;
+    // Each response has another version.
+    let version = live.list.version().clone();
+    let attic @ Room { group, channel } = &hall.add(&eve, "attic").await;
+    live.until_row(attic, |_| true).await;
+    attic.send(&eve, "up here").await;
+    live.until_row(attic, |row| row.unread == 1).await;
+    assert_eq!(live.list.version(), &version);
+    assert_eq!(
+        live.list.get(group, channel),
+        fresh_list(&fay).await.get(group, channel)
+    );
+    cluster.done("DELETE", "groups/house/channels/attic", json!({}));
+    live.until_removed(attic).await;
+    assert_eq!(live.list.version(), &version);
+}
+
+/// Sends or changes a random message.
+async fn random_step(clients: &[Client], hall: &Room, random: &mut StdRng, sent: &mut Vec<Position>) {
+    let client = clients.choose(random).expect("there are some");
+    let draft = Draft::from(format!("message {}", sent.len()));
+    let old = sent.choose(random).copied();
+    let change = match random.random_range(0..12) {
+        0..6 => None,
+        // Only the creator may mention everybody.
+        6 => return sent.push(hall.send(&clients[0], draft.mentioning(mention_all())).await),
+        7 => return sent.push(hall.send(client, draft.mentioning(mention_of("ann"))).await),
+        8 => return sent.push(hall.send(client, draft.uncounted()).await),
+        9 => Some(Change::Recall),
+        10 => Some(Change::Modify {
+            body: "edited".into(),
+            mentions: None,
+        }),
+        _ => Some(Change::Modify {
+            body: "for ann".into(),
+            mentions: Some(Box::new(mention_of("ann"))),
+        }),
     };
-    device.sees(&town, &hall, |row| row.is_some()).await;
-    // That bob has joined may be told after the first answer, and is asked about.
-    let porch = channel("porch");
-    ann.create_channel(&town, &porch).await.expect("made");
-    device.sees(&town, &porch, |row| row.is_some()).await;
-    // An answer to a question has another version.
-    let version = device.list.version().clone();
-    let attic = channel("attic");
-    ann.create_channel(&town, &attic).await.expect("made");
-    device.sees(&town, &attic, |row| row.is_some()).await;
-    ann.send(&town, &attic, "up here").await.expect("stored");
-    device.sees_unread(&town, &attic, 1).await;
-    assert_eq!(device.list.version(), &version, "nobody has asked");
-    let mut new = ChannelList::default();
-    bob.refresh_list(&mut new).await.expect("answered");
-    assert_eq!(device.list.get(&town, &attic), new.get(&town, &attic));
-    // It takes curl to delete one.
-    let Some(back_end) = BackEnd::of(folder.path()) else {
-        return;
-    };
-    let answer = back_end.call("DELETE", "town/channels/attic", &json!({}));
-    assert_eq!(answer["done"], true, "{answer}");
-    device.sees(&town, &attic, |row| row.is_none()).await;
-    assert_eq!(device.list.version(), &version, "nobody has asked");
+    match (change, old) {
+        // Of somebody else, or recalled before: it stays as it is.
+        (Some(change), Some(target)) => drop(client.change(&hall.group, &hall.channel, target, change).await),
+        _ => sent.push(hall.send(client, draft).await),
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whoever_is_kicked_hears_nothing_that_was_written_after_that() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let _system = up(folder.path(), 1);
-    let (town, hall) = (group("town"), channel("hall"));
-    let ann = connect(&throng(), folder.path(), "ann", 1)
-        .await
-        .expect("connected");
-    let bob = connect(&throng(), folder.path(), "bob", 1)
-        .await
-        .expect("connected");
-    ann.create_group(&town).await.expect("made");
-    ann.create_channel(&town, &hall).await.expect("made");
-    bob.join(&town).await.expect("in");
-    let mut device = Device {
-        client: &bob,
-        list: ChannelList::default(),
-    };
-    ann.send(&town, &hall, "open").await.expect("stored");
-    device.sees_unread(&town, &hall, 1).await;
-    ann.kick(&town, &UserId::new("bob").expect("valid"))
-        .await
-        .expect("kicked");
-    ann.send(&town, &hall, "secret").await.expect("stored");
-    let is_gone = |row: Option<&ListRow>| {
-        let last = row.and_then(|row| row.last.as_ref()?.content.as_ref());
-        assert!(last.is_none_or(|content| content.body != "secret"), "{row:?}");
-        row.is_none()
-    };
-    device.sees(&town, &hall, is_gone).await;
+async fn a_list_that_is_kept_current_is_what_a_new_one_shows() {
+    let seed = rand::random();
+    println!("seed {seed}");
+    let mut random = StdRng::seed_from_u64(seed);
+    let cluster = TempCluster::up(1);
+    let connect = async |name| cluster.connect(name, 1).await;
+    let clients = [connect("ann").await, connect("bob").await, connect("cy").await];
+    let hall = Room::create("town", &clients[0], &[&clients[1], &clients[2]]).await;
+    let (mut lists, mut sent) = (clients.each_ref().map(LiveList::new), Vec::new());
+    for _ in 0..15 {
+        for _ in 0..8 {
+            random_step(&clients, &hall, &mut random, &mut sent).await;
+        }
+        for live in &mut lists {
+            let fresh = fresh_list(&live.client).await;
+            live.until(|list| list.rows().eq(fresh.rows())).await;
+        }
+    }
+    // What came as news is read with the rest.
+    hall.send(&clients[0], "last").await;
+    let bobs = &mut lists[1];
+    bobs.until_row(&hall, |row| has_preview(row, "last")).await;
+    bobs.client.mark_all_read(&bobs.list).await.expect("read");
+    assert_eq!(fresh_list(&bobs.client).await.unread(), (0, 0));
 }

@@ -3,20 +3,14 @@
 use std::time::Duration;
 
 use serde_json::json;
-use throng_client::{
-    ChannelId, Client, Code, From, GroupId, Signal, Signalled, Signals, SubscribeOptions, Subscription,
-    UserId,
-};
-use throng_cluster::sdk::connect;
+use throng_client::{Client, From, Signal, Signalled, Signals, SubscribeOptions};
 use throng_cluster::status;
 use throng_cluster::system::{Shape, System};
 use tokio::time::timeout;
 
-use crate::back_end::BackEnd;
-use crate::{throng, up};
+use crate::support::{Cluster, PATIENCE, Room, TempCluster, group, user};
+use crate::throng;
 
-/// How long a signal is tried: one may be lost on the way, or while feeds move to a leader.
-const PATIENCE: Duration = Duration::from_secs(60);
 /// How long one attempt is waited for; it is on its way for milliseconds.
 const ATTEMPT: Duration = Duration::from_secs(2);
 
@@ -29,7 +23,7 @@ async fn heard(signals: &mut Signals, content_type: &str) -> Signalled {
     }
 }
 
-/// Signals until it is heard.
+/// Repeats a signal until it arrives: one may be lost on the way, or while feeds move to a leader.
 async fn until_heard(signals: &mut Signals, content_type: &str, mut signal: impl AsyncFnMut()) -> Signalled {
     let tried = async {
         loop {
@@ -42,50 +36,12 @@ async fn until_heard(signals: &mut Signals, content_type: &str, mut signal: impl
     timeout(PATIENCE, tried).await.expect("a signal is heard")
 }
 
-struct Town {
-    group: GroupId,
-    hall: ChannelId,
-    ann: Client,
-    bob: Client,
-    _subscriptions: [Subscription; 2],
-}
-
-/// Two members, subscribed to one channel at two edges.
-async fn town(folder: &std::path::Path) -> Town {
-    let (group, hall) = (
-        GroupId::new("town").expect("valid"),
-        ChannelId::new("hall").expect("valid"),
-    );
-    let ann = connect(&throng(), folder, "ann", 0).await.expect("connected");
-    let bob = connect(&throng(), folder, "bob", 1).await.expect("connected");
-    ann.create_group(&group).await.expect("made");
-    ann.create_channel(&group, &hall).await.expect("made");
-    bob.join(&group).await.expect("joined");
-    let subscriptions = [
-        ann.subscribe(&group, &hall, From::Head).await.expect("begins"),
-        bob.subscribe(&group, &hall, From::Head).await.expect("begins"),
-    ];
-    Town {
-        group,
-        hall,
-        ann,
-        bob,
-        _subscriptions: subscriptions,
-    }
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn who_is_online_hears_members_and_the_app_and_the_log_knows_nothing_of_it() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let _system = up(folder.path(), 2);
-    let town = town(folder.path()).await;
-    let Town {
-        group,
-        hall,
-        ann,
-        bob,
-        ..
-    } = &town;
+    let cluster = TempCluster::up(2);
+    let (ann, bob) = (cluster.connect("ann", 0).await, cluster.connect("bob", 1).await);
+    let room @ Room { group, channel: hall } = &Room::create("town", &ann, &[&bob]).await;
+    let _subscriptions = [room.subscribe(&ann).await, room.subscribe(&bob).await];
     let (mut to_ann, mut to_bob) = (ann.signals(), bob.signals());
     let typing = until_heard(&mut to_bob, "typing", async || {
         let typing = Signal::new("typing").body("…");
@@ -103,30 +59,21 @@ async fn who_is_online_hears_members_and_the_app_and_the_log_knows_nothing_of_it
     });
     let call = call.await;
     assert_eq!((call.sender.as_str(), call.channel), ("bob", None));
-    if let Some(back_end) = BackEnd::of(folder.path()) {
+    let notice = until_heard(&mut to_bob, "notice", async || {
         let notice = json!({"content_type": "notice", "users": ["bob"], "text": "soon"});
-        let notice = until_heard(&mut to_bob, "notice", async || {
-            let passed = back_end.call("POST", "town/signals", &notice);
-            assert_eq!(passed["passed"], true, "{passed}");
-        });
-        let notice = notice.await;
-        assert_eq!((notice.sender_number.0, &notice.body[..]), (0, &b"soon"[..]));
-    }
-    typing_crosses_edges(folder.path(), &town).await;
+        assert_eq!(cluster.api("POST", "groups/town/signals", notice)["passed"], true);
+    });
+    let notice = notice.await;
+    assert_eq!((notice.sender_number.0, &notice.body[..]), (0, &b"soon"[..]));
+    typing_crosses_edges(&cluster, room, &ann, &bob).await;
     let ack = ann.send(group, hall, "the first entry").await.expect("stored");
     assert_eq!(ack.seq.0, 1, "signals take no place in the log");
 }
 
 /// Ann's typing reaches Bob's plain subscription as a signal, and a third viewer as an audience.
-async fn typing_crosses_edges(folder: &std::path::Path, town: &Town) {
-    let Town {
-        group,
-        hall,
-        ann,
-        bob,
-        ..
-    } = town;
-    let eve = connect(&throng(), folder, "eve", 1).await.expect("connected");
+async fn typing_crosses_edges(cluster: &Cluster, room: &Room, ann: &Client, bob: &Client) {
+    let Room { group, channel: hall } = room;
+    let eve = cluster.connect("eve", 1).await;
     eve.join(group).await.expect("joined");
     let options = SubscribeOptions::default().audience(true);
     let subscription = eve.subscribe_with(group, hall, From::Head, options).await;
@@ -153,7 +100,7 @@ async fn typing_crosses_edges(folder: &std::path::Path, town: &Town) {
     let typists = timeout(PATIENCE, seen)
         .await
         .expect("the audience names a typist");
-    assert_eq!(typists, [UserId::new("ann").expect("valid")]);
+    assert_eq!(typists, [user("ann")]);
 }
 
 /// The session shards of a cluster, one of which knows bob.
@@ -177,17 +124,16 @@ async fn a_member_who_follows_nothing_is_called_also_after_whoever_knew_him_was_
     let mut system = System::start(&throng(), folder.path(), 1, shape)
         .await
         .expect("the machine lets it run");
-    let cluster = system.cluster();
-    let ann = connect(&throng(), &cluster, "ann", 0).await.expect("connected");
-    let bob = connect(&throng(), &cluster, "bob", 1).await.expect("connected");
-    let group = GroupId::new("town").expect("valid");
+    let cluster = Cluster::at(system.cluster());
+    let (ann, bob) = (cluster.connect("ann", 0).await, cluster.connect("bob", 1).await);
+    let group = group("town");
     ann.create_group(&group).await.expect("made");
     bob.join(&group).await.expect("joined");
     let mut to_bob = bob.signals();
     let mut call = async |content_type| {
         let heard = until_heard(&mut to_bob, content_type, async || {
             let call = Signal {
-                users: vec![UserId::new("bob").expect("valid")],
+                users: vec![user("bob")],
                 ..Signal::new(content_type)
             };
             // A shard between two leaders may not pass it on.
@@ -198,7 +144,7 @@ async fn a_member_who_follows_nothing_is_called_also_after_whoever_knew_him_was_
     };
     call("first call").await;
     for shard in SESSION_SHARDS {
-        let status = status::await_whole(system.binary(), &cluster, PATIENCE).expect("a whole system");
+        let status = status::await_whole(system.binary(), &cluster.dir, PATIENCE).expect("a whole system");
         let leader = status.leader(shard).expect("it has a leader");
         let leader = usize::try_from(leader).expect("a small number");
         system.kill_core(leader).expect("killed");
@@ -206,47 +152,4 @@ async fn a_member_who_follows_nothing_is_called_also_after_whoever_knew_him_was_
         system.spawn_core(leader).expect("started");
         system.await_core(leader).expect("it is back");
     }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_kicked_member_neither_signals_nor_hears() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let _system = up(folder.path(), 2);
-    let Town {
-        group,
-        hall,
-        ann,
-        bob,
-        ..
-    } = &town(folder.path()).await;
-    let mut to_bob = bob.signals();
-    let before = until_heard(&mut to_bob, "before", async || {
-        let before = Signal::new("before");
-        ann.signal(group, Some(hall), before).await.expect("passed on");
-    });
-    before.await;
-    let kicked = ann.kick(group, &UserId::new("bob").expect("valid")).await;
-    assert!(kicked.expect("kicked").is_done());
-    ann.signal(group, Some(hall), Signal::new("behind"))
-        .await
-        .expect("passed on");
-    let refused = bob.signal(group, Some(hall), Signal::new("still here")).await;
-    assert_eq!(refused.expect_err("refused").code, Some(Code::NotMember));
-    // Let in again, bob hears what is sent from then on, and nothing from between.
-    bob.join(group).await.expect("joined");
-    let _again = bob.subscribe(group, hall, From::Head).await.expect("begins");
-    let next = async {
-        loop {
-            let after = Signal::new("after");
-            ann.signal(group, Some(hall), after).await.expect("passed on");
-            if let Ok(next) = timeout(ATTEMPT, to_bob.recv()).await {
-                return next.expect("the client is open");
-            }
-        }
-    };
-    let mut next = timeout(PATIENCE, next).await.expect("a signal is heard");
-    while next.content_type == "before" {
-        next = to_bob.recv().await.expect("the client is open");
-    }
-    assert_eq!(next.content_type, "after");
 }

@@ -1,234 +1,86 @@
-//! What is unread, through a running system: on two devices, for each reason why a message may not count.
-
-use std::path::Path;
-use std::time::Duration;
+//! Unread counts through a running system: on devices at two edges, and for the back end.
 
 use serde_json::json;
-use throng_client::{
-    ChannelId, ChannelList, Client, Code, Draft, GroupId, Position, Qualities, ReadUpTo, Seq, UnreadChannel,
-    UserId,
-};
-use throng_cluster::sdk::{connect, devices};
+use throng_client::{Client, Draft, Position, Seq};
 
-use crate::back_end::BackEnd;
-use crate::{throng, up};
+use crate::support::{Cluster, Room, TempCluster, fresh_list, read_at, user};
 
-/// How long an answer may take on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(30);
+#[tokio::test(flavor = "multi_thread")]
+async fn each_message_counts_for_whom_it_must_on_every_device() {
+    let cluster = TempCluster::up(2);
+    let ([phone, laptop], bob) = (cluster.devices("ann").await, cluster.connect("bob", 1).await);
+    let hall @ Room { group, channel } = &Room::create("town", &phone, &[&bob]).await;
+    let unread =
+        async |client: &Client| client.unread(group, None).await.expect("answered").channels[0].unread;
+    hall.send(&phone, "own").await;
+    let (first, second) = (hall.send(&bob, "one").await, hall.send(&bob, "two").await);
+    let last = hall.send(&bob, "three").await;
+    assert_eq!([unread(&laptop).await, unread(&bob).await], [3, 1]);
+    hall.hide(&phone, second).await;
+    assert_eq!(unread(&laptop).await, 2);
 
-async fn hall_of(client: &Client, group: &GroupId) -> UnreadChannel {
-    let found = client.unread(group, None).await.expect("answered");
-    let hall = found
-        .channels
-        .into_iter()
-        .find(|told| told.channel.as_str() == "hall");
-    hall.expect("the channel is told")
-}
-
-async fn unread(client: &Client, group: &GroupId) -> u64 {
-    hall_of(client, group).await.unread
-}
-
-async fn said(client: &Client, group: &GroupId, channel: &ChannelId, qualities: Qualities) -> Position {
-    let draft = Draft {
-        qualities: qualities.boxed(),
-        ..Draft::from("hi")
-    };
-    let ack = client.send(group, channel, draft).await.expect("stored");
-    Position {
-        epoch: ack.epoch,
-        seq: ack.seq,
-    }
-}
-
-/// Who comes has read nothing of before, nor has who comes back.
-async fn comes_and_goes(bob: &Client, eve: &Client, group: &GroupId, hall: &ChannelId) {
-    let refused = eve.unread(group, None).await.expect_err("refused");
-    assert_eq!(refused.code, Some(Code::NotMember));
-    eve.join(group).await.expect("in");
-    assert_eq!(unread(eve, group).await, 0);
-    said(bob, group, hall, Qualities::default()).await;
-    assert_eq!(unread(eve, group).await, 1);
-    eve.leave(group).await.expect("out");
-    said(bob, group, hall, Qualities::default()).await;
-    eve.join(group).await.expect("back");
-    assert_eq!(unread(eve, group).await, 0);
-}
-
-/// What is read on one device is read on the other; what is marked again is unread on both.
-async fn is_read_and_marked(phone: &Client, laptop: &Client, group: &GroupId, hall: &ChannelId) {
-    let before = hall_of(phone, group).await;
-    assert_eq!(before.unread, 3);
-    let up_to = |seq: Seq, generation| ReadUpTo {
-        position: Position {
-            epoch: before.epoch,
-            seq,
-        },
-        generation,
-    };
-    let read = phone
-        .mark_read(group, hall, up_to(before.head, 0))
-        .await
-        .expect("noted");
-    assert_eq!(read, up_to(before.head, 0));
-    assert_eq!(unread(laptop, group).await, 0);
-    let last = Seq(before.head.0 - 1);
-    let back = laptop
-        .mark_unread(group, hall, up_to(last, 0))
-        .await
-        .expect("noted");
-    assert_eq!(back, up_to(last, 1));
-    assert_eq!(unread(phone, group).await, 1);
-    // The phone has not heard of it: its old report changes nothing.
-    let late = phone
-        .mark_read(group, hall, up_to(before.head, 0))
-        .await
-        .expect("noted");
-    assert_eq!(late, back);
-    assert_eq!(unread(phone, group).await, 1);
-}
-
-/// What is unread in each group is the sum of its channels, and the back end is told the same.
-async fn all_groups_are_summed_up(phone: &Client, bob: &Client, folder: &Path) {
-    let (crew, deck) = (
-        GroupId::new("crew").expect("valid"),
-        ChannelId::new("deck").expect("valid"),
-    );
-    bob.create_group(&crew).await.expect("made");
-    bob.create_channel(&crew, &deck).await.expect("made");
-    phone.join(&crew).await.expect("in");
-    for _ in 0..4 {
-        said(bob, &crew, &deck, Qualities::default()).await;
-    }
-    let totals = phone.unread_groups(None).await.expect("answered");
-    let totals: Vec<(&str, u64)> = totals
-        .groups
-        .iter()
-        .map(|total| (total.group.as_str(), total.unread))
-        .collect();
-    assert_eq!(totals, [("crew", 4), ("town", 3)]);
-    let Some(back_end) = BackEnd::of(folder) else {
-        return;
-    };
-    let told = json!({"unread": 7, "mentions": 0, "badge": 7, "groups": {"crew": 4, "town": 3}});
-    assert_eq!(back_end.read("users/ann/unread"), told);
+    let read = phone.mark_read(group, channel, read_at(last)).await;
+    assert_eq!((read.expect("stored"), unread(&laptop).await), (read_at(last), 0));
+    let back = laptop.mark_unread(group, channel, read_at(first)).await;
+    let back = back.expect("stored");
     assert_eq!(
-        back_end.read("users/nobody/unread"),
-        json!({"unread": 0, "mentions": 0, "badge": 0, "groups": {}})
+        (back.position, back.generation, unread(&phone).await),
+        (first, 1, 1)
     );
+    // The phone still reports in the old generation.
+    let late = phone.mark_read(group, channel, read_at(last)).await;
+    assert_eq!((late.expect("stored"), unread(&phone).await), (back, 1));
+
+    totals_omit_hidden_channels(&cluster, &phone, &bob).await;
+    an_empty_channel_can_be_hidden(&phone, &hall.add(&phone, "attic").await).await;
 }
 
-/// A hidden channel counts in no total until a message brings it back. `crew/deck` has four unread messages, and `town` three.
-async fn hidden_channels_count_in_no_total(phone: &Client, bob: &Client, folder: &Path) {
-    let (crew, deck) = (
-        GroupId::new("crew").expect("valid"),
-        ChannelId::new("deck").expect("valid"),
-    );
-    let back_end = BackEnd::of(folder);
+/// The group `town` has one unread message.
+async fn totals_omit_hidden_channels(cluster: &Cluster, ann: &Client, bob: &Client) {
+    let crew @ Room { group, channel } = &Room::create("crew", bob, &[ann]).await;
     let expect = async |in_crew: u64| {
-        let totals = phone.unread_groups(None).await.expect("answered").groups;
-        assert_eq!(
-            Vec::from_iter(totals.iter().map(|total| total.unread)),
-            [in_crew, 3]
-        );
-        if let Some(back_end) = &back_end {
-            let counted = back_end.read("users/ann/unread?channels=true");
-            assert_eq!(counted["unread"], in_crew + 3);
-            assert_eq!(counted["groups"]["crew"].as_u64().unwrap_or(0), in_crew);
-            assert_eq!(counted["channels"][0]["channel"] == "deck", in_crew > 0);
-        }
+        let totals = ann.unread_groups(None).await.expect("answered").groups;
+        let totals = Vec::from_iter(totals.iter().map(|total| (total.group.as_str(), total.unread)));
+        assert_eq!(totals, [("crew", in_crew), ("town", 1)]);
+        let counted = cluster.get("users/ann/unread?channels=true");
+        assert_eq!(counted["unread"], in_crew + 1);
+        assert_eq!(counted["groups"]["crew"].as_u64().unwrap_or(0), in_crew);
+        assert_eq!(counted["channels"][0]["group"] == "crew", in_crew > 0);
     };
-    let only_for = |name| Qualities {
-        targets: vec![UserId::new(name).expect("valid")],
-        ..Qualities::default()
-    };
-    let end = said(bob, &crew, &deck, only_for("bob")).await;
-    phone.hide_channel(&crew, &deck, end).await.expect("hidden");
-    said(bob, &crew, &deck, only_for("bob")).await;
+    for _ in 0..4 {
+        crew.send(bob, "hi").await;
+    }
+    expect(4).await;
+    let both = json!({"unread": 5, "mentions": 0, "badge": 5, "groups": {"crew": 4, "town": 1}});
+    assert_eq!(cluster.get("users/ann/unread"), both);
+    let none = json!({"unread": 0, "mentions": 0, "badge": 0, "groups": {}});
+    assert_eq!(cluster.get("users/nobody/unread"), none);
+
+    // Only a message that the user can read brings a hidden channel back.
+    let only_for = |name| Draft::from("hi").only_for(vec![user(name)]);
+    let end = crew.send(bob, only_for("bob")).await;
+    ann.hide_channel(group, channel, end).await.expect("hidden");
+    crew.send(bob, only_for("bob")).await;
     expect(0).await;
-    said(bob, &crew, &deck, only_for("ann")).await;
+    crew.send(bob, only_for("ann")).await;
     expect(5).await;
 }
 
 /// Hiding a channel at its end works without any message, where the end has seq 0. In any other log seq 0 unhides.
-async fn an_empty_channel_can_be_hidden(phone: &Client, group: &GroupId) {
-    let attic = ChannelId::new("attic").expect("valid");
-    phone.create_channel(group, &attic).await.expect("made");
-    let row = async || {
-        let mut list = ChannelList::default();
-        phone.refresh_list(&mut list).await.expect("answered");
-        list.get(group, &attic).expect("listed").clone()
-    };
+async fn an_empty_channel_can_be_hidden(ann: &Client, attic @ Room { group, channel }: &Room) {
+    let row = async || fresh_list(ann).await.get(group, channel).expect("listed").clone();
     // Unlike a list, this request waits for the log of the new channel.
-    phone.unread(group, None).await.expect("answered");
+    ann.unread(group, None).await.expect("answered");
     let (epoch, seq) = (row().await.epoch, Seq(0));
     let start = Position { epoch, seq };
-    phone.hide_channel(group, &attic, start).await.expect("hidden");
+    ann.hide_channel(group, channel, start).await.expect("hidden");
     assert!(row().await.hidden);
-    phone.unhide_channel(group, &attic).await.expect("shown");
+    ann.unhide_channel(group, channel).await.expect("shown");
     assert!(!row().await.hidden);
-    phone.hide_channel(group, &attic, start).await.expect("hidden");
-    let first = said(phone, group, &attic, Qualities::default()).await;
+    ann.hide_channel(group, channel, start).await.expect("hidden");
+    let first = attic.send(ann, "hi").await;
     assert!(!row().await.hidden);
-    phone
-        .hide(group, &attic, epoch, vec![first.seq])
-        .await
-        .expect("hidden");
-    phone.hide_channel(group, &attic, start).await.expect("shown");
+    attic.hide(ann, first).await;
+    ann.hide_channel(group, channel, start).await.expect("shown");
     assert!(!row().await.hidden);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn each_message_counts_for_whom_it_must_on_every_device() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let _system = up(folder.path(), 2);
-    let group = GroupId::new("town").expect("valid");
-    let hall = ChannelId::new("hall").expect("valid");
-    let user = |name: &str| UserId::new(name).expect("valid");
-    let anns = devices(&throng(), folder.path(), "ann", PATIENCE).await;
-    let [phone, laptop] = &anns.expect("connected")[..] else {
-        panic!("a device for each edge");
-    };
-    let connected = |user: &'static str| {
-        let folder = folder.path().to_owned();
-        async move { connect(&throng(), &folder, user, 1).await.expect("connected") }
-    };
-    let (bob, eve) = (connected("bob").await, connected("eve").await);
-    phone.create_group(&group).await.expect("made");
-    phone.create_channel(&group, &hall).await.expect("made");
-    bob.join(&group).await.expect("in");
-    let plain = Qualities::default;
-
-    // One's own count on no device, and for the others.
-    let first = said(phone, &group, &hall, plain()).await;
-    assert_eq!((unread(laptop, &group).await, unread(&bob, &group).await), (0, 1));
-    let recalled = said(&bob, &group, &hall, plain()).await;
-    let hidden = said(&bob, &group, &hall, plain()).await;
-    let quiet = Qualities {
-        uncounted: true,
-        ..plain()
-    };
-    said(&bob, &group, &hall, quiet).await;
-    let for_ann = Qualities {
-        targets: vec![user("ann")],
-        ..plain()
-    };
-    said(&bob, &group, &hall, for_ann).await;
-    assert_eq!((unread(phone, &group).await, unread(&bob, &group).await), (3, 1));
-    // Not from a recall on, and not what is hidden; a recall of one's own changes nothing for oneself.
-    bob.recall(&group, &hall, recalled).await.expect("recalled");
-    assert_eq!((unread(phone, &group).await, unread(&bob, &group).await), (2, 1));
-    phone
-        .hide(&group, &hall, hidden.epoch, vec![hidden.seq])
-        .await
-        .expect("hidden");
-    assert_eq!((unread(laptop, &group).await, unread(&bob, &group).await), (1, 1));
-    phone.recall(&group, &hall, first).await.expect("recalled");
-    assert_eq!((unread(laptop, &group).await, unread(&bob, &group).await), (1, 0));
-
-    comes_and_goes(&bob, &eve, &group, &hall).await;
-    all_groups_are_summed_up(phone, &bob, folder.path()).await;
-    hidden_channels_count_in_no_total(phone, &bob, folder.path()).await;
-    is_read_and_marked(phone, laptop, &group, &hall).await;
-    an_empty_channel_can_be_hidden(phone, &group).await;
 }

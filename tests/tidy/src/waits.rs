@@ -221,10 +221,6 @@ const ALLOWED: &[(&str, &str)] = &[
         "waits in simulated time before what was refused is asked for again",
     ),
     (
-        "tests/cluster/whole/mentions.rs",
-        "asks again, before a deadline, for mentions on their way to an inbox, of which nothing tells",
-    ),
-    (
         "tests/cluster/src/planes.rs",
         "the length of an outage is the fault itself",
     ),
