@@ -3,16 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use serde::Deserialize;
 use sha2::{Digest, Sha256};
 use throng_raft_store::inspect::Replica;
 
+use crate::ctl::Ctl;
 use crate::ledger::{Acked, Ledger};
 use crate::load::GROUP;
 use crate::logs::ReplicaWrites;
 use crate::process::Binary;
-use crate::system::blocking;
 
 /// Violations named one by one.
 const NAMED_MAX: usize = 20;
@@ -70,20 +70,7 @@ pub fn exports(binary: &Binary, cluster: &Path, channels: &[String], ledger: &Le
 
 /// The log of a channel of [`GROUP`] as `throng export` reads it from a quorum.
 pub fn export(binary: &Binary, cluster: &Path, channel: &str) -> Result<Vec<Line>> {
-    let cluster = cluster.display().to_string();
-    let args = [
-        "export",
-        "--cluster",
-        &cluster,
-        "--group",
-        GROUP,
-        "--channel",
-        channel,
-    ];
-    let output = blocking(|| binary.run(args))?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "`throng export` of {channel}: {said}");
-    let text = String::from_utf8(output.stdout).context("reading an export")?;
+    let text = Ctl::new(binary, cluster).tool(&["export", "--group", GROUP, "--channel", channel])?;
     let lines = text.lines().map(serde_json::from_str);
     lines.collect::<Result<_, _>>().context("reading an export")
 }

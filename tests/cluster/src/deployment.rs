@@ -2,19 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use throng_client::{Client, ClientConfig, DeviceId, StaticToken};
-use tokio::time::{MissedTickBehavior, interval};
 
-use crate::ctl::Ctl;
-use crate::process::{Binary, Running};
-use crate::system::{Places, READY, blocking};
+use crate::ctl::{Addresses, Ctl};
+use crate::process::{Binary, Running, log_file};
+use crate::system::{Places, blocking};
 use crate::{sdk, tell};
 
 /// The timeout of waits that normally take seconds.
@@ -48,9 +46,7 @@ pub struct Deployment {
 /// An app's access to the cluster.
 #[derive(Clone)]
 pub struct App {
-    /// The directory of its `cluster.json`.
-    pub cluster: PathBuf,
-    pub binary: Binary,
+    pub ctl: Ctl,
 }
 
 impl Deployment {
@@ -92,7 +88,7 @@ impl Deployment {
                 self.cores.insert(id, core);
             }
         }
-        self.cores.values_mut().try_for_each(await_ready)
+        self.cores.values_mut().try_for_each(Running::await_ready)
     }
 
     /// Starts the edges, each with its own top-level settings.
@@ -106,7 +102,7 @@ impl Deployment {
             }
             self.edges.push(self.spawn("gateway", id, &text)?);
         }
-        self.edges.iter_mut().try_for_each(await_ready)
+        self.edges.iter_mut().try_for_each(Running::await_ready)
     }
 
     /// Kills core nodes with SIGKILL, and waits until they are gone.
@@ -115,25 +111,16 @@ impl Deployment {
     }
 
     /// Registers an app.
-    pub async fn adopt(&self, name: &str) -> Result<App> {
-        let mut args = vec![
-            "adopt".to_owned(),
-            format!("--app={name}"),
-            format!("--tls={}/tls", self.dir.display()),
-        ];
-        for id in 1..=self.roles.len() {
-            args.push(format!("--core={id}={}", self.places.at(id)));
-            args.push(format!("--server-api={}", self.places.at(API_PORTS + id)));
-        }
-        args.extend((1..=EDGES).map(|id| format!("--edge={}", self.places.at(EDGE_PORTS + id))));
-        let app = App {
-            cluster: self.dir.join(name),
-            binary: self.binary.clone(),
+    pub fn adopt(&self, name: &str) -> Result<App> {
+        let at = |offset, count| (1..=count).map(|id| self.places.at(offset + id)).collect();
+        let nodes = Addresses {
+            cores: at(0, self.roles.len()),
+            server_apis: at(API_PORTS, self.roles.len()),
+            edges: at(EDGE_PORTS, EDGES),
         };
-        app.ctl()
-            .run(&Vec::from_iter(args.iter().map(String::as_str)))
-            .await?;
-        Ok(app)
+        let ctl = Ctl::new(&self.binary, &self.dir.join(name));
+        ctl.adopt(&self.dir.join("tls"), &nodes, &["--app", name])?;
+        Ok(App { ctl })
     }
 
     /// The directory of a core node's store.
@@ -156,30 +143,25 @@ impl Deployment {
         let (config, dir) = (self.dir.join(format!("{kind}-{id}.toml")), self.dir.display());
         let text = format!("id = {id}\ncluster = 'throng'\n{settings}[tls]\ndevelopment_ca = '{dir}/tls'\n");
         fs::write(&config, text).context("writing a configuration")?;
-        let log = File::options()
-            .create(true)
-            .append(true)
-            .open(config.with_extension("log"));
-        let mut command = Command::new(self.binary.path());
-        command.args([kind, "--supervised", "--config"]).arg(config);
-        Running::start(command.stderr(log.context("opening a log")?))
+        let mut command = self.binary.node_command(kind, &config, id);
+        Running::start(
+            command
+                .arg("--supervised")
+                .stderr(log_file(&config.with_extension("log"))?),
+        )
     }
 }
 
 impl App {
-    pub fn ctl(&self) -> Ctl {
-        Ctl::new(&self.binary, self.cluster.clone())
-    }
-
     /// Runs an idempotent `throng ctl` command, again while it fails: changes of shards are refused during an election.
     pub async fn operate(&self, args: &[&str]) -> Result<()> {
-        eventually(async || self.ctl().run(args).await.map(drop)).await
+        eventually(async || self.ctl.run(args).await.map(drop)).await
     }
 
     /// The configuration of a client that knows only the edge with this index, modulo their number.
     pub fn config(&self, user: &str, edge: usize) -> Result<ClientConfig> {
-        let (edges, trust) = sdk::reach(&self.cluster)?;
-        let token = Arc::new(StaticToken(sdk::token(&self.binary, &self.cluster, user)?));
+        let (edges, trust) = sdk::reach(&self.ctl.cluster)?;
+        let token = Arc::new(StaticToken(self.ctl.token(user)?));
         let edge = edges[edge % edges.len()].clone();
         Ok(ClientConfig::new(
             vec![edge],
@@ -204,19 +186,7 @@ impl App {
     }
 }
 
-/// Polls for a state of which there is no notification. Returns the last error after [`PATIENCE`].
-pub async fn eventually<T>(mut attempt: impl AsyncFnMut() -> Result<T>) -> Result<T> {
-    let (deadline, mut ticks) = (Instant::now() + PATIENCE, interval(POLL_INTERVAL));
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
-        ticks.tick().await;
-        let result = attempt().await;
-        if result.is_ok() || Instant::now() > deadline {
-            return result;
-        }
-    }
-}
-
-fn await_ready(process: &mut Running) -> Result<()> {
-    blocking(|| process.wait_once_for_line("ready", READY))
+/// Polls for up to [`PATIENCE`].
+pub async fn eventually<T>(attempt: impl AsyncFnMut() -> Result<T>) -> Result<T> {
+    throng_harness::poll(PATIENCE, POLL_INTERVAL, attempt).await
 }

@@ -7,7 +7,6 @@
 pub mod audit;
 pub mod clock;
 pub mod crash;
-pub mod ctl;
 mod deployment;
 pub mod devices;
 pub mod disk;
@@ -22,7 +21,6 @@ pub mod operate;
 pub mod planes;
 pub mod pools;
 mod preload;
-pub mod process;
 pub mod proxy;
 pub mod raid;
 pub mod regions;
@@ -32,6 +30,8 @@ pub mod status;
 pub mod system;
 pub mod trace;
 pub mod upgrade;
+
+pub use throng_harness::{ctl, process};
 
 /// Tells how a run goes, on stderr; a closed stderr is nobody's loss.
 fn tell(text: std::fmt::Arguments<'_>) {

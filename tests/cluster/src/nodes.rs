@@ -5,20 +5,18 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use rustix::process::Signal;
+pub use throng_harness::free_ports;
 
+use crate::ctl::{Addresses, Ctl};
 use crate::disk::Disk;
-use crate::process::{Binary, Running};
+use crate::process::{Binary, NODE_PATIENCE, Running};
 
-/// How long a node may take to say that it is ready.
-const READY: Duration = Duration::from_secs(60);
-
-/// The addresses in the examples: three per core node and two per edge.
-const EXAMPLE_PORTS: usize = 3 * 3 + 2 * 2;
+/// The ports in the examples: three per core node and two per edge. The first three are the core nodes' own, and the edges' start at 6.
+const EXAMPLE_PORTS: [u16; 13] = [
+    7101, 7102, 7103, 7201, 7202, 7203, 7443, 7444, 7301, 7302, 7401, 7402, 7403,
+];
 
 /// Processes started by hand, and the folder tools find them by.
 #[derive(Debug)]
@@ -73,22 +71,10 @@ impl Nodes {
         change: impl Fn(String) -> String,
     ) -> Result<Self> {
         let mut text = [example(binary, "core")?, example(binary, "gateway")?].map(change);
-        let mut ports = free_ports(EXAMPLE_PORTS + zones.len().saturating_sub(3))?;
-        let more = ports.split_off(EXAMPLE_PORTS);
-        let used = [
-            "127.0.0.1:7101",
-            "127.0.0.1:7102",
-            "127.0.0.1:7103",
-            "127.0.0.1:7201",
-            "127.0.0.1:7202",
-        ];
-        let used = used
-            .into_iter()
-            .chain(["127.0.0.1:7203", "127.0.0.1:7443", "127.0.0.1:7444"]);
-        let used = used.chain(["127.0.0.1:7301", "127.0.0.1:7302"]);
-        let used = used.chain(["127.0.0.1:7401", "127.0.0.1:7402", "127.0.0.1:7403"]);
-        for (example, port) in used.zip(&ports) {
-            text = text.map(|text| text.replace(example, &port.to_string()));
+        let mut ports = free_ports(EXAMPLE_PORTS.len() + zones.len().saturating_sub(3))?;
+        let more = ports.split_off(EXAMPLE_PORTS.len());
+        for (example, port) in EXAMPLE_PORTS.iter().zip(&ports) {
+            text = text.map(|text| text.replace(&format!("127.0.0.1:{example}"), &port.to_string()));
         }
         for (id, address) in (4..).zip(&more) {
             text = text.map(|text| with_core(&text, id, *address));
@@ -109,17 +95,20 @@ impl Nodes {
         // One after the other, as scripts do it: the first is ready before there is anybody to serve with.
         for id in 1..=nodes.at.len() {
             let mut core = nodes.spawn_core(id, disks.get(id - 1))?;
-            core.wait_for_line("ready", READY)?;
+            core.await_ready()?;
             nodes.cores.push(core);
         }
         for id in 1..=edges {
             let edge = nodes.command("gateway", id, None);
             nodes.edges.push(edge?);
         }
-        for node in &mut nodes.edges {
-            node.wait_for_line("ready", READY)?;
-        }
-        nodes.adopt(&ports[6..6 + edges], &data)?;
+        nodes.edges.iter_mut().try_for_each(Running::await_ready)?;
+        let addresses = Addresses {
+            cores: nodes.at.clone(),
+            edges: ports[6..6 + edges].to_vec(),
+            ..Addresses::default()
+        };
+        Ctl::new(binary, &nodes.cluster()).adopt(&Path::new(&data).join("tls"), &addresses, &[])?;
         Ok(nodes)
     }
 
@@ -133,22 +122,21 @@ impl Nodes {
             fs::write(&path, text).context("writing a configuration")?;
         }
         self.at[place] = new;
-        stop(&mut self.cores[place])?;
-        self.cores[place] = self.spawn_core(id, None)?;
-        self.cores[place].wait_for_line("ready", READY).map(drop)
+        self.cores[place].stop(NODE_PATIENCE)?;
+        self.start_core(id)
     }
 
     /// Drains an edge and starts it again.
     pub fn restart_edge(&mut self, id: usize) -> Result<()> {
-        stop(&mut self.edges[id - 1])?;
+        self.edges[id - 1].stop(NODE_PATIENCE)?;
         self.edges[id - 1] = self.command("gateway", id, None)?;
-        self.edges[id - 1].wait_for_line("ready", READY).map(drop)
+        self.edges[id - 1].await_ready()
     }
 
     /// Starts a core node again, and waits until it listens.
     pub fn start_core(&mut self, id: usize) -> Result<()> {
         self.cores[id - 1] = self.spawn_core(id, None)?;
-        self.cores[id - 1].wait_for_line("ready", READY).map(drop)
+        self.cores[id - 1].await_ready()
     }
 
     /// Where a core node listens.
@@ -182,12 +170,8 @@ impl Nodes {
     }
 
     fn command(&self, kind: &str, id: usize, disk: Option<&Disk>) -> Result<Running> {
-        let mut command = Command::new(self.binary.path());
-        command
-            .arg(kind)
-            .arg("--config")
-            .arg(self.dir.join(format!("{kind}.toml")));
-        command.args(["--id", &id.to_string()]);
+        let config = self.dir.join(format!("{kind}.toml"));
+        let mut command = self.binary.node_command(kind, &config, id);
         if let Some(zone) = self.zones.get(&id).filter(|_| kind == "core") {
             command.args(["--set", &format!("zone=zone-{zone}")]);
         }
@@ -196,38 +180,10 @@ impl Nodes {
         }
         Running::start(&mut command)
     }
-
-    fn adopt(&self, edges: &[SocketAddr], data: &str) -> Result<()> {
-        let mut args = vec![
-            "ctl".to_owned(),
-            "adopt".to_owned(),
-            "--cluster".to_owned(),
-            self.cluster().display().to_string(),
-        ];
-        args.extend(["--tls".to_owned(), format!("{data}/tls")]);
-        for (place, core) in self.at.iter().enumerate() {
-            args.extend(["--core".to_owned(), format!("{}={core}", place + 1)]);
-        }
-        for edge in edges {
-            args.extend(["--edge".to_owned(), edge.to_string()]);
-        }
-        let output = self.binary.run(&args)?;
-        ensure!(
-            output.status.success(),
-            "adopting failed: {}",
-            String::from_utf8_lossy(&output.stderr)
-        );
-        Ok(())
-    }
 }
 
 fn with_core(text: &str, id: usize, address: SocketAddr) -> String {
     format!("{text}\n[[nodes]]\nid = {id}\naddr = \"{address}\"\n")
-}
-
-fn stop(node: &mut Running) -> Result<()> {
-    node.signal(Signal::TERM)?;
-    node.wait(READY).map(drop)
 }
 
 fn example(binary: &Binary, kind: &str) -> Result<String> {
@@ -235,9 +191,4 @@ fn example(binary: &Binary, kind: &str) -> Result<String> {
     ensure!(output.status.success(), "no example of {kind}");
     // Few session shards save CPU time.
     Ok(String::from_utf8(output.stdout)?.replace("\nsession = 8\n", "\nsession = 2\n"))
-}
-
-/// Unused addresses on loopback that no other test gets, also while their nodes are down.
-pub fn free_ports(count: usize) -> Result<Vec<SocketAddr>> {
-    throng_tools::free_addresses(count).context("reserving ports")
 }

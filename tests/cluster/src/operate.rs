@@ -11,17 +11,16 @@ use anyhow::{Context, Result, anyhow, ensure};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
-use rustix::process::Signal;
 use serde::Serialize;
 
 pub use self::zones::Layout;
 use crate::audit;
+use crate::ctl::Ctl;
 use crate::figures::Gaps;
 use crate::load::Load;
 use crate::nodes::Nodes;
 use crate::process::{Binary, Running};
 use crate::status::{self, Status};
-use crate::system::blocking;
 use crate::tell;
 
 /// How long anything that is waited for may take; it takes seconds.
@@ -233,10 +232,10 @@ struct Round<'a> {
 
 impl System {
     fn new(binary: &Binary, dir: &Path, layout: Option<Layout>) -> Result<Self> {
-        let mut nodes = blocking(|| match layout {
+        let mut nodes = match layout {
             Some(layout) => layout.start(binary, dir),
             None => Nodes::start(binary, dir, 2, &[]),
-        })?;
+        }?;
         let cores = std::mem::take(&mut nodes.cores);
         let system = Self {
             binary: binary.clone(),
@@ -281,17 +280,17 @@ impl System {
     }
 
     async fn carry_out(&mut self, change: Change, old: usize, mut round: Round<'_>) -> Result<()> {
-        let (new, place) = (self.next, format!("core-{old}"));
+        let (new, place) = (self.next.to_string(), format!("core-{old}"));
         match change {
             Change::Move => self.move_replica(&mut round).await,
             Change::KillZone => self.kill_zone(old, round.load).await,
             Change::Add => {
                 let address = self.start_new(old)?;
-                let args = ["add".to_owned(), new.to_string(), "--address".to_owned(), address];
-                self.command("node", &args, None, &mut round).await
+                let args = ["node", "add", &new, "--address", &address];
+                self.command(&args, None, &mut round).await
             }
             Change::Remove => {
-                self.command("node", &["remove".to_owned(), place], Some(old), &mut round)
+                self.command(&["node", "remove", &place], Some(old), &mut round)
                     .await?;
                 self.stop(old)
             }
@@ -300,23 +299,16 @@ impl System {
                     self.kill(old)?;
                 }
                 let address = self.start_new(old)?;
-                let with = [
-                    "--with".to_owned(),
-                    new.to_string(),
-                    "--address".to_owned(),
-                    address,
-                ];
-                let args = [&["replace".to_owned(), place][..], &with].concat();
+                let args = ["node", "replace", &place, "--with", &new, "--address", &address];
                 if change == Change::ReplaceDead {
                     // Another loss would be one too many.
-                    return self.await_done("node", &args, round.load).await;
+                    return self.await_done(&args, round.load).await;
                 }
-                self.command("node", &args, Some(old), &mut round).await?;
+                self.command(&args, Some(old), &mut round).await?;
                 self.stop(old)
             }
             Change::Drain => {
-                self.await_done("node", &["drain".to_owned(), place], round.load)
-                    .await?;
+                self.await_done(&["node", "drain", &place], round.load).await?;
                 self.stop(old)?;
                 self.start(old)
             }
@@ -324,14 +316,8 @@ impl System {
     }
 
     /// Gives a command, interrupts it now and then, and kills the leader of a shard while it is carried out.
-    async fn command(
-        &mut self,
-        of: &str,
-        args: &[String],
-        leaves: Option<usize>,
-        round: &mut Round<'_>,
-    ) -> Result<()> {
-        let mut command = self.binary.start(self.arguments(of, args))?;
+    async fn command(&mut self, args: &[&str], leaves: Option<usize>, round: &mut Round<'_>) -> Result<()> {
+        let mut command = Running::start(&mut self.ctl().command(&[&["ctl"], args].concat()))?;
         let moment = round.random.random_range(1..=MOMENT_MAX);
         round
             .load
@@ -358,36 +344,18 @@ impl System {
             self.start(leader)?;
         }
         drop(command);
-        self.await_done(of, args, round.load).await
+        self.await_done(args, round.load).await
     }
 
-    fn arguments(&self, of: &str, args: &[String]) -> Vec<String> {
-        let cluster = self.nodes.cluster().display().to_string();
-        let fixed = ["ctl".to_owned(), of.to_owned()];
-        let dir = ["--cluster".to_owned(), cluster];
-        [&fixed[..], &args[..1], &dir, &args[1..]].concat()
-    }
-
-    /// Gives a command, and waits for its end. Says what it said if it did not do it.
-    fn give(&self, of: &str, args: &[String]) -> Result<Result<(), String>> {
-        let output = blocking(|| self.binary.run(self.arguments(of, args)))?;
-        let said = || String::from_utf8_lossy(&output.stderr).into_owned();
-        Ok(if output.status.success() {
-            Ok(())
-        } else {
-            Err(said())
-        })
+    fn ctl(&self) -> Ctl {
+        Ctl::new(&self.binary, &self.nodes.cluster())
     }
 
     /// Gives a command until nothing is in its way any more, as an operator would.
-    async fn await_done(&self, of: &str, args: &[String], load: &Load) -> Result<()> {
+    async fn await_done(&self, args: &[&str], load: &Load) -> Result<()> {
         let deadline = Instant::now() + PATIENCE;
-        while let Err(said) = self.give(of, args)? {
-            ensure!(
-                Instant::now() < deadline,
-                "`throng ctl {of} {}`: {said}",
-                args.join(" ")
-            );
+        while let Err(error) = self.ctl().run(args).await {
+            ensure!(Instant::now() < deadline, error);
             load.served(1, PATIENCE).await.map_err(|silent| anyhow!(silent))?;
         }
         Ok(())
@@ -411,18 +379,12 @@ impl System {
     }
 
     fn kill(&mut self, id: usize) -> Result<()> {
-        match self.cores.remove(&id) {
-            Some(mut core) => blocking(|| core.kill()),
-            None => Ok(()),
-        }
+        self.cores.remove(&id).map_or(Ok(()), |mut core| core.kill())
     }
 
     fn stop(&mut self, id: usize) -> Result<()> {
-        let Some(mut core) = self.cores.remove(&id) else {
-            return Ok(());
-        };
-        core.signal(Signal::TERM)?;
-        blocking(|| core.wait(PATIENCE)).map(drop)
+        let core = self.cores.remove(&id);
+        core.map_or(Ok(()), |mut core| core.stop(PATIENCE).map(drop))
     }
 }
 

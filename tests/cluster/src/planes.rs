@@ -129,7 +129,7 @@ pub async fn run(orders: &Orders) -> Result<Report> {
     ];
     let roles = planes.map(|role| [role; 3]).concat();
     let mut cluster = Deployment::start(&orders.binary, &dir, roles, relay.configure(&dir)?)?;
-    let app = cluster.adopt(APP).await?;
+    let app = cluster.adopt(APP)?;
     app.operate(&["shards", "balance", "--replicas=3"]).await?;
     let settings = r#"{"clients_set_titles": true}"#;
     app.operate(&["api", "PATCH", "/v1/settings", settings]).await?;
@@ -186,7 +186,12 @@ impl Run {
         for (figures, (outage, period)) in report.outages.iter_mut().zip(periods) {
             figures.measure(&timings, outage.channels(), period);
         }
-        let audited = audit::exports(&self.app.binary, &self.app.cluster, &self.load.channels, ledger)?;
+        let audited = audit::exports(
+            &self.app.ctl.binary,
+            &self.app.ctl.cluster,
+            &self.load.channels,
+            ledger,
+        )?;
         (report.acked, report.lost, report.doubled) = (ledger.total(), audited.lost, audited.doubled);
         report.violations.extend(audited.violations);
         let lists = join_all(watchers.iter().map(|watcher| watcher.settle(ledger))).await;
@@ -237,7 +242,7 @@ impl Run {
     /// Restarts nodes, and waits until all replicas have caught up and the load is served.
     async fn restore(&mut self, nodes: &[usize]) -> Result<()> {
         self.cluster.start_cores(nodes)?;
-        status::await_whole(&self.app.binary, &self.app.cluster, PATIENCE)?;
+        status::await_whole(&self.app.ctl.binary, &self.app.ctl.cluster, PATIENCE)?;
         let (restored, senders) = (Instant::now(), USERS * MESSAGE_SHARDS.len());
         // A sender that still backs off from this outage would count against the next one.
         eventually(async || {
@@ -263,7 +268,7 @@ impl Run {
         self.cluster.roles[6] = "planes = ['message', 'session']";
         self.restore(&[7]).await?;
         self.app.operate(&["shards", "balance"]).await?;
-        let shards = shards::run(&self.app.binary, &self.app.cluster, &["list"])?;
+        let shards = shards::run(&self.app.ctl.binary, &self.app.ctl.cluster, &["list"])?;
         for (id, unwanted) in MESSAGE_SHARDS.into_iter().zip([7, 4]) {
             let shard = shards
                 .iter()

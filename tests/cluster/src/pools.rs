@@ -92,7 +92,7 @@ pub async fn run(orders: &Orders) -> Result<Report> {
     let began = Instant::now();
     let roles = [[""; 3], ["pool = 'gold'"; 3]].concat();
     let mut cluster = Deployment::start(&orders.binary, &orders.dir.join("pools"), roles, String::new())?;
-    let (other, shop) = (cluster.adopt(APP).await?, cluster.adopt("shop").await?);
+    let (other, shop) = (cluster.adopt(APP)?, cluster.adopt("shop")?);
     shop.operate(&["shards", "balance", "--replicas=3"]).await?;
     eventually(async || add_shard(&shop)).await?;
     shop.operate(&["pools", "assign", "gold", "--app=shop"]).await?;
@@ -109,7 +109,7 @@ pub async fn run(orders: &Orders) -> Result<Report> {
 
 /// Gives the pool a shard, unless an earlier attempt has.
 fn add_shard(app: &App) -> Result<()> {
-    let run = |args: &[&str]| shards::run(&app.binary, &app.cluster, args);
+    let run = |args: &[&str]| shards::run(&app.ctl.binary, &app.ctl.cluster, args);
     if run(&["list"])?.len() == 1 + 3 * SHARDS_PER_PLANE as usize {
         run(&["add", "--message=1", "--pool=gold"])?;
     }

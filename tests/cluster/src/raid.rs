@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use serde::Serialize;
+use throng_harness::observe::Metrics;
 
 use crate::ctl::Ctl;
 use crate::figures::Gaps;
@@ -273,17 +274,15 @@ async fn outbox_counters(system: &System) -> Result<(u64, u64)> {
     let (mut records, mut round_trips) = (0, 0);
     for id in 1..=CORES {
         let response = system.observe(id, "/metrics").await;
-        let (_, metrics) = response.with_context(|| format!("core node {id} serves no metrics"))?;
-        records += counter(&metrics, "throng_core_outbox_sent_total")?;
-        round_trips += counter(&metrics, "throng_core_outbox_round_trips_total")?;
+        let metrics = Metrics(
+            response
+                .with_context(|| format!("core node {id} serves no metrics"))?
+                .1,
+        );
+        records += metrics.count("throng_core_outbox_sent_total")?;
+        round_trips += metrics.count("throng_core_outbox_round_trips_total")?;
     }
     Ok((records, round_trips))
-}
-
-fn counter(metrics: &str, name: &str) -> Result<u64> {
-    let mut lines = metrics.lines();
-    let value = lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok());
-    value.with_context(|| format!("the metrics lack {name}"))
 }
 
 fn names(prefix: &str, numbers: Range<usize>) -> Vec<String> {

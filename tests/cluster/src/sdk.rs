@@ -5,18 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use serde::Deserialize;
 use throng_client::{Client, ClientConfig, DeviceId, StaticToken, Trust};
+use throng_harness::cluster_file::ClusterFile;
 
+use crate::ctl::Ctl;
 use crate::process::Binary;
-use crate::system::blocking;
-
-/// What clients need of `cluster.json`.
-#[derive(Debug, Deserialize)]
-struct ClusterFile {
-    edges: Vec<String>,
-    ca_cert: String,
-}
 
 /// Connects a user to a system, to one of its edges by turn.
 pub async fn connect(binary: &Binary, cluster: &Path, user: &str, turn: usize) -> Result<Client> {
@@ -69,21 +62,13 @@ pub async fn devices(binary: &Binary, cluster: &Path, user: &str, deadline: Dura
 
 /// The edges of a system, at least one, and whose certificates they have.
 pub fn reach(cluster: &Path) -> Result<(Vec<String>, Trust)> {
-    let file = std::fs::read(cluster.join("cluster.json")).context("reading cluster.json")?;
-    let file: ClusterFile = serde_json::from_slice(&file).context("reading cluster.json")?;
+    let file = ClusterFile::read(cluster)?;
     ensure!(!file.edges.is_empty(), "the system has no edge");
-    let trust = Trust::ca_file(Path::new(&file.ca_cert)).context("reading the CA")?;
+    let trust = Trust::ca_file(&file.ca_cert).context("reading the CA")?;
     Ok((file.edges, trust))
 }
 
 /// Issues a login token for a user.
 pub fn token(binary: &Binary, cluster: &Path, user: &str) -> Result<String> {
-    let cluster = cluster.display().to_string();
-    let output = blocking(|| binary.run(["token", "--cluster", &cluster, "--user", user]))?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "no token: {said}");
-    Ok(String::from_utf8(output.stdout)
-        .context("reading the token")?
-        .trim()
-        .to_owned())
+    Ctl::new(binary, cluster).token(user)
 }

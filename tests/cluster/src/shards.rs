@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use serde::Deserialize;
 
+use crate::ctl::Ctl;
 use crate::process::Binary;
-use crate::system::blocking;
 
 /// One shard of the map.
 #[derive(Debug, Clone, Deserialize)]
@@ -25,15 +25,7 @@ pub fn run(binary: &Binary, cluster: &Path, args: &[&str]) -> Result<Vec<Shard>>
     struct Report {
         shards: Vec<Shard>,
     }
-    let cluster = cluster.display().to_string();
-    let all = [&["ctl", "shards"], args, &["--json", "--cluster", &cluster]].concat();
-    let output = blocking(|| binary.run(all))?;
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    ensure!(
-        output.status.success(),
-        "`throng ctl shards {}`: {stderr}",
-        args.join(" ")
-    );
-    let report: Report = serde_json::from_slice(&output.stdout).context("parsing the shards")?;
+    let json = Ctl::new(binary, cluster).tool(&[&["ctl", "shards"], args, &["--json"]].concat())?;
+    let report: Report = serde_json::from_str(&json).context("parsing the shards")?;
     Ok(report.shards)
 }

@@ -3,12 +3,12 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Result, bail};
 use serde::Deserialize;
 
+use crate::ctl::{Ctl, report};
 use crate::process::Binary;
 use crate::shards::Shard;
-use crate::system::blocking;
 
 /// One replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -39,13 +39,7 @@ pub struct Status {
 impl Status {
     /// Asks all core nodes.
     pub fn ask(binary: &Binary, cluster: &Path) -> Result<Self> {
-        let cluster = cluster.display().to_string();
-        let output = blocking(|| binary.run(["ctl", "status", "--cluster", &cluster, "--json"]))?;
-        // Exit code 1 says that a shard has no leader, and the answer is as complete as any.
-        serde_json::from_slice(&output.stdout).with_context(|| {
-            let said = String::from_utf8_lossy(&output.stderr);
-            format!("`throng ctl status` answered {}: {said}", output.status)
-        })
+        report(&Ctl::new(binary, cluster).tool_output(&["ctl", "status", "--json"])?)
     }
 
     /// The node that leads a shard: the one of the newest term that says so itself.

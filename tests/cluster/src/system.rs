@@ -15,17 +15,18 @@ use std::process::Command;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, anyhow};
 use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rustix::process::Signal;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
+pub use throng_harness::blocking;
+use throng_harness::observe;
 use tokio::time::timeout;
 
+use crate::ctl::{Addresses, Ctl};
 use crate::disk::{self, Disk};
-use crate::process::{Binary, Running};
+use crate::process::{Binary, NODE_PATIENCE, Running, log_file};
 use crate::proxy::{Net, Party};
 
 /// Core nodes of a system; a majority of three survives one.
@@ -33,9 +34,6 @@ pub const CORES: usize = 3;
 
 /// The folder that tools find the system by.
 const CLUSTER: &str = "cluster";
-
-/// How long a process may take to say that it serves, on a busy machine.
-pub(crate) const READY: Duration = Duration::from_secs(60);
 
 /// Ports of a system: those below the range that the kernel gives away, so that the address of a
 /// killed node is still free when it comes back.
@@ -85,7 +83,7 @@ pub struct System {
     /// The disks of the core nodes.
     pub disks: Vec<Disk>,
     shape: Shape,
-    binary: Binary,
+    ctl: Ctl,
     dir: PathBuf,
     places: Places,
     cores: Vec<Option<Running>>,
@@ -166,7 +164,7 @@ impl System {
                 .map(|id| Disk::new(&library, dir, &format!("disk-{id}")))
                 .collect(),
             shape,
-            binary: binary.clone(),
+            ctl: Ctl::new(binary, &dir.join(CLUSTER)),
             dir: dir.to_owned(),
             places,
             cores: (0..CORES).map(|_| None).collect(),
@@ -185,7 +183,7 @@ impl System {
             system.await_edge(id)?;
         }
         let edges: Vec<SocketAddr> = (1..=shape.edges).map(|id| places.edge(id)).collect();
-        system.adopt(CLUSTER, &edges)?;
+        system.adopt(CLUSTER, edges)?;
         Ok(system)
     }
 
@@ -265,46 +263,38 @@ impl System {
 
     /// Writes a folder with a `cluster.json` that names these edges, and registers the app if it is not there. The
     /// folder that tools find the system by has the Server API as well.
-    fn adopt(&self, name: &str, edges: &[SocketAddr]) -> Result<PathBuf> {
-        let folder = self.dir.join(name);
-        let mut args = vec!["ctl".to_owned(), "adopt".to_owned()];
-        args.extend(["--cluster".to_owned(), folder.display().to_string()]);
-        args.extend(["--tls".to_owned(), self.dir.join("tls").display().to_string()]);
-        for id in 1..=CORES {
-            args.extend(["--core".to_owned(), format!("{id}={}", self.places.core(id))]);
-            if name == CLUSTER {
-                args.extend(["--server-api".to_owned(), self.places.server_api(id).to_string()]);
-            }
-        }
-        for edge in edges {
-            args.extend(["--edge".to_owned(), edge.to_string()]);
-        }
-        let output = blocking(|| self.binary.run(&args))?;
-        let said = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "the app was not registered: {said}");
-        Ok(folder)
+    fn adopt(&self, name: &str, edges: Vec<SocketAddr>) -> Result<PathBuf> {
+        let apis = (1..=CORES).filter(|_| name == CLUSTER);
+        let nodes = Addresses {
+            cores: (1..=CORES).map(|id| self.places.core(id)).collect(),
+            server_apis: apis.map(|id| self.places.server_api(id)).collect(),
+            edges,
+        };
+        let ctl = Ctl::new(self.binary(), &self.dir.join(name));
+        ctl.adopt(&self.dir.join("tls"), &nodes, &[])?;
+        Ok(ctl.cluster)
     }
 
     /// A folder with a `cluster.json` for the clients of a region, who reach these edges through the network.
     pub fn cluster_of(&self, region: usize, edges: &[usize]) -> Result<PathBuf> {
         let doors: Vec<SocketAddr> = edges.iter().map(|edge| self.places.door(region, *edge)).collect();
         let names: Vec<String> = edges.iter().map(ToString::to_string).collect();
-        self.adopt(&format!("cluster-of-{region}-at-{}", names.join("-")), &doors)
+        self.adopt(&format!("cluster-of-{region}-at-{}", names.join("-")), doors)
     }
 
     /// The binary under test.
     pub fn binary(&self) -> &Binary {
-        &self.binary
+        &self.ctl.binary
     }
 
     /// Takes another build for whatever is started from now on.
     pub fn use_binary(&mut self, binary: &Binary) {
-        self.binary = binary.clone();
+        self.ctl.binary = binary.clone();
     }
 
     /// The folder with `cluster.json`.
     pub fn cluster(&self) -> PathBuf {
-        self.dir.join(CLUSTER)
+        self.ctl.cluster.clone()
     }
 
     /// How many edges there are.
@@ -343,49 +333,38 @@ impl System {
     pub fn await_edge(&mut self, id: usize) -> Result<()> {
         let edge = self.edges[id - 1].as_mut();
         let edge = edge.ok_or_else(|| anyhow!("edge {id} does not run"))?;
-        blocking(|| edge.wait_once_for_line("ready", READY)).with_context(|| format!("edge {id}"))
+        edge.await_ready().with_context(|| format!("edge {id}"))
     }
 
     /// SIGKILL of an edge, if it runs. Returns when the process is gone.
     pub fn kill_edge(&mut self, id: usize) -> Result<()> {
-        match self.edges[id - 1].take() {
-            Some(mut edge) => blocking(|| edge.kill()),
-            None => Ok(()),
-        }
+        self.edges[id - 1].take().map_or(Ok(()), |mut edge| edge.kill())
     }
 
     /// Stops an edge as an operator does, and waits until it has left.
     pub fn stop_edge(&mut self, id: usize) -> Result<()> {
-        let edge = self.edges[id - 1].take();
-        stop(edge).with_context(|| format!("stopping edge {id}"))
+        stop(self.edges[id - 1].take()).with_context(|| format!("stopping edge {id}"))
     }
 
     /// Stops a core node as an operator does, and waits until it has left.
     pub fn stop_core(&mut self, id: usize) -> Result<()> {
-        let core = self.cores[id - 1].take();
-        stop(core).with_context(|| format!("stopping core node {id}"))
+        stop(self.cores[id - 1].take()).with_context(|| format!("stopping core node {id}"))
     }
 
     /// Waits until every core node that runs has said once that it serves.
     pub fn await_cores(&mut self) -> Result<()> {
-        for id in 1..=CORES {
-            self.await_core(id)?;
-        }
-        Ok(())
+        (1..=CORES).try_for_each(|id| self.await_core(id))
     }
 
     /// Waits until a core node says that it serves, if it has not done so; must run.
     pub fn await_core(&mut self, id: usize) -> Result<()> {
         let core = self.core(id)?;
-        blocking(|| core.wait_once_for_line("ready", READY)).with_context(|| format!("core node {id}"))
+        core.await_ready().with_context(|| format!("core node {id}"))
     }
 
     /// SIGKILL of a core node, if it runs. Returns when the process is gone.
     pub fn kill_core(&mut self, id: usize) -> Result<()> {
-        match self.cores[id - 1].take() {
-            Some(mut core) => blocking(|| core.kill()),
-            None => Ok(()),
-        }
+        self.cores[id - 1].take().map_or(Ok(()), |mut core| core.kill())
     }
 
     /// Takes its data from a core node that does not run, and keeps it aside.
@@ -445,17 +424,10 @@ impl System {
 
     /// The same for any path of its `observe` address.
     pub async fn observe(&self, id: usize, path: &str) -> Option<(bool, String)> {
-        let asked = async {
-            let mut stream = TcpStream::connect(self.places.observe_core(id)).await?;
-            let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
-            stream.write_all(request.as_bytes()).await?;
-            let mut answer = String::new();
-            stream.read_to_string(&mut answer).await?;
-            std::io::Result::Ok(answer)
-        };
-        let answer = timeout(Duration::from_secs(2), asked).await.ok()?.ok()?;
-        let (head, text) = answer.split_once("\r\n\r\n")?;
-        Some((head.starts_with("HTTP/1.1 200"), text.to_owned()))
+        let address = self.places.observe_core(id).to_string();
+        let response = timeout(Duration::from_secs(2), observe::get(&address, path)).await;
+        let (status, text) = response.ok()?.ok()?;
+        Some((status == 200, text))
     }
 
     /// The data directory of a core node.
@@ -470,7 +442,7 @@ impl System {
 
     /// Raises the cluster to the level that this release brings.
     pub fn finish_upgrade(&self) -> Result<()> {
-        blocking(|| self.binary.finish_upgrade(&self.cluster()))
+        self.binary().finish_upgrade(&self.cluster())
     }
 
     /// Whether a core node's process is there.
@@ -499,19 +471,13 @@ impl System {
     }
 
     fn command(&self, kind: &str, config: &Path, id: usize) -> Result<Command> {
-        let log = File::options()
-            .create(true)
-            .append(true)
-            .open(self.dir.join(format!("{kind}-{id}.log")))
-            .context("opening a log")?;
-        let mut command = Command::new(self.binary.path());
-        command.arg(kind).arg("--config").arg(config);
-        command.args(["--id", &id.to_string(), "--supervised"]);
+        let mut command = self.binary().node_command(kind, config, id);
+        command.arg("--supervised");
         if id == 2 {
             // A node with one thread has another kind of runtime, and faults are to meet both kinds.
             command.env("TOKIO_WORKER_THREADS", "1");
         }
-        command.stderr(log);
+        command.stderr(log_file(&self.dir.join(format!("{kind}-{id}.log")))?);
         // In a group of its own: when this process ends, the group is an orphan, and the kernel wakes
         // those of its processes that are stopped, so that they see the end of their stdin.
         command.process_group(0);
@@ -519,19 +485,12 @@ impl System {
     }
 }
 
-fn stop(node: Option<Running>) -> Result<()> {
-    let Some(mut node) = node else { return Ok(()) };
-    node.signal(Signal::TERM)?;
-    let ended = blocking(|| node.wait(READY))?;
-    ensure!(ended.success(), "it ended with {ended}");
-    Ok(())
+impl AsRef<Ctl> for System {
+    fn as_ref(&self) -> &Ctl {
+        &self.ctl
+    }
 }
 
-/// Work that blocks, on a runtime with other threads.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "the work borrows a child process; senders and proxy go on on other threads meanwhile"
-)]
-pub fn blocking<T>(work: impl FnOnce() -> T) -> T {
-    tokio::task::block_in_place(work)
+fn stop(node: Option<Running>) -> Result<()> {
+    node.map_or(Ok(()), |mut node| node.stop_cleanly(NODE_PATIENCE))
 }

@@ -26,7 +26,7 @@ use throng_protocol::model::Level;
 use self::released::Released;
 pub use self::report::Report;
 use crate::process::Binary;
-use crate::system::{Shape, System, blocking};
+use crate::system::{Shape, System};
 use crate::tell;
 
 /// How long anything that is waited for may take; it takes seconds.
@@ -122,7 +122,7 @@ impl Orders {
         let old = &self.released.binary;
         let system = System::start(old, &folder.join("system"), seed, shape).await?;
         if self.released.release.level > Level::FIRST {
-            blocking(|| old.finish_upgrade(&system.cluster()))?;
+            system.finish_upgrade()?;
         }
         Ok(system)
     }

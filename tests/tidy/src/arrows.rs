@@ -129,10 +129,11 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
             "throng-power",
             // Whether one order explains what processes answered.
             "throng-lin",
-            // Ports that no other test has.
-            "throng-tools",
+            "throng-harness",
         ],
     ),
+    // It also drives released binaries, so it shares no types with the product.
+    ("throng-harness", &["throng-http", "throng-tools"]),
     // The simulation puts a whole system together from its parts.
     (
         "throng-sim",

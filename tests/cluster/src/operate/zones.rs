@@ -88,13 +88,9 @@ impl System {
         }
         let &(shard, from, to) = moves.choose(round.random).context("no replica can move")?;
         round.status.shards.retain(|replica| replica.shard == shard);
-        let args = [
-            "move".to_owned(),
-            shard.to_string(),
-            format!("--from={from}"),
-            format!("--to={to}"),
-        ];
-        self.command("shards", &args, None, round).await?;
+        let [id, source, target] = [shard as usize, from, to].map(|number| number.to_string());
+        let args = ["shards", "move", &id, "--from", &source, "--to", &target];
+        self.command(&args, None, round).await?;
         let has_moved =
             |now: &Shard| now.shard == shard && now.nodes.contains(&to) && !now.nodes.contains(&from);
         ensure!(

@@ -323,7 +323,7 @@ impl Actor {
     async fn send_by_api(&self) -> Result<&'static str> {
         let path = format!("/v1/groups/{}/channels/{}/messages", self.group, self.channel);
         let body = json!({"sender": self.name, "text": "during"}).to_string();
-        match self.app.ctl().run(&["api", "POST", &path, &body]).await {
+        match self.app.ctl.run(&["api", "POST", &path, &body]).await {
             Ok(_) => Ok(YES),
             Err(error) if error.to_string().contains(Code::Unavailable.name()) => Ok(NO),
             Err(error) => Err(error),

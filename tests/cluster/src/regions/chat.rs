@@ -1,13 +1,11 @@
 //! How soon `throng chat` shows a channel to a member whom the edge does not know yet: with everybody in one
 //! place, with the core far from the edge, and with the client far from the edge.
 
-use std::fs::File;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
-use rustix::process::Signal;
+use anyhow::{Context, Result};
 use throng_client::{ChannelId, GroupId};
 
 use super::PATIENCE;
@@ -15,10 +13,10 @@ use super::map::{FAR, round_trip, way};
 use super::report::Shown;
 use crate::figures::Gaps;
 use crate::load::GROUP;
-use crate::process::Running;
+use crate::process::{Running, log_file};
 use crate::proxy::{Party, Weather};
 use crate::sdk;
-use crate::system::{CORES, System, blocking};
+use crate::system::{CORES, System};
 
 /// Chats of each kind.
 const CHATS: usize = 5;
@@ -113,12 +111,11 @@ impl Chats<'_> {
         self.system.net.forget(me);
         let mut chat = self.start(number)?;
         // The number of the message in its channel.
-        blocking(|| chat.wait_for_line("     1  ", PATIENCE)).context("a chat that shows its channel")?;
+        chat.wait_for_line("     1  ", PATIENCE)
+            .context("a chat that shows its channel")?;
         let shown = Instant::now();
         let first = self.system.net.first_heard(me).context("a packet of the chat")?;
-        chat.signal(Signal::TERM)?;
-        let ended = blocking(|| chat.wait(PATIENCE))?;
-        ensure!(ended.success(), "a chat ended with {ended}");
+        chat.stop_cleanly(PATIENCE).context("stopping a chat")?;
         Ok((shown - first).saturating_sub(handshake))
     }
 
@@ -127,15 +124,7 @@ impl Chats<'_> {
         command.arg("chat").arg("--cluster").arg(&self.cluster);
         command.args(["--user", &user(number), "--group", GROUP]);
         command.args(["--channel", &channel(number)]);
-        command.stderr(log(self.system.dir())?);
+        command.stderr(log_file(&self.system.dir().join("chat.log"))?);
         Running::start(&mut command)
     }
-}
-
-fn log(folder: &Path) -> Result<File> {
-    let file = File::options()
-        .create(true)
-        .append(true)
-        .open(folder.join("chat.log"));
-    file.context("opening a log")
 }

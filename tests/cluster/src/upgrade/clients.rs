@@ -7,31 +7,25 @@ use std::process::Command;
 use std::time::Instant;
 
 use anyhow::{Context, Result, bail, ensure};
-use rustix::process::Signal;
 use serde_json::Value;
 
 use super::report::{Clients, Report};
-use super::{Orders, PATIENCE, released};
-use crate::process::{Binary, Running};
-use crate::system::blocking;
+use super::{Orders, PATIENCE};
+use crate::process::{Binary, Running, succeed};
 
 /// The group and the channel that everybody is in.
 const PLACE: [&str; 4] = ["--group", "lobby", "--channel", "general"];
-
-/// How the line begins by which `throng up` says that it serves.
-pub const SERVES: &str = "Talk to it";
 
 /// Starts a system as most do, and uses it as who has the released build.
 pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<()> {
     let (old, new) = (&orders.released.binary, &orders.binary);
     let cluster = folder.join("data");
     let dir = cluster.display().to_string();
-    let mut up = new.start(["up", "--dir", &dir, "--edges", "1"])?;
-    blocking(|| up.wait_for_line(SERVES, PATIENCE)).context("`throng up`")?;
+    let mut up = new.up(&cluster, &["--edges", "1"])?;
     let clients = report.clients.insert(Clients::default());
-    blocking(|| chat(old, new, &dir, folder)).context("the released chat")?;
+    chat(old, new, &dir, folder).context("the released chat")?;
     clients.chat = true;
-    blocking(|| tools(old, new, &dir)).context("the released tools")?;
+    tools(old, new, &dir).context("the released tools")?;
     clients.tools = true;
     if let Some(python) = &orders.python {
         let client = orders
@@ -41,13 +35,10 @@ pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<
             .join("tests/python/conformance.py");
         let mut command = Command::new(python);
         command.arg(client).arg("--cluster").arg(&cluster);
-        blocking(|| released::run(&mut command)).context("the released Python client")?;
+        succeed(&mut command).context("the released Python client")?;
         clients.python = true;
     }
-    up.signal(Signal::TERM)?;
-    let ended = blocking(|| up.wait(PATIENCE))?;
-    ensure!(ended.success(), "`throng up` ended with {ended}");
-    Ok(())
+    up.stop_cleanly(PATIENCE).context("stopping `throng up`")
 }
 
 /// People with either build talk with each other.
@@ -57,7 +48,7 @@ fn chat(old: &Binary, new: &Binary, dir: &str, folder: &Path) -> Result<()> {
         std::fs::write(&typed, format!("{text}\n")).context("writing what is typed")?;
         let mut chat = Command::new(build.path());
         chat.args(["chat", "--cluster", dir, "--user", user]).args(PLACE);
-        released::run(chat.stdin(File::open(&typed).context("typing")?))
+        succeed(chat.stdin(File::open(&typed).context("typing")?)).map(drop)
     };
     say(new, "bob", "said before")?;
     let mut ann = old.start(["chat", "--cluster", dir, "--user", "ann"].iter().chain(&PLACE))?;
@@ -105,14 +96,7 @@ fn tools(old: &Binary, new: &Binary, dir: &str) -> Result<()> {
 
 /// The lines of JSON that a tool answers.
 fn answer(build: &Binary, args: &[&str]) -> Result<Vec<Value>> {
-    let output = build.run(args)?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(
-        output.status.success(),
-        "{} {args:?}: {said}",
-        build.path().display()
-    );
-    let text = String::from_utf8(output.stdout).context("reading an answer")?;
+    let text = succeed(Command::new(build.path()).args(args))?;
     let lines = text.lines().map(serde_json::from_str);
     lines
         .collect::<Result<_, _>>()

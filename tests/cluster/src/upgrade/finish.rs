@@ -14,6 +14,7 @@ use super::replays::Replays;
 use super::report::{Finish, Report};
 use super::talk::Talk;
 use super::{Orders, PATIENCE, SHAPE};
+use crate::ctl::{self, Ctl};
 use crate::logs;
 use crate::process::Binary;
 use crate::status::{self, Status};
@@ -171,20 +172,9 @@ fn restart(system: &mut System, id: usize) -> Result<()> {
 
 /// Asks for the level; whether it has risen, and what was said.
 fn ask(new: &Binary, cluster: &Path) -> Result<(bool, FinishReport)> {
-    let cluster = cluster.display().to_string();
-    let args = [
-        "ctl",
-        "upgrade",
-        "finish",
-        "--cluster",
-        &cluster,
-        "--without-backup",
-        "--json",
-    ];
-    let output = blocking(|| new.run(args))?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    let answer = serde_json::from_slice(&output.stdout).with_context(|| format!("{args:?}: {said}"))?;
-    Ok((output.status.success(), answer))
+    let args = ["ctl", "upgrade", "finish", "--without-backup", "--json"];
+    let output = Ctl::new(new, cluster).tool_output(&args)?;
+    Ok((output.status.success(), ctl::report(&output)?))
 }
 
 /// Asks for the level until exactly these hold it back: of who has just gone that is known a moment later.

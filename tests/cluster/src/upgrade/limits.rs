@@ -7,15 +7,12 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::time::Instant;
 
-use anyhow::{Context, Result, ensure};
-use rustix::process::Signal;
+use anyhow::{Context, Result};
 use serde::Deserialize;
 
-use super::clients::SERVES;
 use super::report::{Limits, Report};
 use super::{Orders, PATIENCE};
-use crate::process::Binary;
-use crate::system::blocking;
+use crate::ctl::Ctl;
 
 const CLIENTS: u64 = 200;
 const MESSAGES_PER_CLIENT: u64 = 10;
@@ -31,20 +28,24 @@ struct Stored {
 
 /// Plays the messages into a channel with a limit, and audits its log.
 pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<()> {
-    let (old, new) = (&orders.released.binary, &orders.binary);
-    let [dir, trace] = ["data", "trace.jsonl"].map(|name| folder.join(name).display().to_string());
-    let expected = write_trace(Path::new(&trace))?;
-    let mut up = new.start(["up", "--dir", &dir, "--edges", "2"])?;
-    blocking(|| up.wait_for_line(SERVES, PATIENCE)).context("`throng up`")?;
+    let (dir, trace) = (folder.join("data"), folder.join("trace.jsonl"));
+    let (old, new) = (
+        Ctl::new(&orders.released.binary, &dir),
+        Ctl::new(&orders.binary, &dir),
+    );
+    let expected = write_trace(&trace)?;
+    let mut up = orders.binary.up(&dir, &["--edges", "2"])?;
     let limit = format!("ctl limits set --scope channel --kind message --rate {RATE} --burst {RATE}");
-    stdout(new, &limit, &[], &dir)?;
+    new.tool(&Vec::from_iter(limit.split(' ')))?;
+    let trace = trace.display().to_string();
 
     let start = Instant::now();
     // It fails unless every message is acked, and reaches every observer once and in order.
-    stdout(old, "replay --group paced --observers 2 --json", &[&trace], &dir)?;
+    old.tool(&["replay", &trace, "--group", "paced", "--observers", "2", "--json"])?;
     let seconds = start.elapsed().as_secs_f64();
     let mut stored: BTreeMap<String, Vec<u64>> = BTreeMap::new();
-    for line in stdout(new, "export --group paced --channel general", &[], &dir)?.lines() {
+    let export = new.tool(&["export", "--group", "paced", "--channel", "general"])?;
+    for line in export.lines() {
         let entry: Stored = serde_json::from_str(line).context("reading the export")?;
         stored.entry(entry.sender).or_default().push(entry.client_id);
     }
@@ -56,13 +57,10 @@ pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<
         clients_in_order: in_order.count() as u64,
         sent: CLIENTS * MESSAGES_PER_CLIENT,
         stored: stored.values().map(|keys| keys.len() as u64).sum(),
-        refused_per_s: refused_per_s(new, &dir)?,
+        refused_per_s: refused_per_s(&new)?,
         seconds,
     });
-    up.signal(Signal::TERM)?;
-    let ended = blocking(|| up.wait(PATIENCE))?;
-    ensure!(ended.success(), "`throng up` ended with {ended}");
-    Ok(())
+    up.stop_cleanly(PATIENCE).context("stopping `throng up`")
 }
 
 /// Writes the trace, and returns each user's idempotency keys in order.
@@ -81,8 +79,8 @@ fn write_trace(path: &Path) -> Result<BTreeMap<String, Vec<u64>>> {
 }
 
 /// The recent refusal rate of the most refused scope.
-fn refused_per_s(build: &Binary, dir: &str) -> Result<f64> {
-    let top: serde_json::Value = serde_json::from_str(&stdout(build, "ctl limits top --json", &[], dir)?)?;
+fn refused_per_s(ctl: &Ctl) -> Result<f64> {
+    let top: serde_json::Value = serde_json::from_str(&ctl.tool(&["ctl", "limits", "top", "--json"])?)?;
     let rows = top["most_refused"]
         .as_array()
         .context("reading `ctl limits top`")?;
@@ -90,19 +88,4 @@ fn refused_per_s(build: &Binary, dir: &str) -> Result<f64> {
         .first()
         .and_then(|row| row["refused_per_second"].as_f64())
         .unwrap_or(0.0))
-}
-
-/// The output of a command that must succeed.
-fn stdout(build: &Binary, words: &str, paths: &[&str], dir: &str) -> Result<String> {
-    let args = words
-        .split(' ')
-        .chain(paths.iter().copied())
-        .chain(["--cluster", dir]);
-    let output = blocking(|| build.run(args))?;
-    let [stdout, stderr] = [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
-    ensure!(
-        output.status.success(),
-        "`throng {words}` failed: {stdout}{stderr}"
-    );
-    Ok(stdout.into_owned())
 }

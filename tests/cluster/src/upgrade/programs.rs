@@ -7,6 +7,7 @@ use anyhow::{Context, Result};
 
 use super::report::{Programs, Report};
 use super::{Orders, released};
+use crate::process::succeed;
 
 /// Where the SDK is in the repository.
 const SDK: &str = "clients/rust";
@@ -45,7 +46,7 @@ pub fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<()> {
     }
     let target = released::cache().join("programs");
     // Without a selection of targets, cargo builds the examples as programs, which a test runs.
-    released::run(&mut released::cargo("test", &folder.join("Cargo.toml"), &target))?;
+    succeed(&mut released::cargo("test", &folder.join("Cargo.toml"), &target))?;
     let programs = |kind: &str| fs::read_dir(source.join(kind)).map_or(0, |files| files.count() as u64);
     report.programs = Some(Programs {
         examples: programs("examples"),

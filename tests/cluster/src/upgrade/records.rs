@@ -12,6 +12,7 @@ use throng_state::command::Command;
 use super::report::{Records, Report};
 use super::town::Town;
 use super::{Orders, PATIENCE, SHAPE};
+use crate::ctl::Ctl;
 use crate::logs;
 use crate::process::Binary;
 use crate::status::{self, Status};
@@ -89,9 +90,8 @@ pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<
     let records_backups = orders.released.release.level >= Level::THIRD;
     if records_backups {
         // Each backup adds an entry to the meta shard, so its replicas are not flushed at one index. They are compared here instead.
-        let cluster = cluster.display().to_string();
-        let verified = blocking(|| new.run(["ctl", "verify", "--live", "--cluster", &cluster]))?;
-        ensure!(verified.status.success(), "the replicas differ: {verified:?}");
+        let verified = Ctl::new(new, &cluster).tool(&["ctl", "verify", "--live"]);
+        verified.context("the replicas differ")?;
     }
     flush_at_rest(new, &cluster, folder, delaying, records_backups)?;
     system.kill_all()?;
@@ -150,9 +150,7 @@ fn flush_at_rest(
     loop {
         for id in 1..=nodes {
             let copy = folder.join(format!("copy-{round}-{id}")).display().to_string();
-            let (cluster, node) = (cluster.display().to_string(), format!("core-{id}"));
-            let copied = blocking(|| binary.run(["ctl", "backup", "--cluster", &cluster, &node, &copy]))?;
-            ensure!(copied.status.success(), "{node} gives no copy: {copied:?}");
+            Ctl::new(binary, cluster).tool(&["ctl", "backup", &format!("core-{id}"), &copy])?;
         }
         let after = indexes()?;
         if after == before {

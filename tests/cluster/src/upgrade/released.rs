@@ -1,6 +1,5 @@
 //! The releases that upgrades start from: their sources and binaries, built once from the git history and cached.
 
-use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::str::FromStr;
@@ -8,7 +7,7 @@ use std::str::FromStr;
 use anyhow::{Context, Result, ensure};
 use throng_protocol::model::Level;
 
-use crate::process::Binary;
+use crate::process::{Binary, succeed};
 use crate::tell;
 
 /// Every release, oldest first. CONTRIBUTING.md lists the same.
@@ -106,7 +105,7 @@ impl Released {
             ));
             let build = folder.join("build");
             let mut cargo = cargo("build", &source.join("Cargo.toml"), &build);
-            run(cargo.args(["--locked", "--package", "throng", "--profile", profile]))?;
+            succeed(cargo.args(["--locked", "--package", "throng", "--profile", profile]))?;
             // Atomic: an interrupted build leaves no partial binary.
             std::fs::rename(build.join(output).join("throng"), &kept).context("keeping the binary")?;
             std::fs::remove_dir_all(&build).context("removing the build directory")?;
@@ -156,9 +155,10 @@ fn source(commit: &str, folder: &Path) -> Result<PathBuf> {
     git.arg("-C")
         .arg(repository())
         .args(["archive", commit, "--output"]);
-    run(git.arg(&archive)).context("it takes a clone with the whole history (`git fetch --unshallow`)")?;
+    succeed(git.arg(&archive))
+        .context("it takes a clone with the whole history (`git fetch --unshallow`)")?;
     let mut tar = Command::new("tar");
-    run(tar.arg("-xf").arg(&archive).arg("-C").arg(&fresh))?;
+    succeed(tar.arg("-xf").arg(&archive).arg("-C").arg(&fresh))?;
     std::fs::remove_file(&archive).context("removing the archive")?;
     std::fs::rename(&fresh, &source).context("keeping the sources")?;
     Ok(source)
@@ -171,22 +171,6 @@ pub fn cargo(command: &str, manifest: &Path, target: &Path) -> Command {
     cargo.arg(command).arg("--manifest-path").arg(manifest);
     cargo.arg("--target-dir").arg(target);
     cargo
-}
-
-/// Runs a command to its end; what it says goes to stderr.
-pub fn run(command: &mut Command) -> Result<()> {
-    let output = command.output();
-    let name = command.get_program().to_string_lossy().into_owned();
-    let output = output.with_context(|| format!("running {name}"))?;
-    let args: Vec<&OsStr> = command.get_args().collect();
-    ensure!(
-        output.status.success(),
-        "{name} {args:?} ended with {}:\n{}{}",
-        output.status,
-        String::from_utf8_lossy(&output.stdout),
-        String::from_utf8_lossy(&output.stderr)
-    );
-    Ok(())
 }
 
 #[cfg(test)]

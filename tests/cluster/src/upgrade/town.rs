@@ -6,9 +6,9 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use throng_client::{ChannelId, Client, Draft, From, GroupId, Mentions, Position, UserId};
 
+use crate::ctl::Ctl;
 use crate::process::Binary;
 use crate::sdk;
-use crate::system::blocking;
 
 /// Bytes of a long message, and how many of them are more than a channel keeps that keeps the least.
 const LONG: usize = 120_000;
@@ -34,23 +34,9 @@ impl Town<'_> {
 
     /// Asks the Server API as the back end of the app.
     fn ask(&self, method: &str, path: &str, body: &Value) -> Result<Value> {
-        let (cluster, path) = (
-            self.cluster.display().to_string(),
-            format!("/v1/groups/{}{path}", self.group),
-        );
-        let mut args = vec!["ctl", "api", "--cluster", &cluster, method, &path];
-        let body = body.to_string();
-        if body != "null" {
-            args.push(&body);
-        }
-        let output = blocking(|| self.binary.run(args))?;
-        ensure!(
-            output.status.success(),
-            "{method} {path}: {}{}",
-            String::from_utf8_lossy(&output.stdout),
-            String::from_utf8_lossy(&output.stderr)
-        );
-        serde_json::from_slice(&output.stdout).with_context(|| format!("{method} {path}"))
+        let path = format!("groups/{}{path}", self.group);
+        let response = Ctl::new(self.binary, self.cluster).api(method, &path, body)?;
+        serde_json::from_str(&response).with_context(|| format!("{method} {path}"))
     }
 
     fn ask_all(&self, requests: &[(&str, &str, Value)]) -> Result<()> {

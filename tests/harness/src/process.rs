@@ -1,0 +1,256 @@
+//! Child processes: starting them, reading their output, and ending them.
+
+use std::ffi::OsStr;
+use std::fs::File;
+use std::io::{BufRead, BufReader, Write as _};
+use std::path::{Path, PathBuf};
+use std::process::{Child, ChildStdin, Command, ExitStatus, Output, Stdio};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, bail, ensure};
+use rustix::process::{Pid, Signal, kill_process};
+
+use crate::blocking;
+
+/// Lines kept from a process that nobody reads at the moment.
+const LINES_KEPT: usize = 65_536;
+
+/// How long a node may take to start or to drain, on a busy machine.
+pub const NODE_PATIENCE: Duration = Duration::from_secs(60);
+
+/// The same for all nodes of `throng up`.
+const UP_PATIENCE: Duration = Duration::from_secs(90);
+
+/// The start of the line that `throng up` prints once it serves.
+pub const SERVES: &str = "Talk to it";
+
+/// The binary under test.
+#[derive(Debug, Clone)]
+pub struct Binary(PathBuf);
+
+impl Binary {
+    /// A binary by its path.
+    pub fn new(path: impl Into<PathBuf>) -> Self {
+        Self(path.into())
+    }
+
+    /// Its path.
+    pub fn path(&self) -> &Path {
+        &self.0
+    }
+
+    /// Runs it to its end.
+    pub fn run(&self, args: impl IntoIterator<Item = impl AsRef<OsStr>>) -> Result<Output> {
+        output(Command::new(&self.0).args(args).stdin(Stdio::null()))
+    }
+
+    /// Raises a cluster to the newest cluster version of this build.
+    pub fn finish_upgrade(&self, cluster: &Path) -> Result<()> {
+        let finish = ["ctl", "upgrade", "finish", "--without-backup", "--cluster"];
+        succeed(Command::new(&self.0).args(finish).arg(cluster)).map(drop)
+    }
+
+    /// Starts it; its stdout is heard line by line, its stderr goes to this process's.
+    pub fn start(&self, args: impl IntoIterator<Item = impl AsRef<OsStr>>) -> Result<Running> {
+        Running::start(Command::new(&self.0).args(args))
+    }
+
+    /// Starts `throng up` on a directory, and waits until it serves.
+    pub fn up(&self, dir: &Path, flags: &[&str]) -> Result<Running> {
+        let mut up = Running::start(&mut self.up_command(dir, flags))?;
+        up.wait_for_line(SERVES, UP_PATIENCE).context("`throng up`")?;
+        Ok(up)
+    }
+
+    /// The command of [`Self::up`].
+    pub fn up_command(&self, dir: &Path, flags: &[&str]) -> Command {
+        let mut command = Command::new(&self.0);
+        command.args(["up", "--dir"]).arg(dir).args(flags);
+        command
+    }
+
+    /// The command of one node. `kind` is `core` or `gateway`.
+    pub fn node_command(&self, kind: &str, config: &Path, id: usize) -> Command {
+        let mut command = Command::new(&self.0);
+        command
+            .args([kind, "--id", &id.to_string(), "--config"])
+            .arg(config);
+        command
+    }
+}
+
+/// A process that runs; killed when dropped.
+#[derive(Debug)]
+pub struct Running {
+    child: Child,
+    lines: Receiver<String>,
+    /// The last text that [`Self::wait_once_for_line`] has seen.
+    seen: Option<String>,
+    /// Held open: a supervised process ends when it closes.
+    stdin: Option<ChildStdin>,
+}
+
+impl Running {
+    /// Starts a command with pipes for stdin and stdout.
+    pub fn start(command: &mut Command) -> Result<Self> {
+        Self::spawn(command.stdin(Stdio::piped()).stdout(Stdio::piped()))
+    }
+
+    /// Starts a command with its own stdio settings. The methods with a `patience` need a piped stdout.
+    pub fn spawn(command: &mut Command) -> Result<Self> {
+        let child = command.spawn();
+        let mut child = child.with_context(|| format!("starting {}", command.get_program().display()))?;
+        let (sender, lines) = sync_channel(LINES_KEPT);
+        if let Some(stdout) = child.stdout.take() {
+            std::thread::spawn(move || {
+                let mut lines = BufReader::new(stdout).lines().map_while(|line| line.ok());
+                lines.try_for_each(|line| sender.send(line))
+            });
+        }
+        Ok(Self {
+            stdin: child.stdin.take(),
+            child,
+            lines,
+            seen: None,
+        })
+    }
+
+    /// Its process id.
+    pub fn pid(&self) -> u32 {
+        self.child.id()
+    }
+
+    /// Waits for a line of its stdout that starts with a text.
+    pub fn wait_for_line(&mut self, start: &str, patience: Duration) -> Result<String> {
+        let deadline = Instant::now() + patience;
+        loop {
+            match self.next_line(deadline) {
+                Ok(line) if line.starts_with(start) => return Ok(line),
+                Ok(_) => {}
+                Err(RecvTimeoutError::Timeout) => bail!("no line `{start}…` within {patience:?}"),
+                Err(RecvTimeoutError::Disconnected) => {
+                    bail!("ended before a line `{start}…`: {:?}", self.child.wait()?)
+                }
+            }
+        }
+    }
+
+    /// Waits for a line of its stdout that starts with a text; at once if that was waited for before.
+    pub fn wait_once_for_line(&mut self, start: &str, patience: Duration) -> Result<()> {
+        if self.seen.as_deref() != Some(start) {
+            self.wait_for_line(start, patience)?;
+            self.seen = Some(start.to_owned());
+        }
+        Ok(())
+    }
+
+    /// Waits until a node has printed that it is ready.
+    pub fn await_ready(&mut self) -> Result<()> {
+        self.wait_once_for_line("ready", NODE_PATIENCE)
+    }
+
+    /// Writes a line to its stdin.
+    pub fn send_line(&mut self, line: &str) -> Result<()> {
+        writeln!(self.stdin.as_mut().context("its stdin is closed")?, "{line}").context("writing to stdin")
+    }
+
+    /// Whether it has exited.
+    pub fn has_exited(&mut self) -> Result<bool> {
+        Ok(self.child.try_wait().context("waiting")?.is_some())
+    }
+
+    /// Sends a signal.
+    pub fn signal(&self, signal: Signal) -> Result<()> {
+        send_signal(self.pid(), signal)
+    }
+
+    /// SIGKILL, and waits until it is gone.
+    pub fn kill(&mut self) -> Result<()> {
+        self.child.kill().context("killing")?;
+        blocking(|| self.child.wait()).context("waiting").map(drop)
+    }
+
+    /// Sends SIGTERM, and waits for its end.
+    pub fn stop(&mut self, patience: Duration) -> Result<ExitStatus> {
+        self.signal(Signal::TERM)?;
+        self.wait(patience)
+    }
+
+    /// Like [`Self::stop`]; any exit code but 0 is an error.
+    pub fn stop_cleanly(&mut self, patience: Duration) -> Result<()> {
+        let status = self.stop(patience)?;
+        ensure!(status.success(), "it ended with {status}");
+        Ok(())
+    }
+
+    /// Closes its stdin, which ends a process with `--supervised`, and waits for its end.
+    pub fn close(&mut self, patience: Duration) -> Result<ExitStatus> {
+        self.stdin = None;
+        self.wait(patience)
+    }
+
+    /// Waits for its end, which closes its stdout.
+    pub fn wait(&mut self, patience: Duration) -> Result<ExitStatus> {
+        Ok(self.rest(patience)?.0)
+    }
+
+    /// The rest of its stdout, to its end.
+    pub fn rest(&mut self, patience: Duration) -> Result<(ExitStatus, String)> {
+        let deadline = Instant::now() + patience;
+        let mut text = String::new();
+        loop {
+            match self.next_line(deadline) {
+                Ok(line) => text = text + &line + "\n",
+                Err(RecvTimeoutError::Disconnected) => return Ok((self.child.wait()?, text)),
+                Err(RecvTimeoutError::Timeout) => bail!("still running after {patience:?}; it said:\n{text}"),
+            }
+        }
+    }
+
+    fn next_line(&mut self, deadline: Instant) -> Result<String, RecvTimeoutError> {
+        blocking(|| {
+            self.lines
+                .recv_timeout(deadline.saturating_duration_since(Instant::now()))
+        })
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+/// Runs a command to its end, and captures its output.
+pub fn output(command: &mut Command) -> Result<Output> {
+    blocking(|| command.output()).with_context(|| format!("running {}", command.get_program().display()))
+}
+
+/// Like [`output`], and returns the stdout. Any exit code but 0 is an error.
+pub fn succeed(command: &mut Command) -> Result<String> {
+    let output = output(command)?;
+    stdout_of(&format!("{command:?}"), &output)
+}
+
+pub(crate) fn stdout_of(command: &str, output: &Output) -> Result<String> {
+    let [stdout, stderr] = [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
+    ensure!(
+        output.status.success(),
+        "{command} ended with {}: {stdout}{stderr}",
+        output.status
+    );
+    Ok(stdout.into_owned())
+}
+
+/// Opens a file to which a process appends its output.
+pub fn log_file(path: &Path) -> Result<File> {
+    let file = File::options().create(true).append(true).open(path);
+    file.with_context(|| format!("opening {}", path.display()))
+}
+
+pub(crate) fn send_signal(pid: u32, signal: Signal) -> Result<()> {
+    let pid = Pid::from_raw(pid.try_into()?).context("no pid")?;
+    kill_process(pid, signal).context("signalling")
+}
