@@ -58,13 +58,17 @@ pub struct Line {
     pub hash: Option<String>,
 }
 
-/// Audits channels, in the order of the ledger, against what a quorum has.
+/// Audits channels, in the order of the ledger, against what a quorum has. The result includes the violations that the
+/// ledger has recorded, which are taken from it.
 pub fn exports(binary: &Binary, cluster: &Path, channels: &[String], ledger: &Ledger) -> Result<Audited> {
     let mut audited = Audited::default();
     for (channel, name) in channels.iter().enumerate() {
         let lines = export(binary, cluster, name)?;
         channel_log(&mut audited, name, &ledger.of(channel), &lines);
     }
+    let (recorded, doubled) = ledger.take_violations();
+    audited.doubled += doubled;
+    audited.violations = [recorded, audited.violations].concat();
     Ok(audited)
 }
 

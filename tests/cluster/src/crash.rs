@@ -11,14 +11,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use rand::Rng;
 use serde::Serialize;
 use throng_protocol::ids::ShardId;
 
 pub use self::fault::{Fault, plan};
 use self::strike::{Strike, Struck};
-use crate::audit;
 use crate::figures::Gaps;
 use crate::ledger::ChannelIndex;
 use crate::load::Load;
@@ -26,9 +25,7 @@ use crate::logs;
 use crate::process::Binary;
 use crate::system::{Shape, System};
 use crate::tell;
-
-/// How long anything that is waited for may take; it takes seconds.
-const PATIENCE: Duration = Duration::from_secs(90);
+use crate::{PATIENCE, audit};
 
 /// Rounds of one system: every kind of fault once. More would make its logs longer than they can be
 /// compared after every round.
@@ -43,17 +40,7 @@ const CHANNELS: usize = 4;
 /// Writes acked before a fault, at most: its moment.
 const MOMENT_MAX: usize = 8;
 
-/// Small logs: snapshots and purges happen in every round, and a node that was away for a moment
-/// needs one.
-const SHAPE: Shape = Shape {
-    edges: 2,
-    regions: 0,
-    management: 1,
-    message: 2,
-    snapshot_every: 150,
-    log_keep: 50,
-    settings: "",
-};
+const SHAPE: Shape = Shape::SHORT_LOGS;
 
 /// What is run.
 #[derive(Debug, Clone)]
@@ -227,12 +214,7 @@ impl Run {
         let terms = std::mem::take(&mut self.terms);
         let changes = terms.values().map(|terms| terms.len().saturating_sub(1) as u64);
         self.report.leader_changes += changes.sum::<u64>();
-        drop(system);
-        if broken {
-            tell(format_args!("what the nodes left is in {}", folder.display()));
-        } else {
-            std::fs::remove_dir_all(folder).context("removing a system's folder")?;
-        }
+        system.finish(!broken)?;
         Ok(done)
     }
 
@@ -259,7 +241,7 @@ impl Run {
         self.report.rounds += 1;
         *self.report.faults.entry(fault.name()).or_default() += 1;
         let moment = random.random_range(1..=MOMENT_MAX);
-        if let Err(silent) = load.served(moment, PATIENCE).await {
+        if let Err(silent) = load.served(moment).await {
             return self.broken(number, fault, format!("before the fault: {silent}"));
         }
         let at = Instant::now();
@@ -272,11 +254,11 @@ impl Run {
         let struck = strike.strike(fault).await;
         self.report.count(strike.struck);
         let recovered = match struck.and_then(|()| system.await_cores()) {
-            Ok(()) => load.served(random.random_range(1..=MOMENT_MAX), PATIENCE).await,
-            Err(error) => Err(format!("{error:#}")),
+            Ok(()) => load.served(random.random_range(1..=MOMENT_MAX)).await,
+            Err(error) => Err(error),
         };
         if let Err(silent) = recovered {
-            return self.broken(number, fault, format!("after the fault: {silent}"));
+            return self.broken(number, fault, format!("after the fault: {silent:#}"));
         }
         self.gap(load, at);
         system.kill_all()?;
@@ -327,14 +309,13 @@ impl Run {
 
     /// The end of a system: every send is answered, and what a quorum has is what was acked.
     async fn end(&mut self, system: &mut System, load: &mut Load) -> Result<()> {
-        if let Err(unanswered) = load.finish(PATIENCE).await {
+        if let Err(unanswered) = load.finish().await {
             self.report.violations.push(format!("at the end: {unanswered}"));
         }
-        let (told, doubled) = load.ledger.take_violations();
         let audited = audit::exports(system.binary(), &system.cluster(), &load.channels, &load.ledger)?;
         self.report.lost += audited.lost;
-        self.report.doubled += doubled + audited.doubled;
-        let all = told.into_iter().chain(audited.violations);
+        self.report.doubled += audited.doubled;
+        let all = audited.violations.into_iter();
         self.report
             .violations
             .extend(all.map(|violation| format!("at the end: {violation}")));

@@ -13,10 +13,7 @@ use throng_client::{Client, ClientConfig, DeviceId, StaticToken};
 use crate::ctl::{Addresses, Ctl};
 use crate::process::{Binary, Running, log_file};
 use crate::system::{Places, blocking};
-use crate::{sdk, tell};
-
-/// The timeout of waits that normally take seconds.
-pub const PATIENCE: Duration = Duration::from_secs(90);
+use crate::{PATIENCE, sdk};
 
 /// The fewest with which one shard of a plane can fail alone.
 pub const SHARDS_PER_PLANE: u32 = 2;
@@ -132,11 +129,7 @@ impl Deployment {
     pub fn finish(self, has_passed: bool) -> Result<()> {
         let dir = self.dir.clone();
         drop(self);
-        if has_passed {
-            return fs::remove_dir_all(dir).context("removing the cluster's directory");
-        }
-        tell(format_args!("the nodes' data and logs are in {}", dir.display()));
-        Ok(())
+        crate::clean_up(&dir, has_passed)
     }
 
     fn spawn(&self, kind: &str, id: usize, settings: &str) -> Result<Running> {

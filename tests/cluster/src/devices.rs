@@ -15,12 +15,9 @@ use throng_protocol::message::{RegisterDevice, UNSENT};
 use tokio::task::JoinSet;
 
 use crate::process::Binary;
-use crate::status::{self, Status};
+use crate::status::Status;
 use crate::system::{Shape, System};
-use crate::{sdk, tell};
-
-/// The timeout of every wait, which normally takes seconds.
-const PATIENCE: Duration = Duration::from_secs(90);
+use crate::{PATIENCE, sdk, tell};
 
 /// Logs that have not grown for this long are idle: longer than the retry interval of an outbox.
 const SETTLED_AFTER: Duration = Duration::from_secs(2);
@@ -38,13 +35,9 @@ const CONNECTING_MAX: usize = 50;
 const SESSION_SHARDS_FROM: u32 = 201;
 
 const SHAPE: Shape = Shape {
-    edges: 2,
-    regions: 0,
     management: 2,
     message: 1,
-    snapshot_every: 20_000,
-    log_keep: 2_000,
-    settings: "",
+    ..Shape::LONG_LOGS
 };
 
 /// The parameters of a run.
@@ -111,14 +104,7 @@ pub async fn run(orders: &Orders) -> Result<Report> {
     reconnect(&system, orders.clients, &mut report).await?;
     contest(&mut system, orders, &mut random, &mut report).await?;
     report.wall_s = began.elapsed().as_secs_f64();
-    drop(system);
-    match report.holds(orders) {
-        true => std::fs::remove_dir_all(&folder).context("removing the system's folder")?,
-        false => tell(format_args!(
-            "the nodes' data and logs are in {}",
-            folder.display()
-        )),
-    }
+    system.finish(report.holds(orders))?;
     Ok(report)
 }
 
@@ -170,7 +156,7 @@ fn commands(system: &System) -> Result<u64> {
     };
     let (deadline, mut since, mut before) = (Instant::now() + PATIENCE, Instant::now(), None);
     while Instant::now() < deadline {
-        let now = sum(status::await_whole(system.binary(), &system.cluster(), PATIENCE)?);
+        let now = sum(system.await_whole()?);
         if before.replace(now) != Some(now) {
             since = Instant::now();
         } else if since.elapsed() > SETTLED_AFTER {
@@ -210,7 +196,7 @@ async fn contest(
     let tokens: Vec<usize> = (0..orders.tokens).collect();
     let waves = orders.kills.max(1);
     for wave in 0..waves {
-        let status = status::await_whole(system.binary(), &system.cluster(), PATIENCE)?;
+        let status = system.await_whole()?;
         let leaders: Vec<u64> = (SESSION_SHARDS_FROM..)
             .map_while(|shard| status.leader(shard))
             .collect();
@@ -241,8 +227,7 @@ async fn contest(
         }
         claims.join_all().await.into_iter().collect::<Result<()>>()?;
         if !system.runs(leader) {
-            system.spawn_core(leader)?;
-            system.await_core(leader)?;
+            system.start_core(leader)?;
         }
     }
     // An attempt that a client had given up on may still be handing a token over.

@@ -16,12 +16,8 @@ use crate::audit;
 use crate::figures::Gaps;
 use crate::load::{APP, GROUP, Load};
 use crate::process::Binary;
-use crate::status;
 use crate::system::{CORES, Shape, System};
 use crate::tell;
-
-/// How long anything that is waited for may take; it takes seconds.
-const PATIENCE: Duration = Duration::from_secs(90);
 
 /// Users that send, each in every channel.
 const USERS: usize = 2;
@@ -37,13 +33,9 @@ pub const P99_MS_MAX: u64 = 2_000;
 
 /// The shards and logs of a system as `throng config core` prints it.
 const SHAPE: Shape = Shape {
-    edges: 2,
-    regions: 0,
     management: 4,
     message: 8,
-    snapshot_every: 20_000,
-    log_keep: 2_000,
-    settings: "",
+    ..Shape::LONG_LOGS
 };
 
 /// What is run.
@@ -119,25 +111,15 @@ pub async fn run(orders: &Orders) -> Result<Report> {
             }
         }
     }
-    if let Err(unanswered) = load.finish(PATIENCE).await {
-        report.violations.push(unanswered);
-    }
-    let (told, doubled) = load.ledger.take_violations();
+    report.violations.extend(load.finish().await.err());
     let audited = audit::exports(system.binary(), &system.cluster(), &load.channels, &load.ledger)?;
     report.acked = load.ledger.total();
     report.lost = audited.lost;
-    report.doubled = doubled + audited.doubled;
-    report
-        .violations
-        .extend(told.into_iter().chain(audited.violations));
+    report.doubled = audited.doubled;
+    report.violations.extend(audited.violations);
     report.gap_ms = Gaps::of(&gaps);
     report.wall_s = began.elapsed().as_secs_f64();
-    drop(system);
-    if report.violations.is_empty() {
-        std::fs::remove_dir_all(&folder).context("removing the system's folder")?;
-    } else {
-        tell(format_args!("what the nodes left is in {}", folder.display()));
-    }
+    system.finish(report.violations.is_empty())?;
     Ok(report)
 }
 
@@ -148,11 +130,8 @@ async fn one(
     placed: &[(u32, String)],
     random: &mut StdRng,
 ) -> Result<(u32, Duration)> {
-    let status = status::await_whole(system.binary(), &system.cluster(), PATIENCE)?;
-    let silent = |silent: String| anyhow!(silent);
-    load.served(random.random_range(1..=MOMENT_MAX), PATIENCE)
-        .await
-        .map_err(silent)?;
+    let status = system.await_whole()?;
+    load.served(random.random_range(1..=MOMENT_MAX)).await?;
     let shard = placed.choose(random).map_or(0, |(shard, _)| *shard);
     let leader = status
         .leader(shard)
@@ -163,13 +142,12 @@ async fn one(
     let at = Instant::now();
     system.kill_core(leader)?;
     // Acks that were on their way come after the kill; service is back when several have come.
-    load.served(USERS * 4, PATIENCE).await.map_err(silent)?;
+    load.served(USERS * 4).await?;
     let gaps = of_shard
         .iter()
         .map(|channel| load.ledger.longest_silence(*channel, at));
     let gap = gaps.max().unwrap_or_default();
-    system.spawn_core(leader)?;
-    system.await_core(leader)?;
+    system.start_core(leader)?;
     Ok((shard, gap))
 }
 

@@ -31,7 +31,23 @@ pub mod system;
 pub mod trace;
 pub mod upgrade;
 
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
 pub use throng_harness::{ctl, process};
+
+/// The timeout of waits that normally take seconds.
+const PATIENCE: Duration = Duration::from_secs(90);
+
+/// Removes the directory of a stopped system, or keeps it for inspection if its run has failed.
+fn clean_up(dir: &Path, has_passed: bool) -> Result<()> {
+    if has_passed {
+        return std::fs::remove_dir_all(dir).with_context(|| format!("removing {}", dir.display()));
+    }
+    tell(format_args!("the nodes' data and logs are in {}", dir.display()));
+    Ok(())
+}
 
 /// Tells how a run goes, on stderr; a closed stderr is nobody's loss.
 fn tell(text: std::fmt::Arguments<'_>) {

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Error, Result};
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -17,7 +17,7 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use crate::ledger::{Acked, Ledger};
 use crate::process::Binary;
-use crate::sdk;
+use crate::{PATIENCE, sdk};
 
 /// The group all channels are in.
 pub const GROUP: &str = "crash";
@@ -133,19 +133,19 @@ impl Load {
     }
 
     /// Waits until so many writes more have been acked in every channel.
-    pub async fn served(&self, count: usize, patience: Duration) -> Result<(), String> {
-        self.ledger.all_more(count, patience).await
+    pub async fn served(&self, count: usize) -> Result<()> {
+        self.ledger.all_more(count, PATIENCE).await.map_err(Error::msg)
     }
 
     /// Ends the load; every send under way is answered first. Returns what is wrong with that.
-    pub async fn finish(&mut self, patience: Duration) -> Result<(), String> {
+    pub async fn finish(&mut self) -> Result<(), String> {
         self.stop.send_replace(true);
         let answered = async { while self.senders.join_next().await.is_some() {} };
-        let answered = tokio::time::timeout(patience, answered).await;
+        let answered = tokio::time::timeout(PATIENCE, answered).await;
         for client in &self.clients {
             client.close().await;
         }
-        answered.map_err(|_| format!("{} sends have no answer after {patience:?}", self.senders.len()))
+        answered.map_err(|_| format!("{} sends have no answer after {PATIENCE:?}", self.senders.len()))
     }
 }
 

@@ -5,16 +5,15 @@ mod zones;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, ensure};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use serde::Serialize;
 
 pub use self::zones::Layout;
-use crate::audit;
 use crate::ctl::Ctl;
 use crate::figures::Gaps;
 use crate::load::Load;
@@ -22,9 +21,7 @@ use crate::nodes::Nodes;
 use crate::process::{Binary, Running};
 use crate::status::{self, Status};
 use crate::tell;
-
-/// How long anything that is waited for may take; it takes seconds.
-const PATIENCE: Duration = Duration::from_secs(90);
+use crate::{PATIENCE, audit};
 
 /// Users that send, each in every channel.
 const USERS: usize = 2;
@@ -185,15 +182,12 @@ pub async fn run_with(orders: &Orders, layout: Option<Layout>) -> Result<Report>
         report.rounds += 1;
         *report.changes.entry(change.name()).or_default() += 1;
     }
-    report.violations.extend(load.finish(PATIENCE).await.err());
-    let (told, doubled) = load.ledger.take_violations();
+    report.violations.extend(load.finish().await.err());
     let audited = audit::exports(&orders.binary, &cluster, &load.channels, &load.ledger)?;
     report.acked = load.ledger.total();
     report.lost = audited.lost;
-    report.doubled = doubled + audited.doubled;
-    report
-        .violations
-        .extend(told.into_iter().chain(audited.violations));
+    report.doubled = audited.doubled;
+    report.violations.extend(audited.violations);
     if let Some(layout) = layout
         && report.violations.is_empty()
         && let Err(error) = system.check_stores(layout)
@@ -203,11 +197,7 @@ pub async fn run_with(orders: &Orders, layout: Option<Layout>) -> Result<Report>
     report.gap_ms = Gaps::of(&gaps);
     report.wall_s = began.elapsed().as_secs_f64();
     drop(system);
-    if report.violations.is_empty() {
-        std::fs::remove_dir_all(&folder).context("removing the system's folder")?;
-    } else {
-        tell(format_args!("what the nodes left is in {}", folder.display()));
-    }
+    crate::clean_up(&folder, report.violations.is_empty())?;
     Ok(report)
 }
 
@@ -259,9 +249,8 @@ impl System {
         random: &mut StdRng,
         report: &mut Report,
     ) -> Result<()> {
-        let silent = |silent: String| anyhow!(silent);
         let status = status::await_whole(&self.binary, &self.nodes.cluster(), PATIENCE)?;
-        load.served(MOMENT, PATIENCE).await.map_err(silent)?;
+        load.served(MOMENT).await?;
         let mut ids: Vec<usize> = self.cores.keys().copied().collect();
         // No zone may lose its last node.
         ids.retain(|id| change != Change::Remove || self.zone_of(*id).len() > 1);
@@ -276,7 +265,7 @@ impl System {
         if let Some(layout) = self.layout {
             self.check_placement(layout)?;
         }
-        load.served(MOMENT, PATIENCE).await.map_err(silent)
+        load.served(MOMENT).await
     }
 
     async fn carry_out(&mut self, change: Change, old: usize, mut round: Round<'_>) -> Result<()> {
@@ -319,11 +308,7 @@ impl System {
     async fn command(&mut self, args: &[&str], leaves: Option<usize>, round: &mut Round<'_>) -> Result<()> {
         let mut command = Running::start(&mut self.ctl().command(&[&["ctl"], args].concat()))?;
         let moment = round.random.random_range(1..=MOMENT_MAX);
-        round
-            .load
-            .served(moment, PATIENCE)
-            .await
-            .map_err(|silent| anyhow!(silent))?;
+        round.load.served(moment).await?;
         if round.random.random_bool(0.3) {
             command.kill()?;
             round.report.interrupted += 1;
@@ -356,7 +341,7 @@ impl System {
         let deadline = Instant::now() + PATIENCE;
         while let Err(error) = self.ctl().run(args).await {
             ensure!(Instant::now() < deadline, error);
-            load.served(1, PATIENCE).await.map_err(|silent| anyhow!(silent))?;
+            load.served(1).await?;
         }
         Ok(())
     }

@@ -25,10 +25,10 @@ use self::relay::Relay;
 pub use self::report::{OutageReport, Report};
 use self::table::Row;
 use self::watcher::Watcher;
-use crate::deployment::{App, Deployment, PATIENCE, SHARDS_PER_PLANE, eventually};
+use crate::deployment::{App, Deployment, SHARDS_PER_PLANE, eventually};
 use crate::load::{APP, GROUP, Load};
 use crate::process::Binary;
-use crate::{audit, shards, status, tell};
+use crate::{PATIENCE, audit, shards, status, tell};
 
 const MANAGEMENT_NODES: &[usize] = &[1, 2, 3];
 const MESSAGE_NODES: &[usize] = &[4, 5, 6];
@@ -181,7 +181,7 @@ impl Run {
             let period = self.outage(outage, outage.length(orders), table).await;
             periods.push((outage, period.context(outage.name())?));
         }
-        self.load.finish(PATIENCE).await.map_err(Error::msg)?;
+        self.load.finish().await.map_err(Error::msg)?;
         let (report, ledger, timings) = (&mut self.report, &self.load.ledger, self.load.timings());
         for (figures, (outage, period)) in report.outages.iter_mut().zip(periods) {
             figures.measure(&timings, outage.channels(), period);

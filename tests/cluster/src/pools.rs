@@ -9,7 +9,7 @@ use serde::Serialize;
 use throng_client::{ChannelId, ChannelList, Client, CloseReason, Code, ConnectError, GroupId, UserId};
 use throng_raft_store::inspect::Replica;
 
-use crate::deployment::{App, Deployment, PATIENCE, SHARDS_PER_PLANE, eventually};
+use crate::deployment::{App, Deployment, SHARDS_PER_PLANE, eventually};
 use crate::figures::Gaps;
 use crate::ledger::Ledger;
 use crate::load::{APP, GROUP, Load};
@@ -137,9 +137,9 @@ async fn check(
     let users = shop.users([DEDICATED_EDGE; POOL_USERS]).await?;
     let mut pool_load = Load::paced(users, channels, POOL_PACE, orders.seed).await?;
     while pool_load.ledger.total() < orders.messages as u64 {
-        pool_load.served(1, PATIENCE).await.map_err(Error::msg)?;
+        pool_load.served(1).await?;
     }
-    pool_load.finish(PATIENCE).await.map_err(Error::msg)?;
+    pool_load.finish().await.map_err(Error::msg)?;
 
     tell(format_args!(
         "killing the pool after {} messages",
@@ -149,13 +149,13 @@ async fn check(
     let killed = Instant::now();
     loop {
         // The first ack may be of a send from before the kill.
-        other_load.served(2, PATIENCE).await.map_err(Error::msg)?;
+        other_load.served(2).await?;
         if killed.elapsed() >= orders.outage {
             break;
         }
     }
     manage(other, &owner).await.context("without the pool")?;
-    other_load.finish(PATIENCE).await.map_err(Error::msg)?;
+    other_load.finish().await.map_err(Error::msg)?;
     let timings = other_load
         .timings()
         .into_iter()

@@ -17,25 +17,16 @@ use crate::ctl::Ctl;
 use crate::figures::Gaps;
 use crate::process::Binary;
 use crate::proxy::{Party, Weather};
-use crate::status::{self, Status};
 use crate::system::{CORES, Shape, System};
 use crate::tell;
 
 /// The threshold for the mean size of an outbox batch.
 const RECORDS_PER_ROUND_TRIP_MIN: f64 = 50.0;
 
-/// How long the shards may take to elect their leaders.
-const PATIENCE: Duration = Duration::from_secs(90);
-
 /// With one management shard, both groups share it.
 const SHAPE: Shape = Shape {
     edges: 1,
-    regions: 0,
-    management: 1,
-    message: 2,
-    snapshot_every: 20_000,
-    log_keep: 2_000,
-    settings: "",
+    ..Shape::LONG_LOGS
 };
 
 /// The management shard and the two message shards, each with the node that must lead it.
@@ -131,20 +122,13 @@ pub async fn run(orders: &Orders) -> Result<Report> {
     let system = System::start(&orders.binary, &folder, orders.seed, SHAPE).await?;
     separate_leaders(&system, orders.latency_ms).await?;
     let report = measure(&system, orders).await?;
-    drop(system);
-    match report.holds() {
-        true => std::fs::remove_dir_all(&folder).context("removing the system's directory")?,
-        false => tell(format_args!(
-            "the nodes' data and logs are in {}",
-            folder.display()
-        )),
-    }
+    system.finish(report.holds())?;
     Ok(report)
 }
 
 /// Places the leaders, and delays all links between core nodes.
 async fn separate_leaders(system: &System, latency_ms: u64) -> Result<()> {
-    status::await_whole(system.binary(), &system.cluster(), PATIENCE)?;
+    system.await_whole()?;
     let ctl = Ctl::of(system);
     for (shard, node) in LEADERS {
         let (shard, node) = (shard.to_string(), node.to_string());
@@ -178,7 +162,7 @@ async fn measure(system: &System, orders: &Orders) -> Result<Report> {
     let mut others: BTreeSet<String> = ctl.export(OTHER).await?.into_iter().collect();
     tell(format_args!("{} users have joined; removing them", orders.users));
 
-    let before = Status::ask(system.binary(), &system.cluster())?;
+    let before = system.status()?;
     let (records_before, round_trips_before) = outbox_counters(system).await?;
     let delayed_before = system.net.delayed();
     let has_ended = AtomicBool::new(false);
@@ -199,7 +183,7 @@ async fn measure(system: &System, orders: &Orders) -> Result<Report> {
     };
     let ((removed, took), kicks) = tokio::join!(removal, kick_until(&ctl, &has_ended, &mut others));
     let delayed_packets = system.net.delayed() - delayed_before;
-    let after = Status::ask(system.binary(), &system.cluster())?;
+    let after = system.status()?;
     let (records, round_trips) = outbox_counters(system).await?;
 
     if let Err(error) = &removed {

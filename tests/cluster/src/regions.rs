@@ -15,30 +15,23 @@ mod report;
 
 use std::path::PathBuf;
 use std::str::FromStr;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 
 use self::journey::Journey;
 use self::map::{Map, REGIONS};
 use self::people::People;
 pub use self::report::Report;
+use crate::PATIENCE;
 use crate::process::Binary;
 use crate::system::{Shape, System};
-use crate::tell;
-
-/// How long anything that is waited for may take; it takes seconds.
-const PATIENCE: Duration = Duration::from_secs(90);
 
 /// A system with an edge in each region.
 const SHAPE: Shape = Shape {
     edges: REGIONS,
     regions: REGIONS,
-    management: 1,
-    message: 2,
-    snapshot_every: 20_000,
-    log_keep: 2_000,
-    settings: "",
+    ..Shape::LONG_LOGS
 };
 
 /// The same with core nodes that are up to 280 ms from each other: elections take their time.
@@ -197,11 +190,5 @@ async fn journey(orders: &Orders, report: &mut Report, map: Map, phases: &[Phase
 
 /// Ends a system after its phases. Its folder stays if something is wrong.
 fn leave(system: System, report: &Report, phases: &[Phase]) -> Result<()> {
-    let folder = system.dir().to_owned();
-    drop(system);
-    if report.failures.is_empty() && report.broken(phases).is_empty() {
-        return std::fs::remove_dir_all(&folder).context("removing a system's folder");
-    }
-    tell(format_args!("what the nodes left is in {}", folder.display()));
-    Ok(())
+    system.finish(report.failures.is_empty() && report.broken(phases).is_empty())
 }

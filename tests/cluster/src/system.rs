@@ -22,12 +22,15 @@ use rand::seq::IndexedRandom as _;
 use rustix::process::Signal;
 pub use throng_harness::blocking;
 use throng_harness::observe;
+use throng_raft_store::inspect::Replica;
 use tokio::time::timeout;
 
 use crate::ctl::{Addresses, Ctl};
 use crate::disk::{self, Disk};
 use crate::process::{Binary, NODE_PATIENCE, Running, log_file};
 use crate::proxy::{Net, Party};
+use crate::status::{self, Status};
+use crate::{PATIENCE, logs};
 
 /// Core nodes of a system; a majority of three survives one.
 pub const CORES: usize = 3;
@@ -66,6 +69,26 @@ pub struct Shape {
     pub log_keep: u64,
     /// Further tables of the core nodes' configuration.
     pub settings: &'static str,
+}
+
+impl Shape {
+    /// Two edges, few shards, and the default log settings.
+    pub(crate) const LONG_LOGS: Self = Self {
+        edges: 2,
+        regions: 0,
+        management: 1,
+        message: 2,
+        snapshot_every: 20_000,
+        log_keep: 2_000,
+        settings: "",
+    };
+
+    /// Snapshots and purges happen all the time, so a node that was away for a moment needs a snapshot.
+    pub(crate) const SHORT_LOGS: Self = Self {
+        snapshot_every: 150,
+        log_keep: 50,
+        ..Self::LONG_LOGS
+    };
 }
 
 /// Bytes of a page of a store.
@@ -463,6 +486,47 @@ impl System {
     /// Kills all core nodes at once.
     pub fn kill_all(&mut self) -> Result<()> {
         (1..=CORES).try_for_each(|id| self.kill_core(id))
+    }
+
+    /// Starts a core node that does not run, and waits until it is ready.
+    pub(crate) fn start_core(&mut self, id: usize) -> Result<()> {
+        self.spawn_core(id)?;
+        self.await_core(id)
+    }
+
+    /// The same for an edge.
+    pub(crate) fn start_edge(&mut self, id: usize) -> Result<()> {
+        self.spawn_edge(id)?;
+        self.await_edge(id)
+    }
+
+    /// Drains a core node, starts it with the current build, and waits until it has caught up.
+    pub(crate) fn restart_core(&mut self, id: usize) -> Result<()> {
+        self.stop_core(id)?;
+        self.start_core(id)?;
+        self.await_whole().map(drop)
+    }
+
+    pub(crate) fn status(&self) -> Result<Status> {
+        Status::ask(self.binary(), &self.cluster())
+    }
+
+    /// Waits until every shard has a leader and every replica has caught up.
+    pub(crate) fn await_whole(&self) -> Result<Status> {
+        status::await_whole(self.binary(), &self.cluster(), PATIENCE)
+    }
+
+    /// Kills all core nodes, and reads the replicas in each one's store.
+    pub(crate) fn kill_and_read(&mut self) -> Result<Vec<Vec<Replica>>> {
+        self.kill_all()?;
+        blocking(|| logs::read(&self.stores()))
+    }
+
+    /// Kills all processes, and removes their data if the run has passed.
+    pub(crate) fn finish(self, has_passed: bool) -> Result<()> {
+        let dir = self.dir.clone();
+        drop(self);
+        crate::clean_up(&dir, has_passed)
     }
 
     fn core(&mut self, id: usize) -> Result<&mut Running> {

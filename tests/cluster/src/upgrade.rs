@@ -18,7 +18,7 @@ mod town;
 
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Context, Result};
 use throng_protocol::model::Level;
@@ -27,21 +27,10 @@ use self::released::Released;
 pub use self::report::Report;
 use crate::process::Binary;
 use crate::system::{Shape, System};
-use crate::tell;
-
-/// How long anything that is waited for may take; it takes seconds.
-const PATIENCE: Duration = Duration::from_secs(90);
+use crate::{PATIENCE, tell};
 
 /// A system of which both builds run nodes. Small logs: snapshots go from one build to the other.
-const SHAPE: Shape = Shape {
-    edges: 2,
-    regions: 0,
-    management: 1,
-    message: 2,
-    snapshot_every: 150,
-    log_keep: 50,
-    settings: "",
-};
+const SHAPE: Shape = Shape::SHORT_LOGS;
 
 /// What is shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -160,11 +149,7 @@ pub async fn run(orders: &Orders) -> Result<Report> {
         for failure in wrong {
             tell(format_args!("  {failure}"));
         }
-        if wrong.is_empty() {
-            std::fs::remove_dir_all(&folder).context("removing a phase's folder")?;
-        } else {
-            tell(format_args!("what it left is in {}", folder.display()));
-        }
+        crate::clean_up(&folder, wrong.is_empty())?;
     }
     report.wall_s = began.elapsed().as_secs_f64();
     Ok(report)

@@ -13,7 +13,6 @@ use super::PATIENCE;
 use super::fault::Fault;
 use crate::ledger::Ledger;
 use crate::proxy::{Party, Weather};
-use crate::status::Status;
 use crate::system::{CORES, System};
 
 /// Milliseconds for which a leader is stopped: longer than an election takes.
@@ -319,7 +318,7 @@ impl Strike<'_> {
 
     /// The node that leads some message shard, or any if there is none at the moment.
     fn leader(&mut self) -> Result<usize> {
-        let status = Status::ask(self.system.binary(), &self.system.cluster())?;
+        let status = self.system.status()?;
         let shards: Vec<u32> = status.shards.iter().map(|replica| replica.shard).collect();
         let leader = shards.choose(self.random).and_then(|shard| status.leader(*shard));
         Ok(leader.map_or_else(|| self.any(), |id| id as usize))

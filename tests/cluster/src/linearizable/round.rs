@@ -2,7 +2,6 @@
 //! started again, another fault, and what is left in the end.
 
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
 use rand::rngs::StdRng;
@@ -12,29 +11,17 @@ use rand::{Rng, SeedableRng};
 use super::clients::{Clients, user_of};
 use super::recording::{Fault, Head, Kill, Led, Recording, Stored};
 use crate::audit::{self, Line};
-use crate::crash;
 use crate::crash::strike::{Strike, Struck};
 use crate::leader_kill;
 use crate::process::Binary;
-use crate::status::{self, Status};
 use crate::system::{Shape, System};
-
-/// How long anything that is waited for may take; it takes seconds.
-const PATIENCE: Duration = Duration::from_secs(90);
+use crate::{PATIENCE, crash};
 
 /// Users; one made the group and kicks the others.
 const USERS: usize = 4;
 
 /// A channel on each message shard. Small logs, so that a node that comes back may need a snapshot.
-const SHAPE: Shape = Shape {
-    edges: 2,
-    regions: 0,
-    management: 1,
-    message: 2,
-    snapshot_every: 150,
-    log_keep: 50,
-    settings: "",
-};
+const SHAPE: Shape = Shape::SHORT_LOGS;
 const CHANNELS_PER_SHARD: usize = 1;
 
 /// Writes acked in every channel before a fault and behind the last: its moment.
@@ -132,7 +119,7 @@ impl Round<'_> {
 
     /// Kills the leader of a channel's shard, waits until another one serves, and starts it again.
     async fn kill_leader(&mut self) -> Result<()> {
-        let status = self.ask()?;
+        let status = self.system.await_whole()?;
         let struck = self.random.random_range(0..self.placed.len());
         let shard = self.placed[struck].0;
         let (node, _) = status
@@ -152,9 +139,8 @@ impl Round<'_> {
         self.system.kill_core(node as usize)?;
         let gone_us = self.clients.recorder.now_us();
         self.served().await.context("with one node of three killed")?;
-        self.system.spawn_core(node as usize)?;
-        self.system.await_core(node as usize)?;
-        let whole = status::await_whole(self.system.binary(), &self.system.cluster(), PATIENCE)?;
+        self.system.start_core(node as usize)?;
+        let whole = self.system.await_whole()?;
         for led in &mut led {
             let lead = whole.lead(self.placed[led.channel].0);
             led.term_after = lead.map_or(led.term, |(_, term)| term);
@@ -166,10 +152,6 @@ impl Round<'_> {
             led,
         });
         Ok(())
-    }
-
-    fn ask(&self) -> Result<Status> {
-        status::await_whole(self.system.binary(), &self.system.cluster(), PATIENCE)
     }
 
     /// Another fault, mended.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Instant;
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, ensure};
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use throng_protocol::placement::{META_SHARD, SHARDS_PER_PLANE_MAX};
@@ -106,9 +106,7 @@ impl System {
         zone.iter().try_for_each(|id| self.kill(*id))?;
         let deadline = Instant::now() + PATIENCE;
         loop {
-            load.served(MOMENT, PATIENCE)
-                .await
-                .map_err(|silent| anyhow!(silent))?;
+            load.served(MOMENT).await?;
             let status = Status::ask(&self.binary, &self.nodes.cluster())?;
             let Some(shard) = shards.iter().find(|shard| !status.has_quorum(shard)) else {
                 return zone.iter().try_for_each(|id| self.start(*id));

@@ -9,8 +9,7 @@ use tokio::time::timeout;
 
 use super::probe::DEADLINE;
 use super::{MANAGEMENT_NODES, MESSAGE_NODES, Run, channels};
-use crate::deployment::PATIENCE;
-use crate::tell;
+use crate::{PATIENCE, tell};
 
 /// The results of the kicked members' sends: `acked`, or an error code.
 #[derive(Debug, Default, Serialize)]

@@ -14,7 +14,8 @@ use tokio::time::timeout;
 use super::relay::{PROVIDER, Relay};
 use super::watcher::{fresh_list, is_current};
 use super::{Outage, channels};
-use crate::deployment::{App, PATIENCE, eventually};
+use crate::PATIENCE;
+use crate::deployment::{App, eventually};
 
 /// The time after which an operation counts as unavailable or waiting.
 pub const DEADLINE: Duration = Duration::from_secs(12);

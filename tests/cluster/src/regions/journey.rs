@@ -139,8 +139,7 @@ impl Journey<'_> {
     /// Starts the killed edge again, and waits until those who live near are back.
     async fn back(&mut self) -> Result<()> {
         self.kill().await?;
-        self.system.spawn_edge(KILLED)?;
-        self.system.await_edge(KILLED)?;
+        self.system.start_edge(KILLED)?;
         let back = |all: &[Diary]| -> (usize, usize) {
             let near = (0..all.len()).filter(|client| region_of(*client) == KILLED);
             let back = near.clone().filter(|client| all[*client].edge() == KILLED);
@@ -200,13 +199,11 @@ impl Journey<'_> {
                 self.report.reordered += reader.reordered();
             }
         });
-        let (told, doubled) = ledger.take_violations();
         let (binary, cluster) = (self.system.binary(), self.system.cluster());
         let audited = audit::exports(binary, &cluster, &[CHANNEL.to_owned()], ledger)?;
         self.report.lost += audited.lost;
-        self.report.doubled += doubled + audited.doubled;
-        let wrong = told.into_iter().chain(audited.violations);
-        self.report.failures.extend(wrong);
+        self.report.doubled += audited.doubled;
+        self.report.failures.extend(audited.violations);
         Ok(())
     }
 }

@@ -18,7 +18,7 @@ use crate::ctl::{self, Ctl};
 use crate::logs;
 use crate::process::Binary;
 use crate::status::{self, Status};
-use crate::system::{CORES, System, blocking};
+use crate::system::{CORES, System};
 
 /// Messages acked in every channel while a node is away that then needs snapshots.
 const MISSED: usize = 300;
@@ -61,9 +61,8 @@ pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<
         Err(error) => Err(error),
     };
     let replayed = replays.finish().await;
-    finish.talked = talk.finish(&system, PATIENCE).await?;
-    system.kill_all()?;
-    let compared = logs::compare(&blocking(|| logs::read(&system.stores()))?);
+    finish.talked = talk.finish(&system).await?;
+    let compared = logs::compare(&system.kill_and_read()?);
     finish.divergent = compared.divergent;
     let told = std::mem::take(&mut finish.talked.failures);
     refused?;
@@ -84,11 +83,10 @@ async fn raise(system: &mut System, new: &Binary, released: Level, finish: &mut 
     }
     system.use_binary(new);
     for id in 1..CORES {
-        restart(system, id)?;
+        system.restart_core(id)?;
     }
     system.stop_edge(1)?;
-    system.spawn_edge(1)?;
-    system.await_edge(1)?;
+    system.start_edge(1)?;
     let cluster = system.cluster();
     if is_older {
         held_back(new, &cluster, &[("core-3", "older"), ("edge-2", "older")])?;
@@ -98,10 +96,8 @@ async fn raise(system: &mut System, new: &Binary, released: Level, finish: &mut 
     system.stop_core(CORES)?;
     held_back(new, &cluster, &[("core-3", "away"), ("edge-2", "away")])?;
     finish.held_back += 1;
-    system.spawn_core(CORES)?;
-    system.await_core(CORES)?;
-    system.spawn_edge(2)?;
-    system.await_edge(2)?;
+    system.start_core(CORES)?;
+    system.start_edge(2)?;
     status::await_whole(new, &cluster, PATIENCE)?;
     // A node that has just come is known to the others a moment later.
     let deadline = Instant::now() + PATIENCE;
@@ -123,7 +119,7 @@ async fn refuse(
     talk: &Talk,
     finish: &mut Finish,
 ) -> Result<()> {
-    talk.served(BETWEEN, PATIENCE).await?;
+    talk.load.served(BETWEEN).await?;
     system.stop_core(1)?;
     system.use_binary(old);
     system.spawn_core(1)?;
@@ -141,33 +137,23 @@ async fn refuse(
     finish.refused_by_nodes = true;
     system.use_binary(new);
     system.kill_edge(2)?;
-    system.spawn_edge(2)?;
-    system.await_edge(2)?;
+    system.start_edge(2)?;
 
-    talk.served(MISSED, PATIENCE).await?;
-    system.spawn_core(1)?;
-    system.await_core(1)?;
+    talk.load.served(MISSED).await?;
+    system.start_core(1)?;
     status::await_whole(new, &system.cluster(), PATIENCE)?;
-    talk.served(BETWEEN, PATIENCE).await
+    talk.load.served(BETWEEN).await
 }
 
 /// A core node and an edge go back to a release that supports the new level, and serve.
 async fn readmit(system: &mut System, old: &Binary, talk: &Talk, finish: &mut Finish) -> Result<()> {
     system.use_binary(old);
-    restart(system, 1)?;
+    system.restart_core(1)?;
     system.stop_edge(2)?;
-    system.spawn_edge(2)?;
-    system.await_edge(2)?;
-    talk.served(BETWEEN, PATIENCE).await?;
+    system.start_edge(2)?;
+    talk.load.served(BETWEEN).await?;
     finish.readmitted = true;
     Ok(())
-}
-
-fn restart(system: &mut System, id: usize) -> Result<()> {
-    system.stop_core(id)?;
-    system.spawn_core(id)?;
-    system.await_core(id)?;
-    status::await_whole(system.binary(), &system.cluster(), PATIENCE).map(drop)
 }
 
 /// Asks for the level; whether it has risen, and what was said.

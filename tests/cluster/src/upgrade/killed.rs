@@ -12,7 +12,7 @@ use super::{Orders, PATIENCE, SHAPE};
 use crate::audit;
 use crate::logs;
 use crate::status;
-use crate::system::{CORES, blocking};
+use crate::system::CORES;
 
 /// Messages acked in every channel while a node is away: the others purge their logs meanwhile, and it needs snapshots.
 const MISSED: usize = 300;
@@ -30,11 +30,10 @@ pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<
     let killed = report.killed.insert(Killed::default());
 
     let behind = random.random_range(1..=CORES);
-    talk.served(random.random_range(1..=MOMENT_MAX), PATIENCE).await?;
+    talk.load.served(random.random_range(1..=MOMENT_MAX)).await?;
     system.kill_core(behind)?;
-    talk.served(MISSED, PATIENCE).await.context("with a node away")?;
-    system.kill_all()?;
-    let left = blocking(|| logs::read(&system.stores()))?;
+    talk.load.served(MISSED).await.context("with a node away")?;
+    let left = system.kill_and_read()?;
     let held = audit::replicas(&left, &talk.load.ledger)?;
 
     system.use_binary(new);
@@ -46,31 +45,24 @@ pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<
         system.await_core(id).context("on what the released build left")?;
     }
     // A leader of the first release purges nothing while a follower is away, and could now catch it up without a snapshot.
-    talk.served(MISSED, PATIENCE)
-        .await
-        .context("with the new build")?;
-    system.spawn_core(behind)?;
+    talk.load.served(MISSED).await.context("with the new build")?;
     system
-        .await_core(behind)
+        .start_core(behind)
         .context("on what the released build left")?;
-    talk.served(random.random_range(1..=MOMENT_MAX), PATIENCE).await?;
+    talk.load.served(random.random_range(1..=MOMENT_MAX)).await?;
     status::await_whole(new, &cluster, PATIENCE).context("a node that was far behind")?;
 
     // A snapshot of the new build for a node that goes back to the released one.
     let back = behind % CORES + 1;
     system.kill_core(back)?;
-    talk.served(MISSED, PATIENCE)
-        .await
-        .context("with another node away")?;
+    talk.load.served(MISSED).await.context("with another node away")?;
     system.use_binary(old);
-    system.spawn_core(back)?;
-    system.await_core(back)?;
+    system.start_core(back)?;
     status::await_whole(old, &cluster, PATIENCE).context("a node that went back")?;
 
-    killed.talked = talk.finish(&system, PATIENCE).await?;
+    killed.talked = talk.finish(&system).await?;
     killed.talked.lost += held.lost;
-    system.kill_all()?;
-    let nodes = blocking(|| logs::read(&system.stores()))?;
+    let nodes = system.kill_and_read()?;
     let snapshots = |id: usize| {
         nodes[id - 1]
             .iter()

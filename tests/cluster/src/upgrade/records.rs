@@ -11,19 +11,12 @@ use throng_state::command::Command;
 
 use super::report::{Records, Report};
 use super::town::Town;
-use super::{Orders, PATIENCE, SHAPE};
+use super::{Orders, PATIENCE};
 use crate::ctl::Ctl;
 use crate::logs;
 use crate::process::Binary;
-use crate::status::{self, Status};
-use crate::system::{CORES, Shape, System, blocking};
-
-/// Logs that keep every command, so that it can be seen what was applied.
-const WHOLE_LOGS: Shape = Shape {
-    snapshot_every: 20_000,
-    log_keep: 2_000,
-    ..SHAPE
-};
+use crate::status::Status;
+use crate::system::{CORES, Shape, System};
 
 /// What clients and back ends cause, by the names of commands. `PutMap` is nobody's yet.
 const KINDS: [&str; 24] = [
@@ -56,7 +49,10 @@ const KINDS: [&str; 24] = [
 /// Lets everything happen under leaders of either build, with nodes of the other among the followers.
 pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<()> {
     let (old, new) = (&orders.released.binary, &orders.binary);
-    let mut system = orders.start_released(folder, orders.seed, WHOLE_LOGS).await?;
+    // The logs keep every command, so that the applied ones can be listed.
+    let mut system = orders
+        .start_released(folder, orders.seed, Shape::LONG_LOGS)
+        .await?;
     let cluster = system.cluster();
     let records = report.records.insert(Records::default());
     let town = |group| Town {
@@ -94,9 +90,7 @@ pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<
         verified.context("the replicas differ")?;
     }
     flush_at_rest(new, &cluster, folder, delaying, records_backups)?;
-    system.kill_all()?;
-
-    let mut nodes = blocking(|| logs::read(&system.stores()))?;
+    let mut nodes = system.kill_and_read()?;
     let compared = logs::compare(&nodes);
     records.shards = nodes.first().map_or(0, Vec::len) as u64;
     (records.states, records.divergent) = (compared.states, compared.divergent);
@@ -119,10 +113,7 @@ pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<
 
 fn restart(system: &mut System, id: usize, build: &Binary) -> Result<()> {
     system.use_binary(build);
-    system.stop_core(id)?;
-    system.spawn_core(id)?;
-    system.await_core(id)?;
-    status::await_whole(build, &system.cluster(), PATIENCE).map(drop)
+    system.restart_core(id)
 }
 
 /// Shards led by one of these nodes.

@@ -12,12 +12,11 @@ use rand::{Rng, SeedableRng};
 use super::replays::Replays;
 use super::report::{Report, Rolling};
 use super::talk::Talk;
-use super::{Orders, PATIENCE, SHAPE};
+use super::{Orders, SHAPE};
 use crate::figures::Gaps;
 use crate::logs;
 use crate::proxy::Party;
-use crate::status;
-use crate::system::{CORES, System, blocking};
+use crate::system::{CORES, System};
 use crate::tell;
 
 /// Messages acked in every channel between two changes.
@@ -50,9 +49,8 @@ pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<
     }
     rolling.gap_ms = Gaps::of(&gaps);
     let replayed = replays.finish().await;
-    rolling.talked = talk.finish(&system, PATIENCE).await?;
-    system.kill_all()?;
-    let compared = logs::compare(&blocking(|| logs::read(&system.stores()))?);
+    rolling.talked = talk.finish(&system).await?;
+    let compared = logs::compare(&system.kill_and_read()?);
     (rolling.states, rolling.divergent) = (compared.states, compared.divergent);
     let wrong = std::mem::take(&mut rolling.talked.failures);
     changed?;
@@ -80,20 +78,17 @@ async fn change(system: &mut System, node: Party, talk: &Talk) -> Result<Duratio
     match node {
         Party::Core(id) => {
             system.stop_core(id)?;
-            system.spawn_core(id)?;
-            system.await_core(id)?;
+            system.start_core(id)?;
         }
         Party::Edge(id) => {
             system.stop_edge(id)?;
-            system.spawn_edge(id)?;
-            system.await_edge(id)?;
+            system.start_edge(id)?;
         }
         Party::Clients(_) => {}
     }
     // The next one goes when this one has all that the others have, as an operator waits for it.
-    let cluster = system.cluster();
-    status::await_whole(system.binary(), &cluster, PATIENCE)?;
-    talk.served(BETWEEN, PATIENCE).await?;
+    system.await_whole()?;
+    talk.load.served(BETWEEN).await?;
     let channels = 0..talk.load.channels.len();
     let silences = channels.map(|channel| talk.load.ledger.longest_silence(channel, at));
     Ok(silences.max().unwrap_or_default())

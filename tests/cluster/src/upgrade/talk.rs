@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::{Context, Result};
 use throng_client::{ChannelId, Client, Event, From, GroupId, Subscription};
@@ -10,12 +9,12 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::report::Talked;
-use crate::audit;
 use crate::ledger::{ChannelIndex, Reader};
 use crate::load::{GROUP, Load};
 use crate::process::Binary;
 use crate::sdk;
 use crate::system::System;
+use crate::{PATIENCE, audit};
 
 /// Who sends, each in every channel.
 const SENDERS: usize = 3;
@@ -67,16 +66,10 @@ impl Talk {
         Ok(talk)
     }
 
-    /// Waits until so many messages more have been acked in every channel.
-    pub async fn served(&self, count: usize, patience: Duration) -> Result<()> {
-        let served = self.load.served(count, patience).await;
-        served.map_err(anyhow::Error::msg)
-    }
-
     /// Ends the sending, lets everybody read to the end, and compares what was acked with what they have and with the log.
-    pub async fn finish(mut self, system: &System, patience: Duration) -> Result<Talked> {
+    pub async fn finish(mut self, system: &System) -> Result<Talked> {
         let mut talked = Talked::default();
-        talked.failures.extend(self.load.finish(patience).await.err());
+        talked.failures.extend(self.load.finish().await.err());
         let ledger = &self.load.ledger;
         let acked: Vec<BTreeMap<_, _>> = (0..CHANNELS).map(|channel| ledger.of(channel)).collect();
         let last = |acked: &BTreeMap<u64, _>| acked.last_key_value().map_or(0, |(seq, _)| *seq);
@@ -93,20 +86,19 @@ impl Talk {
                 talked.failures.extend(trouble);
             }
         };
-        if tokio::time::timeout(patience, all_read).await.is_err() {
+        if tokio::time::timeout(PATIENCE, all_read).await.is_err() {
             let left = self.readers.len();
-            let text = format!("{left} subscriptions had not everything after {patience:?}");
+            let text = format!("{left} subscriptions had not everything after {PATIENCE:?}");
             talked.failures.push(text);
         }
         for client in &self.clients {
             client.close().await;
         }
         talked.acked = ledger.total();
-        let (told, doubled) = ledger.take_violations();
         let audited = audit::exports(system.binary(), &system.cluster(), &self.load.channels, ledger)?;
         talked.lost += audited.lost;
-        talked.duplicated += doubled + audited.doubled;
-        talked.failures.extend(told.into_iter().chain(audited.violations));
+        talked.duplicated += audited.doubled;
+        talked.failures.extend(audited.violations);
         Ok(talked)
     }
 }

@@ -10,7 +10,7 @@ use rand::Rng;
 
 use super::{LOOK, MISSED, Strike, lasts};
 use crate::crash::{PATIENCE, SHAPE};
-use crate::status::{Status, await_whole};
+use crate::status::Status;
 use crate::system::{CORES, Shape, System};
 
 /// The words by which a node names a foreign data directory.
@@ -25,13 +25,12 @@ impl Strike<'_> {
         let (data, earlier) = (self.system.data(id), self.system.dir().join("earlier"));
         self.kill(id)?;
         copy_dir(&data, &earlier)?;
-        self.system.spawn_core(id)?;
-        self.system.await_core(id)?;
+        self.system.start_core(id)?;
         // Sometimes the copy is older than the oldest entry of the others' logs.
         let writes = self.random.random_range(2..=MISSED);
         self.others_serve(writes).await?;
-        await_whole(self.system.binary(), &self.system.cluster(), PATIENCE)?;
-        let acknowledged = self.status()?;
+        self.system.await_whole()?;
+        let acknowledged = self.system.status()?;
         self.kill(id)?;
         self.maybe_others_serve().await?;
         fs::remove_dir_all(&data)?;
@@ -44,7 +43,7 @@ impl Strike<'_> {
     pub(super) async fn foreign_disk(&mut self) -> Result<()> {
         let id = self.any();
         let foreign = self.foreign_cluster().await?.join(format!("core-{id}"));
-        let (data, before) = (self.system.data(id), self.status()?);
+        let (data, before) = (self.system.data(id), self.system.status()?);
         self.kill(id)?;
         self.maybe_others_serve().await?;
         fs::remove_dir_all(&data)?;
@@ -101,7 +100,7 @@ impl Strike<'_> {
             }
             let readiness = self.system.readyz(id).await;
             if matches!(readiness, Some((true, _))) {
-                let Some(shard) = lagging_shard(&self.status()?, before, id) else {
+                let Some(shard) = lagging_shard(&self.system.status()?, before, id) else {
                     break;
                 };
                 if self.system.is_ready(id).await {
@@ -141,10 +140,6 @@ impl Strike<'_> {
             self.others_serve(1).await?;
         }
         Ok(())
-    }
-
-    fn status(&self) -> Result<Status> {
-        Status::ask(self.system.binary(), &self.system.cluster())
     }
 }
 
