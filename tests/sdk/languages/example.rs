@@ -9,7 +9,7 @@ use throng_client::{
     ChannelId, Client, ClientConfig, DeviceId, From, GroupId, OutgoingMessage, Position, ProfileUpdate,
     StaticToken, Trust, UserId, reactions,
 };
-use throng_cluster::process::Running;
+use throng_harness::process::Running;
 
 use crate::stage::Stage;
 

@@ -134,9 +134,6 @@ fn methods() -> BTreeSet<String> {
 /// With `THRONG_RELEASED`, the path of the binary of `524a827`, the SDKs play against that release.
 #[test]
 fn all_sdks_use_every_feature_and_see_each_other() {
-    if !throng_tools::has("curl") {
-        return;
-    }
     let drivers = drivers();
     let released = env::var_os("THRONG_RELEASED");
     let stage = released.as_ref().map_or_else(Stage::set, Stage::of_release);

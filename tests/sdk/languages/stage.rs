@@ -4,15 +4,13 @@ use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
 
 use serde_json::Value;
-use throng_cluster::process::{Binary, Running};
+use throng_harness::cluster_file::ClusterFile;
+use throng_harness::ctl::Ctl;
+use throng_harness::process::{Binary, Running, succeed};
 
 pub const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
-
-/// How long a system may take to come up on a busy machine.
-const START: Duration = Duration::from_secs(90);
 
 /// The command of a replay observer, to be run in the repository's root, and its environment.
 pub type Observer = (String, Vec<(&'static str, PathBuf)>);
@@ -28,14 +26,7 @@ pub fn built(name: &str) -> PathBuf {
 
 /// What a program says that ends well.
 pub fn said(program: &mut Command) -> String {
-    let output = program.output().expect("it runs");
-    let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(
-        output.status.success(),
-        "{text}\n{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
-    text
+    succeed(program).unwrap_or_else(|error| panic!("{error:#}"))
 }
 
 /// The first program on the page of a language.
@@ -56,19 +47,19 @@ pub fn program(page: &str, heading: &str, language: &str) -> String {
 pub struct Stage {
     pub edge: String,
     pub ca: String,
-    binary: Binary,
-    folder: tempfile::TempDir,
+    ctl: Ctl,
     _system: Running,
+    folder: tempfile::TempDir,
 }
 
 impl Stage {
     pub fn set() -> Self {
-        Self::of(Binary::new(built("throng")))
+        Self::of(&Binary::new(built("throng")))
     }
 
     /// A system of a release, whose `cluster.json` gets the fields for the TypeScript SDK.
     pub fn of_release(binary: &OsString) -> Self {
-        let stage = Self::of(Binary::new(binary));
+        let stage = Self::of(&Binary::new(binary));
         let edge = fs::read_to_string(stage.folder().join("cluster/edge-1/config.toml")).expect("a file");
         let edge: toml::Table = edge.parse().expect("TOML");
         let address = edge["edges"][0]["web_socket"].as_str().expect("an address");
@@ -79,17 +70,15 @@ impl Stage {
         stage
     }
 
-    fn of(binary: Binary) -> Self {
+    fn of(binary: &Binary) -> Self {
         let folder = tempfile::tempdir().expect("a folder");
-        let cluster = folder.path().join("cluster").display().to_string();
-        let mut system = binary.start(["up", "--dir", &cluster]).expect("up starts");
-        system.wait_for_line("Talk to it", START).expect("up serves");
-        let file = fs::read(format!("{cluster}/cluster.json")).expect("a cluster");
-        let file: Value = serde_json::from_slice(&file).expect("JSON");
+        let ctl = Ctl::new(binary, &folder.path().join("cluster"));
+        let system = binary.up(&ctl.cluster, &[]).expect("up serves");
+        let file = ClusterFile::read(&ctl.cluster).expect("a cluster");
         Self {
-            binary,
-            edge: file["edges"][0].as_str().expect("an edge").to_owned(),
-            ca: file["ca_cert"].as_str().expect("a CA").to_owned(),
+            edge: file.edges[0].clone(),
+            ca: file.ca_cert.display().to_string(),
+            ctl,
             _system: system,
             folder,
         }
@@ -106,34 +95,16 @@ impl Stage {
 
     /// Calls the Server API, with a path below `/v1/`. The call must succeed.
     pub fn call(&self, method: &str, path: &str, body: &Value) -> Value {
-        let file: Value =
-            serde_json::from_slice(&fs::read(self.cluster_file()).expect("read")).expect("JSON");
-        let field = |name: &str| file[name].as_str().expect("a string");
-        let mut curl = Command::new("curl");
-        curl.args([
-            "--silent",
-            "--show-error",
-            "--fail-with-body",
-            "--cacert",
-            &self.ca,
-        ]);
-        curl.args([
-            "-H",
-            &format!("Authorization: Bearer {}", field("api_key")),
-            "-X",
-            method,
-        ]);
-        if *body != serde_json::json!({}) {
-            curl.args(["--data-binary", &body.to_string()]);
-        }
-        serde_json::from_str(&said(curl.arg(format!("{}/v1/{path}", field("server_api")))))
-            .unwrap_or_default()
+        let body = if *body == serde_json::json!({}) {
+            &Value::Null
+        } else {
+            body
+        };
+        let response = self.ctl.api(method, path, body).expect("the call succeeds");
+        serde_json::from_str(&response).unwrap_or_default()
     }
 
     pub fn token(&self, user: &str) -> String {
-        let cluster = self.folder.path().join("cluster").display().to_string();
-        let token = self.binary.run(["token", "--cluster", &cluster, "--user", user]);
-        let token = String::from_utf8(token.expect("it runs").stdout).expect("text");
-        token.trim().to_owned()
+        self.ctl.token(user).expect("a token")
     }
 }

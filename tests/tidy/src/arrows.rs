@@ -248,7 +248,7 @@ pub const ALLOWED_IN_TESTS: &[(&str, &[&str])] = &[
         &[
             "throng-client",
             "throng-ffi",
-            "throng-cluster",
+            "throng-harness",
             "throng-tools",
             "throng-transport",
         ],
