@@ -13,11 +13,9 @@ use bytes::Bytes;
 use serde::Serialize;
 use throng_client::{ChannelId, Client, Direction, Draft, Epoch, GroupId, Mentions, Position, Seq};
 
-use crate::crowd::Program;
-use crate::fanout::load::Target;
+use crate::cluster::{Cluster, Program};
 use crate::fanout::load::throng::Factory;
 use crate::fanout::machine;
-use crate::fanout::systems::Server;
 use crate::operator::Operator;
 
 /// A message or a change may cost so many times what it costs where there is nothing.
@@ -90,27 +88,26 @@ struct BenchChannel {
 /// Measures and reports; `false` if size shows in what something costs.
 pub async fn run(args: ChangesArgs) -> Result<bool> {
     let began = Instant::now();
-    let server = args.program.start()?;
-    let factory = Factory::of(server.target(), 1)?;
+    let cluster = args.program.start(&[])?;
+    let factory = cluster.factory(1)?;
     let client = factory.client("owner").await?;
     let (full, empty) = (place(&client, "full").await?, place(&client, "empty").await?);
-    let Target::Throng { cluster } = server.target() else {
-        anyhow::bail!("the server is not throng");
-    };
-    Operator::of(cluster)?.fill(&full.group, args.members).await?;
+    Operator::of(cluster.dir())?
+        .fill(&full.group, args.members)
+        .await?;
     eprintln!(
         "{} members after {:.0} s",
         args.members,
         began.elapsed().as_secs_f64()
     );
-    let mention_all = compare(&args, &server, (&full, &empty), mention).await?;
+    let mention_all = compare(&args, &cluster, (&full, &empty), mention).await?;
     quote(&factory, &full, args.quotes).await?;
     eprintln!(
         "{} quotes after {:.0} s",
         args.quotes,
         began.elapsed().as_secs_f64()
     );
-    let modify_quoted = compare(&args, &server, (&full, &empty), modify).await?;
+    let modify_quoted = compare(&args, &cluster, (&full, &empty), modify).await?;
     client.close().await;
     let report = Report {
         members: args.members,
@@ -200,23 +197,23 @@ async fn modify(place: &BenchChannel) -> Result<()> {
 /// Does the same at both places, in rounds.
 async fn compare(
     args: &ChangesArgs,
-    server: &Server,
+    cluster: &Cluster,
     (full, empty): (&BenchChannel, &BenchChannel),
     one: impl AsyncFn(&BenchChannel) -> Result<()>,
 ) -> Result<Comparison> {
     let (mut of_full, mut of_empty) = (Vec::new(), Vec::new());
     // What was not there before is made room for outside of the figures.
     for place in [full, empty] {
-        half(Duration::from_secs(1), server, place, &one).await?;
+        half(Duration::from_secs(1), cluster, place, &one).await?;
     }
     for round in 0..args.rounds {
         let length = Duration::from_secs(args.seconds);
         if round % 2 == 0 {
-            of_full.push(half(length, server, full, &one).await?);
-            of_empty.push(half(length, server, empty, &one).await?);
+            of_full.push(half(length, cluster, full, &one).await?);
+            of_empty.push(half(length, cluster, empty, &one).await?);
         } else {
-            of_empty.push(half(length, server, empty, &one).await?);
-            of_full.push(half(length, server, full, &one).await?);
+            of_empty.push(half(length, cluster, empty, &one).await?);
+            of_full.push(half(length, cluster, full, &one).await?);
         }
     }
     let ratios = of_full.iter().zip(&of_empty);
@@ -231,11 +228,11 @@ async fn compare(
 /// One after the other for a while; what each took.
 async fn half(
     length: Duration,
-    server: &Server,
+    cluster: &Cluster,
     place: &BenchChannel,
     one: &impl AsyncFn(&BenchChannel) -> Result<()>,
 ) -> Result<Cost> {
-    let pids = server.pids()?;
+    let pids = cluster.pids()?.all();
     let (before, began) = (machine::cpu_s(&pids)?, Instant::now());
     let mut count = 0_u32;
     while began.elapsed() < length {

@@ -21,11 +21,12 @@ use serde::Serialize;
 use throng_client::{
     ChannelId, Client, ClientConfig, ClientEndpoint, DeviceId, Direction, GroupId, Seq, StaticToken, Trust,
 };
+use throng_harness::cluster_file::ClusterFile;
 use throng_protocol::limits::REQUESTS_IN_FLIGHT_MAX;
 
 use self::load::{Sender, drive};
 use self::versus::Peer;
-use crate::crowd::Program;
+use crate::cluster::Program;
 
 /// The arguments of `throng-bench commit`.
 #[derive(Debug, clap::Args)]
@@ -193,15 +194,8 @@ fn print(report: &Report, json: bool) -> Result<()> {
 }
 
 async fn connect(cluster: &Path, token: &str, senders: usize) -> Result<Load> {
-    let file = std::fs::read(cluster.join("cluster.json")).context("reading cluster.json")?;
-    let file: serde_json::Value = serde_json::from_slice(&file)?;
-    let edges = file["edges"]
-        .as_array()
-        .context("edges")?
-        .iter()
-        .filter_map(|edge| edge.as_str());
-    let edges: Vec<_> = edges.map(str::to_owned).collect();
-    let trust = Trust::ca_file(Path::new(file["ca_cert"].as_str().context("ca_cert")?))?;
+    let file = ClusterFile::read(cluster)?;
+    let trust = Trust::ca_file(&file.ca_cert)?;
     let tokens = Arc::new(StaticToken(token.to_owned()));
     let endpoint = Arc::new(ClientEndpoint::new(&trust)?);
     let mut clients = Vec::new();
@@ -209,7 +203,7 @@ async fn connect(cluster: &Path, token: &str, senders: usize) -> Result<Load> {
         let device = DeviceId::new(&format!("bench-{n}"))?;
         let config = ClientConfig {
             endpoint: Some(Arc::clone(&endpoint)),
-            ..ClientConfig::new(edges.clone(), trust.clone(), tokens.clone(), device)
+            ..ClientConfig::new(file.edges.clone(), trust.clone(), tokens.clone(), device)
         };
         clients.push(Client::connect(config).await?);
     }

@@ -8,7 +8,6 @@ pub mod hold;
 pub mod idle;
 mod member;
 
-use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
@@ -17,39 +16,11 @@ use throng_client::{ChannelId, GroupId};
 
 use crate::fanout::load::in_turns;
 use crate::fanout::load::throng::Factory;
-use crate::fanout::systems::{Kind, Server};
 
 /// The names of a crowd's groups begin with it.
 const GROUP: &str = "crowd";
 /// The one channel of each group.
 const CHANNEL: &str = "general";
-
-/// Where the cluster's program is.
-#[derive(Debug, clap::Args)]
-pub struct Program {
-    /// The `throng` binary; the one beside this program if not given
-    #[arg(long)]
-    throng: Option<PathBuf>,
-}
-
-impl Program {
-    /// Where it is.
-    pub fn path(&self) -> Result<PathBuf> {
-        crate::fanout::throng(self.throng.as_deref())
-    }
-
-    /// Starts a cluster on all processors.
-    pub fn start(&self) -> Result<Server> {
-        self.start_with(&[])
-    }
-
-    /// The same with further arguments of `throng up`.
-    pub fn start_with(&self, more: &[&str]) -> Result<Server> {
-        let program = crate::fanout::throng(self.throng.as_deref())?;
-        let program = Kind::Throng.program(&program).map_err(anyhow::Error::msg)?;
-        Server::start_with(Kind::Throng, &program, &crate::fanout::machine::all()?, more)
-    }
-}
 
 /// One thread is the cheapest load generator, and dropping its runtime ends all clients.
 pub fn on_own_runtime<T>(work: impl Future<Output = Result<T>>) -> Result<T> {

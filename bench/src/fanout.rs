@@ -15,13 +15,14 @@ pub mod scenario;
 pub mod systems;
 pub mod verdict;
 
-use std::io::{BufRead as _, BufReader, Write as _};
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdout, Command, Stdio};
-use std::time::Instant;
+use std::process::Command;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use serde::de::DeserializeOwned;
+use throng_harness::process::Running;
 
 use self::load::Order;
 use self::machine::{Halves, Totals};
@@ -29,9 +30,13 @@ pub use self::meter::Seen;
 use self::report::{Report, Sample, Skipped};
 use self::scenario::Scenario;
 use self::systems::{Kind, Server};
+use crate::cluster::Program;
 
 /// Times a run is done again because of others, before the machine is given up.
 const VOID_MAX: usize = 5;
+
+/// Far longer than the timeouts of the load itself.
+const STEP_TIME_MAX: Duration = Duration::from_secs(24 * 3_600);
 
 /// The arguments of `throng-bench fanout`.
 #[derive(Debug, clap::Args)]
@@ -60,9 +65,8 @@ pub struct FanoutArgs {
     /// Of the machine's processors, what others may take while a run counts
     #[arg(long, default_value_t = 0.2)]
     foreign_max: f64,
-    /// The `throng` binary; the one beside this program if not given
-    #[arg(long)]
-    throng: Option<PathBuf>,
+    #[command(flatten)]
+    program: Program,
     /// Folder for the figures of every run (`SCENARIO.json`) and a page with plots (`SCENARIO.html`)
     #[arg(long)]
     out: Option<PathBuf>,
@@ -75,7 +79,7 @@ pub struct FanoutArgs {
 pub fn run(args: &FanoutArgs) -> Result<bool> {
     let began = Instant::now();
     let scenario = args.scenario();
-    let throng = throng(args.throng.as_deref())?;
+    let throng = args.program.path()?;
     let halves = Halves::of_this_machine()?;
     let (mut systems, mut skipped) = (Vec::new(), Vec::new());
     for system in [Kind::Throng].iter().chain(&args.versus).copied() {
@@ -125,15 +129,6 @@ impl FanoutArgs {
     }
 }
 
-/// The `throng` binary that was named, or the one beside this program.
-pub fn throng(named: Option<&Path>) -> Result<PathBuf> {
-    if let Some(path) = named {
-        return Ok(path.to_owned());
-    }
-    let me = std::env::current_exe().context("finding this program")?;
-    Ok(me.with_file_name(format!("throng{}", std::env::consts::EXE_SUFFIX)))
-}
-
 /// The order in which a round takes what is measured, A B … B A: what drifts over time does so for all
 /// alike.
 pub fn turns(round: usize, count: usize) -> impl Iterator<Item = usize> {
@@ -177,23 +172,23 @@ pub fn measure(
     round: usize,
     halves: &Halves,
 ) -> Result<Sample> {
-    let server = Server::start_for_fanout(system, program, &halves.servers)?;
-    let idle = machine::rss(&server.pids()?)?;
+    let server = Server::start(system, program, &halves.servers)?;
+    let idle = machine::rss(&server.pids()?.all())?;
     let order = Order {
         scenario: *scenario,
-        target: server.target().clone(),
+        target: server.target(),
     };
-    let mut load = Load::start(&order, &halves.load).with_context(|| format!("with {system}"))?;
-    let pids = server.pids()?;
+    let mut load = start_load(&order, &halves.load).with_context(|| format!("with {system}"))?;
+    let parts = server.pids()?;
+    let (pids, cores) = (parts.all(), parts.cores);
     let connected = machine::rss(&pids)?;
-    let cores = server.cores()?;
     let cores_before = machine::cpu_s(&cores)?;
     let before = Meters::read(&pids, load.pid())?;
-    let mut seen: Seen = load.command("go").with_context(|| format!("with {system}"))?;
+    let mut seen: Seen = step(&mut load, "go").with_context(|| format!("with {system}"))?;
     let spent = before.until_now(&pids, load.pid())?;
     let cores_s = machine::cpu_s(&cores)? - cores_before;
     if system == Kind::Throng && scenario.coalesces() {
-        seen.held_after_quiet_ms = Some(load.command("probe")?);
+        seen.held_after_quiet_ms = Some(step(&mut load, "probe")?);
     }
     drop(load);
     let deliveries = seen.delivered.max(1) as f64;
@@ -256,59 +251,23 @@ impl Meters {
     }
 }
 
-/// The process that makes the load.
-#[derive(Debug)]
-struct Load {
-    child: Child,
-    out: BufReader<ChildStdout>,
+/// Starts the load's process, and waits until all its clients are connected and have received the first messages.
+fn start_load(order: &Order, cpus: &[usize]) -> Result<Running> {
+    let mut command = Command::new(std::env::current_exe()?);
+    command.args(["load", &serde_json::to_string(order)?]);
+    let mut load = machine::on(cpus, || Running::start(&mut command))?;
+    load.wait_for_line("ready", STEP_TIME_MAX)
+        .context("the load has failed")?;
+    Ok(load)
 }
 
-impl Load {
-    /// Starts it and waits until everybody is connected and has got the first messages.
-    fn start(order: &Order, cpus: &[usize]) -> Result<Self> {
-        let order = serde_json::to_string(order)?;
-        let spawn = || {
-            let mut command = Command::new(std::env::current_exe()?);
-            command
-                .args(["load", &order])
-                .stdin(Stdio::piped())
-                .stdout(Stdio::piped());
-            Ok(command.spawn()?)
-        };
-        let mut child = machine::on(cpus, spawn).context("starting the load")?;
-        let out = BufReader::new(child.stdout.take().context("the load's output")?);
-        let mut load = Self { child, out };
-        ensure!(load.line()? == "ready", "the load does not get ready");
-        Ok(load)
-    }
-
-    fn pid(&self) -> u32 {
-        self.child.id()
-    }
-
-    /// Runs a step of the load, and returns its result.
-    fn command<T: DeserializeOwned>(&mut self, command: &str) -> Result<T> {
-        let stdin = self.child.stdin.as_mut().context("the load's input")?;
-        writeln!(stdin, "{command}")?;
-        stdin.flush()?;
-        let line = self.line()?;
-        serde_json::from_str(&line).with_context(|| format!("the load says `{line}`"))
-    }
-
-    fn line(&mut self) -> Result<String> {
-        let mut line = String::new();
-        let read = self.out.read_line(&mut line)?;
-        ensure!(read > 0, "the load has failed; what it says is above");
-        Ok(line.trim().to_owned())
-    }
-}
-
-impl Drop for Load {
-    fn drop(&mut self) {
-        // Fails when it has ended.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
+/// Runs a step of the load, and returns its result.
+fn step<T: DeserializeOwned>(load: &mut Running, command: &str) -> Result<T> {
+    load.send_line(command)?;
+    let line = load
+        .wait_for_line("", STEP_TIME_MAX)
+        .context("the load has failed")?;
+    serde_json::from_str(&line).with_context(|| format!("the load printed `{line}`"))
 }
 
 fn keep(folder: &Path, scenario: &Scenario, report: &Report, samples: &[Sample]) -> Result<()> {

@@ -5,21 +5,18 @@
 //! sender has an edge of its own, which is not counted.
 
 use std::io::Write as _;
-use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use serde::Serialize;
 use throng_client::{ChannelId, Client, From, GroupId, Subscription};
+use throng_harness::cluster_file::Node;
 use tokio::time::{interval, timeout};
 
-use crate::crowd::{Program, on_own_runtime};
-use crate::fanout::load::Target;
-use crate::fanout::load::throng::Factory;
+use crate::cluster::{Cluster, Program};
+use crate::crowd::on_own_runtime;
 use crate::fanout::machine;
-use crate::fanout::systems::Server;
-use crate::observed;
 
 /// How far the highest egress per edge and message may exceed the lowest.
 const SPREAD_MAX: f64 = 0.05;
@@ -94,8 +91,8 @@ struct Stage {
     watched: ChannelId,
     /// A subscriber that misses a delivery is removed.
     subscribers: Vec<(Client, Subscription)>,
-    /// The metrics addresses of the subscribers' edges.
-    edges: Vec<SocketAddr>,
+    /// The subscribers' edges.
+    edges: Vec<Node>,
     cores: Vec<u32>,
 }
 
@@ -103,17 +100,17 @@ struct Stage {
 pub fn run(args: &FeedsArgs) -> Result<bool> {
     let mut points = Vec::new();
     for &edges in &args.edges {
-        let server = args.program.start_with(&["--edges", &(edges + 1).to_string()])?;
-        points.push(on_own_runtime(measure(&server, edges, args.messages))?);
+        let cluster = args.program.start(&["--edges", &(edges + 1).to_string()])?;
+        points.push(on_own_runtime(measure(&cluster, edges, args.messages))?);
     }
     let report = Report::new(args.messages, points);
     report.print(args.json)?;
     Ok(report.holds)
 }
 
-async fn measure(server: &Server, edges: u8, messages: u32) -> Result<Point> {
+async fn measure(cluster: &Cluster, edges: u8, messages: u32) -> Result<Point> {
     let (watched, unwatched) = (ChannelId::new("watched")?, ChannelId::new("unwatched")?);
-    let mut stage = Stage::new(server, &watched).await?;
+    let mut stage = Stage::new(cluster, &watched).await?;
     ensure!(
         stage.edges.len() == usize::from(edges),
         "the cluster has another number of edges"
@@ -137,33 +134,27 @@ async fn measure(server: &Server, edges: u8, messages: u32) -> Result<Point> {
 
 impl Stage {
     /// Connects the sender to the first edge, and a subscriber to each of the others.
-    async fn new(server: &Server, watched: &ChannelId) -> Result<Self> {
-        let Target::Throng { cluster } = server.target() else {
-            bail!("the server is not throng");
-        };
-        let factory = Factory::of(server.target(), 0)?;
-        let nodes = observed::nodes(cluster)?.into_iter();
-        let mut nodes = nodes.filter(|node| node.id.starts_with("edge-"));
-        let first = nodes.next().context("the cluster has no edges")?;
-        let sender = factory.client_at("sender", first.addr).await?;
+    async fn new(cluster: &Cluster, watched: &ChannelId) -> Result<Self> {
+        let factory = cluster.factory(0)?;
+        let (first, edges) = cluster.edges.split_first().context("the cluster has no edges")?;
+        let sender = factory.client_at("sender", first.addr.clone()).await?;
         let group = GroupId::new("feeds")?;
         sender.create_group(&group).await?;
         sender.create_channel(&group, watched).await?;
-        let (mut subscribers, mut edges) = (Vec::new(), Vec::new());
-        for node in nodes {
-            let client = factory.client_at(&node.id, node.addr).await?;
+        let mut subscribers = Vec::new();
+        for node in edges {
+            let client = factory.client_at(&node.id, node.addr.clone()).await?;
             client.join(&group).await?;
             let subscription = client.subscribe(&group, watched, From::Head).await?;
             subscribers.push((client, subscription));
-            edges.push(node.observe.context("an edge has no metrics")?);
         }
         Ok(Self {
             sender,
             group,
             watched: watched.clone(),
             subscribers,
-            edges,
-            cores: server.cores()?,
+            edges: edges.to_vec(),
+            cores: cluster.pids()?.cores,
         })
     }
 
@@ -204,7 +195,7 @@ impl Stage {
     async fn egress(&self) -> Result<f64> {
         let mut bytes = 0.0;
         for edge in &self.edges {
-            bytes += observed::sum(&observed::figures(*edge).await?, RECEIVED)?;
+            bytes += edge.metrics().await?.sum(RECEIVED, "")?;
         }
         Ok(bytes)
     }

@@ -14,6 +14,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use serde::Serialize;
 
 use self::law::{Law, Load, Projection};
+use crate::cluster::Program;
 use crate::fanout::machine::Halves;
 use crate::fanout::report::{Report, Row, Sample, spread};
 use crate::fanout::scenario::Scenario;
@@ -110,9 +111,8 @@ pub struct GrowthArgs {
     /// Rounds; every other one takes the points in reverse order
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]
     rounds: u32,
-    /// The `throng` binary; the one beside this program if not given
-    #[arg(long)]
-    throng: Option<PathBuf>,
+    #[command(flatten)]
+    program: Program,
     /// Folder for the figures of every run (`growth.json`) and a page with plots (`growth.html`)
     #[arg(long)]
     out: Option<PathBuf>,
@@ -158,8 +158,7 @@ struct Growth {
 
 /// Measures and reports; `false` if something does not hold.
 pub fn run(args: &GrowthArgs) -> Result<bool> {
-    let throng = crate::fanout::throng(args.throng.as_deref())?;
-    let program = Kind::Throng.program(&throng).map_err(anyhow::Error::msg)?;
+    let program = args.program.path()?;
     let halves = Halves::of_this_machine()?;
     let points: Vec<Point> = args.points.iter().copied().chain([args.hold_out]).collect();
     let mut samples: Vec<Vec<Sample>> = vec![Vec::new(); points.len()];

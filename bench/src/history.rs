@@ -4,7 +4,6 @@
 //! read: each reader begins at a message that was drawn from it, and scrolls back. Both edges serve the same readers in turns, and what their core nodes
 //! use when nobody reads is taken off. At first everybody opens a channel that nobody has read, and at last the edge is killed and comes back.
 
-mod edge;
 mod places;
 
 use std::io::Write as _;
@@ -17,15 +16,15 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 use serde::Serialize;
 use throng_client::{ChannelId, Client, Direction, GroupId, Seq};
+use throng_harness::cluster_file::Node;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use self::edge::{Cores, Edge, Figures};
 use self::places::{Place, Places};
-use crate::crowd::Program;
+use crate::cluster::{Cluster, Program};
+use crate::fanout::load::in_turns;
 use crate::fanout::load::throng::Factory;
-use crate::fanout::load::{Target, in_turns};
-use crate::fanout::turns;
+use crate::fanout::{machine, turns};
 
 /// What is to hold.
 const EDGE_BYTES_MIN: f64 = 0.9;
@@ -41,6 +40,9 @@ const WRITERS: usize = 64;
 const COLD: usize = 1_000;
 /// How long it is measured what core nodes use when nobody reads.
 const IDLE: Duration = Duration::from_secs(3);
+
+/// The pages that a core node has read for edges.
+const PAGES_READ: &str = "throng_core_pages_read_total";
 
 /// The arguments of `throng-bench history`.
 #[derive(Debug, clap::Args)]
@@ -102,8 +104,15 @@ struct Report {
 
 /// The people at one edge.
 struct Crowd {
-    edge: Edge,
+    edge: Node,
     clients: Vec<Client>,
+}
+
+/// An edge's counters of history bytes.
+struct PageBytes {
+    served: u64,
+    from_core: u64,
+    from_disk: u64,
 }
 
 /// Measures and reports; `false` if something does not hold.
@@ -113,51 +122,49 @@ pub async fn run(args: HistoryArgs) -> Result<bool> {
         Some(trace) => Places::of_trace(trace, args.messages as usize)?,
         None => Places::made_up(args.messages as usize),
     });
-    let server = args.program.start_with(&["--edges", "2"])?;
-    let Target::Throng { cluster } = server.target() else {
-        bail!("the server is not throng");
-    };
-    let factory = Arc::new(Factory::of(server.target(), 2 * args.clients as usize)?);
-    let [keeps, keeps_nothing] = Edge::all(cluster)?;
-    keeps
-        .configure(&format!(
-            "folder = {:?}\ndisk_bytes = 268435456\n",
-            cluster.join("pages")
-        ))
-        .await?;
-    keeps_nothing.configure("memory_bytes = 0\n").await?;
-    let cores = Cores::of(cluster)?;
+    let cluster = args.program.start(&["--edges", "2"])?;
+    let factory = Arc::new(cluster.factory(2 * args.clients as usize)?);
+    let [keeps, keeps_nothing] = [0, 1].map(|index| cluster.edges[index].clone());
+    let on_disk = format!(
+        "folder = {:?}\ndisk_bytes = 268435456\n",
+        cluster.dir().join("pages")
+    );
+    configure(&cluster, &keeps, &on_disk).await?;
+    configure(&cluster, &keeps_nothing, "memory_bytes = 0\n").await?;
+    let cores = cluster.pids()?.cores;
     let group = GroupId::new("community")?;
     let cold = ChannelId::new("nobody-has-read-it")?;
     write(&factory, &group, &places, &cold).await?;
-    let mut crowds = [
+    let crowds = [
         crowd(&factory, &group, keeps, args.clients).await?,
         crowd(&factory, &group, keeps_nothing, args.clients).await?,
     ];
 
-    let core_reads_per_page = open_at_once(&crowds[0], &cores, &group, &cold).await?;
-    let (before, at) = (cores.cpu_s()?, Instant::now());
+    let core_reads_per_page = open_at_once(&crowds[0], &cluster, &group, &cold).await?;
+    let (before, at) = (machine::cpu_s(&cores)?, Instant::now());
     sleep(IDLE).await;
-    let idle = (cores.cpu_s()? - before) / at.elapsed().as_secs_f64();
+    let idle = (machine::cpu_s(&cores)? - before) / at.elapsed().as_secs_f64();
 
-    let (mut readings, mut figures) = ([Reading::default(); 2], Figures::default());
+    let (mut readings, mut bytes, mut core_bytes) = ([Reading::default(); 2], 0, 0);
     for round in 0..args.rounds {
         for turn in turns(round as usize, 2) {
             let drawn = places.draw(
                 &mut StdRng::seed_from_u64(args.seed + u64::from(round)),
                 args.clients as usize,
             );
-            let before = crowds[turn].edge.figures().await?;
-            let (cpu, at) = (cores.cpu_s()?, Instant::now());
+            let before = page_bytes(&crowds[turn].edge).await?;
+            let (cpu, at) = (machine::cpu_s(&cores)?, Instant::now());
             let read = read(&crowds[turn].clients, &group, drawn, args.pages).await?;
-            let used = cores.cpu_s()? - cpu - idle * at.elapsed().as_secs_f64();
+            let used = machine::cpu_s(&cores)? - cpu - idle * at.elapsed().as_secs_f64();
             readings[turn].add(&read, used.max(0.0));
             if turn == 0 {
-                figures = figures + (crowds[0].edge.figures().await? - before);
+                let after = page_bytes(&crowds[0].edge).await?;
+                bytes += after.served - before.served;
+                core_bytes += after.from_core - before.from_core;
             }
         }
     }
-    let disk_ratio_after_restart = restart(&mut crowds[0], &group, &places, &args).await?;
+    let disk_ratio_after_restart = restart(&cluster, &crowds[0], &group, &places, &args).await?;
     let [with_cache, without] = readings;
     let report = Report {
         clients: args.clients,
@@ -165,7 +172,7 @@ pub async fn run(args: HistoryArgs) -> Result<bool> {
         messages: places.len(),
         with_cache,
         without,
-        edge_bytes_ratio: 1.0 - figures.core_bytes as f64 / figures.bytes as f64,
+        edge_bytes_ratio: 1.0 - core_bytes as f64 / bytes as f64,
         core_reads_per_page,
         disk_ratio_after_restart,
         core_cpu_ratio: with_cache.core_cpu_s / without.core_cpu_s,
@@ -173,6 +180,25 @@ pub async fn run(args: HistoryArgs) -> Result<bool> {
     };
     print(&report, args.json)?;
     Ok(report.holds())
+}
+
+/// Restarts an edge with these settings as its table `[pages]`.
+async fn configure(cluster: &Cluster, edge: &Node, pages: &str) -> Result<()> {
+    let change = |text: &str| {
+        let (before, after) = text.split_once("[pages]\n")?;
+        let rest = after.find("\n[").map_or("", |end| &after[end..]);
+        Some(format!("{before}[pages]\n{pages}{rest}"))
+    };
+    cluster.reconfigure(&edge.id, &change).await
+}
+
+async fn page_bytes(edge: &Node) -> Result<PageBytes> {
+    let metrics = edge.metrics().await?;
+    Ok(PageBytes {
+        served: metrics.count("throng_gateway_page_bytes_total")?,
+        from_core: metrics.count("throng_gateway_page_core_bytes_total")?,
+        from_disk: metrics.count("throng_gateway_page_disk_bytes_total")?,
+    })
 }
 
 /// Sends the messages of the trace, and those of a channel that nobody reads for now.
@@ -213,7 +239,7 @@ async fn write(
 }
 
 /// Connects so many members to an edge.
-async fn crowd(factory: &Arc<Factory>, group: &GroupId, edge: Edge, count: u32) -> Result<Crowd> {
+async fn crowd(factory: &Arc<Factory>, group: &GroupId, edge: Node, count: u32) -> Result<Crowd> {
     let clients = in_turns(count as usize, |number| {
         let (factory, group, addr) = (Arc::clone(factory), group.clone(), edge.addr.clone());
         async move {
@@ -227,8 +253,8 @@ async fn crowd(factory: &Arc<Factory>, group: &GroupId, edge: Edge, count: u32) 
 }
 
 /// Everybody opens one channel at once; how often core nodes had to read for that.
-async fn open_at_once(crowd: &Crowd, cores: &Cores, group: &GroupId, cold: &ChannelId) -> Result<f64> {
-    let before = cores.pages_read().await?;
+async fn open_at_once(crowd: &Crowd, cluster: &Cluster, group: &GroupId, cold: &ChannelId) -> Result<f64> {
+    let before = cluster.core_total(PAGES_READ).await?;
     let mut opening = JoinSet::new();
     for client in &crowd.clients {
         let (client, group, cold) = (client.clone(), group.clone(), cold.clone());
@@ -247,7 +273,7 @@ async fn open_at_once(crowd: &Crowd, cores: &Cores, group: &GroupId, cold: &Chan
             page.head
         );
     }
-    Ok((cores.pages_read().await? - before) as f64)
+    Ok((cluster.core_total(PAGES_READ).await? - before) as f64)
 }
 
 /// Lets everybody scroll back from a place; milliseconds that each page took, and how many entries came.
@@ -297,14 +323,20 @@ async fn read(
 }
 
 /// Kills the edge, and lets everybody read what they have read before when it is back. How much of that was on disk.
-async fn restart(crowd: &mut Crowd, group: &GroupId, places: &Places, args: &HistoryArgs) -> Result<f64> {
-    crowd.edge.kill().await?;
+async fn restart(
+    cluster: &Cluster,
+    crowd: &Crowd,
+    group: &GroupId,
+    places: &Places,
+    args: &HistoryArgs,
+) -> Result<f64> {
+    cluster.restart(&crowd.edge.id).await?;
     let drawn = places.draw(&mut StdRng::seed_from_u64(args.seed), args.clients as usize);
     read(&crowd.clients, group, drawn, args.pages)
         .await
         .context("after a restart")?;
-    let figures = crowd.edge.figures().await?;
-    Ok(figures.disk_bytes as f64 / (figures.disk_bytes + figures.core_bytes) as f64)
+    let bytes = page_bytes(&crowd.edge).await?;
+    Ok(bytes.from_disk as f64 / (bytes.from_disk + bytes.from_core) as f64)
 }
 
 impl Reading {

@@ -18,10 +18,10 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, GroupId};
 use throng_protocol::message::SubscribeOptions;
 
+use crate::cluster::Cluster;
 use crate::fanout::load::in_turns;
 use crate::fanout::load::throng::Factory;
 use crate::fanout::load::wire::{self, Place, Sink};
-use crate::fanout::systems::Server;
 
 /// Between two checks of a condition on all clients.
 const POLL: Duration = Duration::from_millis(50);
@@ -45,8 +45,8 @@ struct Report<P> {
 
 impl Stage {
     /// Creates the group and its channel, for this number of clients.
-    async fn set(server: &Server, clients: usize) -> Result<Self> {
-        let factory = Arc::new(Factory::of(server.target(), clients)?);
+    async fn set(cluster: &Cluster, clients: usize) -> Result<Self> {
+        let factory = Arc::new(cluster.factory(clients)?);
         let (group, channel) = (GroupId::new("hot")?, ChannelId::new("general")?);
         let owner = factory.client("owner").await?;
         owner.create_group(&group).await?;

@@ -14,7 +14,7 @@ use clap::value_parser;
 use self::chats::Seller;
 use self::report::{Chats, Report};
 use self::stage::Stage;
-use crate::crowd::Program;
+use crate::cluster::Program;
 
 /// The arguments of `throng-bench inbox`.
 #[derive(Debug, clap::Args)]

@@ -15,13 +15,13 @@ use std::fmt::{self, Display};
 use std::io::Write as _;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use clap::{ValueEnum, value_parser};
 use serde::Serialize;
 
 use self::cluster::Cluster;
-use crate::crowd::Program;
-use crate::fanout::load::Target;
+use crate::cluster::Program;
+use crate::crowd::on_own_runtime;
 
 /// Every node applies a changed limit within this time.
 const CHANGE_TIME_MAX: Duration = Duration::from_secs(2);
@@ -112,15 +112,8 @@ struct Findings {
 /// Measures and reports. `false` if a threshold is missed; otherwise an error if a measurement is invalid.
 pub fn run(args: &LimitsArgs) -> Result<bool> {
     let began = Instant::now();
-    let server = args.program.start_with(&["--edges", &args.edges.to_string()])?;
-    let Target::Throng { cluster } = server.target() else {
-        bail!("the server is not throng");
-    };
-    // One thread is the cheapest load generator, and it shares the machine with the cluster.
-    let mut report = single_thread()?.block_on(async {
-        let cluster = Cluster::open(args.program.path()?, cluster).await?;
-        measure(args, &cluster).await
-    })?;
+    let up = args.program.start(&["--edges", &args.edges.to_string()])?;
+    let mut report = on_own_runtime(async { measure(args, &Cluster::open(up.ctl.clone()).await?).await })?;
     report.wall_s = began.elapsed().as_secs_f64();
     let text = match args.json {
         true => serde_json::to_string(&report)?,
@@ -148,11 +141,6 @@ async fn measure(args: &LimitsArgs, cluster: &Cluster) -> Result<Report> {
         }
     }
     Ok(report)
-}
-
-fn single_thread() -> Result<tokio::runtime::Runtime> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.context("starting a runtime")
 }
 
 fn millis(duration: Duration) -> f64 {

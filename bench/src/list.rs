@@ -4,19 +4,17 @@
 //! many, and it is read again. Neither bytes nor requests may grow with the messages that were missed.
 
 use std::io::Write as _;
-use std::net::SocketAddr;
 use std::time::Instant;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use serde::Serialize;
 use throng_client::{ChannelId, ChannelList, Client, GroupId};
+use throng_harness::cluster_file::Node;
 use throng_protocol::message::Message;
 use tokio::task::JoinSet;
 
-use crate::crowd::Program;
-use crate::fanout::load::Target;
+use crate::cluster::Program;
 use crate::fanout::load::throng::Factory;
-use crate::observed;
 
 /// More bytes than after the shortest absence, at most.
 const RATIO_MAX: f64 = 1.1;
@@ -76,22 +74,19 @@ struct Report {
     ratio_max: f64,
 }
 
-/// The user's client, and where its edge tells its figures.
+/// The user's client, and its edge.
 struct Reader {
     client: Client,
-    observe: SocketAddr,
+    edge: Node,
 }
 
 /// Measures and reports; `false` if what was missed shows in what the list costs.
 pub async fn run(args: ListArgs) -> Result<bool> {
-    let server = args.program.start()?;
-    let factory = Factory::of(server.target(), 1)?;
-    let Target::Throng { cluster } = server.target() else {
-        bail!("the server is not throng");
-    };
+    let cluster = args.program.start(&[])?;
+    let factory = cluster.factory(1)?;
     let reader = Reader {
         client: factory.client("reader").await?,
-        observe: observed::address(cluster, "edge-")?,
+        edge: cluster.edge().clone(),
     };
     let channels = fill(&factory, &args).await?;
     reader.join(args.groups).await?;
@@ -174,13 +169,10 @@ impl Reader {
 
     /// Requests of the edge to core nodes that answer questions of clients, until now.
     async fn requests(&self) -> Result<u64> {
-        let text = observed::figures(self.observe).await?;
-        let line = text
-            .lines()
-            .find_map(|line| line.strip_prefix("throng_gateway_list_requests_total "));
-        line.context("the edge does not count its requests")?
-            .parse()
-            .context("a count")
+        self.edge
+            .metrics()
+            .await?
+            .count("throng_gateway_list_requests_total")
     }
 }
 

@@ -3,10 +3,10 @@
 //! The scenes run against this build and against a release, each on its own cluster. The thresholds apply to this build only.
 
 mod budget;
-pub mod cluster;
 mod crowd;
 pub mod meter;
 mod report;
+mod requests;
 mod scenes;
 mod stage;
 
@@ -19,11 +19,11 @@ use clap::{ValueEnum, value_parser};
 use throng_cluster::upgrade::released::{Release, Released};
 use tokio::time::Instant;
 
-use self::cluster::Cluster;
 use self::report::{Baseline, Report, SceneReport};
 use self::scenes::Scene;
 use self::stage::Stage;
-use crate::crowd::{Program, on_own_runtime};
+use crate::cluster::{Cluster, Program};
+use crate::crowd::on_own_runtime;
 
 /// The last release whose clients send a list request for most events.
 const BASELINE: &str = "524a827";
@@ -98,7 +98,7 @@ async fn play(
     reports: &mut Vec<SceneReport>,
 ) -> Result<()> {
     eprintln!("connecting {} clients to {}", args.clients, program.display());
-    let stage = Stage::set(Cluster::start(program).await?, args.clients as usize).await?;
+    let stage = Stage::set(Cluster::start(program, &[])?, args.clients as usize).await?;
     stage.await_quiet().await?;
     for scene in scenes {
         let report = measure(args, &stage, *scene).await;
@@ -111,7 +111,7 @@ async fn play(
 
 /// Counts from the first event of a scene until the lists are quiet again, and then compares them with fresh ones.
 async fn measure(args: &ListsArgs, stage: &Stage, scene: Scene) -> Result<SceneReport> {
-    let (before, bytes_before) = (stage.cluster.requests().await?, stage.meter.bytes());
+    let (before, bytes_before) = (stage.requests().await?, stage.meter.bytes());
     let began = Instant::now();
     let expected = scene.play(args, stage).await?;
     let ended = Instant::now();
@@ -120,7 +120,7 @@ async fn measure(args: &ListsArgs, stage: &Stage, scene: Scene) -> Result<SceneR
         .wait(|number, view| expected.is_in(number, view))
         .await;
     let quiet = stage.await_quiet().await?;
-    let requests = stage.cluster.requests().await?.since(&before);
+    let requests = stage.requests().await?.since(&before);
     let bystander_bytes = stage.meter.bytes() - bytes_before;
     let settled = stage.crowd.changed_at().saturating_duration_since(ended);
     let mut behind = stage.crowd.check(|number, view| expected.is_in(number, view));

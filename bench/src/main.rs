@@ -6,6 +6,7 @@
 //! Exit codes: 0 everything holds, 1 something does not, 2 usage, 3 could not run.
 
 mod changes;
+mod cluster;
 mod commit;
 mod crowd;
 mod fanout;
@@ -19,7 +20,6 @@ mod limits;
 mod list;
 mod lists;
 mod members;
-mod observed;
 mod operator;
 mod push;
 mod push_model;

@@ -21,8 +21,8 @@ use throng_cluster::upgrade::released::{Release, Released};
 use self::names::Names;
 use self::nodes::Nodes;
 use self::report::{Report, Stage};
-use crate::crowd::{Program, on_own_runtime};
-use crate::lists::cluster::Cluster;
+use crate::cluster::{Cluster, Program};
+use crate::crowd::on_own_runtime;
 use crate::push::received::Received;
 
 /// The last release without bulk import.
@@ -93,30 +93,30 @@ impl MembersArgs {
 
 async fn measure(program: &Path, names: Names) -> Result<Report> {
     let received = Received::start()?;
-    let cluster = Cluster::start_with(program, &["--push-relay", received.relay().url()]).await?;
-    let secret = std::fs::read_to_string(cluster.dir.join("push-relay.secret"));
+    let cluster = Cluster::start(program, &["--push-relay", received.relay().url()])?;
+    let secret = std::fs::read_to_string(cluster.dir().join("push-relay.secret"));
     received
         .relay()
         .trust(&secret.context("reading the relay's secret")?)?;
-    let nodes = Nodes::of(&cluster.dir)?;
     create_group(&cluster, GROUP, names).await?;
-    let stages = measure_import(&cluster, &nodes, names).await?;
+    let stages = measure_import(&cluster, names).await?;
     let exact = import::is_exact(&cluster, names).await?;
     eprintln!("listed the members; exact: {exact}");
     Ok(Report {
         members: names.count,
         exact,
         stages,
-        records: records::compare(&cluster, &nodes, names).await?,
+        records: records::compare(&cluster, names).await?,
         delivery: delivery::check(&cluster, &received, names).await?,
         broken: Vec::new(),
         not_judged: Vec::new(),
     })
 }
 
-async fn measure_import(cluster: &Cluster, nodes: &Nodes, names: Names) -> Result<Vec<Stage>> {
+async fn measure_import(cluster: &Cluster, names: Names) -> Result<Vec<Stage>> {
     let mut sizes = vec![names.count.min(MILLION), names.count];
     sizes.dedup();
+    let nodes = Nodes(cluster);
     let empty = nodes.usage().await?;
     let (mut stages, mut imported, mut import_s) = (Vec::new(), 0, 0.0);
     for members in sizes {
@@ -141,8 +141,7 @@ async fn measure_import(cluster: &Cluster, nodes: &Nodes, names: Names) -> Resul
 
 /// Imports the same names into a release, with the same pauses.
 async fn measure_baseline(program: &Path, names: Names, stages: &mut [Stage]) -> Result<()> {
-    let cluster = Cluster::start(program).await?;
-    let nodes = Nodes::of(&cluster.dir)?;
+    let cluster = Cluster::start(program, &[])?;
     create_group(&cluster, GROUP, names).await?;
     let (mut imported, mut import_s) = (0, 0.0);
     for stage in stages {
@@ -151,7 +150,7 @@ async fn measure_baseline(program: &Path, names: Names, stages: &mut [Stage]) ->
         imported = stage.members;
         eprintln!("{BASELINE} imported {imported} members in {import_s:.1} s");
         stage.baseline_import_s = Some(import_s);
-        nodes.await_quiet().await?;
+        Nodes(&cluster).await_quiet().await?;
     }
     Ok(())
 }

@@ -2,17 +2,17 @@
 //! would let in one by one.
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
-use serde::Deserialize;
+use throng_harness::cluster_file::ClusterFile;
 use throng_protocol::cluster::{
     self, Answer, GroupRequest, MEMBERS_PAGE_MAX, MetaRequest, PeerId, REQUEST_LANE, Refusal, Reply, Request,
 };
 use throng_protocol::ids::{AppId, ChannelId, GroupId, NodeId, ShardId, UserId, UserNumber};
-use throng_protocol::placement::ClusterMap;
+use throng_protocol::placement::{ClusterMap, PlacementKey, Plane};
 use throng_transport::{ClusterEndpoint, ClusterPool, ClusterTls};
 
 /// How long one node may take to answer.
@@ -22,19 +22,14 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// Numbers from here on are never issued to users.
 const FIRST_NUMBER: u64 = 1 << 50;
 
-#[derive(Debug, Deserialize)]
-struct File {
-    cluster: String,
-    tls: PathBuf,
-    app_id: String,
-    nodes: Vec<Node>,
-}
+/// Names to try until one hashes to a given shard.
+const CHANNEL_NAMES_MAX: u32 = 1_000;
 
-#[derive(Debug, Deserialize)]
-struct Node {
-    /// `core-1`, `edge-1`, …
-    id: String,
-    addr: SocketAddr,
+/// The placement of an app's data.
+#[derive(Debug, Clone)]
+pub struct Shards {
+    pub app: AppId,
+    pub map: ClusterMap,
 }
 
 /// An operator of a cluster.
@@ -48,14 +43,13 @@ pub struct Operator {
 impl Operator {
     /// Of the cluster in a folder.
     pub fn of(folder: &Path) -> Result<Self> {
-        let file = std::fs::read(folder.join("cluster.json")).context("reading cluster.json")?;
-        let file: File = serde_json::from_slice(&file)?;
+        let file = ClusterFile::read(folder)?;
         let [ca, cert, key] = ["ca.pem", "admin.pem", "admin.key"].map(|name| file.tls.join(name));
         let tls = ClusterTls::load(&ca, &cert, &key, &file.cluster)?;
         let endpoint = ClusterEndpoint::bind(SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)), &tls)?;
         let cores = file.nodes.iter().filter_map(|node| {
             let number = node.id.strip_prefix("core-")?.parse().ok()?;
-            Some((NodeId(number), node.addr))
+            Some((NodeId(number), node.addr.parse().ok()?))
         });
         Ok(Self {
             pool: ClusterPool::new(Arc::new(endpoint)),
@@ -65,9 +59,12 @@ impl Operator {
     }
 
     /// The cluster's shards and their nodes.
-    pub async fn map(&self) -> Result<ClusterMap> {
+    pub async fn shards(&self) -> Result<Shards> {
         match self.ask(&Request::Meta(MetaRequest::Map)).await? {
-            Reply::Map(map) => Ok(map),
+            Reply::Map(map) => Ok(Shards {
+                app: self.app.clone(),
+                map,
+            }),
             other => bail!("the reply to a request for the map is {other:?}"),
         }
     }
@@ -129,5 +126,43 @@ impl Operator {
         let request = cluster::encode_at(request, lane.version());
         let answer = lane.call(request, ANSWER_TIMEOUT).await?;
         Ok(cluster::decode_at(&answer, lane.version())?)
+    }
+}
+
+impl Shards {
+    pub fn of_plane(&self, plane: Plane) -> impl Iterator<Item = ShardId> {
+        let shards = self.map.shards.iter();
+        shards
+            .filter(move |shard| shard.plane == plane)
+            .map(|shard| shard.id)
+    }
+
+    pub fn of_group(&self, group: &GroupId) -> Option<ShardId> {
+        self.of_key(PlacementKey::Group(&self.app, group))
+    }
+
+    pub fn of_channel(&self, group: &GroupId, channel: &ChannelId) -> Option<ShardId> {
+        self.of_key(PlacementKey::Channel(&self.app, group, channel))
+    }
+
+    /// The session shard of a user.
+    pub fn of_user(&self, name: &str) -> Option<ShardId> {
+        self.of_key(PlacementKey::Session(&self.app, &UserId::new(name).ok()?))
+    }
+
+    /// The first of the numbered names that hashes to a message shard.
+    pub fn channel_on(
+        &self,
+        shard: ShardId,
+        group: &GroupId,
+        name: &dyn Fn(u32) -> String,
+    ) -> Result<ChannelId> {
+        let mut names = (0..CHANNEL_NAMES_MAX).filter_map(|number| ChannelId::new(&name(number)).ok());
+        let found = names.find(|channel| self.of_channel(group, channel) == Some(shard));
+        found.context("no channel name hashes to the shard")
+    }
+
+    fn of_key(&self, key: PlacementKey<'_>) -> Option<ShardId> {
+        Some(self.map.shard_of(key)?.id)
     }
 }

@@ -4,18 +4,16 @@
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
-use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use serde::Serialize;
 use throng_client::{ChannelId, Client, From, GroupId, ReadUpTo, Subscription};
+use throng_harness::cluster_file::Node;
 use tokio::task::JoinSet;
 
-use crate::crowd::Program;
-use crate::fanout::load::Target;
+use crate::cluster::Program;
 use crate::fanout::load::throng::Factory;
-use crate::observed;
 
 /// Commands a second on each session shard, at most.
 const COMMANDS_MAX: f64 = 2.0;
@@ -63,12 +61,9 @@ struct Place {
 
 /// Measures and reports; `false` if there were too many commands.
 pub async fn run(args: ReadersArgs) -> Result<bool> {
-    let server = args.program.start()?;
-    let factory = Factory::of(server.target(), args.readers as usize)?;
-    let Target::Throng { cluster } = server.target() else {
-        bail!("the server is not throng");
-    };
-    let core = observed::address(cluster, "core-")?;
+    let cluster = args.program.start(&[])?;
+    let factory = cluster.factory(args.readers as usize)?;
+    let core = &cluster.cores[0];
     let place = Place {
         group: GroupId::new("readers")?,
         channel: ChannelId::new("hall")?,
@@ -175,8 +170,8 @@ async fn write(writer: &Client, place: &Place, rate: u32, messages: u32) -> Resu
 }
 
 /// How many commands each session shard has carried out.
-async fn commands(core: SocketAddr) -> Result<BTreeMap<u32, u64>> {
-    let shards = observed::applied_indexes(core).await?.into_iter();
+async fn commands(core: &Node) -> Result<BTreeMap<u32, u64>> {
+    let shards = core.metrics().await?.applied_indexes().into_iter();
     Ok(shards.filter(|(shard, _)| *shard > SESSION_SHARDS).collect())
 }
 

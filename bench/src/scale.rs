@@ -15,14 +15,14 @@ use bytes::Bytes;
 use clap::value_parser;
 use futures_util::future::try_join_all;
 use throng_client::{ChannelId, Client, GroupId};
+use throng_harness::cluster_file::Node;
 use throng_protocol::placement::Plane;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use self::report::{Cost, Point, Report};
-use crate::crowd::{Program, on_own_runtime};
+use crate::cluster::{Cluster, Program};
+use crate::crowd::on_own_runtime;
 use crate::fanout::machine;
-use crate::lists::cluster::Cluster;
-use crate::observed::{self, Node};
 use crate::operator::Operator;
 
 /// Messages/s per shard.
@@ -111,7 +111,7 @@ pub fn run(args: &ScaleArgs) -> Result<bool> {
 
 async fn measure(args: &ScaleArgs, nodes: u8) -> Result<Point> {
     let flags = ["--core-nodes", &nodes.to_string(), "--replicas", "3"];
-    let cluster = Cluster::start_with(&args.program.path()?, &flags).await?;
+    let cluster = args.program.start(&flags)?;
     let stage = Stage::new(&cluster).await?;
     let mut idle = Usage {
         seconds: 0.0,
@@ -145,10 +145,9 @@ async fn measure(args: &ScaleArgs, nodes: u8) -> Result<Point> {
 
 impl Stage {
     async fn new(cluster: &Cluster) -> Result<Self> {
-        let mut cores = observed::nodes(&cluster.dir)?;
-        cores.retain(|node| node.id.starts_with("core-"));
+        let (cores, operator) = (cluster.cores.clone(), Operator::of(cluster.dir())?);
         ensure!(
-            cluster.shards(Plane::Message).count() == cores.len(),
+            operator.shards().await?.of_plane(Plane::Message).count() == cores.len(),
             "the cluster needs one message shard per node"
         );
         let (sender, group) = (
@@ -156,7 +155,7 @@ impl Stage {
             GroupId::new("scale")?,
         );
         sender.create_group(&group).await?;
-        let (operator, mut by_shard) = (Operator::of(&cluster.dir)?, BTreeMap::new());
+        let mut by_shard = BTreeMap::new();
         for number in 0..CHANNELS_MAX {
             let channel = ChannelId::new(&format!("channel-{number:03}"))?;
             sender.create_channel(&group, &channel).await?;
@@ -207,12 +206,9 @@ impl Stage {
 
 /// A node's usage since its start.
 async fn counters(node: &Node) -> Result<Cost> {
-    let (pid, observe) = node
-        .pid
-        .zip(node.observe)
-        .context("a core node has no pid or no metrics")?;
+    let pid = node.pid()?;
     Ok(Cost {
-        sent_bytes: observed::sum(&observed::figures(observe).await?, SENT)?,
+        sent_bytes: node.metrics().await?.sum(SENT, "")?,
         cpu_us: machine::cpu_s(&[pid])? * 1e6,
         written_bytes: machine::written_bytes(pid)? as f64,
     })

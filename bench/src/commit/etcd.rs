@@ -1,18 +1,20 @@
 //! etcd: three members on this machine, and a client that puts keys as etcd's own clients do: over gRPC, in turns to all members.
 
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use bytes::{BufMut as _, Bytes, BytesMut};
 use h2::client::{Builder, SendRequest};
 use http::Request;
+use throng_harness::process::Running;
+use throng_harness::{free_ports, poll};
 use throng_transport::dev_ca::{DevCa, LeafFiles};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::load::Writer;
 use crate::fanout::load::tls::Tls;
@@ -25,7 +27,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A running cluster in a folder of its own; it ends when this is dropped.
 pub struct Cluster {
-    members: Vec<Child>,
+    members: Vec<Running>,
     clients: Vec<SocketAddr>,
     ca: PathBuf,
     _folder: tempfile::TempDir,
@@ -36,7 +38,7 @@ impl Cluster {
     pub fn start(program: &Path) -> Result<Self> {
         let folder = tempfile::tempdir().context("making a folder")?;
         let leaf = DevCa::open(&folder.path().join("tls"))?.server("etcd", &[])?;
-        let places = free_addrs(2 * MEMBERS)?;
+        let places = free_ports(2 * MEMBERS)?;
         let (peers, clients) = places.split_at(MEMBERS);
         let all: Vec<String> = peers
             .iter()
@@ -61,32 +63,23 @@ impl Cluster {
                 ])
                 .arg("--data-dir")
                 .arg(data);
-            cluster.members.push(command.spawn().context("starting etcd")?);
+            cluster.members.push(Running::spawn(&mut command)?);
         }
         Ok(cluster)
     }
 
     /// The members' processes.
     pub fn pids(&self) -> Vec<u32> {
-        self.members.iter().map(Child::id).collect()
+        self.members.iter().map(Running::pid).collect()
     }
 
     /// Connects with so many writers as soon as all members answer.
     pub async fn writers(&self, count: usize, body: &Bytes) -> Result<Vec<Putter>> {
-        let (tls, until) = (
-            Tls::new(&self.ca)?.speaking(b"h2"),
-            Instant::now() + START_TIMEOUT,
-        );
-        let mut ways = Vec::new();
+        let (tls, mut ways) = (Tls::new(&self.ca)?.speaking(b"h2"), Vec::new());
         for addr in &self.clients {
-            ways.push(loop {
-                match timeout(ANSWER_TIMEOUT, Way::open(&tls, *addr)).await {
-                    Ok(Ok(way)) => break way,
-                    Ok(Err(error)) if Instant::now() > until => return Err(error),
-                    Err(_) if Instant::now() > until => bail!("etcd does not answer"),
-                    _ => sleep(Duration::from_millis(100)).await,
-                }
-            });
+            let open = async || timeout(ANSWER_TIMEOUT, Way::open(&tls, *addr)).await?;
+            let way = poll(START_TIMEOUT, Duration::from_millis(100), open).await;
+            ways.push(way.context("etcd does not answer")?);
         }
         let (ways, turns) = (Arc::new(ways), Arc::new(AtomicU64::new(0)));
         let putter = |_| Putter {
@@ -95,16 +88,6 @@ impl Cluster {
             body: body.clone(),
         };
         Ok((0..count).map(putter).collect())
-    }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        for member in &mut self.members {
-            // Fails when it has ended.
-            let _ = member.kill();
-            let _ = member.wait();
-        }
     }
 }
 
@@ -135,18 +118,6 @@ fn member(program: &Path, leaf: &LeafFiles, peer: SocketAddr, client: SocketAddr
         .stdout(Stdio::null())
         .stderr(Stdio::null());
     command
-}
-
-/// Places that are free at the moment.
-fn free_addrs(count: usize) -> Result<Vec<SocketAddr>> {
-    let any = SocketAddr::from(([127, 0, 0, 1], 0));
-    let held: Vec<TcpListener> = (0..count)
-        .map(|_| TcpListener::bind(any))
-        .collect::<Result<_, _>>()?;
-    Ok(held
-        .iter()
-        .map(TcpListener::local_addr)
-        .collect::<Result<_, _>>()?)
 }
 
 /// What small frames may take that wait to be read: the answers to all writers at once.

@@ -6,12 +6,12 @@
 
 use std::fs;
 use std::io::Write as _;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use serde::Serialize;
+use throng_harness::poll;
 use throng_protocol::ids::{ChannelNumber, ClientMessageId, Seq, Ts, UserNumber};
 use throng_protocol::model::Level;
 use throng_raft_store::heed_store::MAP_BYTES;
@@ -22,8 +22,7 @@ use throng_state::keys;
 use throng_state::record::{Record, SentRecord};
 
 use super::{CommitArgs, Load, Spread, connect, send, spread};
-use crate::fanout::load::Target;
-use crate::fanout::load::throng::Factory;
+use crate::cluster::{Cluster, PATIENCE};
 
 /// Records of one write of the filling.
 const BATCH: u64 = 50_000;
@@ -31,8 +30,6 @@ const BATCH: u64 = 50_000;
 const FIRST_SENDER: u64 = 1 << 50;
 /// Messages of one of these senders in a channel.
 const OF_SENDER: u64 = 1_000;
-/// How long a cluster may take to answer after a start, and to end.
-const PATIENCE: Duration = Duration::from_secs(120);
 
 #[derive(Debug, Serialize)]
 struct Report {
@@ -48,116 +45,34 @@ struct Report {
     wall_s: f64,
 }
 
-/// A cluster in a folder, which may be stopped and started again.
-struct Cluster {
-    program: PathBuf,
-    folder: tempfile::TempDir,
-    child: Option<Child>,
-}
-
-impl Cluster {
-    fn new(program: PathBuf) -> Result<Self> {
-        Ok(Self {
-            program,
-            folder: tempfile::tempdir().context("making a folder")?,
-            child: None,
-        })
-    }
-
-    fn dir(&self) -> PathBuf {
-        self.folder.path().join("cluster")
-    }
-
-    /// Starts it, and connects with so many channels as soon as it answers.
-    async fn start(&mut self, clients: usize) -> Result<Load> {
-        let log = fs::File::create(self.folder.path().join("log"))?;
-        // What a run before wrote there names processes that are gone.
-        let file = self.dir().join("cluster.json");
-        if file.exists() {
-            fs::remove_file(&file)?;
-        }
-        let child = Command::new(&self.program)
-            .args(["up", "--supervised", "--dir"])
-            .arg(self.dir())
-            .stdin(Stdio::piped())
-            .stdout(log.try_clone()?)
-            .stderr(log)
-            .spawn();
-        self.child = Some(child.context("starting the cluster")?);
-        let until = Instant::now() + PATIENCE;
-        loop {
-            match self.connect(clients).await {
-                Ok(load) => return Ok(load),
-                Err(error) if Instant::now() > until => {
-                    return Err(error.context("the cluster does not answer"));
-                }
-                Err(_) => tokio::time::sleep(Duration::from_millis(200)).await,
-            }
-        }
-    }
-
-    async fn connect(&self, clients: usize) -> Result<Load> {
-        let target = Target::Throng { cluster: self.dir() };
-        let token = Factory::of(&target, 1)?.token("bench")?;
-        connect(&self.dir(), &token, clients).await
-    }
-
-    /// Has it end, with everything on its disks.
-    async fn stop(&mut self) -> Result<()> {
-        let Some(mut child) = self.child.take() else {
-            return Ok(());
-        };
-        // `up` ends its nodes when its stdin closes.
-        drop(child.stdin.take());
-        let until = Instant::now() + PATIENCE;
-        while child.try_wait()?.is_none() {
-            ensure!(Instant::now() < until, "the cluster does not end");
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-        Ok(())
-    }
-
-    /// The stores of its core nodes.
-    fn stores(&self) -> Result<Vec<PathBuf>> {
-        let mut stores = Vec::new();
-        for entry in fs::read_dir(self.dir())? {
-            let store = entry?.path().join("store");
-            if store.is_dir() {
-                stores.push(store);
-            }
-        }
-        if stores.is_empty() {
-            bail!("there are no stores in {}", self.dir().display());
-        }
-        Ok(stores)
-    }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            drop(child.stdin.take());
-            // It ends by itself; whoever asked does not wait for a folder that is about to go.
-            let _ = child.wait();
-        }
-    }
+/// Connects with this number of channels. Right after a restart, that can fail until the shards have leaders.
+async fn await_load(cluster: &Cluster, clients: usize) -> Result<Load> {
+    let token = cluster.factory(1)?.token("bench")?;
+    let attempt = async || connect(cluster.dir(), &token, clients).await;
+    let load = poll(PATIENCE, Duration::from_millis(200), attempt).await;
+    load.context("the cluster does not answer")
 }
 
 /// Measures and reports.
 pub(super) async fn run(args: &CommitArgs, clients: usize, keys: u64) -> Result<()> {
     let began = Instant::now();
-    let program = args.program.path()?;
-    let (mut full, mut empty) = (Cluster::new(program.clone())?, Cluster::new(program)?);
+    let mut full = args.program.start(&[])?;
     // The channels whose senders are known must be there.
-    full.start(clients).await?.close().await;
-    full.stop().await?;
+    await_load(&full, clients).await?.close().await;
+    full.stop()?;
     let mut grown = Vec::new();
-    for store in full.stores()? {
+    for core in &full.cores {
+        let store = full.dir().join(&core.id).join("store");
         let bytes = fill(&store, keys).await?;
         eprintln!("{} after {:.0} s", store.display(), began.elapsed().as_secs_f64());
         grown.push(bytes as f64 / keys.max(1) as f64);
     }
-    let loads = [full.start(clients).await?, empty.start(clients).await?];
+    full.resume()?;
+    let mut empty = args.program.start(&[])?;
+    let loads = [
+        await_load(&full, clients).await?,
+        await_load(&empty, clients).await?,
+    ];
     let (mut rates, mut ratios) = ([Vec::new(), Vec::new()], Vec::new());
     for round in 0..args.rounds {
         let mut of_round = [0.0; 2];
@@ -179,8 +94,8 @@ pub(super) async fn run(args: &CommitArgs, clients: usize, keys: u64) -> Result<
     for load in &loads {
         load.close().await;
     }
-    full.stop().await?;
-    empty.stop().await?;
+    full.stop()?;
+    empty.stop()?;
     let [with, without] = rates;
     let report = Report {
         clients,

@@ -7,23 +7,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io::Write as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use serde::Serialize;
-use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::load::drive;
 use super::{CommitArgs, Load, Spread, connect, etcd, spread};
-use crate::fanout::load::Target;
-use crate::fanout::load::throng::Factory;
+use crate::cluster::{Cluster, Pids};
 use crate::fanout::report::Skipped;
-use crate::fanout::systems::{Kind, Server, found};
-use crate::fanout::{machine, turns};
+use crate::fanout::systems::found;
+use crate::fanout::turns;
 
 /// Before a measurement, so that caches and connections are in use.
 const WARM_UP: Duration = Duration::from_millis(500);
@@ -155,15 +153,14 @@ pub async fn run(args: &CommitArgs) -> Result<()> {
 /// A system that runs, and whoever writes there.
 struct System {
     name: String,
-    /// Processes: the edges, and whatever stores.
-    edges: Vec<u32>,
-    cores: Vec<u32>,
+    /// The members of etcd count as core nodes.
+    pids: Pids,
     of: Of,
 }
 
 enum Of {
     Throng {
-        server: Server,
+        _cluster: Box<Cluster>,
         /// For each number of writers.
         loads: Vec<Load>,
         acked: u64,
@@ -180,54 +177,48 @@ impl System {
     async fn start(name: &str, peer: &Peer, args: &CommitArgs) -> Result<Self> {
         let started = match peer {
             Peer::Etcd => Self::start_etcd(args).await,
-            Peer::Build(program) => Self::start_throng(program.clone(), args).await,
+            Peer::Build(program) => Self::start_throng(program, args).await,
         };
-        let (edges, cores, of) = started.with_context(|| format!("starting {name}"))?;
+        let (pids, of) = started.with_context(|| format!("starting {name}"))?;
         let name = name.to_owned();
-        Ok(Self {
-            name,
-            edges,
-            cores,
-            of,
-        })
+        Ok(Self { name, pids, of })
     }
 
-    async fn start_throng(program: PathBuf, args: &CommitArgs) -> Result<(Vec<u32>, Vec<u32>, Of)> {
-        let all = machine::all()?;
-        let server = spawn_blocking(move || Server::start(Kind::Throng, &program, &all)).await??;
-        let Target::Throng { cluster } = server.target() else {
-            bail!("a build of throng runs throng");
-        };
-        let token = Factory::of(server.target(), 1)?.token("bench")?;
+    async fn start_throng(program: &Path, args: &CommitArgs) -> Result<(Pids, Of)> {
+        let cluster = Box::new(Cluster::start(program, &[])?);
+        let token = cluster.factory(1)?.token("bench")?;
         let mut loads = Vec::new();
         for clients in &args.clients {
-            loads.push(connect(cluster, &token, *clients).await?);
+            loads.push(connect(cluster.dir(), &token, *clients).await?);
         }
-        let (edges, cores) = server.parts()?;
-        let acked = 0;
-        Ok((edges, cores, Of::Throng { server, loads, acked }))
+        let pids = cluster.pids()?;
+        let of = Of::Throng {
+            _cluster: cluster,
+            loads,
+            acked: 0,
+        };
+        Ok((pids, of))
     }
 
-    async fn start_etcd(args: &CommitArgs) -> Result<(Vec<u32>, Vec<u32>, Of)> {
+    async fn start_etcd(args: &CommitArgs) -> Result<(Pids, Of)> {
         let cluster = etcd::Cluster::start(&found("etcd").map_err(anyhow::Error::msg)?)?;
         let body = Bytes::from(vec![b'x'; args.size]);
         let mut writers = Vec::new();
         for clients in &args.clients {
             writers.push(cluster.writers(*clients, &body).await?);
         }
-        let pids = cluster.pids();
+        let (edges, cores) = (Vec::new(), cluster.pids());
         let of = Of::Etcd {
             _cluster: cluster,
             writers,
         };
-        Ok((Vec::new(), pids, of))
+        Ok((Pids { edges, cores }, of))
     }
 
     /// Measures what so many writers get as stand at a place of the arguments.
     async fn measure(&mut self, place: usize, args: &CommitArgs) -> Result<Sample> {
         let time = Duration::from_secs(args.seconds);
-        let (edges, cores) = (&self.edges, &self.cores);
-        let meters = Meters::read(edges, cores)?;
+        let before = self.pids.cpu_s()?;
         let (warm_up, begun, sent) = match &mut self.of {
             Of::Throng { loads, acked, .. } => {
                 let senders = || loads[place].senders(args.size);
@@ -245,7 +236,8 @@ impl System {
         ensure!(warm_up.acked > 0 && sent.acked > 0, "nothing was acked");
         let took = begun.elapsed();
         sleep(WRITES_LATER).await;
-        let used = meters.until_now(edges, cores)?;
+        let after = self.pids.cpu_s()?;
+        let [edges_s, cores_s, load_s] = [0, 1, 2].map(|part| after[part] - before[part]);
         let a_message = |seconds: f64| seconds * 1e6 / (warm_up.acked + sent.acked) as f64;
         let sample = Sample {
             system: self.name.clone(),
@@ -253,9 +245,9 @@ impl System {
             acked_per_s: sent.acked as f64 / took.as_secs_f64(),
             p50_ms: sent.latency_us.value_at_quantile(0.5) as f64 / 1e3,
             p99_ms: sent.latency_us.value_at_quantile(0.99) as f64 / 1e3,
-            servers_us: a_message(used.edges_s + used.cores_s),
-            edge_us: a_message(used.edges_s),
-            load_us: a_message(used.load_s),
+            servers_us: a_message(edges_s + cores_s),
+            edge_us: a_message(edges_s),
+            load_us: a_message(load_s),
         };
         eprintln!(
             "{}, {} writers: {:.0} acked a second in {:.2} ms, {:.0} us of the servers",
@@ -266,46 +258,19 @@ impl System {
 
     /// Checks that everything is stored, and ends the system.
     async fn end(self) -> Result<()> {
-        if let Of::Throng { server, loads, acked } = self.of {
+        if let Of::Throng { loads, acked, .. } = &self.of {
             let mut there = 0;
-            for load in &loads {
+            for load in loads {
                 there += load.stored().await?;
                 load.close().await;
             }
-            let name = self.name;
+            let name = &self.name;
             ensure!(
-                there == acked,
+                there == *acked,
                 "{name}: {acked} messages were acked and {there} are stored"
             );
-            spawn_blocking(move || drop(server)).await?;
         }
         Ok(())
-    }
-}
-
-/// Seconds of processor time up to a moment, or between two.
-struct Meters {
-    edges_s: f64,
-    cores_s: f64,
-    load_s: f64,
-}
-
-impl Meters {
-    fn read(edges: &[u32], cores: &[u32]) -> Result<Self> {
-        Ok(Self {
-            edges_s: machine::cpu_s(edges)?,
-            cores_s: machine::cpu_s(cores)?,
-            load_s: machine::cpu_s(&[std::process::id()])?,
-        })
-    }
-
-    fn until_now(&self, edges: &[u32], cores: &[u32]) -> Result<Self> {
-        let now = Self::read(edges, cores)?;
-        Ok(Self {
-            edges_s: now.edges_s - self.edges_s,
-            cores_s: now.cores_s - self.cores_s,
-            load_s: now.load_s - self.load_s,
-        })
     }
 }
 

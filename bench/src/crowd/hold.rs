@@ -11,8 +11,8 @@ use throng_protocol::limits::PING_INTERVAL_MS;
 use throng_protocol::session::client::ACK_DELAY_MS;
 
 use super::member::{Heard, Member};
-use super::{Program, gather, groups};
-use crate::fanout::load::throng::Factory;
+use super::{gather, groups};
+use crate::cluster::{Pids, Program};
 use crate::fanout::machine;
 
 /// Between two looks at what is due.
@@ -68,9 +68,9 @@ struct Report {
 
 /// Holds and reports; `false` if something was lost, doubled or disordered, or a connection was.
 pub async fn run(args: HoldArgs) -> Result<bool> {
-    let server = args.program.start()?;
+    let cluster = args.program.start(&[])?;
     let (count, members) = (args.connections as usize, args.members as usize);
-    let factory = Arc::new(Factory::of(server.target(), count)?);
+    let factory = Arc::new(cluster.factory(count)?);
     let names = Arc::new(groups(&factory, count.div_ceil(members)).await?);
     let heard = Heard::new(names.len())?;
     let began = Instant::now();
@@ -85,7 +85,7 @@ pub async fn run(args: HoldArgs) -> Result<bool> {
     .await?;
     let connected_s = began.elapsed().as_secs_f64();
     eprintln!("{count} connected after {connected_s:.0} s");
-    let (edges, cores) = server.parts()?;
+    let Pids { edges, cores } = cluster.pids()?;
     let before = (machine::cpu_s(&edges)?, machine::cpu_s(&cores)?);
     let sent = load(&args, &mut crowd, &heard).await?;
     let size_of = |group: usize| members.min(count - group * members) as u64;

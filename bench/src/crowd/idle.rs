@@ -7,8 +7,8 @@ use anyhow::{Context, Result, ensure};
 use serde::Serialize;
 
 use super::member::{Heard, Member};
-use super::{Program, gather, groups};
-use crate::fanout::load::throng::Factory;
+use super::{gather, groups};
+use crate::cluster::{Pids, Program};
 use crate::fanout::machine;
 
 /// How long a crowd rests before memory is read: until keys of handshakes are thrown away and the
@@ -63,9 +63,9 @@ pub async fn run(args: IdleArgs) -> Result<bool> {
         sizes.len() >= 2 && sizes.is_sorted_by(|one, other| one < other),
         "--connections needs two sizes at least, ascending"
     );
-    let server = args.program.start()?;
+    let cluster = args.program.start(&[])?;
     let most = sizes.last().copied().unwrap_or_default();
-    let factory = std::sync::Arc::new(Factory::of(server.target(), most)?);
+    let factory = std::sync::Arc::new(cluster.factory(most)?);
     let names = std::sync::Arc::new(groups(&factory, args.groups as usize).await?);
     let heard = Heard::new(1)?;
     let (mut crowd, mut rows): (Vec<Member>, Vec<Row>) = (Vec::new(), Vec::new());
@@ -81,7 +81,7 @@ pub async fn run(args: IdleArgs) -> Result<bool> {
         }
         tokio::time::sleep(REST).await;
         ensure!(crowd.iter().all(Member::lives), "a connection did not stay");
-        let (edges, cores) = server.parts()?;
+        let Pids { edges, cores } = cluster.pids()?;
         rows.push(Row {
             connections: size,
             edge_rss_bytes: machine::rss(&edges)?,

@@ -1,24 +1,24 @@
 //! The systems that are compared: how each is started, found and ended.
 
 use std::fmt;
-use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
+use std::net::{SocketAddr, TcpStream, UdpSocket};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::str::FromStr;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use serde::{Deserialize, Serialize};
+use throng_harness::free_ports;
+use throng_harness::process::{Running, log_file};
 use throng_transport::dev_ca::{DevCa, LeafFiles};
 
 use super::load::Target;
 use super::machine;
+use crate::cluster::{Cluster, Pids};
 
 /// How long a server may take to start.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// How long a server may take to end before it is killed: the time `up` drains in, and some more.
-const END_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Between two looks at something that another process does.
 const LOOK: Duration = Duration::from_millis(20);
@@ -98,144 +98,77 @@ pub fn found(name: &str) -> Result<PathBuf, String> {
         .ok_or_else(|| format!("{name} is not installed"))
 }
 
-/// A running system, in a folder of its own. Ends when it is dropped.
+/// A running system. It ends when it is dropped.
 #[derive(Debug)]
-pub struct Server {
-    kind: Kind,
-    child: Child,
-    folder: tempfile::TempDir,
-    target: Target,
+pub enum Server {
+    Throng(Box<Cluster>),
+    Peer {
+        process: Running,
+        target: Target,
+        _dir: tempfile::TempDir,
+    },
 }
 
 impl Server {
-    /// Starts a system on certain processors and waits until it answers.
+    /// Starts a system on these cores, and waits until it accepts connections.
+    ///
+    /// The load keeps only throng's edge busy, so that gets a worker for each core, as a peer may use all of them.
     pub fn start(kind: Kind, program: &Path, cpus: &[usize]) -> Result<Self> {
-        Self::start_with(kind, program, cpus, &[])
-    }
-
-    /// The same with further arguments.
-    pub fn start_with(kind: Kind, program: &Path, cpus: &[usize], more: &[&str]) -> Result<Self> {
-        Self::launch(kind, program, cpus, |command| command.args(more))
-    }
-
-    /// The same for a load that keeps only the edge busy: it has a worker for each of the processors, as a peer may use all of them.
-    pub fn start_for_fanout(kind: Kind, program: &Path, cpus: &[usize]) -> Result<Self> {
-        Self::launch(kind, program, cpus, |command| {
-            command.env("TOKIO_WORKER_THREADS", cpus.len().to_string())
+        let workers: &dyn Fn(&mut Command) -> &mut Command =
+            &|command| command.env("TOKIO_WORKER_THREADS", cpus.len().to_string());
+        if kind == Kind::Throng {
+            return Ok(Self::Throng(Box::new(Cluster::start_on(program, cpus, workers)?)));
+        }
+        let dir = tempfile::tempdir().context("creating a directory")?;
+        let (addr, log) = (free_ports(1)?[0], dir.path().join("log"));
+        let leaf = DevCa::open(&dir.path().join("tls"))?.server("server", &[])?;
+        let (mut command, target) = command(kind, program, dir.path(), addr, &leaf)?;
+        command
+            .stdin(Stdio::piped())
+            .stdout(log_file(&log)?)
+            .stderr(log_file(&log)?);
+        let mut process = machine::on(cpus, || Running::spawn(workers(&mut command)))?;
+        // QUIC clients retry their handshake, so a bound port is enough.
+        let listens = || match target {
+            Target::Quinn { .. } => UdpSocket::bind(addr).is_err(),
+            _ => TcpStream::connect(addr).is_ok(),
+        };
+        let until = Instant::now() + START_TIMEOUT;
+        while !listens() {
+            ensure!(
+                !process.has_exited()? && Instant::now() < until,
+                "{kind} does not start: {}",
+                std::fs::read_to_string(&log).unwrap_or_default()
+            );
+            std::thread::sleep(LOOK);
+        }
+        Ok(Self::Peer {
+            process,
+            target,
+            _dir: dir,
         })
     }
 
-    fn launch(
-        kind: Kind,
-        program: &Path,
-        cpus: &[usize],
-        adjust: impl FnOnce(&mut Command) -> &mut Command,
-    ) -> Result<Self> {
-        let folder = tempfile::tempdir().context("making a folder")?;
-        let addr = free_addr(kind)?;
-        let ca = DevCa::open(&folder.path().join("tls"))?;
-        let leaf = ca.server("server", &[])?;
-        let (mut command, target) = command(kind, program, folder.path(), addr, &leaf)?;
-        adjust(&mut command);
-        let child = machine::on(cpus, || spawn(command, folder.path()))?;
-        let mut server = Self {
-            kind,
-            child,
-            folder,
-            target,
-        };
-        server.await_start(addr)?;
-        Ok(server)
-    }
-
     /// Where a load finds it.
-    pub fn target(&self) -> &Target {
-        &self.target
-    }
-
-    /// The core nodes, of a system that has any.
-    pub fn cores(&self) -> Result<Vec<u32>> {
-        match self.kind {
-            Kind::Throng => Ok(self.parts()?.1),
-            _ => Ok(Vec::new()),
+    pub fn target(&self) -> Target {
+        match self {
+            Self::Throng(cluster) => Target::Throng {
+                cluster: cluster.dir().to_owned(),
+            },
+            Self::Peer { target, .. } => target.clone(),
         }
     }
 
-    /// The edges and the core nodes of throng.
-    pub fn parts(&self) -> Result<(Vec<u32>, Vec<u32>)> {
-        let Target::Throng { cluster } = &self.target else {
-            bail!("{} has neither edges nor core nodes", self.kind);
-        };
-        let nodes = nodes(cluster)?;
-        let of = |core| {
-            let of_role = nodes
-                .iter()
-                .filter(move |node| node.roles.iter().any(|role| role == "edge") != core);
-            of_role.filter_map(|node| node.pid).collect()
-        };
-        Ok((of(false), of(true)))
-    }
-
-    /// Every process that serves. Not the one that watches over throng's nodes, which does nothing.
-    pub fn pids(&self) -> Result<Vec<u32>> {
-        match &self.target {
-            Target::Throng { cluster } => {
-                let nodes = nodes(cluster)?;
-                Ok(nodes.iter().filter_map(|node| node.pid).collect())
-            }
-            _ => Ok(vec![self.child.id()]),
+    /// A peer's only process counts as an edge.
+    pub fn pids(&self) -> Result<Pids> {
+        match self {
+            Self::Throng(cluster) => cluster.pids(),
+            Self::Peer { process, .. } => Ok(Pids {
+                edges: vec![process.pid()],
+                cores: Vec::new(),
+            }),
         }
     }
-
-    fn await_start(&mut self, addr: SocketAddr) -> Result<()> {
-        let until = Instant::now() + START_TIMEOUT;
-        while !self.answers(addr) {
-            if let Some(status) = self.child.try_wait()? {
-                let log = std::fs::read_to_string(self.folder.path().join("log")).unwrap_or_default();
-                bail!("{} ended as it started, {status}: {log}", self.kind);
-            }
-            ensure!(Instant::now() < until, "{} does not start", self.kind);
-            std::thread::sleep(LOOK);
-        }
-        Ok(())
-    }
-
-    /// Whether it can be connected to; clients of QUIC try until it can.
-    fn answers(&self, addr: SocketAddr) -> bool {
-        match &self.target {
-            Target::Throng { cluster } => nodes(cluster).is_ok_and(|nodes| !nodes.is_empty()),
-            Target::Quinn { .. } => UdpSocket::bind(addr).is_err(),
-            Target::Mqtt { .. } | Target::Nats { .. } | Target::Centrifugo { .. } => {
-                TcpStream::connect(addr).is_ok()
-            }
-        }
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        // `up` ends its nodes when its stdin closes.
-        drop(self.child.stdin.take());
-        let until = Instant::now() + END_TIMEOUT;
-        let throng = self.kind == Kind::Throng;
-        while throng && Instant::now() < until && matches!(self.child.try_wait(), Ok(None)) {
-            std::thread::sleep(LOOK);
-        }
-        // Fails when it has ended.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
-/// A port that is free at the moment.
-fn free_addr(kind: Kind) -> Result<SocketAddr> {
-    let any = SocketAddr::from(([127, 0, 0, 1], 0));
-    Ok(match kind {
-        Kind::Throng | Kind::Quinn | Kind::QuinnFewAcks => UdpSocket::bind(any)?.local_addr()?,
-        Kind::MosquittoQos0 | Kind::MosquittoQos1 | Kind::Nats | Kind::Centrifugo => {
-            TcpListener::bind(any)?.local_addr()?
-        }
-    })
 }
 
 fn command(
@@ -245,14 +178,19 @@ fn command(
     addr: SocketAddr,
     leaf: &LeafFiles,
 ) -> Result<(Command, Target)> {
+    let configured = |template: &str, extension: &str| {
+        let path = folder.join(format!("server.{extension}"));
+        let filled = template
+            .replace("{port}", &addr.port().to_string())
+            .replace("{cert}", &leaf.cert.display().to_string())
+            .replace("{key}", &leaf.key.display().to_string());
+        std::fs::write(&path, filled).context("writing the server's configuration")?;
+        anyhow::Ok(path)
+    };
     let mut command = Command::new(program);
     let ca = leaf.ca.clone();
     let target = match kind {
-        Kind::Throng => {
-            let cluster = folder.join("cluster");
-            command.args(["up", "--supervised", "--dir"]).arg(&cluster);
-            Target::Throng { cluster }
-        }
+        Kind::Throng => bail!("throng is not a peer"),
         Kind::Quinn | Kind::QuinnFewAcks => {
             command.args(["bare-quinn", "--listen", &addr.to_string(), "--cert"]);
             command.arg(&leaf.cert).arg("--key").arg(&leaf.key);
@@ -262,80 +200,26 @@ fn command(
             Target::Quinn { addr, ca }
         }
         Kind::MosquittoQos0 | Kind::MosquittoQos1 => {
-            let config = configured(
-                include_str!("../../peers/mosquitto.conf"),
-                folder,
-                addr,
-                leaf,
-                "conf",
-            )?;
-            command.arg("-c").arg(config);
+            command
+                .arg("-c")
+                .arg(configured(include_str!("../../peers/mosquitto.conf"), "conf")?);
             let qos = u8::from(kind == Kind::MosquittoQos1);
             Target::Mqtt { addr, ca, qos }
         }
         Kind::Nats => {
-            let config = configured(include_str!("../../peers/nats.conf"), folder, addr, leaf, "conf")?;
-            command.arg("-c").arg(config);
+            command
+                .arg("-c")
+                .arg(configured(include_str!("../../peers/nats.conf"), "conf")?);
             Target::Nats { addr, ca }
         }
         Kind::Centrifugo => {
-            let config = configured(
-                include_str!("../../peers/centrifugo.json"),
-                folder,
-                addr,
-                leaf,
-                "json",
-            )?;
-            command.arg("--config").arg(config);
+            command
+                .arg("--config")
+                .arg(configured(include_str!("../../peers/centrifugo.json"), "json")?);
             Target::Centrifugo { addr, ca }
         }
     };
     Ok((command, target))
-}
-
-/// Writes a peer's configuration for this run.
-fn configured(
-    template: &str,
-    folder: &Path,
-    addr: SocketAddr,
-    leaf: &LeafFiles,
-    ending: &str,
-) -> Result<PathBuf> {
-    let path = folder.join(format!("server.{ending}"));
-    let filled = template
-        .replace("{port}", &addr.port().to_string())
-        .replace("{cert}", &leaf.cert.display().to_string())
-        .replace("{key}", &leaf.key.display().to_string());
-    std::fs::write(&path, filled).context("writing the server's configuration")?;
-    Ok(path)
-}
-
-fn spawn(mut command: Command, folder: &Path) -> Result<Child> {
-    let log = std::fs::File::create(folder.join("log"))?;
-    let child = command
-        .stdin(Stdio::piped())
-        .stdout(log.try_clone()?)
-        .stderr(log)
-        .spawn();
-    child.context("starting the server")
-}
-
-/// A node, as far as it matters here.
-#[derive(Debug, Deserialize)]
-struct Node {
-    roles: Vec<String>,
-    pid: Option<u32>,
-}
-
-/// The nodes of a cluster.
-fn nodes(cluster: &Path) -> Result<Vec<Node>> {
-    #[derive(Deserialize)]
-    struct File {
-        nodes: Vec<Node>,
-    }
-    let file = std::fs::read(cluster.join("cluster.json")).context("reading cluster.json")?;
-    let file: File = serde_json::from_slice(&file)?;
-    Ok(file.nodes)
 }
 
 #[cfg(test)]

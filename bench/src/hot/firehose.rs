@@ -15,10 +15,9 @@ use tokio::time::{sleep, sleep_until};
 
 use self::report::{Acks, Cpu, Phase, Screen, Update};
 use super::{Report, Stage, count_refusal, wait_until};
-use crate::crowd::{Program, on_own_runtime};
+use crate::cluster::{Cluster, Program};
+use crate::crowd::on_own_runtime;
 use crate::fanout::load::wire::{self, Request, Sink};
-use crate::fanout::machine;
-use crate::fanout::systems::Server;
 
 /// Subscribers that allow no skipping, beside the others.
 const COMPLETE_SUBSCRIBERS: usize = 5;
@@ -70,13 +69,13 @@ struct Crowd {
 
 /// Measures and reports; `false` if a threshold is missed.
 pub fn run(args: &FirehoseArgs) -> Result<bool> {
-    let server = args.program.start()?;
+    let cluster = args.program.start(&[])?;
     let phases = on_own_runtime(async {
-        let crowd = Crowd::connect(args, &server).await?;
+        let crowd = Crowd::connect(args, &cluster).await?;
         let mut phases = Vec::new();
         for rate in report::with_reference(&args.rate) {
             sleep(PAUSE).await;
-            let phase = crowd.play(args, rate, &server).await?;
+            let phase = crowd.play(args, rate, &cluster).await?;
             eprintln!("{phase}");
             phases.push(phase);
         }
@@ -87,9 +86,9 @@ pub fn run(args: &FirehoseArgs) -> Result<bool> {
 }
 
 impl Crowd {
-    async fn connect(args: &FirehoseArgs, server: &Server) -> Result<Self> {
+    async fn connect(args: &FirehoseArgs, cluster: &Cluster) -> Result<Self> {
         let (subscribers, senders) = (args.subscribers as usize, args.senders as usize);
-        let stage = Stage::set(server, subscribers + senders).await?;
+        let stage = Stage::set(cluster, subscribers + senders).await?;
         let origin = Instant::now();
         let screens = |count: usize, seqs: Option<BTreeSet<u64>>| -> Vec<_> {
             let screen = Screen {
@@ -124,10 +123,10 @@ impl Crowd {
     }
 
     /// Offers a rate in an open loop, and waits for all acks and deliveries.
-    async fn play(&self, args: &FirehoseArgs, rate: u32, server: &Server) -> Result<Phase> {
+    async fn play(&self, args: &FirehoseArgs, rate: u32, cluster: &Cluster) -> Result<Phase> {
         let screens = || self.skipping.iter().chain(&self.complete);
         screens().for_each(|screen| screen.record.lock().clear());
-        let cpu_before = cpu_s(server)?;
+        let cpu_before = cluster.pids()?.cpu_s()?;
         let (start, offered) = (self.origin.elapsed(), rate * args.seconds);
         for number in 0..offered {
             let due = start + Duration::from_secs(1) * number / rate;
@@ -147,7 +146,7 @@ impl Crowd {
         })
         .await;
         let wall_s = (self.origin.elapsed() - start).as_secs_f64();
-        let cpu_after = cpu_s(server)?;
+        let cpu_after = cluster.pids()?.cpu_s()?;
         let [edge, core, load] = [0, 1, 2].map(|part| (cpu_after[part] - cpu_before[part]) / wall_s);
         let records = |of: &[Arc<Recorder<Screen>>]| -> Vec<Screen> {
             of.iter().map(|screen| screen.record.lock().clone()).collect()
@@ -157,13 +156,6 @@ impl Crowd {
         let cpu = Cpu { edge, core, load };
         Phase::new(rate, &period, &acks, &skipping, &complete, cpu)
     }
-}
-
-/// The CPU seconds so far of the edge, the core nodes and the load.
-fn cpu_s(server: &Server) -> Result<[f64; 3]> {
-    let (edges, cores) = server.parts()?;
-    let load = machine::cpu_s(&[std::process::id()])?;
-    Ok([machine::cpu_s(&edges)?, machine::cpu_s(&cores)?, load])
 }
 
 /// A body that starts with its due time.

@@ -3,23 +3,21 @@
 mod report;
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, ensure};
 use clap::value_parser;
 use parking_lot::Mutex;
+use throng_harness::cluster_file::Node;
 use throng_protocol::message::{Message, SubscribeOptions};
 use tokio::time::{sleep, sleep_until};
 
 use self::report::{Counts, Frame, Load, Phase, Record};
 use super::{Report, Stage, count_refusal, wait_until};
-use crate::crowd::{Program, on_own_runtime};
-use crate::fanout::load::Target;
+use crate::cluster::{Cluster, Program};
+use crate::crowd::on_own_runtime;
 use crate::fanout::load::wire::{self, Request, Sink};
-use crate::fanout::systems::Server;
-use crate::observed;
 
 /// Between two signals of a typist, as in the SDKs.
 const SIGNAL_INTERVAL: Duration = Duration::from_secs(3);
@@ -72,15 +70,14 @@ struct Crowd {
     /// In the order of `clients`.
     recorders: Vec<Arc<Recorder>>,
     viewers: usize,
-    /// The metrics of the core nodes.
-    cores: Vec<SocketAddr>,
+    cores: Vec<Node>,
 }
 
 /// Measures and reports; `false` if a threshold is missed.
 pub fn run(args: &TypingArgs) -> Result<bool> {
-    let server = args.program.start_with(&["--edges", &args.edges.to_string()])?;
+    let cluster = args.program.start(&["--edges", &args.edges.to_string()])?;
     let phases = on_own_runtime(async {
-        let crowd = Crowd::connect(args, &server).await?;
+        let crowd = Crowd::connect(args, &cluster).await?;
         let mut phases = Vec::new();
         for typists in &args.typists {
             let phase = crowd
@@ -96,15 +93,9 @@ pub fn run(args: &TypingArgs) -> Result<bool> {
 }
 
 impl Crowd {
-    async fn connect(args: &TypingArgs, server: &Server) -> Result<Self> {
-        let Target::Throng { cluster } = server.target() else {
-            bail!("the server is not throng");
-        };
-        let nodes = observed::nodes(cluster)?.into_iter();
-        let cores = nodes.filter(|node| node.id.starts_with("core-"));
-        let cores = cores.filter_map(|node| node.observe).collect();
+    async fn connect(args: &TypingArgs, cluster: &Cluster) -> Result<Self> {
         let count = args.typists.iter().copied().fold(args.viewers, u32::max) as usize;
-        let stage = Stage::set(server, count).await?;
+        let stage = Stage::set(cluster, count).await?;
         let (origin, viewers) = (Instant::now(), args.viewers as usize);
         let recorder = |_| {
             Arc::new(Recorder {
@@ -126,7 +117,7 @@ impl Crowd {
             clients,
             recorders,
             viewers,
-            cores,
+            cores: cluster.cores.clone(),
         })
     }
 
@@ -191,7 +182,7 @@ impl Crowd {
     async fn applied_indexes(&self) -> Result<BTreeMap<u32, u64>> {
         let mut highest = BTreeMap::new();
         for core in &self.cores {
-            for (shard, index) in observed::applied_indexes(*core).await? {
+            for (shard, index) in core.metrics().await?.applied_indexes() {
                 let highest = highest.entry(shard).or_insert(index);
                 *highest = index.max(*highest);
             }

@@ -60,7 +60,8 @@ impl<'a> Seller<'a> {
     pub async fn connected(&self) -> Result<Connected> {
         let client = self.stage.factory.client(&self.name).await?;
         let mut inbox = client.inbox(InboxStart::Now).await?;
-        let feed_entries = self.stage.core_total(FEED_ENTRIES).await?;
+        let feed_entries = async || self.stage.cluster.core_total(FEED_ENTRIES).await;
+        let before = feed_entries().await?;
         let sending =
             stream::iter(&self.chats)
                 .map(Ok)
@@ -87,15 +88,11 @@ impl<'a> Seller<'a> {
             }
         };
         client.close().await;
-        let feed_entries = self
-            .stage
-            .core_total(FEED_ENTRIES)
-            .await?
-            .saturating_sub(feed_entries);
+
         Ok(Connected {
             subscriptions_max,
             feeds_max,
-            feed_entries,
+            feed_entries: feed_entries().await?.saturating_sub(before),
             ..received
         })
     }

@@ -6,8 +6,8 @@ use anyhow::{Context, Result};
 use futures_util::future::{join_all, try_join_all};
 use http::Method;
 use serde_json::{Value, json};
-use throng_client::{Client, From, GroupId, InboxStart, UserId};
-use throng_protocol::placement::{PlacementKey, Plane};
+use throng_client::{Client, From, GroupId, InboxStart};
+use throng_protocol::placement::Plane;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::report::{CappedGroup, Latency, Percentiles, Writes};
@@ -60,7 +60,7 @@ async fn capped(stage: &Stage, size: u32, sender: &Client, messages: u32) -> Res
     // A message is single if every session shard has stored its references before the next is sent.
     let witnesses = users
         .iter()
-        .take(stage.cluster.shards(Plane::Session).count())
+        .take(stage.shards.of_plane(Plane::Session).count())
         .skip(1);
     let witnesses = try_join_all(witnesses.map(|user| stage.factory.client(user))).await?;
     let send_singly = async |groups: &[GroupId]| {
@@ -105,21 +105,11 @@ async fn count(stage: &Stage, messages: u32, work: impl Future<Output = Result<(
 
 /// Names that take the session shards in turns, so that a group needs as many batches as it can.
 fn members(stage: &Stage, count: u32) -> Vec<String> {
-    let cluster = &stage.cluster;
-    let shard_of = |name: &str| {
-        let user = UserId::new(name).ok()?;
-        Some(
-            cluster
-                .map
-                .shard_of(PlacementKey::Session(&cluster.app, &user))?
-                .id,
-        )
-    };
-    let shards: Vec<_> = cluster.shards(Plane::Session).collect();
+    let shards: Vec<_> = stage.shards.of_plane(Plane::Session).collect();
     let mut names = (0..u32::MAX).map(|number| format!("member-{number}"));
     let turns = shards.iter().cycle().take(count as usize);
     turns
-        .filter_map(|shard| names.find(|name| shard_of(name) == Some(*shard)))
+        .filter_map(|shard| names.find(|name| stage.shards.of_user(name) == Some(*shard)))
         .collect()
 }
 

@@ -5,14 +5,12 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use throng_client::{ChannelList, Client, GroupId, Inbox, InboxCursor, InboxEvent, InboxStart};
 use throng_protocol::ids::ShardId;
-use throng_protocol::placement::PlacementKey;
 use tokio::time::{sleep, timeout};
 
 use super::chats::{Chat, Seller};
 use super::report::Cost;
 use super::stage::{PATIENCE, Stage};
 use crate::lists::meter::Meter;
-use crate::observed;
 
 /// A connection that is silent for this long has finished its handshake and its MTU probes. Each probe follows the ack of the previous
 /// one, which an edge lets a client delay by up to 150 ms.
@@ -25,13 +23,12 @@ pub type Placement = [Option<ShardId>; 2];
 
 /// Chooses the chats that change. A return costs a request per shard, so all sellers use the `placements` of the first.
 pub fn choose<'a>(seller: &'a Seller<'_>, count: usize, placements: &mut Vec<Placement>) -> Vec<&'a Chat> {
-    let (cluster, channel) = (&seller.stage.cluster, &seller.stage.channel);
+    let (shards, channel) = (&seller.stage.shards, &seller.stage.channel);
     let placement = |chat: &Chat| {
         [
-            PlacementKey::Group(&cluster.app, &chat.group),
-            PlacementKey::Channel(&cluster.app, &chat.group, channel),
+            shards.of_group(&chat.group),
+            shards.of_channel(&chat.group, channel),
         ]
-        .map(|key| cluster.map.shard_of(key).map(|shard| shard.id))
     };
     if placements.is_empty() {
         placements.extend(seller.chats.iter().take(count).map(placement));
@@ -100,7 +97,8 @@ async fn catch_up(inbox: &mut Inbox) -> Result<(Vec<GroupId>, InboxCursor)> {
 async fn cost(seller: &Seller<'_>, work: impl AsyncFnOnce(&Client) -> Result<bool>) -> Result<Cost> {
     let stage = seller.stage;
     let meter = Meter::start(stage.factory.edge()?.parse()?).await?;
-    let offline = stage.core_total(RECORDS_READ).await?;
+    let records_read = async || stage.cluster.core_total(RECORDS_READ).await;
+    let offline = records_read().await?;
     let client = stage
         .factory
         .client_at(&seller.name, meter.addr.to_string())
@@ -111,10 +109,10 @@ async fn cost(seller: &Seller<'_>, work: impl AsyncFnOnce(&Client) -> Result<boo
         sleep(SILENCE).await;
     }
     let before = requests(stage).await?;
-    let online = stage.core_total(RECORDS_READ).await?;
+    let online = records_read().await?;
     let is_exact = work(&client).await?;
     let bytes = meter.bytes() - bytes;
-    let records_read = stage.core_total(RECORDS_READ).await?.saturating_sub(online);
+    let records_read = records_read().await?.saturating_sub(online);
     let after = requests(stage).await?;
     client.close().await;
     Ok(Cost {
@@ -130,10 +128,7 @@ async fn cost(seller: &Seller<'_>, work: impl AsyncFnOnce(&Client) -> Result<boo
 
 /// The requests of clients to the edge, and of the edge to the core for lists and inboxes.
 async fn requests(stage: &Stage) -> Result<(u64, u64)> {
-    let metrics = stage.edge_metrics().await?;
-    let upstream = observed::count(&metrics, "throng_gateway_list_requests_total")?;
-    Ok((
-        observed::sum(&metrics, "throng_gateway_requests_total")? as u64,
-        upstream,
-    ))
+    let metrics = stage.cluster.edge().metrics().await?;
+    let upstream = metrics.count("throng_gateway_list_requests_total")?;
+    Ok((metrics.sum("throng_gateway_requests_total", "")? as u64, upstream))
 }

@@ -1,20 +1,18 @@
 //! The cluster under test and its metrics.
 
-use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use futures_util::future::try_join_all;
 use http::Method;
 use serde_json::json;
 use throng_client::{ChannelId, Entry, GroupId, Inbox, InboxEvent};
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::cluster::Cluster;
 use crate::fanout::load::throng::Factory;
-use crate::lists::cluster::Cluster;
 use crate::members::nodes::Nodes;
-use crate::observed;
+use crate::operator::{Operator, Shards};
 
 /// The channel of a direct chat, and of every other group here.
 pub const CHANNEL: &str = "chat";
@@ -26,25 +24,23 @@ pub const PATIENCE: Duration = Duration::from_secs(60);
 
 const POLL: Duration = Duration::from_millis(10);
 
+const JOURNAL_SHARDS: &str = "throng_core_inbox_journal_shards";
+
 pub struct Stage {
     pub factory: Factory,
     pub channel: ChannelId,
-    cores: Vec<SocketAddr>,
+    pub shards: Shards,
     pub cluster: Cluster,
 }
 
 impl Stage {
     pub async fn start(program: &Path) -> Result<Self> {
-        let cluster = Cluster::start(program).await?;
-        cluster.spread_leaders().await?;
-        let nodes = observed::nodes(&cluster.dir)?.into_iter();
+        let cluster = Cluster::start(program, &[])?;
+        cluster.ctl.run(&["leaders", "spread"]).await?;
         Ok(Self {
             factory: cluster.factory(1)?,
             channel: ChannelId::new(CHANNEL)?,
-            cores: nodes
-                .filter(|node| node.id.starts_with("core-"))
-                .filter_map(|node| node.observe)
-                .collect(),
+            shards: Operator::of(cluster.dir())?.shards().await?,
             cluster,
         })
     }
@@ -58,34 +54,26 @@ impl Stage {
             .await
     }
 
-    pub async fn edge_metrics(&self) -> Result<String> {
-        observed::figures(self.cluster.observe).await
-    }
-
     /// The edge's subscriptions and feeds.
     pub async fn edge_state(&self) -> Result<(u64, u64)> {
-        let metrics = self.edge_metrics().await?;
+        let metrics = self.cluster.edge().metrics().await?;
         Ok((
-            observed::count(&metrics, "throng_gateway_subscriptions")?,
-            observed::count(&metrics, "throng_gateway_channels")?,
+            metrics.count("throng_gateway_subscriptions")?,
+            metrics.count("throng_gateway_channels")?,
         ))
     }
 
-    /// The sum of a metric over the core nodes.
-    pub async fn core_total(&self, name: &str) -> Result<u64> {
-        let all = try_join_all(self.cores.iter().map(|core| observed::figures(*core))).await?;
-        all.iter().map(|metrics| observed::count(metrics, name)).sum()
-    }
-
     pub async fn references(&self) -> Result<u64> {
-        self.core_total("throng_core_inbox_references_total").await
+        self.cluster
+            .core_total("throng_core_inbox_references_total")
+            .await
     }
 
     /// Waits until all references are stored, the journals are trimmed, and every replica has applied that.
     pub async fn settle(&self) -> Result<()> {
-        let (nodes, deadline) = (Nodes::of(&self.cluster.dir)?, Instant::now() + PATIENCE);
+        let (nodes, deadline) = (Nodes(&self.cluster), Instant::now() + PATIENCE);
         nodes.settled_entries().await?;
-        while self.core_total("throng_core_inbox_journal_shards").await? > 0 {
+        while self.cluster.core_total(JOURNAL_SHARDS).await? > 0 {
             ensure!(
                 Instant::now() < deadline,
                 "the journals of capped groups do not drain"
@@ -97,7 +85,11 @@ impl Stage {
 
     /// The state records that one node has put or deleted.
     pub async fn records_written(&self) -> Result<f64> {
-        Ok(self.core_total("throng_core_records_written_total").await? as f64 / self.cores.len() as f64)
+        let total = self
+            .cluster
+            .core_total("throng_core_records_written_total")
+            .await?;
+        Ok(total as f64 / self.cluster.cores.len() as f64)
     }
 }
 

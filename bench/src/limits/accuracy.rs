@@ -175,10 +175,10 @@ async fn evaluate(
         .unwrap_or_default();
     let mut log = Vec::new();
     for channel in &one.app.channels {
-        log.extend(cluster.log(&one.app, channel).await?);
+        log.extend(cluster.log(&one.app, channel)?);
     }
     let users = one.sessions.iter().map(|session| session.user.as_str());
-    let counted_over = cluster.counter(OVER_METRIC, &[("app", &one.app.id)]).await?;
+    let counted_over = cluster.counter(OVER_METRIC, &one.app).await?;
     let allowance = args.allowance(period);
     Ok(Row {
         case: one.case.name,

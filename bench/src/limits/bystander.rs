@@ -14,7 +14,8 @@ use tokio::task::{JoinHandle, spawn_blocking};
 
 use super::cluster::App;
 use super::session::{Outcome, Session, Tally, offer_all, sends};
-use super::{figure, millis, single_thread};
+use super::{figure, millis};
+use crate::crowd::on_own_runtime;
 
 /// Messages/s of all its sessions together.
 const RATE: u32 = 50;
@@ -52,7 +53,7 @@ impl Bystander {
             let _ = ready.send(());
             offer_all(&mut sessions, RATE, &shared_end, |_| sends).await
         };
-        let thread = spawn_blocking(move || single_thread()?.block_on(load));
+        let thread = spawn_blocking(move || on_own_runtime(load));
         let bystander = Self { end, thread };
         if is_ready.await.is_err() {
             bystander.finish().await?;

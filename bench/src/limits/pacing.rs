@@ -56,10 +56,10 @@ pub async fn run(args: &LimitsArgs, cluster: &Cluster, findings: &mut Findings) 
     let acked = join_all(clients.iter().map(|client| send(client, &app, args.messages))).await;
     let took = start.elapsed();
     join_all(clients.iter().map(|client| client.close())).await;
-    let log = cluster.log(&app, &app.channels[0]).await?;
+    let log = cluster.log(&app, &app.channels[0])?;
     let mut refusals = 0;
     for metric in REFUSED_METRICS {
-        refusals += cluster.counter(metric, &[("app", &app.id)]).await?;
+        refusals += cluster.counter(metric, &app).await?;
     }
     let report = Report {
         clients: args.clients,

@@ -1,24 +1,27 @@
 //! The scene `budget`: after a session leader is killed, the edge paces the list requests of all its users.
 
-use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde::Serialize;
-use throng_client::{OutgoingMessage, UserId};
-use throng_protocol::placement::PlacementKey;
+use throng_client::OutgoingMessage;
+use throng_harness::cluster_file::Node;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
-use super::cluster::{Cluster, Requests};
 use super::crowd::{View, Wrong};
+use super::requests::Requests;
 use super::scenes::{Expected, Scene};
 use super::stage::{BODY, Stage, client_name};
 use super::{ListsArgs, on_own_runtime};
+use crate::cluster::Cluster;
 
 /// List requests per second.
 pub const BUDGET: u64 = 200;
+
+/// The budget in the edge's configuration file.
+const SETTING: &str = "list_requests_per_second";
 
 const WINDOW: Duration = Duration::from_secs(1);
 
@@ -62,8 +65,12 @@ pub async fn run(args: &ListsArgs, program: &Path) -> Result<Report> {
         "connecting {} clients within a budget of {BUDGET}/s",
         args.clients
     );
-    let cluster = Cluster::start(program).await?;
-    cluster.set_budget(BUDGET).await?;
+    let cluster = Cluster::start(program, &[])?;
+    let set_budget = |text: &str| {
+        let line = text.lines().find(|line| line.starts_with(SETTING))?;
+        Some(text.replace(line, &format!("{SETTING} = {BUDGET}")))
+    };
+    cluster.reconfigure("edge-1", &set_budget).await?;
     let stage = Stage::set(cluster, args.clients as usize).await?;
     let (killed, affected) = victim(&stage).await?;
     stage.await_quiet().await?;
@@ -76,11 +83,11 @@ pub async fn run(args: &ListsArgs, program: &Path) -> Result<Report> {
         .collect();
 
     let (before, edge, stop) = (
-        stage.cluster.requests().await?,
-        stage.cluster.observe,
+        stage.requests().await?,
+        stage.cluster.edge().clone(),
         CancellationToken::new(),
     );
-    let first = Sample::take(edge).await?;
+    let first = Sample::take(&edge).await?;
     let sampling = stop.clone().drop_guard();
     // On its own thread, so that the clients do not delay it.
     let samples = tokio::task::spawn_blocking(move || on_own_runtime(sample(edge, first, stop)));
@@ -97,7 +104,7 @@ pub async fn run(args: &ListsArgs, program: &Path) -> Result<Report> {
     stage.await_quiet().await?;
     drop(sampling);
     let peak = peak(&samples.await??);
-    let requests = stage.cluster.requests().await?.since(&before);
+    let requests = stage.requests().await?.since(&before);
     ensure!(
         !before.causes.is_empty(),
         "the edge does not count forwarded list requests"
@@ -117,12 +124,11 @@ pub async fn run(args: &ListsArgs, program: &Path) -> Result<Report> {
 
 /// The leader of the first client's session shard, and for each client whether that node leads its session shard.
 async fn victim(stage: &Stage) -> Result<(String, Vec<bool>)> {
-    let cluster = &stage.cluster;
-    let leaders = cluster.spread_leaders().await?;
+    stage.cluster.ctl.run(&["leaders", "spread"]).await?;
+    let leaders = stage.cluster.ctl.leaders().await?;
     let leader_of = |number: usize| {
-        let user = UserId::new(&client_name(number))?;
-        let shard = cluster.map.shard_of(PlacementKey::Session(&cluster.app, &user));
-        let leader = shard.and_then(|shard| leaders.get(&shard.id));
+        let shard = stage.shards.of_user(&client_name(number));
+        let leader = shard.and_then(|shard| leaders.get(&shard.0));
         leader.copied().context("a session shard has no leader")
     };
     let victim = leader_of(0)?;
@@ -130,18 +136,18 @@ async fn victim(stage: &Stage) -> Result<(String, Vec<bool>)> {
     Ok((format!("core-{victim}"), affected.collect::<Result<_>>()?))
 }
 
-async fn sample(edge: SocketAddr, first: Sample, stop: CancellationToken) -> Result<Vec<Sample>> {
+async fn sample(edge: Node, first: Sample, stop: CancellationToken) -> Result<Vec<Sample>> {
     let (mut samples, mut ticks) = (vec![first], interval(SAMPLE_INTERVAL));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
     while !stop.is_cancelled() {
         ticks.tick().await;
-        samples.push(Sample::take(edge).await?);
+        samples.push(Sample::take(&edge).await?);
     }
     Ok(samples)
 }
 
 impl Sample {
-    async fn take(edge: SocketAddr) -> Result<Self> {
+    async fn take(edge: &Node) -> Result<Self> {
         let requested = Instant::now();
         let count = Requests::read(edge).await?.forwarded();
         Ok(Self {

@@ -8,14 +8,16 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use http::Method;
 use serde_json::{Value, json};
 use throng_client::{ChannelId, Client, GroupId, OutgoingMessage, Position};
-use throng_protocol::placement::{PlacementKey, Plane};
+use throng_protocol::placement::Plane;
 use tokio::time::{Instant, sleep};
 
-use super::cluster::Cluster;
 use super::crowd::{Crowd, Member, SETTLE_TIME_MAX};
 use super::meter::Meter;
+use super::requests::Requests;
 use super::scenes::Scene;
+use crate::cluster::Cluster;
 use crate::fanout::load::in_turns;
+use crate::operator::{Operator, Shards};
 
 pub const GROUP: &str = "town";
 
@@ -41,9 +43,6 @@ const JOINS_MAX: usize = 500;
 /// Concurrent calls of the Server API.
 const CALLS_MAX: usize = 64;
 
-/// Names to try until one hashes to a given shard.
-const CHANNEL_NAMES_MAX: u32 = 1_000;
-
 /// A cluster with its clients.
 #[derive(Debug)]
 pub struct Stage {
@@ -58,6 +57,7 @@ pub struct Stage {
     /// The last of the [`OTHERS`], and the only one of them who is online.
     pub outcast: Member,
     pub old_messages: Vec<Position>,
+    pub shards: Shards,
     pub cluster: Cluster,
 }
 
@@ -73,11 +73,12 @@ impl Stage {
     /// Creates the group and connects its clients.
     pub async fn set(cluster: Cluster, clients: usize) -> Result<Self> {
         let group = GroupId::new(GROUP)?;
+        let shards = Operator::of(cluster.dir())?.shards().await?;
         create_group(&cluster, clients).await?;
-        create_channels(&cluster).await?;
+        create_channels(&cluster, &shards).await?;
         let factory = Arc::new(cluster.factory(clients)?);
         let owner = factory.client("owner").await?;
-        let (mut old_messages, channel) = (Vec::new(), channel_of(&cluster, Scene::Deletions)?);
+        let (mut old_messages, channel) = (Vec::new(), channel_of(&shards, Scene::Deletions)?);
         for _ in 0..OLD_MESSAGES {
             old_messages.push(send(&owner, &group, &channel, OutgoingMessage::new(BODY)).await?);
         }
@@ -97,12 +98,17 @@ impl Stage {
             leaver: factory.client("leaver").await?,
             outcast: Member::follow(factory.client(&other_name(OTHERS - 1)).await?).await?,
             old_messages,
+            shards,
             cluster,
         })
     }
 
     pub fn channel(&self, scene: Scene) -> Result<ChannelId> {
-        channel_of(&self.cluster, scene)
+        channel_of(&self.shards, scene)
+    }
+
+    pub async fn requests(&self) -> Result<Requests> {
+        Requests::read(self.cluster.edge()).await
     }
 
     /// Sends as the owner.
@@ -119,13 +125,13 @@ impl Stage {
     /// Waits until the edge receives no list request and no list changes; `false` if that does not happen in time.
     pub async fn await_quiet(&self) -> Result<bool> {
         let deadline = Instant::now() + SETTLE_TIME_MAX;
-        let (mut count, mut counted_at) = (self.cluster.requests().await?.received, Instant::now());
+        let (mut count, mut counted_at) = (self.requests().await?.received, Instant::now());
         while counted_at.max(self.crowd.changed_at()).elapsed() < QUIET {
             if Instant::now() > deadline {
                 return Ok(false);
             }
             sleep(QUIET_POLL).await;
-            let now = self.cluster.requests().await?.received;
+            let now = self.requests().await?.received;
             if now != count {
                 (count, counted_at) = (now, Instant::now());
             }
@@ -151,21 +157,13 @@ pub async fn send(
 }
 
 /// The channel of a scene. All are on one message shard, except that of `new-channel`.
-fn channel_of(cluster: &Cluster, scene: Scene) -> Result<ChannelId> {
-    let shard = cluster
-        .shards(Plane::Message)
-        .nth(usize::from(scene == Scene::NewChannel));
+fn channel_of(shards: &Shards, scene: Scene) -> Result<ChannelId> {
+    let index = usize::from(scene == Scene::NewChannel);
+    let shard = shards.of_plane(Plane::Message).nth(index);
     let shard = shard.context("the cluster needs two message shards")?;
-    let group = GroupId::new(GROUP)?;
-    let mut names =
-        (0..CHANNEL_NAMES_MAX).filter_map(|number| ChannelId::new(&format!("{scene}-{number:03}")).ok());
-    let found = names.find(|channel| {
-        let placed = cluster
-            .map
-            .shard_of(PlacementKey::Channel(&cluster.app, &group, channel));
-        placed.is_some_and(|placed| placed.id == shard)
-    });
-    found.context("no channel name hashes to the shard")
+    shards.channel_on(shard, &GroupId::new(GROUP)?, &|number| {
+        format!("{scene}-{number:03}")
+    })
 }
 
 async fn create_group(cluster: &Cluster, clients: usize) -> Result<()> {
@@ -187,9 +185,9 @@ async fn create_group(cluster: &Cluster, clients: usize) -> Result<()> {
     call_all(cluster, Method::PUT, paths, &json!({"roles": [ROLE]})).await
 }
 
-async fn create_channels(cluster: &Cluster) -> Result<()> {
+async fn create_channels(cluster: &Cluster, shards: &Shards) -> Result<()> {
     let api = &cluster.api;
-    let path = |scene| channel_of(cluster, scene).map(|channel| format!("{GROUP}/channels/{channel}"));
+    let path = |scene| channel_of(shards, scene).map(|channel| format!("{GROUP}/channels/{channel}"));
     for scene in <Scene as clap::ValueEnum>::value_variants() {
         if *scene != Scene::NewChannel {
             api.call(Method::PUT, &path(*scene)?, Value::Null).await?;

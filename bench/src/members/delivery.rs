@@ -3,21 +3,22 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use http::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use throng_client::{ChannelId, GroupId};
+use throng_harness::ctl::report;
 use throng_protocol::message::{Message, SubscribeOptions};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::names::Names;
 use super::{CHANNEL, GROUP, mention_all};
+use crate::cluster::Cluster;
 use crate::fanout::load::in_turns;
 use crate::fanout::load::wire::{self, Place, Sink};
-use crate::lists::cluster::Cluster;
 use crate::push::received::Received;
 
 /// Members who connect.
@@ -136,11 +137,8 @@ async fn await_idle_workers(cluster: &Cluster) -> Result<()> {
     let deadline = Instant::now() + TIMEOUT;
     loop {
         // The exit code is not zero while a worker starts.
-        let output = cluster
-            .ctl_command(&["push", "status", "--json"])
-            .output()
-            .await?;
-        let status: Status = serde_json::from_slice(&output.stdout).context("reading the push status")?;
+        let output = cluster.ctl.output(&["push", "status", "--json"]).await?;
+        let status: Status = report(&output)?;
         let are_running = status.workers.iter().all(|worker| worker.state == "running");
         if are_running && status.providers.iter().all(|one| one.running + one.waiting == 0) {
             return Ok(());

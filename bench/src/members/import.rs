@@ -11,10 +11,11 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use http::Method;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::process::Command;
 
 use super::GROUP;
 use super::names::{Listing, Names};
-use crate::lists::cluster::Cluster;
+use crate::cluster::Cluster;
 
 /// The most that `POST …/members` accepts.
 const NAMES_PER_CALL: u64 = 500;
@@ -35,7 +36,8 @@ pub async fn by_command(cluster: &Cluster, names: Names, indexes: Range<u64>) ->
         .context("the temporary directory's path is not UTF-8")?;
     let began = Instant::now();
     cluster
-        .ctl(&["members", "import", path, "--group", GROUP, "--json"])
+        .ctl
+        .run(&["members", "import", path, "--group", GROUP, "--json"])
         .await?;
     Ok(began.elapsed())
 }
@@ -62,8 +64,16 @@ pub async fn is_exact(cluster: &Cluster, names: Names) -> Result<bool> {
         .request(Method::GET, &format!("groups/{GROUP}"), Value::Null)
         .await?;
     let group: Value = serde_json::from_str(&group).context("reading the group")?;
-    let mut command = cluster.ctl_command(&["members", "export", "--group", GROUP]);
-    let mut export = command.stdout(Stdio::piped()).spawn().context("running throng")?;
+    let mut command = Command::from(
+        cluster
+            .ctl
+            .command(&["ctl", "members", "export", "--group", GROUP]),
+    );
+    let mut export = command
+        .stdout(Stdio::piped())
+        .kill_on_drop(true)
+        .spawn()
+        .context("running throng")?;
     let mut rows = BufReader::new(export.stdout.take().context("the export has no stdout")?).lines();
     let _header = rows.next_line().await?;
     let mut listing = Listing::new(names);

@@ -2,17 +2,16 @@
 
 use std::fs;
 use std::io::{self, ErrorKind};
-use std::net::SocketAddr;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use futures_util::future::try_join_all;
+use throng_harness::observe::{Metrics, scrape};
 use tokio::time::{Instant, sleep};
 
+use crate::cluster::Cluster;
 use crate::fanout::machine;
-use crate::observed;
 
 /// Applied state is checkpointed to LMDB within this time.
 const CHECKPOINT_TIME: Duration = Duration::from_secs(3);
@@ -29,14 +28,7 @@ const BLOCK_BYTES: u64 = 512;
 
 /// The core nodes of a cluster, each with a replica of every shard.
 #[derive(Debug)]
-pub struct Nodes(Vec<Node>);
-
-#[derive(Debug)]
-struct Node {
-    observe: SocketAddr,
-    pid: u32,
-    dir: PathBuf,
-}
+pub struct Nodes<'a>(pub &'a Cluster);
 
 /// The resources in use at one time.
 #[derive(Debug)]
@@ -49,31 +41,18 @@ pub struct Usage {
     disk_bytes: Vec<u64>,
 }
 
-impl Nodes {
-    pub fn of(cluster: &Path) -> Result<Self> {
-        let nodes = observed::nodes(cluster)?.into_iter();
-        let cores = nodes.filter(|node| node.id.starts_with("core-")).map(|node| {
-            Some(Node {
-                observe: node.observe?,
-                pid: node.pid?,
-                dir: cluster.join(&node.id),
-            })
-        });
-        let cores: Option<Vec<Node>> = cores.collect();
-        cores.map(Self).context("a core node has no pid or no metrics")
-    }
-
+impl Nodes<'_> {
     pub async fn usage(&self) -> Result<Usage> {
         let mut usage = Usage {
             entries: self.settled_entries().await?,
             anonymous_bytes: 0,
             disk_bytes: Vec::new(),
         };
-        for node in &self.0 {
-            usage.anonymous_bytes = usage.anonymous_bytes.max(machine::anonymous(&[node.pid])?);
+        for node in &self.0.cores {
+            usage.anonymous_bytes = usage.anonymous_bytes.max(machine::anonymous(&[node.pid()?])?);
             usage
                 .disk_bytes
-                .push(allocated_bytes(&node.dir).context("measuring a data directory")?);
+                .push(allocated_bytes(&self.0.dir().join(&node.id)).context("measuring a data directory")?);
         }
         Ok(usage)
     }
@@ -82,9 +61,9 @@ impl Nodes {
     pub async fn records(&self) -> Result<u64> {
         self.settled_entries().await?;
         let mut records = 0;
-        for metrics in try_join_all(self.0.iter().map(|node| observed::figures(node.observe))).await? {
-            records += observed::count(&metrics, "throng_core_records_read_total")?;
-            records += observed::count(&metrics, "throng_core_records_written_total")?;
+        for metrics in scrape(&self.0.cores).await? {
+            records += metrics.count("throng_core_records_read_total")?;
+            records += metrics.count("throng_core_records_written_total")?;
         }
         Ok(records)
     }
@@ -106,8 +85,8 @@ impl Nodes {
     pub async fn settled_entries(&self) -> Result<u64> {
         let deadline = Instant::now() + SETTLE_TIME_MAX;
         loop {
-            let scrapes = self.0.iter().map(|node| observed::applied_indexes(node.observe));
-            let mut indexes = try_join_all(scrapes).await?;
+            let scrapes = scrape(&self.0.cores).await?;
+            let mut indexes: Vec<_> = scrapes.iter().map(Metrics::applied_indexes).collect();
             indexes.dedup();
             if let [agreed] = indexes.as_slice() {
                 return Ok(agreed.values().sum());

@@ -9,8 +9,8 @@ use throng_client::{ChannelId, Direction, GroupId, Seq};
 use super::names::Names;
 use super::nodes::Nodes;
 use super::{CHANNEL, GROUP, create_group, import, mention_all};
+use crate::cluster::Cluster;
 use crate::fanout::load::throng::Factory;
-use crate::lists::cluster::Cluster;
 
 const SMALL_GROUP: &str = "small";
 
@@ -31,15 +31,15 @@ pub struct Records {
 }
 
 /// Creates the small group, and measures both groups in turns.
-pub async fn compare(cluster: &Cluster, nodes: &Nodes, names: Names) -> Result<Vec<Records>> {
+pub async fn compare(cluster: &Cluster, names: Names) -> Result<Vec<Records>> {
     create_group(cluster, SMALL_GROUP, names).await?;
     import::by_calls(cluster, SMALL_GROUP, names, 0..SMALL_MEMBERS).await?;
     let factory = cluster.factory(1)?;
     let (mut large, mut small) = (Vec::new(), Vec::new());
     for round in 0..ROUNDS {
         let [first, second] = names.kicked(round);
-        large.push(measure(cluster, nodes, &factory, GROUP, &first).await?);
-        small.push(measure(cluster, nodes, &factory, SMALL_GROUP, &second).await?);
+        large.push(measure(cluster, &factory, GROUP, &first).await?);
+        small.push(measure(cluster, &factory, SMALL_GROUP, &second).await?);
     }
     let compared = OPERATIONS
         .into_iter()
@@ -53,17 +53,11 @@ pub async fn compare(cluster: &Cluster, nodes: &Nodes, names: Names) -> Result<V
 }
 
 /// One round in one group, in the order of [`OPERATIONS`].
-async fn measure(
-    cluster: &Cluster,
-    nodes: &Nodes,
-    factory: &Factory,
-    group: &str,
-    user: &str,
-) -> Result<[u64; 4]> {
+async fn measure(cluster: &Cluster, factory: &Factory, group: &str, user: &str) -> Result<[u64; 4]> {
     let (group_id, channel) = (GroupId::new(group)?, ChannelId::new(CHANNEL)?);
     let client = factory.client(user).await?;
     // The edge requests a grant for a member's first read.
-    let grant = touched(nodes, async {
+    let grant = touched(cluster, async {
         let page = client
             .history(&group_id, &channel, Seq(0), Direction::Before, 1)
             .await;
@@ -77,17 +71,17 @@ async fn measure(
     );
     Ok([
         grant,
-        touched(nodes, cluster.api.call(Method::DELETE, &member, Value::Null)).await?,
-        touched(nodes, cluster.api.call(Method::GET, &page, Value::Null)).await?,
+        touched(cluster, cluster.api.call(Method::DELETE, &member, Value::Null)).await?,
+        touched(cluster, cluster.api.call(Method::GET, &page, Value::Null)).await?,
         // Silent, because the push round that would follow reads the devices of the whole group.
-        touched(nodes, mention_all(cluster, group, true)).await?,
+        touched(cluster, mention_all(cluster, group, true)).await?,
     ])
 }
 
-async fn touched(nodes: &Nodes, operation: impl Future<Output = Result<()>>) -> Result<u64> {
-    let before = nodes.records().await?;
+async fn touched(cluster: &Cluster, operation: impl Future<Output = Result<()>>) -> Result<u64> {
+    let before = Nodes(cluster).records().await?;
     operation.await?;
-    let touched = nodes.records().await?.checked_sub(before);
+    let touched = Nodes(cluster).records().await?.checked_sub(before);
     touched.context("a core node has restarted")
 }
 

@@ -200,6 +200,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
             "throng-http",
             "throng-push",
             "throng-replay",
+            "throng-harness",
             // `lists` builds its baseline release as the upgrade test does.
             "throng-cluster",
         ],

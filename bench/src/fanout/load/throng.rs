@@ -5,18 +5,19 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use ring::hmac;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use throng_client::{ChannelId, Client, ClientConfig, ClientEndpoint, DeviceId, GroupId, StaticToken, Trust};
+use throng_harness::cluster_file::ClusterFile;
 use throng_protocol::message::SubscribeOptions;
 use tokio::task::JoinSet;
 
 use super::wire::{self, Place, Sink};
-use super::{TOPIC, Target, in_turns};
+use super::{TOPIC, in_turns};
 use crate::fanout::meter::Meter;
 use crate::fanout::scenario::Scenario;
 
@@ -35,15 +36,6 @@ const SESSIONS_MAX: u32 = 1_000;
 
 /// Longer than any run.
 const TOKEN_LIFETIME: Duration = Duration::from_secs(3_600);
-
-/// What a load needs of `cluster.json`.
-#[derive(Deserialize)]
-struct ClusterFile {
-    edges: Vec<String>,
-    ca_cert: std::path::PathBuf,
-    app_id: String,
-    app_secret: String,
-}
 
 #[derive(Serialize)]
 struct Claims<'a> {
@@ -98,7 +90,7 @@ impl Publisher {
 
 /// Connects everybody, each a member under a name of their own.
 pub async fn connect(scenario: &Scenario, cluster: &Path, meter: &Arc<Meter>) -> Result<Vec<Publisher>> {
-    let factory = Arc::new(Factory::read(cluster, scenario.subscribers)?);
+    let factory = Arc::new(Factory::of(cluster, scenario.subscribers)?);
     let names = (0..scenario.groups).map(|number| GroupId::new(&format!("{TOPIC}-{number}")));
     let groups: Arc<[GroupId]> = names.collect::<Result<_, _>>()?;
     let channel = ChannelId::new("general")?;
@@ -148,24 +140,16 @@ pub async fn connect(scenario: &Scenario, cluster: &Path, meter: &Arc<Meter>) ->
 }
 
 impl Factory {
-    /// For so many clients of what a server serves.
-    pub fn of(target: &Target, clients: usize) -> Result<Self> {
-        match target {
-            Target::Throng { cluster } => Self::read(cluster, clients),
-            other => bail!("{other:?} has no clients of throng"),
-        }
-    }
-
     /// For clients of another app than that of `cluster.json`.
     pub fn of_app(cluster: &Path, app: &str, secret: &str) -> Result<Self> {
-        let mut factory = Self::read(cluster, 0)?;
+        let mut factory = Self::of(cluster, 0)?;
         (factory.file.app_id, factory.file.app_secret) = (app.to_owned(), secret.to_owned());
         Ok(factory)
     }
 
-    fn read(cluster: &Path, clients: usize) -> Result<Self> {
-        let file = std::fs::read(cluster.join("cluster.json")).context("reading cluster.json")?;
-        let file: ClusterFile = serde_json::from_slice(&file)?;
+    /// For this number of clients of the cluster in a directory.
+    pub fn of(cluster: &Path, clients: usize) -> Result<Self> {
+        let file = ClusterFile::read(cluster)?;
         let trust = Trust::ca_file(&file.ca_cert)?;
         // Each from a network of its own: an edge bounds what the addresses of one may ask.
         let sockets = clients.div_ceil(SOCKET_CLIENTS).max(SOCKETS);
