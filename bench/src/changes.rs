@@ -5,10 +5,10 @@
 //! may show in what it costs. Both halves of a round do the same work on the same cluster, one after the other, and
 //! swap their order in every other round; what counts is the processor time of all nodes for one of them.
 
-use std::io::Write as _;
+use std::fmt;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use bytes::Bytes;
 use serde::Serialize;
 use throng_client::{ChannelId, Client, Direction, Draft, Epoch, GroupId, Mentions, Position, Seq};
@@ -17,6 +17,7 @@ use crate::cluster::{Cluster, Program};
 use crate::fanout::load::throng::Factory;
 use crate::fanout::machine;
 use crate::operator::Operator;
+use crate::report::{Findings, Outcome, spread};
 
 /// A message or a change may cost so many times what it costs where there is nothing.
 const RATIO_MAX: f64 = 1.1;
@@ -40,9 +41,6 @@ pub struct ChangesArgs {
     rounds: u32,
     #[command(flatten)]
     program: Program,
-    /// One JSON object on stdout
-    #[arg(long)]
-    json: bool,
 }
 
 /// What one of something costs, as the median of the rounds.
@@ -85,8 +83,7 @@ struct BenchChannel {
     message: Position,
 }
 
-/// Measures and reports; `false` if size shows in what something costs.
-pub async fn run(args: ChangesArgs) -> Result<bool> {
+pub async fn run(args: ChangesArgs) -> Result<Outcome> {
     let began = Instant::now();
     let cluster = args.program.start(&[])?;
     let factory = cluster.factory(1)?;
@@ -117,8 +114,10 @@ pub async fn run(args: ChangesArgs) -> Result<bool> {
         ratio_max: RATIO_MAX,
         wall_s: began.elapsed().as_secs_f64(),
     };
-    print(&report, args.json)?;
-    Ok(mention_all.ratio <= RATIO_MAX && modify_quoted.ratio <= RATIO_MAX)
+    let mut findings = Findings::default();
+    findings.at_most("the ratio of @all", mention_all.ratio, RATIO_MAX);
+    findings.at_most("the ratio of a modification", modify_quoted.ratio, RATIO_MAX);
+    Outcome::new(&report, findings)
 }
 
 /// A group with one channel and one message.
@@ -221,7 +220,7 @@ async fn compare(
     Ok(Comparison {
         full: middle(&of_full),
         empty: middle(&of_empty),
-        ratio: median(ratios),
+        ratio: spread(ratios).median,
     })
 }
 
@@ -248,41 +247,33 @@ async fn half(
 
 fn middle(costs: &[Cost]) -> Cost {
     Cost {
-        cpu_ms: median(costs.iter().map(|cost| cost.cpu_ms).collect()),
-        answer_ms: median(costs.iter().map(|cost| cost.answer_ms).collect()),
+        cpu_ms: spread(costs.iter().map(|cost| cost.cpu_ms).collect()).median,
+        answer_ms: spread(costs.iter().map(|cost| cost.answer_ms).collect()).median,
     }
 }
 
-fn median(mut values: Vec<f64>) -> f64 {
-    values.sort_by(f64::total_cmp);
-    values.get(values.len() / 2).copied().unwrap_or_default()
-}
-
-fn print(report: &Report, json: bool) -> Result<()> {
-    let mut out = std::io::stdout().lock();
-    if json {
-        return writeln!(out, "{}", serde_json::to_string(report)?).context("printing");
-    }
-    let line = |comparison: &Comparison| {
-        let Comparison { full, empty, ratio } = comparison;
-        format!(
-            "{:.3} ms of processor, {:.2} ms to the answer; where nothing is {:.3} and {:.2}; ratio {ratio:.2}",
-            full.cpu_ms, full.answer_ms, empty.cpu_ms, empty.answer_ms
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let line = |comparison: &Comparison| {
+            let Comparison { full, empty, ratio } = comparison;
+            format!(
+                "{:.3} ms of processor, {:.2} ms to the answer; where nothing is {:.3} and {:.2}; ratio {ratio:.2}",
+                full.cpu_ms, full.answer_ms, empty.cpu_ms, empty.answer_ms
+            )
+        };
+        writeln!(
+            f,
+            "@all to {} members   {}",
+            self.members,
+            line(&self.mention_all)
+        )?;
+        writeln!(
+            f,
+            "modify under {} quotes   {}",
+            self.quotes,
+            line(&self.modify_quoted)
         )
-    };
-    writeln!(
-        out,
-        "@all to {} members   {}",
-        report.members,
-        line(&report.mention_all)
-    )?;
-    writeln!(
-        out,
-        "modify under {} quotes   {}",
-        report.quotes,
-        line(&report.modify_quoted)
-    )
-    .context("printing")
+    }
 }
 
 #[cfg(test)]
@@ -297,6 +288,5 @@ mod tests {
         });
         let middle = middle(&costs);
         assert_eq!((middle.cpu_ms, middle.answer_ms), (2.0, 20.0));
-        assert_eq!(median(Vec::new()), 0.0);
     }
 }

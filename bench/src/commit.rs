@@ -9,6 +9,7 @@ mod known;
 mod load;
 mod versus;
 
+use std::fmt;
 use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -27,6 +28,7 @@ use throng_protocol::limits::REQUESTS_IN_FLIGHT_MAX;
 use self::load::{Sender, drive};
 use self::versus::Peer;
 use crate::cluster::Program;
+use crate::report::{Findings, Outcome, Spread, spread};
 
 /// The arguments of `throng-bench commit`.
 #[derive(Debug, clap::Args)]
@@ -57,9 +59,6 @@ pub struct CommitArgs {
     /// Rounds; the halves swap their order in every other one
     #[arg(long, default_value_t = 4)]
     rounds: usize,
-    /// One JSON object on stdout
-    #[arg(long)]
-    json: bool,
 }
 
 impl CommitArgs {
@@ -70,13 +69,6 @@ impl CommitArgs {
             _ => bail!("several numbers of --clients are for --versus"),
         }
     }
-}
-
-#[derive(Debug, Clone, Copy, Default, Serialize)]
-struct Spread {
-    median: f64,
-    min: f64,
-    max: f64,
 }
 
 #[derive(Debug, Serialize)]
@@ -132,8 +124,7 @@ impl Load {
     }
 }
 
-/// Measures, checks that all is stored, reports.
-pub async fn run(args: CommitArgs) -> Result<()> {
+pub async fn run(args: CommitArgs) -> Result<Outcome> {
     if !args.versus.is_empty() {
         return versus::run(&args).await;
     }
@@ -179,18 +170,15 @@ pub async fn run(args: CommitArgs) -> Result<()> {
         wall_s: began.elapsed().as_secs_f64(),
     };
     load.close().await;
-    print(&report, args.json)
+    Outcome::new(&report, Findings::default())
 }
 
-fn print(report: &Report, json: bool) -> Result<()> {
-    let mut out = std::io::stdout().lock();
-    if json {
-        return writeln!(out, "{}", serde_json::to_string(report)?).context("printing");
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "acked messages/s    {:.1}", self.acked_per_s)?;
+        writeln!(f, "synced appends/s    {:.1}", self.synced_appends_per_s)?;
+        writeln!(f, "ratio               {:.1}", self.ratio)
     }
-    let line = |spread: Spread| format!("{:.1} ({:.1} to {:.1})", spread.median, spread.min, spread.max);
-    writeln!(out, "acked messages/s    {}", line(report.acked_per_s))?;
-    writeln!(out, "synced appends/s    {}", line(report.synced_appends_per_s))?;
-    writeln!(out, "ratio               {}", line(report.ratio)).context("printing")
 }
 
 async fn connect(cluster: &Path, token: &str, senders: usize) -> Result<Load> {
@@ -246,27 +234,4 @@ fn synced_appends(args: &CommitArgs, folder: &Path) -> Result<f64> {
     }
     std::fs::remove_file(&path)?;
     Ok(count as f64 / args.seconds as f64)
-}
-
-fn spread(mut values: Vec<f64>) -> Spread {
-    values.sort_by(f64::total_cmp);
-    match (values.first(), values.get(values.len() / 2), values.last()) {
-        (Some(min), Some(median), Some(max)) => Spread {
-            median: *median,
-            min: *min,
-            max: *max,
-        },
-        _ => Spread::default(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_spread_has_median_and_ends() {
-        let spread = spread(vec![3.0, 1.0, 2.0]);
-        assert_eq!((spread.median, spread.min, spread.max), (2.0, 1.0, 3.0));
-    }
 }

@@ -15,7 +15,7 @@ pub mod scenario;
 pub mod systems;
 pub mod verdict;
 
-use std::io::Write as _;
+use std::fmt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -31,6 +31,7 @@ use self::report::{Report, Sample, Skipped};
 use self::scenario::Scenario;
 use self::systems::{Kind, Server};
 use crate::cluster::Program;
+use crate::report::{Findings, Outcome};
 
 /// Times a run is done again because of others, before the machine is given up.
 const VOID_MAX: usize = 5;
@@ -70,13 +71,9 @@ pub struct FanoutArgs {
     /// Folder for the figures of every run (`SCENARIO.json`) and a page with plots (`SCENARIO.html`)
     #[arg(long)]
     out: Option<PathBuf>,
-    /// One JSON object on stdout
-    #[arg(long)]
-    json: bool,
 }
 
-/// Measures and reports; `false` if something does not hold.
-pub fn run(args: &FanoutArgs) -> Result<bool> {
+pub fn run(args: &FanoutArgs) -> Result<Outcome> {
     let began = Instant::now();
     let scenario = args.scenario();
     let throng = args.program.path()?;
@@ -112,8 +109,7 @@ pub fn run(args: &FanoutArgs) -> Result<bool> {
     if let Some(folder) = &args.out {
         keep(folder, &scenario, &report, &samples)?;
     }
-    print(&report, args.json)?;
-    Ok(report.failures.is_empty())
+    Outcome::new(&report, Findings::of(&report.failures))
 }
 
 impl FanoutArgs {
@@ -282,40 +278,35 @@ fn keep(folder: &Path, scenario: &Scenario, report: &Report, samples: &[Sample])
     std::fs::write(&page, plot::page(report, samples)).with_context(|| format!("writing {}", page.display()))
 }
 
-fn print(report: &Report, json: bool) -> Result<()> {
-    let mut out = std::io::stdout().lock();
-    if json {
-        return writeln!(out, "{}", serde_json::to_string(report)?).context("printing");
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "{}, {} s a run", self.scenario, self.seconds)?;
+        for row in &self.rows {
+            writeln!(
+                f,
+                "{:<16} {:>6.2} us a delivery ({:.2} to {:.2}, core nodes {:.2}), p99 {:.1} ms, last {:.1} ms, {:.2} packets, {:.1} KiB a connection, {} of {}",
+                row.system.to_string(),
+                row.cpu_us_per_delivery,
+                row.cpu_us_min,
+                row.cpu_us_max,
+                row.core_us_per_delivery,
+                row.delivery_ms.p99,
+                row.delivery_ms.last,
+                row.packets_per_delivery,
+                row.rss_per_conn / 1_024.0,
+                row.delivered,
+                row.expected,
+            )?;
+        }
+        if let Some(batching) = &self.batching {
+            writeln!(f, "{batching}")?;
+        }
+        for (system, ratio) in &self.ratios {
+            writeln!(f, "our processor time is {ratio:.2} of that of {system}")?;
+        }
+        for skipped in &self.skipped {
+            writeln!(f, "skipped {}: {}", skipped.system, skipped.reason)?;
+        }
+        writeln!(f, "{:.1} s on the wall", self.wall_s)
     }
-    writeln!(out, "{}, {} s a run", report.scenario, report.seconds)?;
-    for row in &report.rows {
-        writeln!(
-            out,
-            "{:<16} {:>6.2} us a delivery ({:.2} to {:.2}, core nodes {:.2}), p99 {:.1} ms, last {:.1} ms, {:.2} packets, {:.1} KiB a connection, {} of {}",
-            row.system.to_string(),
-            row.cpu_us_per_delivery,
-            row.cpu_us_min,
-            row.cpu_us_max,
-            row.core_us_per_delivery,
-            row.delivery_ms.p99,
-            row.delivery_ms.last,
-            row.packets_per_delivery,
-            row.rss_per_conn / 1_024.0,
-            row.delivered,
-            row.expected,
-        )?;
-    }
-    if let Some(batching) = &report.batching {
-        writeln!(out, "{batching}")?;
-    }
-    for (system, ratio) in &report.ratios {
-        writeln!(out, "our processor time is {ratio:.2} of that of {system}")?;
-    }
-    for skipped in &report.skipped {
-        writeln!(out, "skipped {}: {}", skipped.system, skipped.reason)?;
-    }
-    for failure in &report.failures {
-        writeln!(out, "FAILED: {failure}")?;
-    }
-    writeln!(out, "{:.1} s on the wall", report.wall_s).context("printing")
 }

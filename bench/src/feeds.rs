@@ -4,7 +4,7 @@
 //! difference leaves out replication, polling and keep-alives. Egress is the UDP payload that the edges receive from core nodes; the
 //! sender has an edge of its own, which is not counted.
 
-use std::io::Write as _;
+use std::fmt;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -17,6 +17,7 @@ use tokio::time::{interval, timeout};
 use crate::cluster::{Cluster, Program};
 use crate::crowd::on_own_runtime;
 use crate::fanout::machine;
+use crate::report::{Findings, Outcome};
 
 /// How far the highest egress per edge and message may exceed the lowest.
 const SPREAD_MAX: f64 = 0.05;
@@ -46,9 +47,6 @@ pub struct FeedsArgs {
     messages: u32,
     #[command(flatten)]
     program: Program,
-    /// One JSON object on stdout
-    #[arg(long)]
-    json: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -96,16 +94,19 @@ struct Stage {
     cores: Vec<u32>,
 }
 
-/// Measures and reports; `false` if a delivery is missing, or if the egress per edge depends on the number of edges.
-pub fn run(args: &FeedsArgs) -> Result<bool> {
+pub fn run(args: &FeedsArgs) -> Result<Outcome> {
     let mut points = Vec::new();
     for &edges in &args.edges {
         let cluster = args.program.start(&["--edges", &(edges + 1).to_string()])?;
         points.push(on_own_runtime(measure(&cluster, edges, args.messages))?);
     }
     let report = Report::new(args.messages, points);
-    report.print(args.json)?;
-    Ok(report.holds)
+    let mut findings = Findings::default();
+    findings.check(
+        report.holds,
+        "a delivery is missing, or the egress is uneven or too low",
+    );
+    Outcome::new(&report, findings)
 }
 
 async fn measure(cluster: &Cluster, edges: u8, messages: u32) -> Result<Point> {
@@ -216,15 +217,13 @@ impl Report {
             holds: is_complete && lowest >= BODY.len() as f64 && spread <= SPREAD_MAX,
         }
     }
+}
 
-    fn print(&self, json: bool) -> Result<()> {
-        let mut out = std::io::stdout().lock();
-        if json {
-            return writeln!(out, "{}", serde_json::to_string(self)?).context("printing");
-        }
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for point in &self.points {
             writeln!(
-                out,
+                f,
                 "{} edges: {:.0} bytes and {:.0} µs per edge and message; {} subscribers missed a delivery",
                 point.edges,
                 point.egress_bytes_per_edge_and_message,
@@ -233,7 +232,7 @@ impl Report {
             )?;
         }
         let (spread, limit) = (self.spread * 100.0, SPREAD_MAX * 100.0);
-        writeln!(out, "egress differs by {spread:.1} %, of at most {limit:.0} %").context("printing")
+        writeln!(f, "egress differs by {spread:.1} %, of at most {limit:.0} %")
     }
 }
 

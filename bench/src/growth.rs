@@ -6,7 +6,7 @@
 mod law;
 mod plot;
 
-use std::io::Write as _;
+use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
 
@@ -16,10 +16,11 @@ use serde::Serialize;
 use self::law::{Law, Load, Projection};
 use crate::cluster::Program;
 use crate::fanout::machine::Halves;
-use crate::fanout::report::{Report, Row, Sample, spread};
+use crate::fanout::report::{Report, Row, Sample};
 use crate::fanout::scenario::Scenario;
 use crate::fanout::systems::Kind;
 use crate::fanout::verdict;
+use crate::report::{Findings, Outcome, spread};
 
 /// Of its processors, what a load may use: above it the load is what is late, and its point is told but
 /// no law is fitted to it.
@@ -116,9 +117,6 @@ pub struct GrowthArgs {
     /// Folder for the figures of every run (`growth.json`) and a page with plots (`growth.html`)
     #[arg(long)]
     out: Option<PathBuf>,
-    /// One JSON object on stdout
-    #[arg(long)]
-    json: bool,
 }
 
 /// A point and what it cost, medians of its runs.
@@ -156,8 +154,7 @@ struct Growth {
     failures: Vec<String>,
 }
 
-/// Measures and reports; `false` if something does not hold.
-pub fn run(args: &GrowthArgs) -> Result<bool> {
+pub fn run(args: &GrowthArgs) -> Result<Outcome> {
     let program = args.program.path()?;
     let halves = Halves::of_this_machine()?;
     let points: Vec<Point> = args.points.iter().copied().chain([args.hold_out]).collect();
@@ -186,8 +183,7 @@ pub fn run(args: &GrowthArgs) -> Result<bool> {
         std::fs::write(folder.join("growth.json"), serde_json::to_vec_pretty(&whole)?)?;
         std::fs::write(folder.join("growth.html"), plot::page(&growth))?;
     }
-    print(&growth, args.json)?;
-    Ok(growth.failures.is_empty())
+    Outcome::new(&growth, Findings::of(&growth.failures))
 }
 
 fn judge(args: &GrowthArgs, points: &[Point], samples: &[Vec<Sample>]) -> Result<Growth> {
@@ -290,56 +286,51 @@ fn edge_growth_ratio(points: &[Measured], held_out: &Measured) -> f64 {
 }
 
 fn median(samples: &[Sample], of: impl Fn(&Sample) -> f64) -> f64 {
-    spread(samples.iter().map(of).collect()).map_or(0.0, |(_, median, _)| median)
+    spread(samples.iter().map(of).collect()).median
 }
 
-fn print(growth: &Growth, json: bool) -> Result<()> {
-    let mut out = std::io::stdout().lock();
-    if json {
-        return writeln!(out, "{}", serde_json::to_string(growth)?).context("printing");
-    }
-    for one in growth.points.iter().chain([&growth.held_out]) {
-        writeln!(
-            out,
-            "{:>6} subscribers, {:>3} groups, {:>3}/s: {:>6.2} us a delivery (edge {:.2}), last {:>6.1} ms, \
+impl fmt::Display for Growth {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for one in self.points.iter().chain([&self.held_out]) {
+            writeln!(
+                f,
+                "{:>6} subscribers, {:>3} groups, {:>3}/s: {:>6.2} us a delivery (edge {:.2}), last {:>6.1} ms, \
              {:.2} packets, {:.3} processors ({:.3} predicted), load {:.0} % busy",
-            one.point.subscribers,
-            one.point.groups,
-            one.point.rate,
-            one.row.cpu_us_per_delivery,
-            one.edge_us_per_delivery,
-            one.row.delivery_ms.last,
-            one.row.packets_per_delivery,
-            one.busy_cpus,
-            one.predicted_cpus,
-            100.0 * one.load_share
-        )?;
-    }
-    writeln!(out, "{}", growth.law)?;
-    writeln!(
-        out,
-        "held out: {:+.1} %; largest audience beside smallest: {:.2}, at the edge and one rate: {:.2}",
-        100.0 * growth.held_out_error,
-        growth.growth_ratio,
-        growth.edge_growth_ratio
-    )?;
-    for one in growth.one_million.iter().chain(&growth.ten_million) {
+                one.point.subscribers,
+                one.point.groups,
+                one.point.rate,
+                one.row.cpu_us_per_delivery,
+                one.edge_us_per_delivery,
+                one.row.delivery_ms.last,
+                one.row.packets_per_delivery,
+                one.busy_cpus,
+                one.predicted_cpus,
+                100.0 * one.load_share
+            )?;
+        }
+        writeln!(f, "{}", self.law)?;
         writeln!(
-            out,
-            "projected at {:.1} messages/s: {:.0} edges of {} connections, {:.0} cores at \
-             the edges, {:.0} GiB, {:.3} MB/s of core egress",
-            one.messages_per_s,
-            one.edges,
-            law::EDGE_CONNECTIONS,
-            one.edge_cpus,
-            one.gib,
-            one.core_egress_bytes_per_s / 1e6
+            f,
+            "held out: {:+.1} %; largest audience beside smallest: {:.2}, at the edge and one rate: {:.2}",
+            100.0 * self.held_out_error,
+            self.growth_ratio,
+            self.edge_growth_ratio
         )?;
+        for one in self.one_million.iter().chain(&self.ten_million) {
+            writeln!(
+                f,
+                "projected at {:.1} messages/s: {:.0} edges of {} connections, {:.0} cores at \
+             the edges, {:.0} GiB, {:.3} MB/s of core egress",
+                one.messages_per_s,
+                one.edges,
+                law::EDGE_CONNECTIONS,
+                one.edge_cpus,
+                one.gib,
+                one.core_egress_bytes_per_s / 1e6
+            )?;
+        }
+        Ok(())
     }
-    for failure in &growth.failures {
-        writeln!(out, "FAILED: {failure}")?;
-    }
-    Ok(())
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@
 
 mod places;
 
-use std::io::Write as _;
+use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -25,6 +25,7 @@ use crate::cluster::{Cluster, Program};
 use crate::fanout::load::in_turns;
 use crate::fanout::load::throng::Factory;
 use crate::fanout::{machine, turns};
+use crate::report::{Findings, Outcome};
 
 /// What is to hold.
 const EDGE_BYTES_MIN: f64 = 0.9;
@@ -67,9 +68,6 @@ pub struct HistoryArgs {
     seed: u64,
     #[command(flatten)]
     program: Program,
-    /// One JSON object on stdout
-    #[arg(long)]
-    json: bool,
 }
 
 /// What reading at one edge took.
@@ -115,8 +113,7 @@ struct PageBytes {
     from_disk: u64,
 }
 
-/// Measures and reports; `false` if something does not hold.
-pub async fn run(args: HistoryArgs) -> Result<bool> {
+pub async fn run(args: HistoryArgs) -> Result<Outcome> {
     let began = Instant::now();
     let places = Arc::new(match &args.trace {
         Some(trace) => Places::of_trace(trace, args.messages as usize)?,
@@ -178,8 +175,7 @@ pub async fn run(args: HistoryArgs) -> Result<bool> {
         core_cpu_ratio: with_cache.core_cpu_s / without.core_cpu_s,
         wall_s: began.elapsed().as_secs_f64(),
     };
-    print(&report, args.json)?;
-    Ok(report.holds())
+    Outcome::new(&report, report.findings())
 }
 
 /// Restarts an edge with these settings as its table `[pages]`.
@@ -354,57 +350,45 @@ impl Reading {
 }
 
 impl Report {
-    fn holds(&self) -> bool {
-        self.edge_bytes_ratio >= EDGE_BYTES_MIN
-            && self.core_reads_per_page <= CORE_READS_MAX
-            && self.disk_ratio_after_restart >= DISK_MIN
-            && self.core_cpu_ratio <= CORE_CPU_MAX
+    fn findings(&self) -> Findings {
+        let mut findings = Findings::default();
+        findings.at_least("edge_bytes_ratio", self.edge_bytes_ratio, EDGE_BYTES_MIN);
+        findings.at_most("core_reads_per_page", self.core_reads_per_page, CORE_READS_MAX);
+        findings.at_least(
+            "disk_ratio_after_restart",
+            self.disk_ratio_after_restart,
+            DISK_MIN,
+        );
+        findings.at_most("core_cpu_ratio", self.core_cpu_ratio, CORE_CPU_MAX);
+        findings
     }
 }
 
-fn print(report: &Report, json: bool) -> Result<()> {
-    let mut out = std::io::stdout().lock();
-    if json {
-        return writeln!(out, "{}", serde_json::to_string(report)?).context("printing");
-    }
-    writeln!(
-        out,
-        "{} people have read {} messages of {} channels",
-        report.clients, report.messages, report.channels
-    )?;
-    for (what, read) in [
-        ("history is kept", &report.with_cache),
-        ("nothing is kept", &report.without),
-    ] {
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
-            out,
-            "{what}: {} pages, {:.2} s of the core's processors, p50 {:.1} ms, p99 {:.1} ms",
-            read.pages, read.core_cpu_s, read.p50_ms, read.p99_ms
+            f,
+            "{} people have read {} messages of {} channels",
+            self.clients, self.messages, self.channels
         )?;
+        for (what, read) in [
+            ("history is kept", &self.with_cache),
+            ("nothing is kept", &self.without),
+        ] {
+            writeln!(
+                f,
+                "{what}: {} pages, {:.2} s of the core's processors, p50 {:.1} ms, p99 {:.1} ms",
+                read.pages, read.core_cpu_s, read.p50_ms, read.p99_ms
+            )?;
+        }
+        for (name, figure) in [
+            ("share of bytes served without the core", self.edge_bytes_ratio),
+            ("core reads for a page that all open", self.core_reads_per_page),
+            ("share on disk after a restart", self.disk_ratio_after_restart),
+            ("ratio of the core's CPU time", self.core_cpu_ratio),
+        ] {
+            writeln!(f, "{name}: {figure:.3}")?;
+        }
+        Ok(())
     }
-    for (what, found, bound) in [
-        (
-            "bytes that the core was not asked for",
-            report.edge_bytes_ratio,
-            format!("{EDGE_BYTES_MIN} at least"),
-        ),
-        (
-            "reads of the core for a page that all open",
-            report.core_reads_per_page,
-            format!("{CORE_READS_MAX} at most"),
-        ),
-        (
-            "found on disk after a restart",
-            report.disk_ratio_after_restart,
-            format!("{DISK_MIN} at least"),
-        ),
-        (
-            "processor time of the core",
-            report.core_cpu_ratio,
-            format!("{CORE_CPU_MAX} at most"),
-        ),
-    ] {
-        writeln!(out, "{what}: {found:.3}, {bound}")?;
-    }
-    Ok(())
 }

@@ -7,8 +7,7 @@ pub mod firehose;
 pub mod typing;
 
 use std::collections::BTreeMap;
-use std::fmt::Display;
-use std::io::Write as _;
+use std::fmt::{self, Display};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -73,21 +72,9 @@ impl Stage {
     }
 }
 
-impl<P: Serialize + Display> Report<P> {
-    /// Prints the report; `false` if a threshold was missed.
-    fn print(&self, json: bool) -> Result<bool> {
-        let mut out = std::io::stdout().lock();
-        if json {
-            writeln!(out, "{}", serde_json::to_string(self)?)?;
-        } else {
-            for phase in &self.phases {
-                writeln!(out, "{phase}")?;
-            }
-            for failure in &self.failures {
-                writeln!(out, "FAILED: {failure}")?;
-            }
-        }
-        Ok(self.failures.is_empty())
+impl<P: Display> Display for Report<P> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.phases.iter().try_for_each(|phase| writeln!(f, "{phase}"))
     }
 }
 

@@ -15,6 +15,7 @@ use self::chats::Seller;
 use self::report::{Chats, Report};
 use self::stage::Stage;
 use crate::cluster::Program;
+use crate::report::{Findings, Outcome};
 
 /// The arguments of `throng-bench inbox`.
 #[derive(Debug, clap::Args)]
@@ -36,13 +37,9 @@ pub struct InboxArgs {
     messages: u32,
     #[command(flatten)]
     program: Program,
-    /// Print the report as one JSON object
-    #[arg(long)]
-    json: bool,
 }
 
-/// Measures and reports; `false` if a threshold is missed.
-pub async fn run(mut args: InboxArgs) -> Result<bool> {
+pub async fn run(mut args: InboxArgs) -> Result<Outcome> {
     for sizes in [&mut args.chats, &mut args.members] {
         sizes.sort_unstable();
         sizes.dedup();
@@ -74,6 +71,5 @@ pub async fn run(mut args: InboxArgs) -> Result<bool> {
     // Last, because a feed outlives its subscription.
     report.latency = groups::latency(&stage, args.messages).await?;
     report.judge();
-    report.print(args.json)?;
-    Ok(report.broken.is_empty())
+    Outcome::new(&report, Findings::of(&report.broken))
 }

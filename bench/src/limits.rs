@@ -12,16 +12,16 @@ mod pacing;
 mod session;
 
 use std::fmt::{self, Display};
-use std::io::Write as _;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::Result;
 use clap::{ValueEnum, value_parser};
 use serde::Serialize;
 
 use self::cluster::Cluster;
 use crate::cluster::Program;
 use crate::crowd::on_own_runtime;
+use crate::report::{Findings, Outcome};
 
 /// Every node applies a changed limit within this time.
 const CHANGE_TIME_MAX: Duration = Duration::from_secs(2);
@@ -67,9 +67,6 @@ pub struct LimitsArgs {
     messages: u32,
     #[command(flatten)]
     program: Program,
-    /// One JSON object on stdout
-    #[arg(long)]
-    json: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -100,27 +97,12 @@ struct Report {
     wall_s: f64,
 }
 
-/// The failed checks of a run, in sentences.
-#[derive(Debug, Default, Serialize)]
-struct Findings {
-    /// Thresholds that the cluster missed.
-    missed: Vec<String>,
-    /// Measurements whose conditions were not met.
-    invalid: Vec<String>,
-}
-
-/// Measures and reports. `false` if a threshold is missed; otherwise an error if a measurement is invalid.
-pub fn run(args: &LimitsArgs) -> Result<bool> {
+pub fn run(args: &LimitsArgs) -> Result<Outcome> {
     let began = Instant::now();
     let up = args.program.start(&["--edges", &args.edges.to_string()])?;
     let mut report = on_own_runtime(async { measure(args, &Cluster::open(up.ctl.clone()).await?).await })?;
     report.wall_s = began.elapsed().as_secs_f64();
-    let text = match args.json {
-        true => serde_json::to_string(&report)?,
-        false => report.to_string(),
-    };
-    writeln!(std::io::stdout().lock(), "{text}").context("printing")?;
-    report.findings.verdict()
+    Outcome::new(&report, report.findings.clone())
 }
 
 async fn measure(args: &LimitsArgs, cluster: &Cluster) -> Result<Report> {
@@ -174,38 +156,12 @@ impl LimitsArgs {
 }
 
 impl Findings {
-    fn check(&mut self, holds: bool, otherwise: impl Display) {
-        if !holds {
-            self.missed.push(otherwise.to_string());
-        }
-    }
-
-    /// Records a condition of a measurement, and returns whether it is met.
-    fn require(&mut self, met: bool, otherwise: impl Display) -> bool {
-        if !met {
-            self.invalid.push(otherwise.to_string());
-        }
-        met
-    }
-
+    /// Requires that the generator has reached its load.
     fn require_load(&mut self, name: &str, reached: f64, requested: f64) -> bool {
         self.require(
             reached >= LOAD_SHARE_MIN * requested,
             format_args!("{name}: the load was {reached:.0} instead of {requested:.0}"),
         )
-    }
-
-    fn verdict(&self) -> Result<bool> {
-        if !self.missed.is_empty() {
-            eprintln!("missed: {}", self.missed.join("; "));
-            return Ok(false);
-        }
-        ensure!(
-            self.invalid.is_empty(),
-            "could not measure: {}; use an idle machine or a lower load",
-            self.invalid.join("; ")
-        );
-        Ok(true)
     }
 }
 
@@ -219,12 +175,7 @@ impl Display for Report {
         part(f, self.flood.as_ref())?;
         part(f, self.pacing.as_ref())?;
         part(f, self.overload.as_ref())?;
-        let (missed, invalid) = (self.findings.missed.len(), self.findings.invalid.len());
-        write!(
-            f,
-            "{missed} thresholds missed, {invalid} measurements invalid, {:.0} s",
-            self.wall_s
-        )
+        write!(f, "{}, {:.0} s", self.findings, self.wall_s)
     }
 }
 

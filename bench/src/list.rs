@@ -3,7 +3,7 @@
 //! A user is in many groups. The list is read whole, as by a new device; then some channels get messages while the device is away, few and very
 //! many, and it is read again. Neither bytes nor requests may grow with the messages that were missed.
 
-use std::io::Write as _;
+use std::fmt;
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
@@ -15,6 +15,7 @@ use tokio::task::JoinSet;
 
 use crate::cluster::Program;
 use crate::fanout::load::throng::Factory;
+use crate::report::{Findings, Outcome};
 
 /// More bytes than after the shortest absence, at most.
 const RATIO_MAX: f64 = 1.1;
@@ -40,9 +41,6 @@ pub struct ListArgs {
     away: Vec<u32>,
     #[command(flatten)]
     program: Program,
-    /// One JSON object on stdout
-    #[arg(long)]
-    json: bool,
 }
 
 /// What one refresh of the list took.
@@ -80,8 +78,7 @@ struct Reader {
     edge: Node,
 }
 
-/// Measures and reports; `false` if what was missed shows in what the list costs.
-pub async fn run(args: ListArgs) -> Result<bool> {
+pub async fn run(args: ListArgs) -> Result<Outcome> {
     let cluster = args.program.start(&[])?;
     let factory = cluster.factory(1)?;
     let reader = Reader {
@@ -128,9 +125,11 @@ pub async fn run(args: ListArgs) -> Result<bool> {
         ratio_max: RATIO_MAX,
         away: away.clone(),
     };
-    print(&report, args.json)?;
+    let mut findings = Findings::default();
+    findings.at_most("the ratio of bytes", report.ratio, RATIO_MAX);
     let no_more = same(|refresh| refresh.requests) && same(|refresh| u64::from(refresh.round_trips));
-    Ok(report.ratio <= RATIO_MAX && no_more)
+    findings.check(no_more, "the number of requests depends on the missed messages");
+    Outcome::new(&report, findings)
 }
 
 impl Reader {
@@ -236,21 +235,24 @@ async fn write(factory: &Factory, channels: &[(GroupId, ChannelId)], count: u32)
     Ok(())
 }
 
-fn print(report: &Report, json: bool) -> Result<()> {
-    let mut out = std::io::stdout().lock();
-    if json {
-        return writeln!(out, "{}", serde_json::to_string(report)?).context("printing");
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let line = |what: &str, refresh: &Refresh| {
+            format!(
+                "{what:<14} {:>7} missed {:>6} rows {:>7} bytes {:>3} requests {:>3} round trips {:>7.1} ms",
+                refresh.missed,
+                refresh.rows,
+                refresh.bytes,
+                refresh.requests,
+                refresh.round_trips,
+                refresh.ms
+            )
+        };
+        writeln!(f, "{}", line("new device", &self.new_device))?;
+        writeln!(f, "{}", line("known device", &self.known_device))?;
+        for refresh in &self.away {
+            writeln!(f, "{}", line("after absence", refresh))?;
+        }
+        writeln!(f, "bytes {:.2} times, {RATIO_MAX} at most", self.ratio)
     }
-    let line = |what: &str, refresh: &Refresh| {
-        format!(
-            "{what:<14} {:>7} missed {:>6} rows {:>7} bytes {:>3} requests {:>3} round trips {:>7.1} ms",
-            refresh.missed, refresh.rows, refresh.bytes, refresh.requests, refresh.round_trips, refresh.ms
-        )
-    };
-    writeln!(out, "{}", line("new device", &report.new_device))?;
-    writeln!(out, "{}", line("known device", &report.known_device))?;
-    for refresh in &report.away {
-        writeln!(out, "{}", line("after absence", refresh))?;
-    }
-    writeln!(out, "bytes {:.2} times, {RATIO_MAX} at most", report.ratio).context("printing")
 }

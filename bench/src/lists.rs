@@ -10,7 +10,6 @@ mod requests;
 mod scenes;
 mod stage;
 
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -24,6 +23,7 @@ use self::scenes::Scene;
 use self::stage::Stage;
 use crate::cluster::{Cluster, Program};
 use crate::crowd::on_own_runtime;
+use crate::report::Outcome;
 
 /// The last release whose clients send a list request for most events.
 const BASELINE: &str = "524a827";
@@ -51,13 +51,9 @@ pub struct ListsArgs {
     no_baseline: bool,
     #[command(flatten)]
     program: Program,
-    /// One JSON object on stdout
-    #[arg(long)]
-    json: bool,
 }
 
-/// Measures and reports. `false` if this build misses a threshold; otherwise an error if a measurement is inconclusive.
-pub fn run(args: &ListsArgs) -> Result<bool> {
+pub fn run(args: &ListsArgs) -> Result<Outcome> {
     let program = args.program.path()?;
     let release: Release = BASELINE.parse().map_err(anyhow::Error::msg)?;
     let named = args.baseline.as_ref().map(|path| Released::with(release, path));
@@ -82,12 +78,7 @@ pub fn run(args: &ListsArgs) -> Result<bool> {
         report.baseline = Some(Baseline::new(played, error));
     }
     report.judge(args);
-    let text = match args.json {
-        true => serde_json::to_string(&report)?,
-        false => report.to_string(),
-    };
-    writeln!(std::io::stdout().lock(), "{text}").context("printing")?;
-    report.verdict()
+    Outcome::new(&report, report.findings.clone())
 }
 
 /// Plays the scenes on a new cluster. After an error, `reports` has those that were completed.

@@ -24,6 +24,7 @@ mod operator;
 mod push;
 mod push_model;
 mod readers;
+mod report;
 mod scale;
 mod trace;
 mod unread;
@@ -47,6 +48,9 @@ const COULD_NOT_RUN: u8 = 3;
 struct Cli {
     #[command(subcommand)]
     command: Command,
+    /// One JSON object on stdout
+    #[arg(long, global = true)]
+    json: bool,
 }
 
 #[derive(Debug, Subcommand)]
@@ -103,9 +107,21 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    let done = match Cli::parse().command {
+    match run(Cli::parse()) {
+        Ok(true) => ExitCode::SUCCESS,
+        Ok(false) => ExitCode::from(DOES_NOT_HOLD),
+        Err(error) => {
+            eprintln!("{error:#}");
+            ExitCode::from(COULD_NOT_RUN)
+        }
+    }
+}
+
+/// `false` if a threshold is missed.
+fn run(cli: Cli) -> anyhow::Result<bool> {
+    let outcome = match cli.command {
         Command::Changes(args) => on_tokio(changes::run(args)),
-        Command::Commit(args) => on_tokio(commit::run(args)).map(|()| true),
+        Command::Commit(args) => on_tokio(commit::run(args)),
         Command::History(args) => on_tokio(history::run(args)),
         Command::Inbox(args) => on_tokio(inbox::run(args)),
         Command::Limits(args) => limits::run(&args),
@@ -124,18 +140,11 @@ fn main() -> ExitCode {
         Command::Typing(args) => hot::typing::run(&args),
         Command::Growth(args) => growth::run(&args),
         Command::Unread(args) => on_tokio(unread::run(args)),
-        Command::Kernel(args) => kernels::run(&args).map(|()| true),
-        Command::Load(args) => fanout::load::run(&args).map(|()| true),
-        Command::BareQuinn(args) => fanout::bare::run(&args).map(|()| true),
+        Command::Kernel(args) => return kernels::run(&args).map(|()| true),
+        Command::Load(args) => return fanout::load::run(&args).map(|()| true),
+        Command::BareQuinn(args) => return fanout::bare::run(&args).map(|()| true),
     };
-    match done {
-        Ok(true) => ExitCode::SUCCESS,
-        Ok(false) => ExitCode::from(DOES_NOT_HOLD),
-        Err(error) => {
-            eprintln!("{error:#}");
-            ExitCode::from(COULD_NOT_RUN)
-        }
-    }
+    outcome?.conclude(cli.json)
 }
 
 fn on_tokio<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {

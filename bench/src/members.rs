@@ -9,7 +9,6 @@ pub mod nodes;
 mod records;
 mod report;
 
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
@@ -24,6 +23,7 @@ use self::report::{Report, Stage};
 use crate::cluster::{Cluster, Program};
 use crate::crowd::on_own_runtime;
 use crate::push::received::Received;
+use crate::report::{Findings, Outcome};
 
 /// The last release without bulk import.
 const BASELINE: &str = "524a827";
@@ -54,13 +54,9 @@ pub struct MembersArgs {
     no_baseline: bool,
     #[command(flatten)]
     program: Program,
-    /// One JSON object on stdout
-    #[arg(long)]
-    json: bool,
 }
 
-/// Measures and reports; `false` if a threshold is missed.
-pub fn run(args: &MembersArgs) -> Result<bool> {
+pub fn run(args: &MembersArgs) -> Result<Outcome> {
     let (program, names) = (args.program.path()?, Names::new(args.seed, args.members));
     // First, so that a missing baseline does not waste a long run.
     let baseline = args
@@ -72,12 +68,7 @@ pub fn run(args: &MembersArgs) -> Result<bool> {
         measured.context("measuring the baseline")?;
     }
     report.judge();
-    let text = match args.json {
-        true => serde_json::to_string(&report)?,
-        false => report.to_string(),
-    };
-    writeln!(std::io::stdout().lock(), "{text}").context("printing")?;
-    Ok(report.broken.is_empty())
+    Outcome::new(&report, Findings::of(&report.broken))
 }
 
 impl MembersArgs {

@@ -7,10 +7,10 @@ mod groups;
 mod node;
 pub mod received;
 
-use std::io::Write as _;
+use std::fmt;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use rustix::time::{ClockId, clock_gettime};
 use serde::Serialize;
 use throng_protocol::model::Mentions;
@@ -19,6 +19,8 @@ use throng_protocol::push::PAGE_USERS_MAX;
 use groups::{FOLLOWERS, Group};
 use node::Node;
 use received::Received;
+
+use crate::report::{Findings, Outcome};
 
 /// The large group has this many times the members of the small one.
 const SIZE_RATIO: u64 = 100;
@@ -29,7 +31,7 @@ const RECORDS_RATIO_MAX: f64 = 1.1;
 /// Twice the default quota of FCM.
 const DEVICES_PER_CPU_S_MIN: f64 = 20_000.0;
 /// A mention by name may be overtaken by this many pages of a walk.
-const MENTION_PAGES_MAX: u64 = 10;
+const MENTION_PAGES_MAX: f64 = 10.0;
 /// Mentions by name, spread over the first half of the walk.
 const MENTIONS: u64 = 10;
 
@@ -42,9 +44,6 @@ pub struct PushArgs {
     /// Ordinary rounds in each group
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u8).range(1..))]
     rounds: u8,
-    /// One JSON object on stdout
-    #[arg(long)]
-    json: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -84,8 +83,7 @@ struct Wide {
     mention_pages: Vec<u64>,
 }
 
-/// Measures and reports; `false` if a threshold is missed.
-pub async fn run(args: PushArgs) -> Result<bool> {
+pub async fn run(args: PushArgs) -> Result<Outcome> {
     let began = Instant::now();
     let node = Node::start().await?;
     let small_members = SMALL_MEMBERS_MIN.max(args.members / SIZE_RATIO);
@@ -117,8 +115,7 @@ pub async fn run(args: PushArgs) -> Result<bool> {
         broken: Vec::new(),
     };
     report.broken = report.failures();
-    print(&report, args.json)?;
-    Ok(report.broken.is_empty())
+    Outcome::new(&report, Findings::of(&report.broken))
 }
 
 /// Sends one plain message at a time, to both groups in turn.
@@ -195,60 +192,47 @@ fn cpu_time(clock: ClockId) -> Duration {
 impl Report {
     fn failures(&self) -> Vec<String> {
         let Self { ordinary, wide, .. } = self;
-        let slowest = wide.mention_pages.iter().max();
-        let checks = [
-            (
-                ordinary.pushes == ordinary.pushes_expected,
-                "an ordinary round did not reach each follower once".to_owned(),
-            ),
-            (
-                ordinary.records_ratio <= RECORDS_RATIO_MAX,
-                format!("an ordinary round read more than {RECORDS_RATIO_MAX} times the records"),
-            ),
-            (
-                wide.pushes == self.members && wide.devices_once == self.members,
-                "@all did not reach each device once".to_owned(),
-            ),
-            (
-                wide.devices_per_cpu_s >= DEVICES_PER_CPU_S_MIN,
-                format!("@all reached fewer than {DEVICES_PER_CPU_S_MIN} devices per CPU second"),
-            ),
-            (
-                slowest.is_some(),
-                "the walk ended before a mention by name was sent; use more --members".to_owned(),
-            ),
-            (
-                slowest <= Some(&MENTION_PAGES_MAX),
-                format!("a mention by name waited for more than {MENTION_PAGES_MAX} pages"),
-            ),
-        ];
-        let failed = checks.into_iter().filter(|(passed, _)| !passed);
-        failed.map(|(_, failure)| failure).collect()
+
+        let mut findings = Findings::default();
+        findings.check(
+            ordinary.pushes == ordinary.pushes_expected,
+            "an ordinary round did not reach each follower once",
+        );
+        findings.at_most("the ratio of records", ordinary.records_ratio, RECORDS_RATIO_MAX);
+        findings.check(
+            [wide.pushes, wide.devices_once] == [self.members; 2],
+            "@all did not reach each device once",
+        );
+        findings.at_least(
+            "devices per CPU second",
+            wide.devices_per_cpu_s,
+            DEVICES_PER_CPU_S_MIN,
+        );
+        match wide.mention_pages.iter().max() {
+            Some(&pages) => findings.at_most("pages before a mention", pages as f64, MENTION_PAGES_MAX),
+            None => findings.check(false, "the walk ended before any mention; use more --members"),
+        }
+        findings.missed
     }
 }
 
-fn print(report: &Report, json: bool) -> Result<()> {
-    for failure in &report.broken {
-        eprintln!("check failed: {failure}");
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { ordinary, wide, .. } = self;
+        writeln!(
+            f,
+            "ordinary round   {} records with {} members, {} with {}; ratio {:.2}",
+            ordinary.records,
+            self.members,
+            ordinary.small_records,
+            self.small_members,
+            ordinary.records_ratio
+        )?;
+        writeln!(
+            f,
+            "@all             {} pushes, {} devices once, in {:.1} s; {:.1} CPU s, {:.0} devices per CPU s",
+            wide.pushes, wide.devices_once, wide.wall_s, wide.cpu_s, wide.devices_per_cpu_s
+        )?;
+        writeln!(f, "mentions by name after {:?} pages", wide.mention_pages)
     }
-    let mut out = std::io::stdout().lock();
-    if json {
-        return writeln!(out, "{}", serde_json::to_string(report)?).context("printing");
-    }
-    let Report { ordinary, wide, .. } = report;
-    writeln!(
-        out,
-        "ordinary round   {} records with {} members, {} with {}; ratio {:.2}",
-        ordinary.records,
-        report.members,
-        ordinary.small_records,
-        report.small_members,
-        ordinary.records_ratio
-    )?;
-    writeln!(
-        out,
-        "@all             {} pushes, {} devices once, in {:.1} s; {:.1} CPU s, {:.0} devices per CPU s",
-        wide.pushes, wide.devices_once, wide.wall_s, wide.cpu_s, wide.devices_per_cpu_s
-    )?;
-    writeln!(out, "mentions by name after {:?} pages", wide.mention_pages).context("printing")
 }

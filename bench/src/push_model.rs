@@ -15,6 +15,7 @@ mod script;
 mod world;
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::path::PathBuf;
 use std::time::Instant;
 
@@ -26,6 +27,8 @@ use driver::Driver;
 use model::Model;
 use script::{Added, Script, Takeover};
 use world::{Pushed, Response, World};
+
+use crate::report::{Findings, Outcome};
 
 /// A run must add each feature that traces lack more often than this.
 const ADDED_MIN: u64 = 200;
@@ -48,9 +51,6 @@ pub struct PushModelArgs {
     /// Fail unless more accepted pushes than this are checked
     #[arg(long, default_value_t = 100_000)]
     min_pushes: u64,
-    /// One JSON object on stdout
-    #[arg(long)]
-    json: bool,
 }
 
 #[derive(Debug, Default, Serialize)]
@@ -75,8 +75,7 @@ struct Report {
     broken: Vec<String>,
 }
 
-/// Compares and reports; `false` if a threshold is missed.
-pub fn run(args: &PushModelArgs) -> Result<bool> {
+pub fn run(args: &PushModelArgs) -> Result<Outcome> {
     let (began, seed) = (Instant::now(), args.seed.unwrap_or_else(rand::random));
     let lines = crate::trace::read(&args.trace)?;
     let mut report = Report {
@@ -89,11 +88,7 @@ pub fn run(args: &PushModelArgs) -> Result<bool> {
     (report.users, report.added) = (world.users.len(), script.added);
     report.wall_s = began.elapsed().as_secs_f64();
     report.judge(args.min_pushes);
-    match args.json {
-        true => println!("{}", serde_json::to_string(&report)?),
-        false => report.print(),
-    }
-    Ok(report.broken.is_empty())
+    Outcome::new(&report, Findings::of(&report.broken))
 }
 
 /// Runs until neither side has work left.
@@ -220,24 +215,29 @@ impl Report {
             }
         }
     }
+}
 
-    fn print(&self) {
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let list = |counts: Vec<(&str, u64)>| {
             let counts = counts.iter().map(|(name, count)| format!("{name} {count}"));
             counts.collect::<Vec<_>>().join(", ")
         };
-        println!(
+        writeln!(
+            f,
             "seed {}: {} messages, {} users, {:.1} s",
             self.seed, self.messages, self.users, self.wall_s
-        );
-        println!("added: {}", list(self.added.features().into()));
-        println!("faults: {}", list(self.added.faults().into()));
-        println!("cases: {}", list(self.cases.clone().into_iter().collect()));
-        println!(
+        )?;
+        writeln!(f, "added: {}", list(self.added.features().into()))?;
+        writeln!(f, "faults: {}", list(self.added.faults().into()))?;
+        writeln!(f, "cases: {}", list(self.cases.clone().into_iter().collect()))?;
+        writeln!(
+            f,
             "{} pushes checked, {} missed, {} unexpected",
             self.pushes_checked, self.missed, self.unexpected
-        );
-        self.examples.iter().for_each(|example| println!("{example}"));
-        self.broken.iter().for_each(|broken| println!("FAILED: {broken}"));
+        )?;
+        self.examples
+            .iter()
+            .try_for_each(|example| writeln!(f, "{example}"))
     }
 }

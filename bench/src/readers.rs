@@ -3,7 +3,7 @@
 //! Everybody follows the channel and reports each message as read. Clients, edge and shards gather these reports on their way.
 
 use std::collections::BTreeMap;
-use std::io::Write as _;
+use std::fmt;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -14,6 +14,7 @@ use tokio::task::JoinSet;
 
 use crate::cluster::Program;
 use crate::fanout::load::throng::Factory;
+use crate::report::{Findings, Outcome};
 
 /// Commands a second on each session shard, at most.
 const COMMANDS_MAX: f64 = 2.0;
@@ -36,9 +37,6 @@ pub struct ReadersArgs {
     seconds: u32,
     #[command(flatten)]
     program: Program,
-    /// One JSON object on stdout
-    #[arg(long)]
-    json: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -59,8 +57,7 @@ struct Place {
     channel: ChannelId,
 }
 
-/// Measures and reports; `false` if there were too many commands.
-pub async fn run(args: ReadersArgs) -> Result<bool> {
+pub async fn run(args: ReadersArgs) -> Result<Outcome> {
     let cluster = args.program.start(&[])?;
     let factory = cluster.factory(args.readers as usize)?;
     let core = &cluster.cores[0];
@@ -98,8 +95,11 @@ pub async fn run(args: ReadersArgs) -> Result<bool> {
         commands: after.iter().map(rate).collect(),
         commands_max: COMMANDS_MAX,
     };
-    print(&report, args.json)?;
-    Ok(report.commands.values().all(|rate| *rate <= COMMANDS_MAX))
+    let mut findings = Findings::default();
+    for (shard, rate) in &report.commands {
+        findings.at_most(&format!("commands/s on shard {shard}"), *rate, COMMANDS_MAX);
+    }
+    Outcome::new(&report, findings)
 }
 
 /// Lets everybody in, who then reads so many messages; each tells how many were delivered.
@@ -175,18 +175,16 @@ async fn commands(core: &Node) -> Result<BTreeMap<u32, u64>> {
     Ok(shards.filter(|(shard, _)| *shard > SESSION_SHARDS).collect())
 }
 
-fn print(report: &Report, json: bool) -> Result<()> {
-    let mut out = std::io::stdout().lock();
-    if json {
-        return writeln!(out, "{}", serde_json::to_string(report)?).context("printing");
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(
+            f,
+            "{} people have read {} messages: {} reports",
+            self.readers, self.messages, self.read
+        )?;
+        for (shard, rate) in &self.commands {
+            writeln!(f, "session shard {shard}: {rate:.2} commands a second")?;
+        }
+        writeln!(f, "{COMMANDS_MAX} at most")
     }
-    writeln!(
-        out,
-        "{} people have read {} messages: {} reports",
-        report.readers, report.messages, report.read
-    )?;
-    for (shard, rate) in &report.commands {
-        writeln!(out, "session shard {shard}: {rate:.2} commands a second")?;
-    }
-    writeln!(out, "{COMMANDS_MAX} at most").context("printing")
 }

@@ -7,7 +7,6 @@
 mod report;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::Write as _;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
@@ -24,6 +23,7 @@ use crate::cluster::{Cluster, Program};
 use crate::crowd::on_own_runtime;
 use crate::fanout::machine;
 use crate::operator::Operator;
+use crate::report::{Findings, Outcome};
 
 /// Messages/s per shard.
 const RATE: u32 = 20;
@@ -58,9 +58,6 @@ pub struct ScaleArgs {
     seconds: u32,
     #[command(flatten)]
     program: Program,
-    /// One JSON object on stdout
-    #[arg(long)]
-    json: bool,
 }
 
 /// A cluster's core nodes, and a sender with one channel per message shard.
@@ -78,8 +75,7 @@ struct Usage {
     nodes: Vec<Cost>,
 }
 
-/// Measures and reports; `false` if a threshold is missed.
-pub fn run(args: &ScaleArgs) -> Result<bool> {
+pub fn run(args: &ScaleArgs) -> Result<Outcome> {
     let sizes = BTreeSet::from_iter(&args.core_nodes);
     ensure!(
         sizes.len() > 1,
@@ -93,20 +89,17 @@ pub fn run(args: &ScaleArgs) -> Result<bool> {
         points.push(point);
     }
     let report = Report::new(points);
-    let text = match args.json {
-        true => serde_json::to_string(&report)?,
-        false => report.to_string(),
-    };
-    writeln!(std::io::stdout().lock(), "{text}").context("printing")?;
     let rate_min = RATE_SHARE_MIN * f64::from(RATE);
-    ensure!(
-        report
-            .points
-            .iter()
-            .all(|point| point.messages_per_shard_and_s >= rate_min),
-        "could not measure: the shards did not get {RATE} messages/s; use an idle machine"
-    );
-    Ok(report.missed.is_empty())
+    let mut rates = report.points.iter().map(|point| point.messages_per_shard_and_s);
+    let mut findings = Findings::default();
+    // Costs at a lower rate are not comparable, so the thresholds then decide nothing.
+    if findings.require(
+        rates.all(|rate| rate >= rate_min),
+        format_args!("the shards did not get {RATE} messages/s"),
+    ) {
+        findings.missed.clone_from(&report.missed);
+    }
+    Outcome::new(&report, findings)
 }
 
 async fn measure(args: &ScaleArgs, nodes: u8) -> Result<Point> {

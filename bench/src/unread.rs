@@ -11,7 +11,7 @@ mod replica;
 mod size;
 mod talk;
 
-use std::io::Write as _;
+use std::fmt;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -29,6 +29,8 @@ use groups::{BEGIN_MS, CREATOR, Groups};
 use replica::Replica;
 use size::{BySize, GroupSize, Written};
 use talk::Talk;
+
+use crate::report::{Findings, Outcome};
 
 /// Messages of the channel that the other is compared with.
 const FEW_MESSAGES: u64 = 10_000;
@@ -61,9 +63,6 @@ pub struct UnreadArgs {
     /// Decides what is said, and what is asked
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// One JSON object on stdout
-    #[arg(long)]
-    json: bool,
 }
 
 /// Answers in the small channel and in the large one.
@@ -94,9 +93,7 @@ struct Report {
     wall_s: f64,
 }
 
-/// Measures and reports; `false` if an answer is wrong, or costs too much, or if the size of a group shows in what a message
-/// writes.
-pub async fn run(args: UnreadArgs) -> Result<bool> {
+pub async fn run(args: UnreadArgs) -> Result<Outcome> {
     let began = Instant::now();
     let folder = tempfile::tempdir().context("making a folder")?;
     let node = NodeStore::open(&folder.path().join("store"), &StoreOptions::default())?;
@@ -148,8 +145,7 @@ pub async fn run(args: UnreadArgs) -> Result<bool> {
         group_size,
         wall_s: began.elapsed().as_secs_f64(),
     };
-    print(&report, args.json)?;
-    Ok(report.holds())
+    Outcome::new(&report, report.findings())
 }
 
 /// A channel that is to be filled.
@@ -220,73 +216,76 @@ impl Comparison {
 }
 
 impl Report {
-    fn holds(&self) -> bool {
+    fn findings(&self) -> Findings {
         let ratio = self.read.records_ratio.max(self.joined.records_ratio);
         let p50_us = self.read.small.p50_us.max(self.read.large.p50_us);
-        self.wrong == 0 && ratio <= RECORDS_RATIO_MAX && p50_us <= P50_US_MAX && self.group_size.is_equal()
+        let mut findings = Findings::default();
+        findings.check(self.wrong == 0, "a count is wrong");
+        findings.at_most("the ratio of records", ratio, RECORDS_RATIO_MAX);
+        findings.at_most("p50 in µs", p50_us, P50_US_MAX);
+        findings.check(self.group_size.is_equal(), "writes depend on the group's size");
+        findings
     }
 }
 
-fn print(report: &Report, json: bool) -> Result<()> {
-    let mut out = std::io::stdout().lock();
-    if json {
-        return writeln!(out, "{}", serde_json::to_string(report)?).context("printing");
-    }
-    writeln!(out, "{} messages in {:.0} s", report.messages, report.fill_s)?;
-    for (kind, comparison) in [
-        ("read to a place", &report.read),
-        ("joined, read nothing", &report.joined),
-    ] {
-        let Comparison {
-            small,
-            large,
-            records_ratio,
-        } = comparison;
-        let line = |cost: &Cost| {
-            let Cost {
-                records_mean,
-                records_max,
-                p50_us,
-                p99_us,
-            } = cost;
-            format!(
-                "{records_mean:.1} records (at most {records_max}), p50 {p50_us:.1} µs, p99 {p99_us:.1} µs"
-            )
-        };
-        writeln!(out, "{kind:<22}{}", line(large))?;
-        writeln!(
-            out,
-            "  of {:<19}{}; ratio {records_ratio:.2}",
-            report.small_messages,
-            line(small)
-        )?;
-    }
-    writeln!(out, "{} answers checked, {} wrong", report.checked, report.wrong)?;
-    let GroupSize {
-        few,
-        many,
-        message,
-        mention_all,
-    } = &report.group_size;
-    for (
-        kind,
-        BySize {
-            few: of_few,
-            many: of_many,
-        },
-    ) in [("message", message), ("@all", mention_all)]
-    {
-        for (members, written) in [(few, of_few), (many, of_many)] {
-            let Written {
-                records,
-                bytes,
-                log_bytes,
-            } = written;
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "{} messages in {:.0} s", self.messages, self.fill_s)?;
+        for (kind, comparison) in [
+            ("read to a place", &self.read),
+            ("joined, read nothing", &self.joined),
+        ] {
+            let Comparison {
+                small,
+                large,
+                records_ratio,
+            } = comparison;
+            let line = |cost: &Cost| {
+                let Cost {
+                    records_mean,
+                    records_max,
+                    p50_us,
+                    p99_us,
+                } = cost;
+                format!(
+                    "{records_mean:.1} records (at most {records_max}), p50 {p50_us:.1} µs, p99 {p99_us:.1} µs"
+                )
+            };
+            writeln!(f, "{kind:<22}{}", line(large))?;
             writeln!(
-                out,
-                "{kind} to {members} members   {records:.3} records, {bytes:.1} bytes; {log_bytes:.1} bytes in the log"
+                f,
+                "  of {:<19}{}; ratio {records_ratio:.2}",
+                self.small_messages,
+                line(small)
             )?;
         }
+        writeln!(f, "{} answers checked, {} wrong", self.checked, self.wrong)?;
+        let GroupSize {
+            few,
+            many,
+            message,
+            mention_all,
+        } = &self.group_size;
+        for (
+            kind,
+            BySize {
+                few: of_few,
+                many: of_many,
+            },
+        ) in [("message", message), ("@all", mention_all)]
+        {
+            for (members, written) in [(few, of_few), (many, of_many)] {
+                let Written {
+                    records,
+                    bytes,
+                    log_bytes,
+                } = written;
+                writeln!(
+                    f,
+                    "{kind} to {members} members   {records:.3} records, {bytes:.1} bytes; {log_bytes:.1} bytes in the log"
+                )?;
+            }
+        }
+        Ok(())
     }
-    Ok(())
 }

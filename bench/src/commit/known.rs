@@ -4,10 +4,9 @@
 //! A cluster knows what was sent within two days. To wait for that would take as long, so the records are put into the
 //! stores of nodes that do not run, as `apply` would have written them. Nothing else is different.
 
-use std::fs;
-use std::io::Write as _;
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::{fmt, fs};
 
 use anyhow::{Context, Result, ensure};
 use serde::Serialize;
@@ -21,8 +20,9 @@ use throng_raft_store::{Batch, HeedStore, Store, Table};
 use throng_state::keys;
 use throng_state::record::{Record, SentRecord};
 
-use super::{CommitArgs, Load, Spread, connect, send, spread};
+use super::{CommitArgs, Load, connect, send};
 use crate::cluster::{Cluster, PATIENCE};
+use crate::report::{Findings, Outcome, Spread, spread};
 
 /// Records of one write of the filling.
 const BATCH: u64 = 50_000;
@@ -53,8 +53,7 @@ async fn await_load(cluster: &Cluster, clients: usize) -> Result<Load> {
     load.context("the cluster does not answer")
 }
 
-/// Measures and reports.
-pub(super) async fn run(args: &CommitArgs, clients: usize, keys: u64) -> Result<()> {
+pub(super) async fn run(args: &CommitArgs, clients: usize, keys: u64) -> Result<Outcome> {
     let began = Instant::now();
     let mut full = args.program.start(&[])?;
     // The channels whose senders are known must be there.
@@ -107,7 +106,7 @@ pub(super) async fn run(args: &CommitArgs, clients: usize, keys: u64) -> Result<
         ratio: spread(ratios),
         wall_s: began.elapsed().as_secs_f64(),
     };
-    print(&report, args.json)
+    Outcome::new(&report, Findings::default())
 }
 
 /// Puts so many records into a node's store, and tells by how many bytes it has grown.
@@ -172,18 +171,15 @@ fn size(store: &Path) -> Result<u64> {
         .len())
 }
 
-fn print(report: &Report, json: bool) -> Result<()> {
-    let mut out = std::io::stdout().lock();
-    if json {
-        return writeln!(out, "{}", serde_json::to_string(report)?).context("printing");
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(
+            f,
+            "{} keys, {:.1} bytes each at a node",
+            self.dedupe_keys, self.bytes_per_key
+        )?;
+        writeln!(f, "acked messages/s      {}", self.acked_per_s)?;
+        writeln!(f, "without the keys      {}", self.acked_per_s_without)?;
+        writeln!(f, "ratio                 {}", self.ratio)
     }
-    let line = |spread: Spread| format!("{:.2} ({:.2} to {:.2})", spread.median, spread.min, spread.max);
-    writeln!(
-        out,
-        "{} keys, {:.1} bytes each at a node",
-        report.dedupe_keys, report.bytes_per_key
-    )?;
-    writeln!(out, "acked messages/s      {}", line(report.acked_per_s))?;
-    writeln!(out, "without the keys      {}", line(report.acked_per_s_without))?;
-    writeln!(out, "ratio                 {}", line(report.ratio)).context("printing")
 }

@@ -6,7 +6,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::{Duration, Instant};
@@ -17,11 +16,12 @@ use serde::Serialize;
 use tokio::time::sleep;
 
 use super::load::drive;
-use super::{CommitArgs, Load, Spread, connect, etcd, spread};
+use super::{CommitArgs, Load, connect, etcd};
 use crate::cluster::{Cluster, Pids};
 use crate::fanout::report::Skipped;
 use crate::fanout::systems::found;
 use crate::fanout::turns;
+use crate::report::{Findings, Outcome, Spread, spread};
 
 /// Before a measurement, so that caches and connections are in use.
 const WARM_UP: Duration = Duration::from_millis(500);
@@ -104,8 +104,7 @@ struct Report {
     wall_s: f64,
 }
 
-/// Measures and reports.
-pub async fn run(args: &CommitArgs) -> Result<()> {
+pub async fn run(args: &CommitArgs) -> Result<Outcome> {
     let began = Instant::now();
     let mut wanted = BTreeSet::from([OURS.to_owned()]);
     for peer in &args.versus {
@@ -147,7 +146,7 @@ pub async fn run(args: &CommitArgs) -> Result<()> {
         skipped,
         wall_s: began.elapsed().as_secs_f64(),
     };
-    print(&report, args.json)
+    Outcome::new(&report, Findings::default())
 }
 
 /// A system that runs, and whoever writes there.
@@ -322,40 +321,34 @@ fn ratios(rows: &[Row]) -> BTreeMap<String, BTreeMap<String, f64>> {
     ratios
 }
 
-fn print(report: &Report, json: bool) -> Result<()> {
-    let mut out = std::io::stdout().lock();
-    if json {
-        return writeln!(out, "{}", serde_json::to_string(report)?).context("printing");
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for row in &self.rows {
+            writeln!(
+                f,
+                "{:<12} {:>4} writers: {:.0} acked a second, ack after {:.2} ms (p99 {:.1}), {:.0} us of the servers (edge {:.0}), {:.0} us of the load",
+                row.system,
+                row.clients,
+                row.acked_per_s,
+                row.p50_ms.median,
+                row.p99_ms,
+                row.servers_us,
+                row.edge_us,
+                row.load_us,
+            )?;
+        }
+        for (system, figures) in &self.ratios {
+            let figures: Vec<String> = figures
+                .iter()
+                .map(|(figure, ratio)| format!("{figure} {ratio:.2}"))
+                .collect();
+            writeln!(f, "of {system}'s: {}", figures.join(", "))?;
+        }
+        for skipped in &self.skipped {
+            writeln!(f, "skipped {}: {}", skipped.system, skipped.reason)?;
+        }
+        writeln!(f, "{:.0} s on the wall", self.wall_s)
     }
-    for row in &report.rows {
-        writeln!(
-            out,
-            "{:<12} {:>4} writers: {:>6.0} acked a second ({:.0} to {:.0}), ack after {:.2} ms (p99 {:.1}), {:.0} us of the servers ({:.0} to {:.0}; edge {:.0}), {:.0} us of the load",
-            row.system,
-            row.clients,
-            row.acked_per_s.median,
-            row.acked_per_s.min,
-            row.acked_per_s.max,
-            row.p50_ms.median,
-            row.p99_ms,
-            row.servers_us.median,
-            row.servers_us.min,
-            row.servers_us.max,
-            row.edge_us,
-            row.load_us,
-        )?;
-    }
-    for (system, figures) in &report.ratios {
-        let figures: Vec<String> = figures
-            .iter()
-            .map(|(figure, ratio)| format!("{figure} {ratio:.2}"))
-            .collect();
-        writeln!(out, "of {system}'s: {}", figures.join(", "))?;
-    }
-    for skipped in &report.skipped {
-        writeln!(out, "skipped {}: {}", skipped.system, skipped.reason)?;
-    }
-    writeln!(out, "{:.0} s on the wall", report.wall_s).context("printing")
 }
 
 #[cfg(test)]

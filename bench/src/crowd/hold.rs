@@ -1,11 +1,11 @@
 //! `throng-bench hold`: very many connections live at once, each with something to say now and then.
 
-use std::io::Write as _;
+use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use serde::Serialize;
 use throng_protocol::limits::PING_INTERVAL_MS;
 use throng_protocol::session::client::ACK_DELAY_MS;
@@ -14,6 +14,7 @@ use super::member::{Heard, Member};
 use super::{gather, groups};
 use crate::cluster::{Pids, Program};
 use crate::fanout::machine;
+use crate::report::{Findings, Outcome};
 
 /// Between two looks at what is due.
 const LOOK: Duration = Duration::from_millis(10);
@@ -37,9 +38,6 @@ pub struct HoldArgs {
     size: u32,
     #[command(flatten)]
     program: Program,
-    /// One JSON object on stdout
-    #[arg(long)]
-    json: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -66,8 +64,7 @@ struct Report {
     core_cpu_s: f64,
 }
 
-/// Holds and reports; `false` if something was lost, doubled or disordered, or a connection was.
-pub async fn run(args: HoldArgs) -> Result<bool> {
+pub async fn run(args: HoldArgs) -> Result<Outcome> {
     let cluster = args.program.start(&[])?;
     let (count, members) = (args.connections as usize, args.members as usize);
     let factory = Arc::new(cluster.factory(count)?);
@@ -123,9 +120,14 @@ pub async fn run(args: HoldArgs) -> Result<bool> {
         edge_cpu_s: machine::cpu_s(&edges)? - before.0,
         core_cpu_s: machine::cpu_s(&cores)? - before.1,
     };
-    print(&report, args.json)?;
-    let clean = report.lost + report.refused + report.duplicated + report.reordered == 0;
-    Ok(clean && report.live == count)
+    let mut findings = Findings::default();
+    let faults = report.lost + report.refused + report.duplicated + report.reordered;
+    findings.check(
+        faults == 0,
+        "messages were lost, refused, duplicated or reordered",
+    );
+    findings.check(report.live == count, "connections were lost");
+    Outcome::new(&report, findings)
 }
 
 /// Sends, pings and acks by the clock, an open loop; tells how many messages were sent.
@@ -165,36 +167,33 @@ async fn load(args: &HoldArgs, crowd: &mut [Member], heard: &Heard) -> Result<u6
     }
 }
 
-fn print(report: &Report, json: bool) -> Result<()> {
-    let mut out = std::io::stdout().lock();
-    if json {
-        return writeln!(out, "{}", serde_json::to_string(report)?).context("printing");
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(
+            f,
+            "{} of {} connections live after {} min, {} groups",
+            self.live, self.connections, self.minutes, self.groups
+        )?;
+        writeln!(
+            f,
+            "{} sent, {} acked, {} refused; {} of {} deliveries; lost {}, duplicated {}, reordered {}",
+            self.sent,
+            self.acked,
+            self.refused,
+            self.delivered,
+            self.expected,
+            self.lost,
+            self.duplicated,
+            self.reordered
+        )?;
+        writeln!(
+            f,
+            "deliveries p50 {:.1} ms, p99 {:.1} ms; edge {:.0} MiB and {:.0} s of processor, core nodes {:.0} s",
+            self.delivery_p50_ms,
+            self.delivery_p99_ms,
+            self.edge_rss_bytes as f64 / 1_048_576.0,
+            self.edge_cpu_s,
+            self.core_cpu_s
+        )
     }
-    writeln!(
-        out,
-        "{} of {} connections live after {} min, {} groups",
-        report.live, report.connections, report.minutes, report.groups
-    )?;
-    writeln!(
-        out,
-        "{} sent, {} acked, {} refused; {} of {} deliveries; lost {}, duplicated {}, reordered {}",
-        report.sent,
-        report.acked,
-        report.refused,
-        report.delivered,
-        report.expected,
-        report.lost,
-        report.duplicated,
-        report.reordered
-    )?;
-    writeln!(
-        out,
-        "deliveries p50 {:.1} ms, p99 {:.1} ms; edge {:.0} MiB and {:.0} s of processor, core nodes {:.0} s",
-        report.delivery_p50_ms,
-        report.delivery_p99_ms,
-        report.edge_rss_bytes as f64 / 1_048_576.0,
-        report.edge_cpu_s,
-        report.core_cpu_s
-    )
-    .context("printing")
 }

@@ -1,15 +1,16 @@
 //! `throng-bench idle`: the memory of a connection that does nothing, as the slope between crowds.
 
-use std::io::Write as _;
+use std::fmt;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use serde::Serialize;
 
 use super::member::{Heard, Member};
 use super::{gather, groups};
 use crate::cluster::{Pids, Program};
 use crate::fanout::machine;
+use crate::report::{Findings, Outcome};
 
 /// How long a crowd rests before memory is read: until keys of handshakes are thrown away and the
 /// allocator has given back what handshakes used.
@@ -31,9 +32,6 @@ pub struct IdleArgs {
     groups: u32,
     #[command(flatten)]
     program: Program,
-    /// One JSON object on stdout
-    #[arg(long)]
-    json: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -56,8 +54,7 @@ struct Report {
     core_anonymous_bytes_per_connection: f64,
 }
 
-/// Measures and reports; `false` if a threshold is missed.
-pub async fn run(args: IdleArgs) -> Result<bool> {
+pub async fn run(args: IdleArgs) -> Result<Outcome> {
     let sizes: Vec<usize> = args.connections.iter().map(|size| *size as usize).collect();
     ensure!(
         sizes.len() >= 2 && sizes.is_sorted_by(|one, other| one < other),
@@ -102,43 +99,33 @@ pub async fn run(args: IdleArgs) -> Result<bool> {
         core_anonymous_bytes_per_connection: slope(|row| row.core_anonymous_bytes),
         rows,
     };
-    print(&report, args.json)?;
-    let checks = [
-        ("the edge", report.bytes_per_connection, EDGE_BYTES_MAX),
-        (
-            "the core nodes",
-            report.core_anonymous_bytes_per_connection,
-            CORE_ANONYMOUS_BYTES_MAX,
-        ),
-    ];
-    let mut holds = true;
-    for (place, bytes, max) in checks.into_iter().filter(|(_, bytes, max)| bytes > max) {
-        eprintln!("check failed: a connection takes {bytes:.0} bytes at {place}, over {max}");
-        holds = false;
-    }
-    Ok(holds)
+    let mut findings = Findings::default();
+    let (edge, core) = (
+        report.bytes_per_connection,
+        report.core_anonymous_bytes_per_connection,
+    );
+    findings.at_most("bytes per connection at the edge", edge, EDGE_BYTES_MAX);
+    findings.at_most("bytes per connection at the core", core, CORE_ANONYMOUS_BYTES_MAX);
+    Outcome::new(&report, findings)
 }
 
-fn print(report: &Report, json: bool) -> Result<()> {
-    let mut out = std::io::stdout().lock();
-    if json {
-        return writeln!(out, "{}", serde_json::to_string(report)?).context("printing");
-    }
-    for row in &report.rows {
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for row in &self.rows {
+            writeln!(
+                f,
+                "{:>7} connections: edge {:.1} MiB, core nodes {:.1} MiB",
+                row.connections,
+                row.edge_rss_bytes as f64 / 1_048_576.0,
+                row.core_rss_bytes as f64 / 1_048_576.0
+            )?;
+        }
         writeln!(
-            out,
-            "{:>7} connections: edge {:.1} MiB, core nodes {:.1} MiB",
-            row.connections,
-            row.edge_rss_bytes as f64 / 1_048_576.0,
-            row.core_rss_bytes as f64 / 1_048_576.0
-        )?;
+            f,
+            "{:.1} KiB a connection at the edge, {:.1} KiB at all core nodes, of which {:.1} KiB is anonymous",
+            self.bytes_per_connection / 1_024.0,
+            self.core_bytes_per_connection / 1_024.0,
+            self.core_anonymous_bytes_per_connection / 1_024.0
+        )
     }
-    writeln!(
-        out,
-        "{:.1} KiB a connection at the edge, {:.1} KiB at all core nodes, of which {:.1} KiB is anonymous",
-        report.bytes_per_connection / 1_024.0,
-        report.core_bytes_per_connection / 1_024.0,
-        report.core_anonymous_bytes_per_connection / 1_024.0
-    )
-    .context("printing")
 }

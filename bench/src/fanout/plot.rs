@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 
 use super::report::{Report, Sample};
+use crate::report::spread;
 
 /// Pixels of the longest bar, and of the names before the bars.
 const BAR: f64 = 520.0;
@@ -56,13 +57,12 @@ fn bars(report: &Report, samples: &[Sample], figure: Figure<'_>) -> String {
     let height = LINE * report.rows.len() as f64;
     let mut plot = format!("<svg width=\"{}\" height=\"{height}\">", NAMES + BAR + 80.0);
     for (place, row) in report.rows.iter().enumerate() {
-        let mut values: Vec<f64> = samples
+        let values: Vec<f64> = samples
             .iter()
             .filter(|sample| sample.system == row.system)
             .map(figure)
             .collect();
-        values.sort_by(f64::total_cmp);
-        let median = values.get(values.len() / 2).copied().unwrap_or(0.0);
+        let median = spread(values.clone()).median;
         let (y, width) = (LINE * place as f64, BAR * (median / longest).max(0.0));
         let _ = write!(
             plot,

@@ -8,6 +8,7 @@ use super::meter::Seen;
 use super::scenario::Scenario;
 use super::systems::Kind;
 use super::verdict;
+use crate::report::spread;
 
 /// One run of one system.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -75,7 +76,8 @@ impl Batching {
     fn of(samples: &[Sample]) -> Option<Self> {
         let median = |of: fn(&Seen) -> Option<f64>| {
             let ours = samples.iter().filter(|sample| sample.system == Kind::Throng);
-            spread(ours.filter_map(|sample| of(&sample.seen)).collect()).map(|(_, median, _)| median)
+            let values: Vec<f64> = ours.filter_map(|sample| of(&sample.seen)).collect();
+            (!values.is_empty()).then(|| spread(values).median)
         };
         Some(Self {
             entries_per_frame: median(|seen| Some(seen.delivered as f64 / seen.frames.max(1) as f64))?,
@@ -153,34 +155,25 @@ impl Report {
 
 fn row(system: Kind, samples: &[Sample]) -> Option<Row> {
     let of_it: Vec<&Sample> = samples.iter().filter(|sample| sample.system == system).collect();
-    let values =
-        |of: &dyn Fn(&Sample) -> f64| -> Vec<f64> { of_it.iter().map(|sample| of(sample)).collect() };
-    let (cpu_us_min, cpu_us_per_delivery, cpu_us_max) = spread(values(&|sample| sample.cpu_us_per_delivery))?;
-    let median = |of: &dyn Fn(&Sample) -> f64| spread(values(of)).map_or(0.0, |(_, median, _)| median);
-    Some(Row {
+    let all = |of: fn(&Sample) -> f64| spread(of_it.iter().copied().map(of).collect());
+    let cpu = all(|sample| sample.cpu_us_per_delivery);
+    (!of_it.is_empty()).then(|| Row {
         system,
         runs: of_it.len(),
-        cpu_us_per_delivery,
-        cpu_us_min,
-        cpu_us_max,
-        core_us_per_delivery: median(&|sample| sample.core_us_per_delivery),
+        cpu_us_per_delivery: cpu.median,
+        cpu_us_min: cpu.min,
+        cpu_us_max: cpu.max,
+        core_us_per_delivery: all(|sample| sample.core_us_per_delivery).median,
         delivery_ms: Delivery {
-            p50: median(&|sample| sample.seen.p50_ms),
-            p99: median(&|sample| sample.seen.p99_ms),
-            last: median(&|sample| sample.seen.last_ms),
+            p50: all(|sample| sample.seen.p50_ms).median,
+            p99: all(|sample| sample.seen.p99_ms).median,
+            last: all(|sample| sample.seen.last_ms).median,
         },
-        rss_per_conn: median(&|sample| sample.rss_per_conn),
-        packets_per_delivery: median(&|sample| sample.packets_per_delivery),
+        rss_per_conn: all(|sample| sample.rss_per_conn).median,
+        packets_per_delivery: all(|sample| sample.packets_per_delivery).median,
         expected: of_it.iter().map(|sample| sample.seen.expected).sum(),
         delivered: of_it.iter().map(|sample| sample.seen.delivered).sum(),
     })
-}
-
-/// Minimum, median and maximum; none of nothing.
-pub fn spread(mut values: Vec<f64>) -> Option<(f64, f64, f64)> {
-    values.sort_by(f64::total_cmp);
-    let middle = values.get(values.len() / 2)?;
-    Some((*values.first()?, *middle, *values.last()?))
 }
 
 #[cfg(test)]

@@ -18,6 +18,7 @@ use super::{Report, Stage, count_refusal, wait_until};
 use crate::cluster::{Cluster, Program};
 use crate::crowd::on_own_runtime;
 use crate::fanout::load::wire::{self, Request, Sink};
+use crate::report::{Findings, Outcome};
 
 /// Subscribers that allow no skipping, beside the others.
 const COMPLETE_SUBSCRIBERS: usize = 5;
@@ -48,9 +49,6 @@ pub struct FirehoseArgs {
     size: u32,
     #[command(flatten)]
     program: Program,
-    /// One JSON object on stdout
-    #[arg(long)]
-    json: bool,
 }
 
 /// A client's record of the current phase. All times count from `origin`, which the clients share.
@@ -67,8 +65,7 @@ struct Crowd {
     complete: Vec<Arc<Recorder<Screen>>>,
 }
 
-/// Measures and reports; `false` if a threshold is missed.
-pub fn run(args: &FirehoseArgs) -> Result<bool> {
+pub fn run(args: &FirehoseArgs) -> Result<Outcome> {
     let cluster = args.program.start(&[])?;
     let phases = on_own_runtime(async {
         let crowd = Crowd::connect(args, &cluster).await?;
@@ -82,7 +79,8 @@ pub fn run(args: &FirehoseArgs) -> Result<bool> {
         Ok(phases)
     })?;
     let failures = report::failures(&phases);
-    Report { phases, failures }.print(args.json)
+    let report = Report { phases, failures };
+    Outcome::new(&report, Findings::of(&report.failures))
 }
 
 impl Crowd {

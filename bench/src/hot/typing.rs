@@ -18,6 +18,7 @@ use super::{Report, Stage, count_refusal, wait_until};
 use crate::cluster::{Cluster, Program};
 use crate::crowd::on_own_runtime;
 use crate::fanout::load::wire::{self, Request, Sink};
+use crate::report::{Findings, Outcome};
 
 /// Between two signals of a typist, as in the SDKs.
 const SIGNAL_INTERVAL: Duration = Duration::from_secs(3);
@@ -52,9 +53,6 @@ pub struct TypingArgs {
     seconds: u32,
     #[command(flatten)]
     program: Program,
-    /// One JSON object on stdout
-    #[arg(long)]
-    json: bool,
 }
 
 /// A client's record. Its times count from `origin`, which the clients share.
@@ -73,8 +71,7 @@ struct Crowd {
     cores: Vec<Node>,
 }
 
-/// Measures and reports; `false` if a threshold is missed.
-pub fn run(args: &TypingArgs) -> Result<bool> {
+pub fn run(args: &TypingArgs) -> Result<Outcome> {
     let cluster = args.program.start(&["--edges", &args.edges.to_string()])?;
     let phases = on_own_runtime(async {
         let crowd = Crowd::connect(args, &cluster).await?;
@@ -89,7 +86,8 @@ pub fn run(args: &TypingArgs) -> Result<bool> {
         Ok(phases)
     })?;
     let failures = phases.iter().flat_map(Phase::failures).collect();
-    Report { phases, failures }.print(args.json)
+    let report = Report { phases, failures };
+    Outcome::new(&report, Findings::of(&report.failures))
 }
 
 impl Crowd {

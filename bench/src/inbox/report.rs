@@ -1,10 +1,8 @@
 //! The figures of `throng-bench inbox` and their thresholds.
 
 use std::fmt;
-use std::io::Write as _;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
 use serde::Serialize;
 
 /// A return's cost, relative to that with the fewest chats.
@@ -234,36 +232,31 @@ impl Report {
             "the edge's gauges do not show a subscription and its feed".to_owned(),
         );
     }
+}
 
-    pub fn print(&self, json: bool) -> Result<()> {
-        let mut out = std::io::stdout().lock();
-        self.broken
-            .iter()
-            .for_each(|failure| eprintln!("check failed: {failure}"));
-        if json {
-            return writeln!(out, "{}", serde_json::to_string(self)?).context("printing");
-        }
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for seller in &self.chats {
-            writeln!(out, "{} chats, {} changed", seller.chats, seller.changed)?;
-            writeln!(out, "  connected     {}", seller.connected)?;
-            writeln!(out, "  new device    {}", seller.new_device)?;
-            writeln!(out, "  list return   {}", seller.list_return)?;
-            writeln!(out, "  inbox return  {}", seller.inbox_return)?;
+            writeln!(f, "{} chats, {} changed", seller.chats, seller.changed)?;
+            writeln!(f, "  connected     {}", seller.connected)?;
+            writeln!(f, "  new device    {}", seller.new_device)?;
+            writeln!(f, "  list return   {}", seller.list_return)?;
+            writeln!(f, "  inbox return  {}", seller.inbox_return)?;
         }
         writeln!(
-            out,
+            f,
             "return ratio {:.2} (at most {RETURN_RATIO_MAX})",
             self.return_ratio
         )?;
         for group in &self.capped_groups {
-            writeln!(out, "{group}")?;
+            writeln!(f, "{group}")?;
         }
-        writeln!(out, "super group: {}", self.super_group)?;
+        writeln!(f, "super group: {}", self.super_group)?;
         for (name, ms) in [
             ("inbox", &self.latency.inbox_ms),
             ("subscription", &self.latency.subscription_ms),
         ] {
-            writeln!(out, "{name} latency: p50 {:.1} ms, p99 {:.1} ms", ms.p50, ms.p99)?;
+            writeln!(f, "{name} latency: p50 {:.1} ms, p99 {:.1} ms", ms.p50, ms.p99)?;
         }
         Ok(())
     }

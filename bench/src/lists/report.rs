@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 
-use anyhow::{Result, ensure};
 use serde::Serialize;
 
 use super::crowd::Wrong;
 use super::scenes::{CALM_RATE, Scene};
 use super::{BASELINE, ListsArgs, budget};
+use crate::report::Findings;
 
 const REQUESTS_PER_CLIENT_MAX: f64 = 0.05;
 
@@ -36,10 +36,8 @@ pub struct Report {
     bytes_ratio: Option<f64>,
     pub budget: Option<budget::Report>,
     pub baseline: Option<Baseline>,
-    /// Thresholds that this build missed.
-    missed: Vec<String>,
-    /// Measurements that decide nothing.
-    invalid: Vec<String>,
+    #[serde(flatten)]
+    pub findings: Findings,
 }
 
 #[derive(Debug, Serialize)]
@@ -93,101 +91,67 @@ impl Report {
 
     /// Applies the thresholds to this build.
     pub fn judge(&mut self, args: &ListsArgs) {
-        for scene in &self.scenes {
-            let faults = scene.faults(args).into_iter();
-            self.missed
-                .extend(faults.map(|fault| format!("{}: {fault}", scene.scene)));
-        }
+        let findings = &mut self.findings;
+        self.scenes.iter().for_each(|scene| scene.judge(args, findings));
         self.bytes_ratio = bytes_ratio(&self.scenes);
-        if let Some(ratio) = self.bytes_ratio.filter(|ratio| *ratio > BYTES_RATIO_MAX) {
-            self.missed.push(format!(
-                "busy: {ratio:.2} times the bytes of calm, of at most {BYTES_RATIO_MAX}"
-            ));
+        if let Some(ratio) = self.bytes_ratio {
+            findings.at_most("busy: bytes relative to calm", ratio, BYTES_RATIO_MAX);
         }
         let Some(budget) = &self.budget else { return };
-        let mut faults = list_faults(&budget.behind, &budget.unequal);
+        judge_lists("budget", &budget.behind, &budget.unequal, findings);
         let budget::Bounds { at_least, at_most } = budget.peak;
-        if at_least > PEAK_MAX {
-            faults.push(format!(
-                "{at_least} requests forwarded in one second, of at most {PEAK_MAX}"
-            ));
-        } else if at_most > PEAK_MAX {
-            self.invalid.push(format!(
-                "budget: late samples leave the peak between {at_least} and {at_most}"
-            ));
-        }
-        if budget.forwarded < budget.affected as u64 {
-            faults.push(format!(
-                "{} requests forwarded for {} clients",
-                budget.forwarded, budget.affected
-            ));
-        }
-        if budget.current_s > CURRENT_S_MAX {
-            faults.push(format!(
-                "current after {:.1} s, of at most {CURRENT_S_MAX}",
-                budget.current_s
-            ));
-        }
-        self.missed
-            .extend(faults.iter().map(|fault| format!("budget: {fault}")));
-    }
-
-    pub fn verdict(&self) -> Result<bool> {
-        self.missed
-            .iter()
-            .for_each(|missed| eprintln!("missed: {missed}"));
-        ensure!(
-            !self.missed.is_empty() || self.invalid.is_empty(),
-            "could not measure: {}; use an idle machine",
-            self.invalid.join("; ")
+        findings.at_most("budget: requests in one second", at_least as f64, PEAK_MAX as f64);
+        findings.require(
+            at_least > PEAK_MAX || at_most <= PEAK_MAX,
+            format_args!("budget: late samples leave the peak between {at_least} and {at_most}"),
         );
-        Ok(self.missed.is_empty())
+        findings.at_least(
+            "budget: requests",
+            budget.forwarded as f64,
+            budget.affected as f64,
+        );
+        findings.at_most("budget: seconds until current", budget.current_s, CURRENT_S_MAX);
     }
 }
 
 impl SceneReport {
-    fn faults(&self, args: &ListsArgs) -> Vec<String> {
-        let mut faults = list_faults(&self.behind, &self.unequal);
-        if self.requests_per_client > REQUESTS_PER_CLIENT_MAX {
-            let ratio = self.requests_per_client;
-            faults.push(format!(
-                "{ratio:.3} requests per client, of at most {REQUESTS_PER_CLIENT_MAX}"
-            ));
-        }
-        match self.settled_s {
-            None => faults.push("the lists did not settle".to_owned()),
-            Some(settled) if self.scene == Scene::Busy && settled > BUSY_SETTLED_S_MAX => {
-                faults.push(format!(
-                    "settled after {settled:.1} s, of at most {BUSY_SETTLED_S_MAX}"
-                ));
-            }
-            Some(_) => {}
+    fn judge(&self, args: &ListsArgs, findings: &mut Findings) {
+        let name = |figure: &str| format!("{}: {figure}", self.scene);
+        judge_lists(&self.scene.to_string(), &self.behind, &self.unequal, findings);
+        findings.at_most(
+            &name("requests per client"),
+            self.requests_per_client,
+            REQUESTS_PER_CLIENT_MAX,
+        );
+        findings.check(self.settled_s.is_some(), name("the lists did not settle"));
+        if let (Scene::Busy, Some(settled)) = (self.scene, self.settled_s) {
+            findings.at_most(&name("seconds until settled"), settled, BUSY_SETTLED_S_MAX);
         }
         let rate = match self.scene {
             Scene::Calm => CALM_RATE,
             Scene::Busy => args.rate,
-            _ => 0,
+            _ => return,
         };
-        if self.events_per_s < LOAD_SHARE_MIN * f64::from(rate) {
-            faults.push(format!("{:.0} messages/s instead of {rate}", self.events_per_s));
-        }
-        faults
+        findings.at_least(
+            &name("messages/s"),
+            self.events_per_s,
+            LOAD_SHARE_MIN * f64::from(rate),
+        );
     }
 }
 
-fn list_faults(behind: &Wrong, unequal: &Wrong) -> Vec<String> {
-    let checks = [
+fn judge_lists(scene: &str, behind: &Wrong, unequal: &Wrong, findings: &mut Findings) {
+    for (wrong, fault) in [
         (behind, "do not show the events"),
         (unequal, "differ from a fresh one"),
-    ];
-    let faults = checks.into_iter().filter_map(|(wrong, fault)| {
-        let example = wrong.example.as_ref()?;
-        Some(format!(
-            "{} lists {fault}, such as that of {example}",
-            wrong.lists
-        ))
-    });
-    faults.collect()
+    ] {
+        if let Some(example) = &wrong.example {
+            let lists = wrong.lists;
+            findings.missed.push(format!(
+                "{scene}: {lists} lists {fault}, such as that of {example}"
+            ));
+        }
+    }
 }
 
 fn bytes_ratio(scenes: &[SceneReport]) -> Option<f64> {
@@ -249,11 +213,6 @@ impl Display for Report {
                 writeln!(f, "  incomplete: {error}")?;
             }
         }
-        write!(
-            f,
-            "{} thresholds missed, {} measurements invalid",
-            self.missed.len(),
-            self.invalid.len()
-        )
+        self.findings.fmt(f)
     }
 }

@@ -7,6 +7,7 @@ use serde::Serialize;
 use super::delivery::{Delivery, ONLINE};
 use super::records::Records;
 use super::{BASELINE, MILLION};
+use crate::report::Findings;
 
 /// The import rate at a million members, relative to the baseline's. Above that size it must be at least the baseline's.
 const SPEEDUP_MIN: f64 = 2.5;
@@ -49,41 +50,29 @@ pub struct Stage {
 impl Report {
     /// Fills `broken` and `not_judged`.
     pub fn judge(&mut self) {
-        let Delivery {
-            received,
-            devices,
-            devices_once,
-            pushes,
-        } = self.delivery;
-        let mut checks = vec![
-            (self.exact, "the group's members differ from the input".to_owned()),
-            (
-                received == ONLINE,
-                "@all did not reach each connected member once".to_owned(),
-            ),
-            (
-                devices_once == devices && pushes == devices,
-                "@all did not reach each device once".to_owned(),
-            ),
-        ];
-        for Records {
-            operation,
-            large,
-            small,
-        } in &self.records
-        {
-            let failure = format!("{operation} touches {large} records, and {small} in the small group");
-            checks.push((*large <= small + RECORDS_TOLERANCE, failure));
+        let (delivery, mut findings) = (&self.delivery, Findings::default());
+        findings.check(self.exact, "the group's members differ from the input");
+        findings.check(
+            delivery.received == ONLINE,
+            "@all did not reach each connected member once",
+        );
+        findings.check(
+            [delivery.devices_once, delivery.pushes] == [delivery.devices; 2],
+            "@all did not reach each device once",
+        );
+        for records in &self.records {
+            let (name, max) = (
+                format!("records of {}", records.operation),
+                records.small + RECORDS_TOLERANCE,
+            );
+            findings.at_most(&name, records.large as f64, max as f64);
         }
-        checks.extend(self.stages.iter().flat_map(Stage::checks));
+        self.stages.iter().for_each(|stage| stage.judge(&mut findings));
         if let [million, end] = self.stages.as_slice() {
-            checks.push((
-                end.anonymous_bytes as f64 <= MEMORY_RATIO_MAX * million.anonymous_bytes as f64,
-                format!("anonymous memory is above {MEMORY_RATIO_MAX} times that at a million members"),
-            ));
+            let max = MEMORY_RATIO_MAX * million.anonymous_bytes as f64;
+            findings.at_most("bytes of anonymous memory", end.anonymous_bytes as f64, max);
         }
-        let failed = checks.into_iter().filter(|(passed, _)| !passed);
-        self.broken = failed.map(|(_, failure)| failure).collect();
+        self.broken = findings.missed;
         let exemptions = [
             (
                 self.members < MILLION,
@@ -109,26 +98,25 @@ impl Stage {
             .map(|baseline_s| baseline_s / self.import_s)
     }
 
-    /// For each threshold: whether it is met or does not apply, and the message otherwise.
-    fn checks(&self) -> [(bool, String); 3] {
-        let (members, is_small) = (self.members, self.members < MILLION);
-        let speedup_min = if members == MILLION { SPEEDUP_MIN } else { 1.0 };
-        [
-            (
-                self.entries_per_member <= ENTRIES_PER_MEMBER_MAX,
-                format!("{members} members take more than {ENTRIES_PER_MEMBER_MAX} Raft entries each"),
-            ),
-            (
-                is_small || self.disk_bytes_per_member <= DISK_BYTES_PER_MEMBER_MAX,
-                format!("{members} members take more than {DISK_BYTES_PER_MEMBER_MAX} bytes of disk each"),
-            ),
-            (
-                is_small || self.speedup().is_none_or(|speedup| speedup >= speedup_min),
-                format!(
-                    "{members} members are imported at less than {speedup_min} times the baseline's rate"
-                ),
-            ),
-        ]
+    fn judge(&self, findings: &mut Findings) {
+        let name = |figure: &str| format!("{} members: {figure}", self.members);
+        findings.at_most(
+            &name("Raft entries each"),
+            self.entries_per_member,
+            ENTRIES_PER_MEMBER_MAX,
+        );
+        if self.members < MILLION {
+            return;
+        }
+        findings.at_most(
+            &name("bytes of disk each"),
+            self.disk_bytes_per_member,
+            DISK_BYTES_PER_MEMBER_MAX,
+        );
+        if let Some(speedup) = self.speedup() {
+            let min = if self.members == MILLION { SPEEDUP_MIN } else { 1.0 };
+            findings.at_least(&name("import rate relative to the baseline"), speedup, min);
+        }
     }
 }
 
@@ -181,9 +169,7 @@ impl fmt::Display for Report {
         for reason in &self.not_judged {
             write!(f, "\nnot judged   {reason}")?;
         }
-        for failure in &self.broken {
-            write!(f, "\nFAILED       {failure}")?;
-        }
+
         Ok(())
     }
 }

@@ -146,9 +146,7 @@ impl Display for Point {
 impl Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.points.iter().try_for_each(|point| writeln!(f, "{point}"))?;
-        self.missed
-            .iter()
-            .try_for_each(|missed| writeln!(f, "missed: {missed}"))?;
+
         write!(f, "{} thresholds missed", self.missed.len())
     }
 }
