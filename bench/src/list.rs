@@ -6,7 +6,7 @@
 use std::fmt;
 use std::time::Instant;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use serde::Serialize;
 use throng_client::{ChannelId, ChannelList, Client, GroupId};
 use throng_harness::cluster_file::Node;
@@ -14,6 +14,7 @@ use throng_protocol::message::Message;
 use tokio::task::JoinSet;
 
 use crate::cluster::Program;
+use crate::fanout::load::in_turns;
 use crate::fanout::load::throng::Factory;
 use crate::report::{Findings, Outcome};
 
@@ -182,27 +183,20 @@ fn group(number: u32) -> Result<GroupId> {
 /// Makes the groups with their channels.
 async fn fill(factory: &Factory, args: &ListArgs) -> Result<Vec<(GroupId, ChannelId)>> {
     let client = factory.client("owner").await?;
-    let mut making = JoinSet::new();
-    let mut made = Vec::new();
-    for number in 0..args.groups {
+    let making = in_turns(args.groups as usize, |number| {
         let (client, channels) = (client.clone(), args.channels);
-        making.spawn(async move {
-            let (group, mut made) = (group(number)?, Vec::new());
+        async move {
+            let (group, mut made) = (group(number.try_into()?)?, Vec::new());
             client.create_group(&group).await?;
             for number in 0..channels {
                 let channel = ChannelId::new(&format!("channel-{number}"))?;
                 client.create_channel(&group, &channel).await?;
                 made.push((group.clone(), channel));
             }
-            anyhow::Ok(made)
-        });
-        if making.len() >= WRITERS / 2 {
-            made.extend(making.join_next().await.context("one is being made")???);
+            Ok(made)
         }
-    }
-    while let Some(of_group) = making.join_next().await {
-        made.extend(of_group??);
-    }
+    });
+    let mut made = making.await?.concat();
     client.close().await;
     made.sort();
     Ok(made)

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -13,13 +14,13 @@ use throng_harness::cluster_file::Node;
 use tokio::task::JoinSet;
 
 use crate::cluster::Program;
+use crate::fanout::load::in_turns;
 use crate::fanout::load::throng::Factory;
+use crate::fanout::load::wire::Place;
 use crate::report::{Findings, Outcome};
 
 /// Commands a second on each session shard, at most.
 const COMMANDS_MAX: f64 = 2.0;
-/// Clients that connect at a time.
-const CONNECTING: usize = 32;
 /// Session shards have numbers from here on.
 const SESSION_SHARDS: u32 = 200;
 
@@ -50,16 +51,9 @@ struct Report {
     commands_max: f64,
 }
 
-/// Where everybody reads.
-#[derive(Debug, Clone)]
-struct Place {
-    group: GroupId,
-    channel: ChannelId,
-}
-
 pub async fn run(args: ReadersArgs) -> Result<Outcome> {
     let cluster = args.program.start(&[])?;
-    let factory = cluster.factory(args.readers as usize)?;
+    let factory = Arc::new(cluster.factory(args.readers as usize)?);
     let core = &cluster.cores[0];
     let place = Place {
         group: GroupId::new("readers")?,
@@ -104,39 +98,22 @@ pub async fn run(args: ReadersArgs) -> Result<Outcome> {
 
 /// Lets everybody in, who then reads so many messages; each tells how many were delivered.
 async fn connect(
-    factory: &Factory,
+    factory: &Arc<Factory>,
     place: &Place,
     readers: u32,
     messages: u32,
 ) -> Result<JoinSet<Result<u64>>> {
-    let (mut connecting, mut reading) = (JoinSet::new(), JoinSet::new());
-    for number in 0..readers {
-        if connecting.len() == CONNECTING {
-            begin(&mut connecting, &mut reading, place, messages).await?;
-        }
-        let client = factory.client(&format!("reader-{number}")).await?;
-        let place = place.clone();
-        connecting.spawn(async move {
+    let subscribed = in_turns(readers as usize, |number| {
+        let (factory, place) = (Arc::clone(factory), place.clone());
+        async move {
+            let client = factory.client(&format!("reader-{number}")).await?;
             client.join(&place.group).await?;
             let live = client.subscribe(&place.group, &place.channel, From::Head).await?;
             Ok((client, live))
-        });
-    }
-    while !connecting.is_empty() {
-        begin(&mut connecting, &mut reading, place, messages).await?;
-    }
-    Ok(reading)
-}
-
-async fn begin(
-    connecting: &mut JoinSet<Result<(Client, Subscription)>>,
-    reading: &mut JoinSet<Result<u64>>,
-    place: &Place,
-    messages: u32,
-) -> Result<()> {
-    let (client, live) = connecting.join_next().await.context("somebody connects")???;
-    reading.spawn(read(client, live, place.clone(), messages));
-    Ok(())
+        }
+    });
+    let start = |(client, live)| read(client, live, place.clone(), messages);
+    Ok(subscribed.await?.into_iter().map(start).collect())
 }
 
 /// Reads what comes, and says so each time.

@@ -5,48 +5,21 @@ mod inbox;
 mod limits;
 mod members;
 
-use std::path::Path;
 use std::process::Command;
 
-use crate::BENCH;
+use crate::{BENCH, can_start_clusters, run};
 
 #[test]
 fn every_system_delivers_everything_and_its_cost_is_told() {
-    if !throng_tools::on_linux("CPU affinity and /proc") {
-        return;
-    }
-    // `tests/all` builds it beside this program; `cargo test -p throng-bench` does not.
-    if !Path::new(BENCH).with_file_name("throng").is_file() {
-        throng_tools::left_out("there is no throng beside throng-bench; `cargo build -p throng` makes it");
+    if !can_start_clusters() {
         return;
     }
     let out = tempfile::tempdir().unwrap();
-    let run = Command::new(BENCH)
-        .args([
-            "fanout",
-            "--subscribers",
-            "20",
-            "--rate",
-            "20",
-            "--seconds",
-            "1",
-            "--rounds",
-            "2",
-        ])
-        .args([
-            "--versus",
-            "quinn,mosquitto-qos0,mosquitto-qos1,nats",
-            "--foreign-max",
-            "1",
-        ])
-        .args(["--json", "--out"])
-        .arg(out.path())
-        .output()
-        .unwrap();
-    let said = String::from_utf8_lossy(&run.stderr);
+    let args = "fanout --subscribers 20 --rate 20 --seconds 1 --rounds 2 \
+                --versus quinn,mosquitto-qos0,mosquitto-qos1,nats --foreign-max 1 --out";
+    let (code, report) = run(args, &[out.path()]);
     // 1 is for deliveries that are late beside a peer's, which a busy machine makes them.
-    assert!(matches!(run.status.code(), Some(0 | 1)), "{said}");
-    let report: serde_json::Value = serde_json::from_slice(&run.stdout).unwrap();
+    assert!(matches!(code, Some(0 | 1)), "{report}");
     let rows = report["rows"].as_array().unwrap();
     let skipped = report["skipped"].as_array().unwrap();
     assert_eq!(rows.len() + skipped.len(), 5, "{report}");

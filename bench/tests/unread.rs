@@ -2,21 +2,13 @@
 
 mod push;
 
-use std::process::Command;
-
-use crate::BENCH;
+use crate::run;
 
 #[test]
 fn every_count_is_right_and_neither_messages_nor_members_show_in_what_is_read_and_written() {
-    let run = Command::new(BENCH)
-        .args(["unread", "--messages", "30000", "--members", "2000"])
-        .args(["--asks", "1000", "--seed", "7", "--json"])
-        .output()
-        .unwrap();
-    let said = String::from_utf8_lossy(&run.stderr);
+    let (code, report) = run("unread --messages 30000 --members 2000 --asks 1000 --seed 7", &[]);
     // 1 is for answers that take long, as they do on a busy machine.
-    assert!(matches!(run.status.code(), Some(0 | 1)), "{said}");
-    let report: serde_json::Value = serde_json::from_slice(&run.stdout).unwrap();
+    assert!(matches!(code, Some(0 | 1)), "{report}");
     assert_eq!((&report["checked"], &report["wrong"]), (&4000.into(), &0.into()));
     for kind in ["read", "joined"] {
         let ratio = report[kind]["records_ratio"].as_f64().unwrap();

@@ -1,25 +1,16 @@
 //! A tiny run of `throng-bench inbox`.
 
-use std::path::Path;
-use std::process::Command;
-
-use super::BENCH;
+use crate::{can_start_clusters, run};
 
 #[test]
 fn an_inbox_delivers_all_chats_without_a_feed_and_its_costs_are_counted() {
-    if !throng_tools::on_linux("CPU affinity and /proc") {
+    if !can_start_clusters() {
         return;
     }
-    if !Path::new(BENCH).with_file_name("throng").is_file() {
-        throng_tools::left_out("there is no throng beside throng-bench; `cargo build -p throng` makes it");
-        return;
-    }
-    let args = "inbox --chats 20 --absences 1 --members 3 --messages 4 --json";
-    let run = Command::new(BENCH).args(args.split(' ')).output().unwrap();
-    let report: serde_json::Value = serde_json::from_slice(&run.stdout)
-        .unwrap_or_else(|_| panic!("{}", String::from_utf8_lossy(&run.stderr)));
+    let args = "inbox --chats 20 --absences 1 --members 3 --messages 4";
+    let (code, report) = run(args, &[]);
     let broken = report["broken"].as_array().unwrap();
-    assert_eq!(run.status.code(), Some(i32::from(!broken.is_empty())), "{report}");
+    assert_eq!(code, Some(i32::from(!broken.is_empty())), "{report}");
     // A loaded machine spreads a burst, and a periodic task outweighs four messages. `.ci/release inbox` judges both.
     for failure in broken.iter().map(|failure| failure.as_str().unwrap()) {
         assert!(
