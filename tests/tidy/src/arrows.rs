@@ -154,6 +154,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ("throng-conformance", &[]),
     ("throng-lin", &[]),
     ("throng-sdk-tests", &[]),
+    ("throng-push-model", &["throng-protocol", "throng-push"]),
     (
         "throng-power",
         &["throng-protocol", "throng-state", "throng-raft-store"],
@@ -201,6 +202,8 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
             "throng-push",
             "throng-replay",
             "throng-harness",
+            // It hosts the released command `push-model`.
+            "throng-push-model",
             // `lists` builds its baseline release as the upgrade test does.
             "throng-cluster",
         ],

@@ -7,7 +7,7 @@ use throng_protocol::notify::{NotifyLevel, NotifySetting, QuietHours};
 use throng_protocol::push::{Grouping, PushPolicy};
 
 use super::{Event, STEP_MS, Script};
-use crate::push_model::world::{Member, World, channel_number};
+use crate::world::{Member, World, channel_number};
 
 /// A join to a small group beyond this size kicks another member.
 const SMALL_GROUP_MEMBERS: usize = 60;

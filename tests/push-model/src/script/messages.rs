@@ -7,7 +7,7 @@ use throng_protocol::cluster::push::{AddedMention, Audience, Candidate, Exclusio
 use throng_protocol::ids::{Seq, Ts, UserNumber};
 
 use super::{Event, Script, Takeover};
-use crate::push_model::world::{Entry, World, user_number};
+use crate::world::{Entry, World, user_number};
 
 impl Script {
     pub(super) fn send(
