@@ -80,7 +80,7 @@ mod web;
 use std::path::Path;
 use std::time::Duration;
 
-use throng_cluster::process::{Binary, Running};
+use throng_cluster::process::{Binary, Running, SERVES};
 
 /// The binary that cargo built for these tests.
 fn throng() -> Binary {
@@ -89,9 +89,6 @@ fn throng() -> Binary {
 
 /// How long a system may take to come up on a busy machine.
 const START: Duration = Duration::from_secs(90);
-
-/// How the line begins by which `throng up` says that it serves.
-const SERVES: &str = "Talk to it";
 
 /// Waits between two polls for a state of which there is no notification. A loop without it takes a core from the system under test.
 fn pause() {
@@ -133,10 +130,8 @@ fn up_for_failover(dir: &Path, edges: u8) -> Running {
 }
 
 fn up_with(dir: &Path, edges: u8, flags: &[&str]) -> Running {
-    let (dir, edges) = (dir.display().to_string(), edges.to_string());
     // Few session shards save CPU time.
-    let args = ["up", "--dir", &dir, "--edges", &edges, "--session-shards", "2"];
-    let mut up = throng().start(args.iter().chain(flags)).expect("up starts");
-    up.wait_for_line(SERVES, START).expect("up serves");
-    up
+    let size = ["--edges", &edges.to_string(), "--session-shards", "2"];
+    let flags = [&size, flags].concat();
+    throng().up(dir, &flags).expect("up serves")
 }
