@@ -41,6 +41,7 @@ pub mod push;
 mod rate_limits;
 mod reply;
 mod request;
+mod settings;
 mod shards;
 mod signal;
 mod tally;
@@ -121,7 +122,7 @@ pub use rate_limits::{
     ChannelNames, EDGE_RULES_PER_APP_MAX, EDGE_USAGE_ROWS_MAX, EdgeRules, EdgeUsage, LimitsReply,
     LimitsRequest, NamedRule, RULES_PAGE_MAX, RULES_PER_APP_MAX, RuleChange, TOP_ROWS_MAX, Usage,
 };
-pub use reply::{Answer, PENDING_CHANNELS_MAX, Refusal, Reply};
+pub use reply::{Answer, Refusal, Reply};
 pub use request::{
     ChannelRequest, FenceRequest, GroupRequest, MetaRequest, NodeRequest, Request, ShardRequest, UserRequest,
 };
@@ -129,8 +130,8 @@ pub use shards::{ShardsChange, ShardsReport};
 pub use signal::{FedSignal, Signal, SignalContent};
 pub use tally::UnreadTally;
 pub use unread::{
-    ChannelRead, ChannelUnread, Counted, GroupAsk, HIDDEN_UNREAD_MAX, KeepChange, KeptChannel, LastEntry,
-    READS_MAX, ReadUpTo, UNREAD_CHANNELS_MAX, UnreadAsk, UserRead, UserReads, group_asks,
+    ChannelRead, ChannelUnread, Counted, GroupAsk, HIDDEN_UNREAD_MAX, KeptChannel, LastEntry, READS_MAX,
+    UNREAD_CHANNELS_MAX, UnreadAsk, UserRead, UserReads, group_asks,
 };
 pub use upgrade::{
     ClusterVersions, EdgeVersions, HoldsBack, KnownNode, NodeVersions, UpgradeReply, UpgradeRequest,
@@ -141,11 +142,12 @@ pub use versions::{
 };
 
 pub use crate::model::{
-    AccessChange, ApiKey, AppKey, CHANNELS_PER_GROUP_MAX, Change, ChangeError, ChannelInfo, EVERYONE,
-    EntryKind, Fence, FenceKind, Found, GrantClaims, GroupLimits, Hole, How, KeptChange, KeptMentions,
-    KeptQualities, KeptQuote, LimitTooHigh, MemberBadge, Mention, Mentions, OverLimit, Permissions,
-    Qualities, QualityError, Quote, RETENTION_AGE_MS_MIN, RETENTION_ENTRIES_MIN, Retention, RetentionError,
-    TokenAlgorithm, check_expansion, check_expansion_key,
+    AccessChange, Anchor, ApiKey, AppKey, CHANNELS_PER_GROUP_MAX, Change, ChangeError, ChannelInfo,
+    Direction, EVERYONE, EntryKind, Fence, FenceKind, Found, GrantClaims, GroupLimits, Hole, How, KeepChange,
+    KeptChange, KeptMentions, KeptQualities, KeptQuote, LimitTooHigh, MEMBER_ROLES_MAX, MemberBadge, Mention,
+    Mentions, OverLimit, PENDING_CHANNELS_MAX, Permissions, Qualities, QualityError, Quote,
+    RETENTION_AGE_MS_MIN, RETENTION_ENTRIES_MIN, ReadUpTo, Retention, RetentionError, TokenAlgorithm,
+    check_expansion, check_expansion_key,
 };
 
 /// The ALPN of this wire.
@@ -306,24 +308,6 @@ pub struct AppendChange {
     pub change: KeptChange,
 }
 
-/// The exclusive starting point of a history page.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Anchor {
-    /// A position.
-    Seq(Seq),
-    /// A timestamp. Timestamps increase strictly with `seq`, so it also identifies a point between two entries.
-    Ts(Ts),
-}
-
-/// The direction of a history page from its anchor.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Direction {
-    /// Entries after (greater than) the anchor, ascending.
-    After,
-    /// Entries before (less than) the anchor, returned ascending as well.
-    Before,
-}
-
 /// Most groups in one page: as many as members.
 pub const GROUPS_PAGE_MAX: u32 = 500;
 
@@ -335,9 +319,6 @@ pub const DEPARTED_CHECK_MAX: usize = 5_000;
 
 /// Most roles of a group, that of everyone not among them: Discord's limit.
 pub const ROLES_MAX: usize = 250;
-
-/// Most roles of a member: a grant is made from all of them.
-pub const MEMBER_ROLES_MAX: usize = 32;
 
 /// Most channels in one page: as many as members.
 pub const CHANNELS_PAGE_MAX: u32 = 500;

@@ -13,9 +13,9 @@ use serde::{Deserialize, Serialize};
 
 pub use news::{NewsItem, NewsRow, pack_news, pack_update, unpack_news, unpack_update};
 
-use crate::cluster::ReadUpTo;
 use crate::ids::{ChannelId, Epoch, Position, Seq, UserId};
 use crate::limits::{LIST_BODY_BYTES_MAX, LIST_ROWS_MAX, NAME_BYTES_MAX, TITLE_BYTES_MAX};
+use crate::model::ReadUpTo;
 use crate::notify::{EffectiveLevel, NotifyLevel, NotifyRule};
 
 const PRIVATE: u64 = 1;

@@ -89,9 +89,9 @@ pub use subscription::*;
 pub use unread::*;
 pub use version::*;
 
-pub use crate::cluster::inbox::InboxState;
-pub use crate::cluster::{Anchor, Direction};
-pub use crate::model::{EntryKind, Hole, Mentions, OnlineState, Qualities, Quote};
+pub use crate::model::{
+    Anchor, Direction, EntryKind, Hole, InboxState, Mentions, OnlineState, Qualities, Quote,
+};
 
 /// The client protocol's ALPN.
 pub const ALPN: &[u8] = b"throng/1";

@@ -7,9 +7,6 @@
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
-use crate::ids::{AppId, PoolId, Region};
-use crate::placement::DataPlane;
-
 /// Declares a configuration table: a struct with public fields, its `serde` form and its [`Value`] implementation.
 ///
 /// A field is `name: Type = default => Reload, option(…), …;` and its doc comment is the description for operators.
@@ -303,22 +300,6 @@ scalars! {
     Float: f64;
     Text: String, PathBuf;
 }
-
-macro_rules! names {
-    ($($type:ty),*) => {$(
-        impl Value for $type {
-            fn kind() -> Kind {
-                Kind::Text
-            }
-
-            fn to_toml(&self) -> Option<String> {
-                Some(format!("{:?}", self.as_str()))
-            }
-        }
-    )*};
-}
-
-names!(AppId, DataPlane, PoolId, Region);
 
 impl<T: Value> Value for Option<T> {
     fn kind() -> Kind {

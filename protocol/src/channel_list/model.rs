@@ -5,10 +5,10 @@ use std::collections::VecDeque;
 use proptest::prelude::*;
 
 use super::*;
-use crate::cluster::ReadUpTo;
 use crate::ids::{Epoch, Position, Seq, UserNumber};
 use crate::listing::{NewsItem, NewsRow};
 use crate::message::{ListGroup, ListNews, ListRead};
+use crate::model::ReadUpTo;
 use crate::notify::{NotifyLevel, NotifyRule};
 
 /// How many of `unread`, `mentions` and `named` a message counts for: 0 is the user's own, 3 mentions the user by name.

@@ -1,11 +1,11 @@
 //! The list against hand-written responses and updates.
 
 use super::*;
-use crate::cluster::ReadUpTo;
 use crate::ids::{Epoch, Position, Seq, UserNumber};
 use crate::limits::LIST_NAMED_MAX;
 use crate::listing::{ChannelLevels, LastMessage, NewsItem, NewsRow};
 use crate::message::{ListGroup, ListNews, ListRead};
+use crate::model::ReadUpTo;
 use crate::notify::{NotifyLevel, NotifyRule};
 
 pub(super) fn row(name: &str, unread: u64, at_s: u64) -> ListRow {

@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 
 pub use update::{InboxUpdate, RowUpdate, UserUpdate};
 
+pub use crate::model::InboxState;
+
 use super::{Entry, Grant};
 use crate::ids::{AppId, ChannelId, ChannelNumber, Epoch, GroupId, Seq, ShardId, UserId, UserNumber};
 
@@ -62,17 +64,6 @@ pub struct InboxChannel {
     pub shard: ShardId,
     /// The epoch of its log.
     pub epoch: Epoch,
-}
-
-/// Whether a channel still delivers to a user's inbox.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum InboxState {
-    /// It does.
-    Active,
-    /// The group has become a super group. The user may still read it.
-    Uncapped,
-    /// The user has lost access, or the channel was deleted.
-    Removed,
 }
 
 /// A change of a channel for one user. Without new entries, `prev` equals `head`.

@@ -98,7 +98,7 @@ pub enum Reply {
     Fenced {
         /// The version of the group's management state that the change made.
         version: u64,
-        /// Channels whose shard has not taken the fence yet, at most [`PENDING_CHANNELS_MAX`] of
+        /// Channels whose shard has not taken the fence yet, at most [`super::PENDING_CHANNELS_MAX`] of
         /// them. Empty when the change holds everywhere.
         pending: Vec<ChannelId>,
         /// Further such channels that are not named.
@@ -331,6 +331,3 @@ pub enum Reply {
         next: Option<crate::ids::UserId>,
     },
 }
-
-/// Most channels that [`Reply::Fenced`] names: enough for a person to read, and bounded.
-pub const PENDING_CHANNELS_MAX: usize = 100;

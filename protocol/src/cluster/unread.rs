@@ -12,6 +12,7 @@ use crate::ids::{
 };
 use crate::limits::LIST_ROWS_MAX;
 use crate::listing::{LastContent, LastMessage, ListRow};
+use crate::model::ReadUpTo;
 use crate::notify::UserSettings;
 
 /// Most places that one command takes note of: those that an edge has gathered in a second, some 100 bytes each.
@@ -23,33 +24,6 @@ pub const HIDDEN_UNREAD_MAX: usize = 1_000;
 /// Most channels that one request to a shard is about: all of a list. A count reads some ten records, and a node lets others have a turn
 /// between.
 pub const UNREAD_CHANNELS_MAX: usize = LIST_ROWS_MAX;
-
-/// A user's read position in a channel, shared by all devices.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct ReadUpTo {
-    /// The last entry that was read.
-    pub position: Position,
-    /// Incremented each time the user marks messages as unread.
-    pub generation: u32,
-}
-
-impl ReadUpTo {
-    /// The cluster treats a generation that it has not issued yet as the current one.
-    const CURRENT: u32 = u32::MAX;
-
-    /// A position that counts whichever generation is current.
-    pub fn in_current_generation(position: Position) -> Self {
-        Self {
-            position,
-            generation: Self::CURRENT,
-        }
-    }
-
-    /// Whether a later mark as unread cannot make this position stale.
-    pub(crate) fn is_always_current(&self) -> bool {
-        self.generation == Self::CURRENT
-    }
-}
 
 /// That a user has read a channel up to a place.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,17 +43,6 @@ pub struct UserRead {
     /// The channel's name, for the notification of the user's devices. Without it they request their lists.
     #[serde(with = "Since::<3>")]
     pub name: Option<(GroupId, ChannelId)>,
-}
-
-/// What a user changes of a channel in the list of all channels.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum KeepChange {
-    /// Whether it stands before others.
-    Pin(bool),
-    /// It is not shown up to this entry.
-    Hide(Position),
-    /// What the user has begun to write, at most [`DRAFT_BYTES_MAX`](crate::limits::DRAFT_BYTES_MAX) bytes; empty for nothing.
-    Draft(Bytes),
 }
 
 /// What a user keeps of a channel in the list of all channels.

@@ -5,10 +5,9 @@ use std::ops::RangeInclusive;
 use super::fields::{Fields, position};
 use super::table::{Builder, Payload, Table, pairs, strings};
 use super::{DecodeError, RequestId, quality};
-use crate::cluster;
 use crate::ids::{ChannelId, ChannelNumber, ClientMessageId, Epoch, GroupId, Position, Seq};
 use crate::limits::{CHANGES_RANGE_MAX, EXPANSION_KEY_BYTES_MAX, PAGE_ENTRIES_MAX};
-use crate::model::{Mentions, Qualities};
+use crate::model::{self, Mentions, Qualities};
 use crate::wire::v1;
 
 macro_rules! change {
@@ -46,7 +45,7 @@ pub struct Change {
     /// The message.
     pub target: Position,
     /// What becomes of it.
-    pub change: cluster::Change,
+    pub change: model::Change,
 }
 
 /// See [`Message::Changes`](super::Message::Changes).
@@ -156,7 +155,7 @@ impl Table for Change {
             ..v1::ChangeArgs::default()
         };
         match &self.change {
-            cluster::Change::Modify { body, mentions } => {
+            model::Change::Modify { body, mentions } => {
                 args.body = Some(b.create_vector(body));
                 let said = mentions.as_deref().map(|mentions| Qualities {
                     mentions: mentions.clone(),
@@ -164,11 +163,11 @@ impl Table for Change {
                 });
                 args.qualities = quality::build(b, said.as_ref());
             }
-            cluster::Change::Expand { set, remove } => {
+            model::Change::Expand { set, remove } => {
                 (args.keys, args.values) = pairs(b, set);
                 args.removed = strings(b, remove.iter().map(String::as_str));
             }
-            cluster::Change::Recall | cluster::Change::Delete => {}
+            model::Change::Recall | model::Change::Delete => {}
         }
         let table = v1::Change::create(b, &args);
         b.finish_minimal(table);
@@ -374,18 +373,18 @@ fn mentions(fields: &Fields<'_>, table: Option<v1::Qualities<'_>>) -> Result<Opt
     }
 }
 
-fn change(fields: &Fields<'_>, t: &v1::Change<'_>) -> Result<cluster::Change, DecodeError> {
+fn change(fields: &Fields<'_>, t: &v1::Change<'_>) -> Result<model::Change, DecodeError> {
     let change = match t.kind() {
-        2 => cluster::Change::Modify {
+        2 => model::Change::Modify {
             body: fields.body(t.body())?,
             mentions: mentions(fields, t.qualities())?.map(Box::new),
         },
-        3 => cluster::Change::Recall,
-        4 => cluster::Change::Delete,
+        3 => model::Change::Recall,
+        4 => model::Change::Delete,
         5 => {
             let set = fields.pairs(t.keys(), t.values())?;
             let remove = fields.keys("removed", t.removed())?;
-            cluster::Change::Expand { set, remove }
+            model::Change::Expand { set, remove }
         }
         other => return Err(fields.error("kind", format!("{other} is not a valid kind of change"))),
     };

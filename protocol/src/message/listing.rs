@@ -5,7 +5,6 @@ use bytes::Bytes;
 use super::fields::{Fields, position};
 use super::table::{Builder, Payload, Table, optional_string, strings};
 use super::{DecodeError, RequestId};
-use crate::cluster::{KeepChange, ReadUpTo};
 use crate::ids::{ChannelId, GroupId, Position, ShardId, UserId};
 use crate::limits::{
     DRAFT_BYTES_MAX, LIST_GROUPS_MAX, LIST_NAMED_MAX, LIST_NEWS_SHARDS_MAX, LIST_ROWS_MAX,
@@ -14,6 +13,7 @@ use crate::limits::{
 use crate::listing::{
     ChannelLevels, ChannelTitles, ListRow, NewsRow, pack, pack_update, unpack, unpack_update,
 };
+use crate::model::{KeepChange, ReadUpTo};
 use crate::notify::EffectiveLevel;
 use crate::profile::Field;
 use crate::wire::v1;

@@ -6,11 +6,10 @@ use flatbuffers::{ForwardsUOffset, Vector, WIPOffset};
 use super::fields::position;
 use super::table::{Builder, Payload, Table, optional_string, pairs, strings};
 use super::{DecodeError, RequestId, UNSENT, quality};
-use crate::cluster::{Anchor, Direction};
 use crate::ids::{
     ChannelId, ChannelNumber, ClientMessageId, Epoch, GroupId, Position, Seq, Ts, UserId, UserNumber,
 };
-use crate::model::Qualities;
+use crate::model::{Anchor, Direction, Qualities};
 use crate::push::PUSH_TEXT_BYTES_MAX;
 use crate::wire::v1;
 
@@ -245,18 +244,6 @@ impl History {
             limit,
             ts,
         }
-    }
-}
-
-impl From<Seq> for Anchor {
-    fn from(seq: Seq) -> Self {
-        Self::Seq(seq)
-    }
-}
-
-impl From<Ts> for Anchor {
-    fn from(ts: Ts) -> Self {
-        Self::Ts(ts)
     }
 }
 

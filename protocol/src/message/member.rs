@@ -4,9 +4,9 @@ use flatbuffers::WIPOffset;
 
 use super::table::{Builder, Payload, Table, optional_string, strings};
 use super::{DecodeError, RequestId};
-use crate::cluster::MEMBER_ROLES_MAX;
 use crate::ids::{ChannelId, GroupId, RoleId, UserId, UserNumber};
 use crate::limits::{MEMBERS_CURSOR_BYTES_MAX, MEMBERS_MAX};
+use crate::model::MEMBER_ROLES_MAX;
 use crate::wire::v1;
 
 macro_rules! member {

@@ -3,10 +3,10 @@
 use super::fields::position;
 use super::table::{Builder, Payload, Table, strings};
 use super::{DecodeError, RequestId};
-use crate::cluster::{MEMBER_ROLES_MAX, PENDING_CHANNELS_MAX};
 use crate::code::Code;
 use crate::ids::{ChannelId, ChannelNumber, GroupId, Position, RoleId, UserId};
 use crate::limits::{NAME_BYTES_MAX, TEXT_BYTES_MAX};
+use crate::model::{MEMBER_ROLES_MAX, PENDING_CHANNELS_MAX};
 use crate::wire::v1;
 
 macro_rules! rights {

@@ -4,11 +4,11 @@ use bytes::Bytes;
 use proptest::prelude::*;
 
 use super::*;
-use crate::cluster;
 use crate::code::Code;
 use crate::frame::{self, Frame};
 use crate::ids::*;
 use crate::limits::{BODY_BYTES_MAX, PAGE_ENTRIES_MAX};
+use crate::model;
 
 fn frame_of(message: &Message) -> Frame {
     let mut bytes = message.encode().into();
@@ -263,7 +263,7 @@ fn changes(group: &GroupId, channel: &ChannelId, position: Position) -> [Message
             client_message_id: ClientMessageId(5),
             first_attempt_ms: 9,
             target: position,
-            change: cluster::Change::Expand {
+            change: model::Change::Expand {
                 set: vec![pair("like", "3")],
                 remove: vec!["seen".to_owned()],
             },
@@ -308,9 +308,9 @@ fn every_change_survives_its_frame_and_every_field_of_an_entry_too() {
     };
     let body = Bytes::from_static(b"new");
     for change in [
-        cluster::Change::Modify { body, mentions: None },
-        cluster::Change::Recall,
-        cluster::Change::Delete,
+        model::Change::Modify { body, mentions: None },
+        model::Change::Recall,
+        model::Change::Delete,
     ] {
         let message = Message::from(Change {
             request: 1,

@@ -3,9 +3,9 @@
 use super::fields::position;
 use super::table::{Builder, Payload, Table};
 use super::{DecodeError, RequestId};
-use crate::cluster::ReadUpTo as Read;
 use crate::ids::{ChannelId, ChannelNumber, Epoch, GroupId, Position, Seq};
 use crate::limits::{CHANNELS_LISTED_MAX, GROUPS_LISTED_MAX};
+use crate::model::ReadUpTo as Read;
 use crate::wire::v1;
 
 macro_rules! unread {

@@ -2,6 +2,9 @@
 
 use crate::ids::{ChannelNumber, UserNumber};
 
+/// Most pending channels that the response to a kick or mute names: enough for a person to read, and bounded.
+pub const PENDING_CHANNELS_MAX: usize = 100;
+
 /// How a fence changed what its user may do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[non_exhaustive]

@@ -3,6 +3,9 @@
 use super::{GroupLimits, MemberBadge, Permissions};
 use crate::ids::{AppId, GroupId, GroupRef, RoleId, UserGroupId, UserId, UserNumber};
 
+/// Most roles of a member: a grant is made from all of them.
+pub const MEMBER_ROLES_MAX: usize = 32;
+
 /// What a user may do in a group, as management knew it at `version`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GrantClaims {

@@ -22,7 +22,6 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 
-use crate::cluster::KeepChange;
 use crate::code::Code;
 use crate::frame::{Frame, FrameError};
 use crate::ids::{Position, Seq};
@@ -34,6 +33,7 @@ use crate::message::{
     self, Authenticate, Capabilities, Drain, Hello, HelloOk, ListChanged, Message, Pong, ProfilesChanged,
     RequestId, Service, VERSIONS, Welcome,
 };
+use crate::model::KeepChange;
 
 pub use event::{Reason, ServerEvent, ServerRequest};
 

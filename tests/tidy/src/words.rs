@@ -6,6 +6,9 @@ use crate::{Finding, Tree};
 /// Where the words are.
 const WORDS: &str = "protocol/src/model";
 
+/// The modules of the model whose types are their own encoding.
+const SERIALIZABLE: &[&str] = &["history", "user_state"];
+
 /// The parts of their crate that they may name.
 const KNOWN: &[&str] = &["code", "ids", "limits", "model", "sort"];
 
@@ -13,7 +16,17 @@ const KNOWN: &[&str] = &["code", "ids", "limits", "model", "sort"];
 #[must_use]
 pub fn findings(tree: &Tree) -> Vec<Finding> {
     let mut found = Vec::new();
-    for file in tree.rust().filter(|file| file.path.starts_with(WORDS)) {
+    for file in tree.rust() {
+        let Some(path) = file.path.strip_prefix(WORDS) else {
+            continue;
+        };
+        if path
+            .split(['/', '.'])
+            .nth(1)
+            .is_some_and(|module| SERIALIZABLE.contains(&module))
+        {
+            continue;
+        }
         let code = code(without_tests(&file.text));
         for line in lines_with(&code, "serde") {
             found.push(format!(

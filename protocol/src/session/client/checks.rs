@@ -1,7 +1,6 @@
 //! Client-side validation: a request over a protocol limit fails before it is sent.
 
 use super::CommandError;
-use crate::cluster::KeepChange;
 use crate::limits::{
     BODY_BYTES_MAX, CHANNEL_PROFILES_MAX, CONTENT_TYPE_BYTES_MAX, DRAFT_BYTES_MAX, FRAME_BYTES_MAX,
     HIDDEN_SEQS_MAX, INBOX_CURSOR_BYTES_MAX, LIST_NAMED_MAX, LIST_NEWS_SHARDS_MAX, LIST_VERSION_BYTES_MAX,
@@ -9,7 +8,7 @@ use crate::limits::{
     PROFILES_MAX, SIGNAL_BODY_BYTES_MAX, TARGETS_MAX, TEXT_BYTES_MAX,
 };
 use crate::message::{KeepChannel, Request, Send, SetNotifications, SetQuietHours, Signal};
-use crate::model::{Qualities, check_expansion};
+use crate::model::{KeepChange, Qualities, check_expansion};
 use crate::push::PUSH_TEXT_BYTES_MAX;
 
 /// The most that the other fields of a `Send` take: two names, numbers, and the book-keeping of its table.

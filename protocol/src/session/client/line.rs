@@ -4,9 +4,9 @@ use std::ops::Range;
 
 use super::operations::{Operations, Task};
 use super::{ClientMachine, Key, OpId};
-use crate::cluster::KeepChange;
 use crate::ids::{ChannelId, Epoch, GroupId, UserId};
 use crate::message::{self, Change, CreateGroup, Join, Leave, MarkRead, Request, Send};
+use crate::model::KeepChange;
 
 /// The most channels whose marks as unread are remembered. A caller learns the new generation from the result or from its list, so
 /// only the latest marks matter.

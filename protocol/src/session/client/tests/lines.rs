@@ -1,8 +1,8 @@
 //! The order in which a client's commands are carried out.
 
 use super::*;
-use crate::cluster::{KeepChange, ReadUpTo};
 use crate::message::{Fenced, KeepChannel, MarkAllRead, MarkRead, ReadDraft, UNSENT};
+use crate::model::{KeepChange, ReadUpTo};
 
 fn fenced(request: RequestId) -> Fenced {
     Fenced {

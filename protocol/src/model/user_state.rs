@@ -1,0 +1,55 @@
+//! A user's own state in a channel: the read position, the list settings and inbox delivery.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::ids::Position;
+
+/// A user's read position in a channel, shared by all devices.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct ReadUpTo {
+    /// The last entry that was read.
+    pub position: Position,
+    /// Incremented each time the user marks messages as unread.
+    pub generation: u32,
+}
+
+impl ReadUpTo {
+    /// The cluster treats a generation that it has not issued yet as the current one.
+    const CURRENT: u32 = u32::MAX;
+
+    /// A position that counts whichever generation is current.
+    pub fn in_current_generation(position: Position) -> Self {
+        Self {
+            position,
+            generation: Self::CURRENT,
+        }
+    }
+
+    /// Whether a later mark as unread cannot make this position stale.
+    pub(crate) fn is_always_current(&self) -> bool {
+        self.generation == Self::CURRENT
+    }
+}
+
+/// What a user changes of a channel in the list of all channels.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum KeepChange {
+    /// Whether it stands before others.
+    Pin(bool),
+    /// It is not shown up to this entry.
+    Hide(Position),
+    /// What the user has begun to write, at most [`DRAFT_BYTES_MAX`](crate::limits::DRAFT_BYTES_MAX) bytes; empty for nothing.
+    Draft(Bytes),
+}
+
+/// Whether a channel still delivers to a user's inbox.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum InboxState {
+    /// It does.
+    Active,
+    /// The group has become a super group. The user may still read it.
+    Uncapped,
+    /// The user has lost access, or the channel was deleted.
+    Removed,
+}
