@@ -108,9 +108,11 @@ mod tests {
             ("clients/rust/src/more.rs", "// more\n"),
             ("clients/sqlite/src/lib.rs", "// sqlite\n"),
             ("clients/ffi/src/lib.rs", "// ffi\n"),
-            ("protocol/src/lib.rs", ""),
-            ("protocol/src/ids.rs", IDS),
-            ("protocol/src/message.rs", "pub use crate::model::*;\n"),
+            (
+                "protocol/src/lib.rs",
+                "pub use model::ids;\npub mod message { pub use crate::model::*; }\n",
+            ),
+            ("protocol/src/model/ids.rs", IDS),
             (
                 "protocol/src/model.rs",
                 "pub struct Quote { pub at: u8 }\npub enum Kind { A }\n",
@@ -148,6 +150,7 @@ mod tests {
             ("{Ack, State}", "*"),
             ("ids::Seq,", "ids::Seq, message::Kind,"),
             ("// more", "pub use throng_protocol::model;"),
+            ("// more", "pub use throng_protocol::message;"),
         ] {
             let found = after(old, new);
             assert_eq!(found.len(), 1, "{new}: {found:?}");

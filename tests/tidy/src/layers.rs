@@ -1,7 +1,8 @@
 //! Layering inside a crate: a top-level module imports only the modules below it, so no import cycle joins two of them.
 //!
 //! Paths are read as text, in tests too: `crate::a`, groups such as `crate::{a, b::c}`, and chains of `super` that reach the crate
-//! root. A name that the root only re-exports is a finding, because it hides the layer it comes from.
+//! root. A name that the root only re-exports is a finding, because it hides the layer it comes from. The exception is
+//! `$crate::` in a file that exports a macro, which expands in other crates and so needs the public path.
 use std::collections::BTreeSet;
 
 use crate::{Finding, Tree, rust};
@@ -82,6 +83,7 @@ pub fn check(tree: &Tree, folder: &str, order: &[&str]) -> Vec<Finding> {
 /// The names in the crate root that `code` refers to. Its module is `depth` levels below the root.
 fn root_names(code: &str, depth: usize) -> BTreeSet<&str> {
     let tokens = tokens(code);
+    let exports_macro = tokens.contains(&"macro_export");
     let mut names = BTreeSet::new();
     // For each open brace, whether it begins an inline module.
     let mut braces = Vec::new();
@@ -90,6 +92,7 @@ fn root_names(code: &str, depth: usize) -> BTreeSet<&str> {
         match (*token, &tokens[at + 1..]) {
             ("{", _) => braces.push(before(2) == Some("mod")),
             ("}", _) => drop(braces.pop()),
+            ("crate", _) if exports_macro && before(1) == Some("$") => {}
             ("crate", ["::", rest @ ..]) => resolve(rest, 0, &mut names),
             ("super", _) if before(1) != Some("::") || before(2) == Some("self") => {
                 let inline = braces.iter().filter(|is_module| **is_module).count();
@@ -162,6 +165,7 @@ mod tests {
             ("a/src/mid.rs", "fn f() { crate::high::run() }"),
             ("a/src/mid.rs", "use crate::{low::{A, B}, high};"),
             ("a/src/mid.rs", "use crate::{\n    high::{A, B},\n    low,\n};"),
+            ("a/src/mid.rs", "macro_rules! m { () => { $crate::high::Top } }"),
             ("a/src/mid.rs", "use super::high::Top;"),
             ("a/src/mid.rs", "mod tests { use super::super::high::Top; }"),
             ("a/src/mid.rs", "mod inner { fn f() {} }\nuse super::high::Top;"),
@@ -184,6 +188,10 @@ mod tests {
             ("a/src/mid.rs", "pub(crate) fn high() {}\npub(super) fn f() {}"),
             ("a/src/mid.rs", "// crate::high\nconst A: &str = \"crate::high\";"),
             ("a/src/mid.rs", "mod tests { use super::*; use super::high; }"),
+            (
+                "a/src/mid.rs",
+                "#[macro_export] macro_rules! m { () => { $crate::Top } }",
+            ),
             ("a/src/mid/part.rs", "use super::high;"),
             ("b/src/mid.rs", "use crate::high::Top;"),
         ] {

@@ -1,6 +1,6 @@
 //! Resolves public paths to type definitions, through `pub mod` and `pub use`.
 //!
-//! A module is a file: `a::b` is `a/b.rs` in the crate's source directory.
+//! A module is a file: `a::b` is `a/b.rs` in the crate's source directory. It may also be inline in such a file, or a re-export.
 use std::collections::BTreeMap;
 
 use anyhow::Context as _;
@@ -31,7 +31,11 @@ impl Exports {
                 let inside = file.path.strip_prefix(directory);
                 if let Some(module) = inside.and_then(|path| path.strip_suffix(".rs")) {
                     let module = module.strip_suffix("/lib").unwrap_or(module).replace('/', "::");
-                    modules.insert(format!("{name}{module}"), Items::of(file));
+                    let mut items = Items::of(file);
+                    for (child, inline) in items.inline.drain(..) {
+                        modules.insert(format!("{name}{module}::{child}"), inline);
+                    }
+                    modules.insert(format!("{name}{module}"), items);
                 }
             }
         }
@@ -54,8 +58,8 @@ impl Exports {
         }
         for (name, source) in &items.reexports {
             let source = self.absolute(module, source);
-            if self.0.contains_key(&source) {
-                all.extend(self.all(&source)?);
+            if let Some(defined) = self.module(&source, DEPTH_MAX) {
+                all.extend(self.all(&defined)?);
             } else if let Some(found) = self.find(&source) {
                 all.push((format!("{module}::{name}"), found));
             }
@@ -63,8 +67,23 @@ impl Exports {
         Ok(all)
     }
 
+    /// The defining path of the module at `path`.
+    fn module(&self, path: &str, depth: usize) -> Option<String> {
+        if self.0.contains_key(path) {
+            return Some(path.to_owned());
+        }
+        let ((parent, wanted), depth) = (path.rsplit_once("::")?, depth.checked_sub(1)?);
+        let parent = self.module(parent, depth)?;
+        let defined = match self.0[&parent].reexports.iter().find(|(name, _)| name == wanted) {
+            Some((_, source)) => self.absolute(&parent, source),
+            None => format!("{parent}::{wanted}"),
+        };
+        self.module(&defined, depth)
+    }
+
     fn follow(&self, path: &str, depth: usize) -> Option<&Type> {
         let (module, wanted) = path.rsplit_once("::")?;
+        let module = &self.module(module, DEPTH_MAX)?;
         let (items, depth) = (self.0.get(module)?, depth.checked_sub(1)?);
         if let Some(own) = items.types.iter().find(|own| own.name == wanted) {
             return Some(own);

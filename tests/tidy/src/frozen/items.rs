@@ -30,6 +30,8 @@ impl Type {
 pub(super) struct Items {
     pub(super) types: Vec<Type>,
     pub(super) modules: Vec<String>,
+    /// The items of those modules that have a body instead of a file.
+    pub(super) inline: Vec<(String, Self)>,
     /// The exported name and the source path as written; for a glob, [`GLOB`] and the module.
     pub(super) reexports: Vec<(String, String)>,
 }
@@ -37,12 +39,22 @@ pub(super) struct Items {
 impl Items {
     pub(super) fn of(file: &File) -> Self {
         let code = code(without_tests(&file.text));
-        let tokens = tokens(&code);
-        let (mut items, mut rest, mut in_macro) = (Self::default(), &tokens[..], "");
+        Self::parse(file, &tokens(&code))
+    }
+
+    fn parse(file: &File, tokens: &[&str]) -> Self {
+        let (mut items, mut rest, mut in_macro) = (Self::default(), tokens, "");
         while !rest.is_empty() {
             let (is_non_exhaustive, item) = attributes(rest);
             match *item {
                 ["macro_rules", "!", name, ..] => in_macro = name,
+                ["pub", "mod", name, "{", ..] => {
+                    let body = group(&item[3..]);
+                    items.modules.push(name.to_owned());
+                    items.inline.push((name.to_owned(), Self::parse(file, body)));
+                    rest = &item[4 + body.len()..];
+                    continue;
+                }
                 ["pub", "mod", name, ..] => items.modules.push(name.to_owned()),
                 ["pub", "use", ref tree @ ..] => {
                     let end = tree.iter().position(|token| *token == ";");
@@ -50,7 +62,7 @@ impl Items {
                 }
                 ["pub", keyword @ ("struct" | "enum"), name, ref after @ ..] => {
                     let names = match name.starts_with('$') {
-                        true => arguments(&tokens, in_macro),
+                        true => arguments(tokens, in_macro),
                         false => vec![name],
                     };
                     items.types.extend(names.into_iter().map(|name| Type {
