@@ -17,8 +17,10 @@ mod codes;
 mod delivery;
 mod devices;
 mod digest;
+pub mod encoding;
 mod erasure;
 pub mod events;
+pub mod fair;
 mod fence;
 mod grant;
 mod group_changes;
@@ -31,10 +33,12 @@ mod list_version;
 mod member_list;
 mod membership;
 mod mention;
+pub mod mentions;
 mod news;
 mod nodes;
-mod notify;
+pub(crate) mod notify;
 mod pages;
+pub mod placement;
 mod presence;
 mod profile;
 pub mod push;
@@ -55,8 +59,8 @@ use std::fmt;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::encoding::{self, As};
-use crate::ids::{
+use self::encoding::As;
+use crate::model::ids::{
     ChannelId, ChannelNumber, ClientMessageId, EdgeId, Epoch, NodeId, Position, RoleId, Seq, ShardId, Ts,
     UserId, UserNumber,
 };
@@ -610,7 +614,7 @@ pub fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, ClusterDecod
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::{AppId, GroupId};
+    use crate::model::ids::{AppId, GroupId};
 
     #[test]
     fn a_message_comes_out_as_it_went_in_and_leftovers_are_refused() {

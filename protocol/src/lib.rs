@@ -4,44 +4,35 @@
 //! sans-IO session state machines of client and server. It uses no sockets, clocks, randomness, threads or
 //! files: time is an argument, and bytes are return values. The crate's `SPEC.md` is normative for the client
 //! protocol; [`cluster`] is the protocol between nodes.
+//!
+//! The source has five layers, each of which imports only those before it: `util`, `model`, `frames`, `client` and `cluster`.
+//! Other crates use the flat paths below, and code in this crate the defining ones.
 
-pub mod block;
-pub mod channel_list;
+mod client;
 pub mod cluster;
-pub mod code;
-pub mod compact;
-pub mod device;
-pub mod encoding;
-pub mod fair;
-pub mod frame;
-#[doc(hidden)]
-pub mod hex;
-pub mod ids;
-pub mod inbox;
-pub mod limits;
-pub mod listing;
-pub mod mentions;
-pub mod message;
+mod frames;
 pub mod model;
-pub mod notify;
-pub mod originals;
-pub mod placement;
-pub mod profile;
-pub mod push;
-pub mod rate;
-pub mod rate_limit;
-pub mod session;
-pub mod settings;
-pub mod sort;
-pub mod steady;
-pub mod timeline;
+mod util;
+
+pub use client::{channel_list, inbox, originals, session, timeline};
+pub use cluster::{encoding, fair, mentions, placement};
+pub use frames::{frame, listing, message};
+pub use model::{block, code, device, ids, limits, profile, push, rate_limit};
+pub use util::{compact, rate, settings, sort, steady};
 #[doc(hidden)]
-pub mod vec_map;
-mod wire;
+pub use util::{hex, vec_map};
+
+/// Notification levels, the decision function (SPEC §5.11), and the settings that shards store.
+pub mod notify {
+    pub use crate::cluster::notify::stored::{
+        CHANNEL_SETTINGS_MAX, GroupDefaults, GroupSettings, UserSettings,
+    };
+    pub use crate::model::notify::*;
+}
 
 /// The released path of [`encoding`].
 #[doc(hidden)]
 pub mod shapes {
-    pub use crate::encoding as v1;
-    pub use crate::encoding::{As, DeserializeAs, Read, Same, SerializeAs, written};
+    pub use crate::cluster::encoding as v1;
+    pub use crate::cluster::encoding::{As, DeserializeAs, Read, Same, SerializeAs, written};
 }

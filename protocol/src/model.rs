@@ -2,9 +2,19 @@
 //! machines.
 //!
 //! Domain types are separate from their encodings and cannot be serialised directly;
-//! [`shapes`](crate::shapes) defines the versioned formats. Adding a field to a domain type therefore changes
-//! no wire or storage format. This module imports only ids, limits and error codes from the rest of the
-//! crate.
+//! [`encoding`](crate::encoding) defines the versioned formats. Adding a field to a domain type therefore changes
+//! no wire or storage format. The exceptions derive `serde` themselves, so the order of their fields and variants is fixed: the types
+//! of the public submodules, [`Anchor`], [`Direction`], [`InboxState`], [`KeepChange`] and [`ReadUpTo`].
+
+pub mod block;
+pub mod code;
+pub mod device;
+pub mod ids;
+pub mod limits;
+pub mod notify;
+pub mod profile;
+pub mod push;
+pub mod rate_limit;
 
 mod access;
 mod change;

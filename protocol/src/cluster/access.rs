@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{ListedChannel, MemberInfo};
-use crate::ids::{ChannelId, RoleId, UserGroupId, UserNumber};
+use crate::model::ids::{ChannelId, RoleId, UserGroupId, UserNumber};
 
 /// Most roles and user groups on the access list of a channel: a shard looks through them for every message.
 pub const BADGES_MAX: usize = 100;

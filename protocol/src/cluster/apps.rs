@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::AppKey;
-use crate::encoding::{self, As};
-use crate::ids::AppId;
+use crate::cluster::encoding::{self, As};
+use crate::model::ids::AppId;
 
 /// Most apps in one request or reply. With the largest keys, a reply has about 300 kB.
 pub const APPS_PAGE_MAX: usize = 16;

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::{ChannelInfo, Grant};
-use crate::encoding;
-use crate::ids::UserNumber;
+use crate::cluster::encoding;
+use crate::model::ids::UserNumber;
 
 /// A channel by its name, as management knows it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

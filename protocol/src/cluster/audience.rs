@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Grant;
-use crate::ids::{ChannelNumber, UserId, UserNumber};
+use crate::model::ids::{ChannelNumber, UserId, UserNumber};
 
 /// The first wire version with this module's messages. A node of this version sends only aggregated typing signals on feeds.
 pub const AUDIENCE_SINCE: u16 = 11;

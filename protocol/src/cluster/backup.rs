@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::ids::ShardId;
+use crate::model::ids::ShardId;
 
 /// The kind of a lane over which a core node sends [`BackupEvent`]s, one per frame, as soon as an operator's tool opens it.
 pub const BACKUP_LANE: u8 = 4;

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{GroupRequest, Request};
-use crate::ids::{AppId, ChannelId, GroupId, UserId, UserNumber};
+use crate::model::ids::{AppId, ChannelId, GroupId, UserId, UserNumber};
 
 /// The highest cap of a group. It bounds the references that one entry causes.
 pub const CAPPED_MEMBERS_MAX: u32 = 500;

@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::code::{Class, Code};
+use crate::model::code::{Class, Code};
 
 /// For `#[serde(with)]`.
 pub(super) fn serialize<S: Serializer>(code: &Code, serializer: S) -> Result<S::Ok, S::Error> {

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::encoding::{self, As};
+use crate::cluster::encoding::{self, As};
 use crate::model::{DeliveryMode, DeliveryPolicy};
 
 /// The fields of a [`DeliveryPolicy`] that are set on one group or channel. The others are inherited.

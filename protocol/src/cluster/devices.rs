@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::device::{Device, ListedDevice, TokenDigest};
-use crate::ids::{AppId, DeviceId, UserId, UserNumber};
+use crate::model::device::{Device, ListedDevice, TokenDigest};
+use crate::model::ids::{AppId, DeviceId, UserId, UserNumber};
 
 /// A request about the devices of one user.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use crate::ids::{AppId, ShardId, UserId, UserNumber};
+use crate::model::ids::{AppId, ShardId, UserId, UserNumber};
 
 /// The name that replaces that of an erased user. No user can register under it.
 pub const ERASED_NAME: &str = "(erased user)";

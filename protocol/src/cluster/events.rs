@@ -7,7 +7,7 @@ mod webhook;
 use serde::{Deserialize, Serialize};
 
 use super::{ClusterIdentity, Entry, Reply, Request};
-use crate::ids::{AppId, ChannelId, Epoch, GroupId, RoleId, Seq, ShardId, UserId, UserNumber};
+use crate::model::ids::{AppId, ChannelId, Epoch, GroupId, RoleId, Seq, ShardId, UserId, UserNumber};
 
 pub use webhook::{
     ActiveWebhook, WEBHOOKS_PER_APP_MAX, Webhook, WebhookChange, WebhookError, WebhookProgress, WebhookState,

@@ -4,8 +4,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::FenceKind;
-use crate::encoding;
-use crate::ids::{Seq, UserId, UserNumber};
+use crate::cluster::encoding;
+use crate::model::ids::{Seq, UserId, UserNumber};
 
 /// A fence and its place in a channel, as operators see it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

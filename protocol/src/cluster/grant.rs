@@ -4,9 +4,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{ClusterDecodeError, GrantClaims};
-use crate::encoding::{self, Read, written};
-use crate::ids::{AppId, GroupId};
+use crate::cluster::encoding::{self, Read, written};
 use crate::model::Level;
+use crate::model::ids::{AppId, GroupId};
 
 /// A grant as it travels: the claims in postcard, and their HMAC-SHA256 under the cluster key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

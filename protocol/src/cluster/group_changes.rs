@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::ids::{Badge, UserNumber};
+use crate::model::ids::{Badge, UserNumber};
 
 /// A change of a group that affects the lists of some of its members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

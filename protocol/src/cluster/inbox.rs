@@ -11,7 +11,7 @@ pub use update::{InboxUpdate, RowUpdate, UserUpdate};
 pub use crate::model::InboxState;
 
 use super::{Entry, Grant};
-use crate::ids::{AppId, ChannelId, ChannelNumber, Epoch, GroupId, Seq, ShardId, UserId, UserNumber};
+use crate::model::ids::{AppId, ChannelId, ChannelNumber, Epoch, GroupId, Seq, ShardId, UserId, UserNumber};
 
 /// The first version of the cluster wire with inboxes.
 pub const INBOX_SINCE: u16 = 11;

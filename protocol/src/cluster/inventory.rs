@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::ids::{ChannelNumber, ShardId};
+use crate::model::ids::{ChannelNumber, ShardId};
 
 /// A query of a shard's channels. A shard below cluster version 3 refuses it with a retryable error.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

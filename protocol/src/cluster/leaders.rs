@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::ids::{NodeId, Region, ShardId};
+use crate::model::ids::{NodeId, Region, ShardId};
 
 /// The most that the clocks of leaders differ, in milliseconds: a node that is half a second ahead of the majority, or five seconds
 /// behind, leads nothing. A time that is further ahead comes from a wrong clock.

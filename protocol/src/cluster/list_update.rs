@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 
 pub use personal::Recipient;
 
-use crate::ids::{AppId, ChannelId, ChannelNumber, Epoch, GroupId, Seq, UserNumber};
-use crate::limits::NEWS_ITEMS_MAX;
-use crate::listing::{LastMessage, NewsItem, NewsRow};
+use crate::frames::listing::{LastMessage, NewsItem, NewsRow};
+use crate::model::ids::{AppId, ChannelId, ChannelNumber, Epoch, GroupId, Seq, UserNumber};
+use crate::model::limits::NEWS_ITEMS_MAX;
 
 /// Most entries of one channel in an update: as many as a shard stores in a second.
 pub const UPDATE_ENTRIES_MAX: usize = 16_384;

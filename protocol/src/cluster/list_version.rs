@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 pub use groups::{Coverage, GroupDigest, HeldRows, ListOwner, Set};
 
 use super::FIRST_INCARNATION;
-use crate::ids::ShardId;
-use crate::limits::LIST_VERSION_BYTES_MAX;
+use crate::model::ids::ShardId;
+use crate::model::limits::LIST_VERSION_BYTES_MAX;
 
 /// How versions are written; of any other a client gets the whole list.
 const FORM: u8 = 1;
@@ -105,7 +105,7 @@ mod tests {
 
     use super::*;
     use crate::cluster::{ChannelPlace, Grant, Membership, OpenGroup};
-    use crate::ids::{ChannelId, ChannelNumber, GroupId};
+    use crate::model::ids::{ChannelId, ChannelNumber, GroupId};
 
     fn membership(name: &str, since_ms: u64, channels: &[u64]) -> Membership {
         let place = |number: &u64| ChannelPlace {
@@ -127,7 +127,7 @@ mod tests {
                 },
                 channels: channels.iter().map(place).collect(),
                 title: String::new(),
-                defaults: crate::notify::GroupDefaults::default(),
+                defaults: crate::cluster::notify::stored::GroupDefaults::default(),
                 list_interval_s: 0,
                 kind: Default::default(),
                 peer: None,

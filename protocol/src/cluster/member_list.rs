@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use crate::ids::{ChannelId, ChannelNumber, GroupRef, RoleId, UserId, UserNumber};
+use crate::model::ids::{ChannelId, ChannelNumber, GroupRef, RoleId, UserId, UserNumber};
 
 /// The text of `not_supported`, from an edge whose core nodes are older or from a shard below cluster version 3.
 pub const MEMBERS_UNSUPPORTED: &str =

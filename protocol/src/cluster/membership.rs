@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use super::notify::stored::GroupDefaults;
 use super::{Grant, GroupKind};
-use crate::encoding::Since;
-use crate::ids::{ChannelId, ChannelNumber, GroupId, ShardId, UserId};
-use crate::notify::GroupDefaults;
+use crate::cluster::encoding::Since;
+use crate::model::ids::{ChannelId, ChannelNumber, GroupId, ShardId, UserId};
 
 /// Most channels that one answer names with the groups of a user; a group more is not begun then.
 pub const MEMBERSHIP_CHANNELS_MAX: usize = 10_000;

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Mention;
-use crate::encoding::{self, As, Same};
+use crate::cluster::encoding::{self, As, Same};
 
 /// What one shard knows of a member's mentions within a range of places. A place is the log index at which a record was
 /// made: what is recorded later has a greater one, whatever its time stamp.

@@ -4,8 +4,8 @@
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use crate::ids::{Badge, ChannelNumber, GroupId, Seq, UserNumber};
-use crate::listing::NewsRow;
+use crate::frames::listing::NewsRow;
+use crate::model::ids::{Badge, ChannelNumber, GroupId, Seq, UserNumber};
 
 /// The update of one group for edges of wire 10, and from shards below level 3. Others use [`GroupUpdate`](super::GroupUpdate).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

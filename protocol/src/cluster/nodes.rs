@@ -6,9 +6,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::{ShardsChange, ShardsReport};
-use crate::encoding::Since;
-use crate::ids::{NodeId, Region, ShardId};
-use crate::placement::NodeRole;
+use crate::cluster::encoding::Since;
+use crate::cluster::placement::NodeRole;
+use crate::model::ids::{NodeId, Region, ShardId};
 
 /// What is asked with [`NodeRequest::Nodes`](super::NodeRequest::Nodes).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

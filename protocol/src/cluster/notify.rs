@@ -1,10 +1,13 @@
 //! Requests about notification settings.
 
+pub(crate) mod stored;
+
 use serde::{Deserialize, Serialize};
 
-use crate::ids::{AppId, ChannelId, ChannelNumber, GroupId, ShardId, UserId, UserNumber};
-use crate::notify::{GroupDefaults, LocalTime, NotifyLevel, NotifySetting, QuietHours, UserSettings};
-use crate::placement::{ClusterMap, META_SHARD, PlacementKey};
+use self::stored::{GroupDefaults, UserSettings};
+use crate::cluster::placement::{ClusterMap, META_SHARD, PlacementKey};
+use crate::model::ids::{AppId, ChannelId, ChannelNumber, GroupId, ShardId, UserId, UserNumber};
+use crate::model::notify::{LocalTime, NotifyLevel, NotifySetting, QuietHours};
 
 /// A request about notification settings, for [a shard](Self::shard). Writes are idempotent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,9 +4,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Anchor, Direction, Grant, Page, Refusal};
-use crate::block::Block;
-use crate::ids::{ChannelNumber, Epoch, Seq, Ts};
-use crate::limits::BLOCK_ENTRIES;
+use crate::model::block::Block;
+use crate::model::ids::{ChannelNumber, Epoch, Seq, Ts};
+use crate::model::limits::BLOCK_ENTRIES;
 
 /// Most readers of the pages that one request asks about: their grants take some 50 KiB.
 pub const PAGE_READERS_MAX: usize = 256;

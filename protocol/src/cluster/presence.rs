@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use super::{FedSignal, ReadUpTo};
-use crate::ids::{AppId, ChannelId, EdgeId, GroupId, Region, ShardId, UserNumber};
+use crate::model::ids::{AppId, ChannelId, EdgeId, GroupId, Region, ShardId, UserNumber};
 
 /// The kind of a lane that carries [`PresenceRequest`]s one way and [`PresenceEvent`]s the other, one per frame.
 pub const PRESENCE_LANE: u8 = 3;

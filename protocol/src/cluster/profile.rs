@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use crate::ids::{AppId, ChannelId, GroupId, ShardId, UserId, UserNumber};
-use crate::limits::PROFILES_MAX;
-use crate::notify::NotifyLevel;
-use crate::placement::{ClusterMap, META_SHARD, PlacementKey};
-use crate::profile::{Field, FieldError};
+use crate::cluster::placement::{ClusterMap, META_SHARD, PlacementKey};
+use crate::model::ids::{AppId, ChannelId, GroupId, ShardId, UserId, UserNumber};
+use crate::model::limits::PROFILES_MAX;
+use crate::model::notify::NotifyLevel;
+use crate::model::profile::{Field, FieldError};
 
 /// A user's profile. An empty field is unset.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

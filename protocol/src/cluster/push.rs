@@ -10,10 +10,14 @@ use serde::{Deserialize, Serialize};
 pub use control::*;
 pub use reads::*;
 
-use crate::ids::{AppId, ChannelId, ChannelNumber, DeviceId, GroupId, Seq, ShardId, UserId, UserNumber};
-use crate::notify::NotifyLevel;
-use crate::placement::{ClusterMap, META_SHARD, PlacementKey};
-use crate::push::{AppPush, DailyUsage, PollCursor, ProgressUpdate, PushPolicy, RoundKey, RoundKind, Rounds};
+use crate::cluster::placement::{ClusterMap, META_SHARD, PlacementKey};
+use crate::model::ids::{
+    AppId, ChannelId, ChannelNumber, DeviceId, GroupId, Seq, ShardId, UserId, UserNumber,
+};
+use crate::model::notify::NotifyLevel;
+use crate::model::push::{
+    AppPush, DailyUsage, PollCursor, ProgressUpdate, PushPolicy, RoundKey, RoundKind, Rounds,
+};
 
 /// A request about push, for the leader of [a shard](Self::shard). Reads are linearizable, and every request may be retried.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

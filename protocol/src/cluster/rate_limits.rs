@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::ids::{AppId, ChannelId, GroupId};
-use crate::rate_limit::{Kind, Limit, Rule, Scope, Subject, Target};
+use crate::model::ids::{AppId, ChannelId, GroupId};
+use crate::model::rate_limit::{Kind, Limit, Rule, Scope, Subject, Target};
 
 /// Most rules of one app. Every core node keeps them in memory, at about 100 bytes each.
 pub const RULES_PER_APP_MAX: usize = 100_000;

@@ -8,12 +8,12 @@ use super::{
     ListedChannel, MemberInfo, Memberships, MentionsPage, NodeStatus, NodesReply, OnlineAt, Page, PageAnswer,
     ReadUpTo, RoleInfo, Stretch, UpgradeReply, UserReads,
 };
-use crate::block::BlockVersions;
-use crate::code::Code;
-use crate::encoding::{self, As};
-use crate::ids::{ChannelId, Epoch, GroupId, NodeId, Seq, ShardId, Ts, UserNumber};
-use crate::placement::ClusterMap;
-use crate::rate_limit::Limited;
+use crate::cluster::encoding::{self, As};
+use crate::cluster::placement::ClusterMap;
+use crate::model::block::BlockVersions;
+use crate::model::code::Code;
+use crate::model::ids::{ChannelId, Epoch, GroupId, NodeId, Seq, ShardId, Ts, UserNumber};
+use crate::model::rate_limit::Limited;
 
 /// Why a request was refused, and what to do.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -277,7 +277,7 @@ pub enum Reply {
         /// The settings of exactly that group or channel.
         own: super::DeliverySettings,
         /// The policy in effect there.
-        #[serde(with = "crate::encoding::DeliveryPolicy")]
+        #[serde(with = "crate::cluster::encoding::DeliveryPolicy")]
         effective: crate::model::DeliveryPolicy,
     },
     /// To `Presence`: whether each user is online. The state of a user who is left out is unknown.
@@ -320,14 +320,14 @@ pub enum Reply {
         created: bool,
     },
     /// To `Blocks`: the blocked users, ascending by number.
-    Blocks(Vec<(UserNumber, crate::ids::UserId)>),
+    Blocks(Vec<(UserNumber, crate::model::ids::UserId)>),
     /// The reply to a request about events.
     Events(Box<super::events::EventsReply>),
     /// A page of a shard's user directory.
     Directory {
         /// The users, by name.
-        users: Vec<(crate::ids::UserId, UserNumber)>,
+        users: Vec<(crate::model::ids::UserId, UserNumber)>,
         /// The `after` of the next page, if there may be one.
-        next: Option<crate::ids::UserId>,
+        next: Option<crate::model::ids::UserId>,
     },
 }

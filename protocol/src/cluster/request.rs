@@ -9,8 +9,8 @@ use super::{
     AccessChange, AccessQuestion, Anchor, ApiKey, AppKey, Append, AppendChange, Direction, Grant, GroupAsk,
     GroupLimits, KeepChange, NamedChannels, PageQuestion, Permissions, Retention, Signal, UserRead,
 };
-use crate::encoding::{self, As, Since};
-use crate::ids::{
+use crate::cluster::encoding::{self, As, Since};
+use crate::model::ids::{
     AppId, ChannelId, ChannelNumber, ClientMessageId, Epoch, GroupId, Position, RoleId, Seq, ShardId, UserId,
     UserNumber,
 };

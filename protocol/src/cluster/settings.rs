@@ -1,8 +1,8 @@
 //! Names as values of settings.
 
-use crate::ids::{AppId, PoolId, Region};
-use crate::placement::DataPlane;
-use crate::settings::{Kind, Value};
+use crate::cluster::placement::DataPlane;
+use crate::model::ids::{AppId, PoolId, Region};
+use crate::util::settings::{Kind, Value};
 
 macro_rules! names {
     ($($type:ty),*) => {$(

@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::encoding;
-use crate::ids::{NodeId, PoolId, ShardId};
-use crate::placement::{ClusterMap, Placement, Tenant};
+use crate::cluster::encoding;
+use crate::cluster::placement::{ClusterMap, Placement, Tenant};
+use crate::model::ids::{NodeId, PoolId, ShardId};
 
 /// A change of the shards or their replicas.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

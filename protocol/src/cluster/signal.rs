@@ -5,11 +5,11 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::By;
-use crate::code::Code;
-use crate::encoding::Since;
-use crate::ids::{ChannelNumber, UserId, UserNumber};
-use crate::limits::{CONTENT_TYPE_BYTES_MAX, SIGNAL_BODY_BYTES_MAX, TARGETS_MAX};
-use crate::message::TYPING;
+use crate::cluster::encoding::Since;
+use crate::frames::message::TYPING;
+use crate::model::code::Code;
+use crate::model::ids::{ChannelNumber, UserId, UserNumber};
+use crate::model::limits::{CONTENT_TYPE_BYTES_MAX, SIGNAL_BODY_BYTES_MAX, TARGETS_MAX};
 
 /// A signal to whoever is online. It is judged as a message would be, and never stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

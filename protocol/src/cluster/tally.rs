@@ -6,9 +6,9 @@ use super::{
     Counted, Membership, ReadUpTo, Request, ShardRequest, UNREAD_CHANNELS_MAX, UserReads, UserRequest,
     group_asks,
 };
-use crate::ids::{AppId, ChannelNumber, GroupId, UserId, UserNumber};
-use crate::listing::{ListRow, RowLevel};
-use crate::notify::NotifyLevel;
+use crate::frames::listing::{ListRow, RowLevel};
+use crate::model::ids::{AppId, ChannelNumber, GroupId, UserId, UserNumber};
+use crate::model::notify::NotifyLevel;
 
 /// Counts a user's unread messages in one page of groups, without IO. The caller executes the [read requests](Self::read_requests)
 /// in order, then the [count requests](Self::count_requests), and gets the [rows](Self::rows).

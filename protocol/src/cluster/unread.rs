@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::notify::stored::UserSettings;
 use super::{ChannelPlace, Grant, Membership};
-use crate::encoding::Since;
-use crate::ids::{
+use crate::cluster::encoding::Since;
+use crate::frames::listing::{LastContent, LastMessage, ListRow};
+use crate::model::ReadUpTo;
+use crate::model::ids::{
     AppId, ChannelId, ChannelNumber, Epoch, GroupId, Position, Seq, ShardId, Ts, UserId, UserNumber,
 };
-use crate::limits::LIST_ROWS_MAX;
-use crate::listing::{LastContent, LastMessage, ListRow};
-use crate::model::ReadUpTo;
-use crate::notify::UserSettings;
+use crate::model::limits::LIST_ROWS_MAX;
 
 /// Most places that one command takes note of: those that an edge has gathered in a second, some 100 bytes each.
 pub const READS_MAX: usize = 1_000;

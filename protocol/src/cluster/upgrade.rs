@@ -7,7 +7,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::PeerId;
-use crate::ids::{EdgeId, NodeId};
+use crate::model::ids::{EdgeId, NodeId};
 
 /// What is asked with [`NodeRequest::Upgrade`](super::NodeRequest::Upgrade).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 use super::{
     Answer, ChannelRequest, ClusterDecodeError, FeedEvent, NodeRequest, Refusal, Request, ShardRequest, wire8,
 };
-use crate::code::Code;
-use crate::encoding;
+use crate::cluster::encoding;
 use crate::model::Level;
+use crate::model::code::Code;
 
 /// The version of release `f3a9132`. It called its messages "wire 8" but offered this number.
 pub const FIRST_VERSION: u16 = 1;
@@ -222,7 +222,7 @@ impl FeedEvent {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::{ChannelNumber, Epoch, Seq, ShardId};
+    use crate::model::ids::{ChannelNumber, Epoch, Seq, ShardId};
 
     #[test]
     fn a_request_is_not_sent_to_a_node_that_lacks_it() {

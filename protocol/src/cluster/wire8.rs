@@ -8,8 +8,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{ClusterDecodeError, FIRST_VERSION, FeedEvent, codes, decode_at, encode_at, reply};
-use crate::code::Code;
-use crate::ids::{ChannelNumber, NodeId};
+use crate::model::code::Code;
+use crate::model::ids::{ChannelNumber, NodeId};
 
 pub(super) use requests::{decode_request, encode_request, knows};
 

@@ -1,6 +1,6 @@
 //! Changes that an app's back end makes to access lists and user groups.
 
-use crate::ids::{ChannelId, ChannelNumber, RoleId, UserGroupId, UserId, UserNumber};
+use crate::model::ids::{ChannelId, ChannelNumber, RoleId, UserGroupId, UserId, UserNumber};
 
 /// A change of who gets into channels. Each may be asked for again.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 
 use super::{EntryKind, Mentions};
-use crate::code::Code;
-use crate::limits::{
+use crate::model::code::Code;
+use crate::model::limits::{
     BODY_BYTES_MAX, EXPANSION_KEY_BYTES_MAX, EXPANSION_KEYS_PER_CHANGE_MAX, EXPANSION_VALUE_BYTES_MAX,
     MENTIONS_MAX,
 };
@@ -172,7 +172,7 @@ pub fn check_expansion(set: &[(String, String)], remove: &[String]) -> Result<()
     if longest > EXPANSION_VALUE_BYTES_MAX {
         return Err(ChangeError::Value(longest));
     }
-    crate::sort::sort_by(&mut keys, Ord::cmp);
+    crate::util::sort::sort_by(&mut keys, Ord::cmp);
     match keys.windows(2).any(|pair| pair[0] == pair[1]) {
         true => Err(ChangeError::KeyTwice),
         false => Ok(()),

@@ -1,6 +1,6 @@
 //! Channels and the kinds of log entries.
 
-use crate::ids::{AppId, ChannelId, ChannelNumber, GroupId, GroupRef, ShardId};
+use crate::model::ids::{AppId, ChannelId, ChannelNumber, GroupId, GroupRef, ShardId};
 
 /// A channel as edges know it.
 #[derive(Debug, Clone, PartialEq, Eq)]

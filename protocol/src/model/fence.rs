@@ -1,6 +1,6 @@
 //! Fences: the points in a group's history at which a user's right is revoked.
 
-use crate::ids::{ChannelNumber, UserNumber};
+use crate::model::ids::{ChannelNumber, UserNumber};
 
 /// Most pending channels that the response to a kick or mute names: enough for a person to read, and bounded.
 pub const PENDING_CHANNELS_MAX: usize = 100;

@@ -1,7 +1,7 @@
 //! Grants: a member's permissions, as issued by the management shard.
 
 use super::{GroupLimits, MemberBadge, Permissions};
-use crate::ids::{AppId, GroupId, GroupRef, RoleId, UserGroupId, UserId, UserNumber};
+use crate::model::ids::{AppId, GroupId, GroupRef, RoleId, UserGroupId, UserId, UserNumber};
 
 /// Most roles of a member: a grant is made from all of them.
 pub const MEMBER_ROLES_MAX: usize = 32;

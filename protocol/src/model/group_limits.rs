@@ -3,7 +3,7 @@
 //! Grants carry them, so a message shard enforces them without a remote call, identically on every replica.
 
 use super::{Change, Mentions, Qualities};
-use crate::limits::{
+use crate::model::limits::{
     BODY_BYTES_MAX, EXPANSION_KEYS_MAX, EXPANSION_VALUE_BYTES_MAX, MENTIONS_MAX, TARGETS_MAX,
 };
 

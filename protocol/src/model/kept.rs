@@ -1,7 +1,7 @@
 //! The nodes' internal form of a message: the sender's input plus the data that nodes resolve for it.
 
 use super::{Change, Mentions, Qualities, QualityError, Quote};
-use crate::ids::{ShardId, UserNumber};
+use crate::model::ids::{ShardId, UserNumber};
 
 /// What nodes know of whom a message mentions.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 use throng_planted::planted;
 
 use super::{GrantClaims, KeptMentions};
-use crate::ids::{Badge, ChannelId, ChannelNumber, Position, Ts, UserId, UserNumber};
+use crate::model::ids::{Badge, ChannelId, ChannelNumber, Position, Ts, UserId, UserNumber};
 
 /// A role that a member has, or a user group that a member is in.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -92,7 +92,7 @@ impl GrantClaims {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::{AppId, GroupId, RoleId, UserGroupId};
+    use crate::model::ids::{AppId, GroupId, RoleId, UserGroupId};
     use crate::model::{Found, Mentions, Permissions};
 
     fn since(as_of: u64, said: Mentions) -> KeptMentions {

@@ -1,8 +1,10 @@
 //! Message options (`qualities`): quote, mentions, unread counting and targets.
 
 use super::ChangeError;
-use crate::ids::{ChannelId, ChannelNumber, Position, RoleId, ShardId, UserGroupId, UserId, UserNumber};
-use crate::limits::{CONTENT_TYPE_BYTES_MAX, MENTIONS_MAX, NAME_BYTES_MAX, TARGETS_MAX};
+use crate::model::ids::{
+    ChannelId, ChannelNumber, Position, RoleId, ShardId, UserGroupId, UserId, UserNumber,
+};
+use crate::model::limits::{CONTENT_TYPE_BYTES_MAX, MENTIONS_MAX, NAME_BYTES_MAX, TARGETS_MAX};
 
 // Fields that are deprecated stay for programs that name them: once the SDK shared these types with nodes.
 
@@ -80,7 +82,7 @@ impl Mentions {
 /// Each name once.
 fn in_order<T: Ord + Clone>(names: &[T]) -> Vec<T> {
     let mut names = names.to_vec();
-    crate::sort::sort_by(&mut names, Ord::cmp);
+    crate::util::sort::sort_by(&mut names, Ord::cmp);
     names.dedup();
     names
 }
@@ -194,7 +196,7 @@ impl Qualities {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::{Epoch, Seq};
+    use crate::model::ids::{Epoch, Seq};
 
     fn user(n: usize) -> UserId {
         UserId::new(&format!("user-{n}")).expect("valid")

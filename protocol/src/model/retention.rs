@@ -1,6 +1,6 @@
 //! Retention policies of channels.
 
-use crate::ids::Ts;
+use crate::model::ids::Ts;
 
 /// Shortest time entries are kept for, in milliseconds: a client that has lost its connection is back within a
 /// minute, and finds what it missed.

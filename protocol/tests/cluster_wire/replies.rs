@@ -723,7 +723,7 @@ fn nodes() -> Vec<NodesReply> {
             zone: Some(super::shards::zone()),
             shards: vec![ShardId(1), SHARD],
             formed: vec![ShardId(102)],
-            role: throng_protocol::placement::NodeRole::Pool(super::shards::pool()),
+            role: placement::NodeRole::Pool(super::shards::pool()),
         }),
         NodesReply::MapVersion(3),
         NodesReply::Drained(vec![SHARD]),

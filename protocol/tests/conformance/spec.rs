@@ -175,7 +175,7 @@ fn the_table_of_limits_is_the_constants() {
 
 #[test]
 fn every_limit_of_the_code_is_in_the_table() {
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/limits.rs");
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/model/limits.rs");
     let source = fs::read_to_string(source).expect("limits.rs");
     let constants = source
         .lines()

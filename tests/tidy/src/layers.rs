@@ -16,6 +16,7 @@ pub const LAYERS: &[(&str, &[&str])] = &[
             "presence", "dispatch", "node",
         ],
     ),
+    ("protocol/src/", &["util", "model", "frames", "client", "cluster"]),
     (
         "raft-store/src/",
         &[

@@ -36,7 +36,7 @@ mod tests {
             ("core/src/node.rs", &long),
             ("core/src/feed.rs", &tested),
             ("core/tests/node.rs", &long),
-            ("protocol/src/wire/client_generated.rs", &long),
+            ("protocol/src/frames/wire/client_generated.rs", &long),
         ]);
         let found = too_long(&tree, LINES_MAX);
         assert_eq!(found.len(), 1, "{found:?}");

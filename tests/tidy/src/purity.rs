@@ -146,7 +146,7 @@ mod tests {
     #[test]
     fn tests_of_a_pure_package_may_read_files() {
         let text = "fn f() {}\n#[cfg(test)]\nmod tests {\n    use std::fs;\n}\n";
-        assert!(in_sources(&Tree::of(&[("protocol/src/frame.rs", text)])).is_empty());
+        assert!(in_sources(&Tree::of(&[("protocol/src/frames/frame.rs", text)])).is_empty());
     }
 
     #[test]

@@ -195,7 +195,7 @@ mod tests {
     #[test]
     fn test_files_are_told_by_their_place() {
         assert!(File::new("core/tests/election.rs", "").is_test());
-        assert!(File::new("protocol/src/message/tests.rs", "").is_test());
+        assert!(File::new("protocol/src/frames/message/tests.rs", "").is_test());
         assert!(!File::new("core/src/feed.rs", "").is_test());
     }
 }

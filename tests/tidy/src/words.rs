@@ -7,12 +7,22 @@ use crate::{Finding, Tree};
 const WORDS: &str = "protocol/src/model";
 
 /// The modules of the model whose types are their own encoding.
-const SERIALIZABLE: &[&str] = &["history", "user_state"];
+const SERIALIZABLE: &[&str] = &[
+    "block",
+    "code",
+    "device",
+    "history",
+    "ids",
+    "notify",
+    "push",
+    "rate_limit",
+    "user_state",
+];
 
-/// The parts of their crate that they may name.
-const KNOWN: &[&str] = &["code", "ids", "limits", "model", "sort"];
+/// The only ones of those that a domain type may import. `layers` keeps the wires out of the whole model.
+const IMPORTABLE: &[&str] = &["code", "ids"];
 
-/// Words that can be written by themselves, or name a wire.
+/// Domain types that are serializable, or import a module of such types.
 #[must_use]
 pub fn findings(tree: &Tree) -> Vec<Finding> {
     let mut found = Vec::new();
@@ -30,16 +40,17 @@ pub fn findings(tree: &Tree) -> Vec<Finding> {
         let code = code(without_tests(&file.text));
         for line in lines_with(&code, "serde") {
             found.push(format!(
-                "{}:{line}: a domain type has no `serde`; its encoding is in protocol/src/encoding",
+                "{}:{line}: a domain type has no `serde`; its encoding is in protocol/src/cluster/encoding",
                 file.path
             ));
         }
         for (line, text) in (1..).zip(code.lines()) {
-            let parts = text.split("crate::").skip(1);
+            let parts = text.split("crate::model::").skip(1);
             let names = parts.map(|part| part.split(|c: char| !c.is_alphanumeric() && c != '_').next());
-            for name in names.flatten().filter(|name| !KNOWN.contains(name)) {
+            let is_forbidden = |name: &&str| SERIALIZABLE.contains(name) && !IMPORTABLE.contains(name);
+            for name in names.flatten().filter(is_forbidden) {
                 found.push(format!(
-                    "{}:{line}: a word names `crate::{name}`; others take their words from here, and not the other way",
+                    "{}:{line}: a domain type imports `model::{name}`, whose types are their own encoding",
                     file.path
                 ));
             }
@@ -57,17 +68,21 @@ mod tests {
     }
 
     #[test]
-    fn a_word_that_can_be_written_or_names_a_wire_is_found() {
+    fn a_domain_type_that_is_serializable_or_imports_such_a_type_is_found() {
         let path = "protocol/src/model/fence.rs";
         assert_eq!(found(path, "use serde::Serialize;\n"), 1);
         assert_eq!(
-            found(path, "use crate::cluster::Grant;\nuse crate::ids::Seq;\n"),
+            found(
+                path,
+                "use crate::model::push::Round;\nuse crate::model::ids::Seq;\n"
+            ),
             1
         );
         assert_eq!(
-            found(path, "/// See [`Grant`](crate::cluster::Grant).\nstruct A;\n"),
+            found(path, "/// See [`Round`](crate::model::push::Round).\nstruct A;\n"),
             0
         );
+        assert_eq!(found("protocol/src/model/ids.rs", "use serde::Serialize;\n"), 0);
         assert_eq!(found("protocol/src/cluster.rs", "use serde::Serialize;\n"), 0);
     }
 }

@@ -8,7 +8,7 @@ use std::process::Command;
 use throng_tidy::tree;
 
 const SCHEMA: &str = "protocol/schema/client.fbs";
-const COMMITTED: &str = "protocol/src/wire/client_generated.rs";
+const COMMITTED: &str = "protocol/src/frames/wire/client_generated.rs";
 
 #[test]
 fn generated_code_is_what_the_schema_gives() {

@@ -5,8 +5,8 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::EventFilter;
-use crate::ids::{AppId, GroupId, ShardId};
-use crate::placement::{ClusterMap, PlacementKey};
+use crate::cluster::placement::{ClusterMap, PlacementKey};
+use crate::model::ids::{AppId, GroupId, ShardId};
 
 /// The most webhooks of an app. Each polls every shard and has one request in flight.
 pub const WEBHOOKS_PER_APP_MAX: usize = 8;

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{InboxChannel, LiveEntries, Reference, Watermarks};
 use crate::cluster::Entry;
-use crate::ids::{ChannelNumber, UserNumber};
+use crate::model::ids::{ChannelNumber, UserNumber};
 
 /// The changes that one command has made to inboxes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

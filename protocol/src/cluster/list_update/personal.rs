@@ -4,9 +4,9 @@ use throng_planted::planted;
 
 use super::{ChannelUpdate, Mentioned, UpdateEntry};
 use crate::cluster::Whom;
-use crate::ids::{Seq, UserNumber};
-use crate::listing::{NewsItem, NewsRow};
+use crate::frames::listing::{NewsItem, NewsRow};
 use crate::model::GrantClaims;
+use crate::model::ids::{Seq, UserNumber};
 
 /// Most removals that a summary lists singly. A client can only apply a merged one exactly if it had read none or all of the messages.
 const SINGLE_REMOVALS_MAX: usize = 50;
@@ -112,7 +112,7 @@ fn summary(items: impl Iterator<Item = NewsItem>) -> Vec<NewsItem> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::{ChannelId, ChannelNumber, Epoch};
+    use crate::model::ids::{ChannelId, ChannelNumber, Epoch};
 
     const ANN: u64 = 7;
     const ANN_NAME: u64 = 70;

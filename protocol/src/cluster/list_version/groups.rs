@@ -12,8 +12,8 @@ use sha2::{Digest, Sha256};
 
 use super::{ListVersion, of_24_bits};
 use crate::cluster::{GrantClaims, Membership};
-use crate::ids::{AppId, GroupId, UserNumber};
-use crate::limits::LIST_GROUPS_MAX;
+use crate::model::ids::{AppId, GroupId, UserNumber};
+use crate::model::limits::LIST_GROUPS_MAX;
 
 /// The keys of the owner's hash. There are two, because a group in a version of an older release may have one of them by chance.
 const OWNER: [u32; 2] = [0, 1];
@@ -271,7 +271,7 @@ mod tests {
     use proptest::test_runner::RngSeed;
 
     use super::*;
-    use crate::ids::ShardId;
+    use crate::model::ids::ShardId;
 
     /// The state of each group, by its number.
     type Groups = BTreeMap<u16, u64>;

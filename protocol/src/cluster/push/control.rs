@@ -2,10 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::device::ListedDevice;
-use crate::ids::{AppId, DeviceId, NodeId, ShardId};
-use crate::notify::EffectiveLevel;
-use crate::push::RoundKind;
+use crate::model::device::ListedDevice;
+use crate::model::ids::{AppId, DeviceId, NodeId, ShardId};
+use crate::model::notify::EffectiveLevel;
+use crate::model::push::RoundKind;
 
 /// The push worker of one management shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

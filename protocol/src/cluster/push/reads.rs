@@ -2,13 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::device::Device;
-use crate::ids::{
+use crate::cluster::notify::stored::{GroupDefaults, UserSettings};
+use crate::model::device::Device;
+use crate::model::ids::{
     AppId, ChannelId, ChannelNumber, DeviceId, Epoch, GroupId, RoleId, Seq, ShardId, Ts, UserGroupId, UserId,
     UserNumber,
 };
-use crate::notify::{GroupDefaults, LocalTime, UserSettings};
-use crate::push::{PushPolicy, RoundKind};
+use crate::model::notify::LocalTime;
+use crate::model::push::{PushPolicy, RoundKind};
 
 /// The messages to read from one channel.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

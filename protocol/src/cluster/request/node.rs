@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Request;
 use crate::cluster::{NodesRequest, UpgradeRequest};
-use crate::ids::{NodeId, ShardId};
+use crate::model::ids::{NodeId, ShardId};
 
 /// What a node is asked about itself, and what core nodes ask each other.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

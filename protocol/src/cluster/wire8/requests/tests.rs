@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::cluster::*;
-use crate::ids::*;
+use crate::model::ids::*;
 
 /// What the first release wrote of each of [`requests`], in hexadecimal digits.
 const WRITTEN: [&str; 50] = [

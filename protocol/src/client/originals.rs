@@ -1,0 +1,319 @@
+//! Client-side cache of quoted messages (originals) from other channels.
+//!
+//! A quote holds only the position of its original. An original in the same channel is kept current by that
+//! channel's [`Timeline`](crate::timeline::Timeline). One in another channel is fetched by position, and
+//! fetched again when a `Quoted` entry in the quoting channel reports a change. Each original is cached once,
+//! however often it is quoted.
+//!
+//! The cache does no IO and is independent of users and the UI; an application saves requests by fetching
+//! only the originals on screen.
+
+use crate::client::timeline::Skip;
+use crate::frames::message::Entry;
+use crate::model::EntryKind;
+use crate::model::ids::{ChannelId, ChannelNumber, Epoch, Seq};
+use crate::model::limits::PAGE_ENTRIES_MAX;
+use crate::util::vec_map::VecMap;
+
+/// Holes that stand for what a reader may not read: nothing is told of its changes.
+const WITHHELD: [u8; 2] = [4, 5];
+
+/// A batch of quoted messages to fetch from one channel.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Wanted {
+    /// The channel, by name.
+    pub channel: ChannelId,
+    /// The channel's numeric id. A channel that responds with another id is not the one that was quoted.
+    pub number: ChannelNumber,
+    /// The log's epoch.
+    pub epoch: Epoch,
+    /// The messages, ascending; at most [`PAGE_ENTRIES_MAX`].
+    pub seqs: Vec<Seq>,
+    /// For each message, the latest change announced before this fetch.
+    pub versions: Vec<Seq>,
+}
+
+/// The cached state of a quoted message.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Original {
+    /// Not fetched yet.
+    NotRead,
+    /// The message as last fetched; [`Entry::hole`] indicates whether this user can see its content.
+    Message(Box<Entry>),
+    /// The message no longer exists.
+    Gone,
+}
+
+#[derive(Debug, Clone)]
+struct HeldOriginal {
+    channel: ChannelId,
+    original: Original,
+    /// It has this change at least, as far as the quoting channels tell.
+    version: Seq,
+    /// What that was when it was read last and told no version: what its reader may not read has none.
+    unseen: Seq,
+    /// A notice of a change may have been skipped since the last fetch.
+    is_stale: bool,
+}
+
+impl HeldOriginal {
+    fn is_wanted(&self) -> bool {
+        match &self.original {
+            Original::NotRead => true,
+            Original::Message(entry) => self.is_stale || entry.version.max(self.unseen) < self.version,
+            Original::Gone => false,
+        }
+    }
+}
+
+/// A cache of quoted messages from other channels, keyed by position.
+#[derive(Debug, Clone, Default)]
+pub struct Originals(VecMap<(ChannelNumber, Epoch, Seq), HeldOriginal>);
+
+impl Originals {
+    /// Processes entries of the channel `own`: records their cross-channel quotes and change notices.
+    pub fn follow(&mut self, own: ChannelNumber, entries: &[Entry]) {
+        for entry in entries {
+            let quote = entry
+                .qualities
+                .as_deref()
+                .and_then(|qualities| qualities.quote.as_ref());
+            let Some((quote, channel)) = quote.and_then(|quote| Some((quote, quote.channel.as_ref()?)))
+            else {
+                continue;
+            };
+            if quote.number == own {
+                continue;
+            }
+            let key = (quote.number, quote.position.epoch, quote.position.seq);
+            let held = self.0.get_or_insert_with(key, || HeldOriginal {
+                channel: channel.clone(),
+                original: Original::NotRead,
+                version: Seq(0),
+                unseen: Seq(0),
+                is_stale: false,
+            });
+            if entry.kind == EntryKind::Quoted.number() {
+                held.version = held.version.max(entry.version);
+            }
+        }
+    }
+
+    /// Processes a skip of a quoting channel. With `revalidate` it may have contained change notices, so all
+    /// originals are wanted again. If a fetch is in flight, call this after its [`Self::read`].
+    pub fn skip(&mut self, skip: &Skip) {
+        for held in self.0.values_mut() {
+            held.is_stale |= skip.revalidate;
+        }
+    }
+
+    /// The originals to fetch or refetch, batched by channel and epoch.
+    pub fn wanted(&self) -> Vec<Wanted> {
+        let mut all: Vec<Wanted> = Vec::new();
+        for ((number, epoch, seq), held) in self.0.iter().filter(|(_, held)| held.is_wanted()) {
+            match all.last_mut() {
+                Some(last)
+                    if (last.number, last.epoch) == (*number, *epoch)
+                        && last.seqs.len() < PAGE_ENTRIES_MAX as usize =>
+                {
+                    last.seqs.push(*seq);
+                    last.versions.push(held.version);
+                }
+                _ => all.push(Wanted {
+                    channel: held.channel.clone(),
+                    number: *number,
+                    epoch: *epoch,
+                    seqs: vec![*seq],
+                    versions: vec![held.version],
+                }),
+            }
+        }
+        all
+    }
+
+    /// Applies the page fetched for `wanted`. Messages omitted before its last entry are gone; if the page is
+    /// empty, all remaining ones are.
+    pub fn read(&mut self, wanted: &Wanted, entries: &[Entry]) {
+        let last = entries.last().map_or(Seq(u64::MAX), |entry| entry.seq);
+        let asked = wanted.seqs.iter().zip(&wanted.versions);
+        for (seq, version) in asked.filter(|(seq, _)| **seq <= last) {
+            let Some(held) = self.0.get_mut(&(wanted.number, wanted.epoch, *seq)) else {
+                continue;
+            };
+            held.is_stale = false;
+            let found = entries.iter().find(|entry| entry.seq == *seq);
+            let older = |entry: &Entry| match &held.original {
+                Original::Message(held) => entry.version < held.version,
+                _ => false,
+            };
+            match found {
+                Some(entry) if WITHHELD.contains(&entry.hole) => {
+                    // A change that was told since may have let its reader in.
+                    held.unseen = *version;
+                    held.original = Original::Message(Box::new(entry.clone()));
+                }
+                Some(entry) if older(entry) => {}
+                Some(entry) => held.original = Original::Message(Box::new(entry.clone())),
+                None => held.original = Original::Gone,
+            }
+        }
+    }
+
+    /// The location of each original, with its latest known change.
+    pub fn known(&self) -> impl Iterator<Item = (&ChannelId, Seq, Seq)> {
+        self.0.iter().map(|((_, _, seq), held)| {
+            let read = match &held.original {
+                Original::Message(entry) => entry.version,
+                Original::NotRead | Original::Gone => Seq(0),
+            };
+            (&held.channel, *seq, read.max(held.version))
+        })
+    }
+
+    /// The cached state of an original.
+    pub fn get(&self, channel: ChannelNumber, epoch: Epoch, seq: Seq) -> &Original {
+        let held = self.0.get(&(channel, epoch, seq));
+        held.map_or(&Original::NotRead, |held| &held.original)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::client::timeline::tests::message;
+    use crate::model::ids::Position;
+    use crate::model::{Qualities, Quote};
+
+    const OWN: ChannelNumber = ChannelNumber(7);
+    const OTHER: ChannelNumber = ChannelNumber(8);
+
+    fn quoting(seq: u64, number: ChannelNumber, original: u64) -> Entry {
+        let quote = Quote {
+            channel: Some(ChannelId::new("other").expect("valid")),
+            position: Position {
+                epoch: Epoch(1),
+                seq: Seq(original),
+            },
+            number,
+            ..Quote::default()
+        };
+        let qualities = Qualities {
+            quote: Some(quote),
+            ..Qualities::default()
+        };
+        Entry {
+            qualities: qualities.boxed(),
+            ..message(seq, 0)
+        }
+    }
+
+    fn changed(seq: u64, original: u64, version: u64) -> Entry {
+        Entry {
+            kind: EntryKind::Quoted.number(),
+            version: Seq(version),
+            ..quoting(seq, OTHER, original)
+        }
+    }
+
+    #[test]
+    fn a_skip_that_revalidates_makes_the_originals_wanted_once_more() {
+        let mut originals = Originals::default();
+        originals.follow(OWN, &[quoting(1, OTHER, 5)]);
+        let fetch = |originals: &mut Originals| {
+            let wanted = originals.wanted();
+            originals.read(&wanted[0], &[message(5, 0)]);
+            assert_eq!(originals.wanted(), []);
+        };
+        fetch(&mut originals);
+        let mut skip = Skip {
+            from: Position::default(),
+            to: Position::default(),
+            reason: crate::frames::message::SkipReason::Busy,
+            messages: 0,
+            changed: Vec::new(),
+            revalidate: false,
+        };
+        originals.skip(&skip);
+        assert_eq!(originals.wanted(), []);
+        skip.revalidate = true;
+        originals.skip(&skip);
+        assert_eq!(seqs(&originals), [5]);
+        fetch(&mut originals);
+    }
+
+    fn seqs(originals: &Originals) -> Vec<u64> {
+        let wanted = originals.wanted();
+        wanted
+            .iter()
+            .flat_map(|wanted| &wanted.seqs)
+            .map(|seq| seq.0)
+            .collect()
+    }
+
+    #[test]
+    fn an_original_is_read_once_and_again_when_it_has_changed() {
+        let mut originals = Originals::default();
+        originals.follow(
+            OWN,
+            &[quoting(1, OTHER, 5), quoting(2, OTHER, 5), quoting(3, OTHER, 3)],
+        );
+        assert_eq!(seqs(&originals), [3, 5]);
+        let wanted = originals.wanted().remove(0);
+        // The page ends early: what lies after it is still wanted.
+        originals.read(&wanted, &[message(3, 0)]);
+        assert_eq!(seqs(&originals), [5]);
+        originals.read(&wanted, &[message(5, 9)]);
+        assert_eq!(seqs(&originals), [] as [u64; 0]);
+        originals.follow(OWN, &[changed(4, 5, 9)]);
+        assert_eq!(seqs(&originals), [] as [u64; 0], "it was read with that change");
+        originals.follow(OWN, &[changed(5, 5, 12)]);
+        assert_eq!(seqs(&originals), [5]);
+        originals.read(&wanted, &[message(5, 12)]);
+        assert_eq!(
+            originals.get(OTHER, Epoch(1), Seq(5)),
+            &Original::Message(Box::new(message(5, 12)))
+        );
+        originals.read(&wanted, &[message(5, 9)]);
+        assert_eq!(seqs(&originals), [] as [u64; 0], "an older answer says nothing");
+    }
+
+    #[test]
+    fn what_may_not_be_read_is_asked_for_once_a_change() {
+        for hole in WITHHELD {
+            let mut originals = Originals::default();
+            originals.follow(OWN, &[quoting(1, OTHER, 5), changed(2, 5, 9)]);
+            // It could be read once.
+            let wanted = originals.wanted().remove(0);
+            originals.read(&wanted, &[message(5, 9)]);
+            originals.follow(OWN, &[changed(3, 5, 10)]);
+            let withheld = Entry {
+                hole,
+                ..message(5, 0)
+            };
+            for version in [12, 15] {
+                let wanted = originals.wanted().remove(0);
+                originals.read(&wanted, std::slice::from_ref(&withheld));
+                assert_eq!(originals.wanted(), [], "it was asked for since");
+                originals.follow(OWN, &[changed(version, 5, version)]);
+                assert_eq!(seqs(&originals), [5], "its reader may be let in by now");
+                // Told while the answer is on its way.
+                let wanted = originals.wanted().remove(0);
+                originals.follow(OWN, &[changed(version + 1, 5, version + 1)]);
+                originals.read(&wanted, std::slice::from_ref(&withheld));
+                assert_eq!(seqs(&originals), [5], "the answer is from before that");
+            }
+        }
+    }
+
+    #[test]
+    fn what_is_not_there_is_asked_for_once() {
+        let mut originals = Originals::default();
+        originals.follow(OWN, &[quoting(1, OTHER, 5), quoting(2, OWN, 1)]);
+        let wanted = originals.wanted().remove(0);
+        assert_eq!(originals.get(OTHER, Epoch(1), Seq(5)), &Original::NotRead);
+        originals.read(&wanted, &[]);
+        assert_eq!(originals.get(OTHER, Epoch(1), Seq(5)), &Original::Gone);
+        originals.follow(OWN, &[changed(3, 5, 9)]);
+        assert_eq!(originals.wanted(), []);
+    }
+}

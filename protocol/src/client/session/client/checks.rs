@@ -1,0 +1,153 @@
+//! Client-side validation: a request over a protocol limit fails before it is sent.
+
+use super::CommandError;
+use crate::frames::message::{KeepChannel, Request, Send, SetNotifications, SetQuietHours, Signal};
+use crate::model::limits::{
+    BODY_BYTES_MAX, CHANNEL_PROFILES_MAX, CONTENT_TYPE_BYTES_MAX, DRAFT_BYTES_MAX, FRAME_BYTES_MAX,
+    HIDDEN_SEQS_MAX, INBOX_CURSOR_BYTES_MAX, LIST_NAMED_MAX, LIST_NEWS_SHARDS_MAX, LIST_VERSION_BYTES_MAX,
+    MEMBERS_CURSOR_BYTES_MAX, MEMBERS_MAX, MENTIONS_CURSOR_BYTES_MAX, ONLINE_USERS_MAX, PAGE_ENTRIES_MAX,
+    PROFILES_MAX, SIGNAL_BODY_BYTES_MAX, TARGETS_MAX, TEXT_BYTES_MAX,
+};
+use crate::model::push::PUSH_TEXT_BYTES_MAX;
+use crate::model::{KeepChange, Qualities, check_expansion};
+
+/// The most that the other fields of a `Send` take: two names, numbers, and the book-keeping of its table.
+const ADDRESS_BYTES_MAX: usize = 512;
+
+/// The request as it may be sent.
+pub(super) fn checked(mut request: Request) -> Result<Request, CommandError> {
+    match &mut request {
+        Request::Send(send) => send.check()?,
+        Request::Change(change) => change.change.check().map_err(CommandError::Change)?,
+        Request::Signal(signal) => check_signal(signal)?,
+        Request::ReadMentions(read) if read.since.len() > MENTIONS_CURSOR_BYTES_MAX => {
+            return Err(CommandError::Cursor(read.since.len()));
+        }
+        Request::ReadMembers(read) if read.cursor.len() > MEMBERS_CURSOR_BYTES_MAX => {
+            return Err(CommandError::Cursor(read.cursor.len()));
+        }
+        Request::ReadMembers(read) => at_most("limit", read.limit as usize, MEMBERS_MAX)?,
+        Request::FindMembers(find) => at_most("users", find.users.len(), MEMBERS_MAX)?,
+        Request::ReadOnline(read) if read.users.is_empty() => {
+            return Err(invalid("users", "must not be empty"));
+        }
+        Request::ReadOnline(read) => at_most("users", read.users.len(), ONLINE_USERS_MAX)?,
+        Request::ReadProfiles(read) => at_most("users", read.users.len(), PROFILES_MAX)?,
+        Request::ReadGroupProfile(read) => at_most("channels", read.channels.len(), CHANNEL_PROFILES_MAX)?,
+        Request::SetProfile(set) => set.check().map_err(CommandError::Profile)?,
+        Request::SetGroupProfile(set) => set.check().map_err(CommandError::Profile)?,
+        Request::SetNotifications(set) => check_notifications(set)?,
+        Request::SetQuietHours(SetQuietHours {
+            hours: Some(hours), ..
+        }) => {
+            hours
+                .check()
+                .map_err(|error| invalid(error.field, error.problem))?;
+        }
+        Request::RegisterDevice(register) => {
+            register
+                .device
+                .check()
+                .map_err(|error| invalid(error.field, error.problem))?;
+        }
+        // In any order for applications; the wire wants them ascending.
+        Request::Hide(hide) => {
+            crate::util::sort::sort_by(&mut hide.seqs, Ord::cmp);
+            hide.seqs.dedup();
+            at_most("seqs", hide.seqs.len(), HIDDEN_SEQS_MAX)?;
+        }
+        // Unchecked, these could exceed a frame, which ends the connection and with it all other calls.
+        Request::ReadMessages(read) => at_most("seqs", read.seqs.len(), PAGE_ENTRIES_MAX as usize)?,
+        Request::ReadExpansion(read) => at_most("after", read.after.len(), TEXT_BYTES_MAX)?,
+        Request::ReadInbox(read) => at_most("cursor", read.cursor.len(), INBOX_CURSOR_BYTES_MAX)?,
+        Request::ReadList(read) => {
+            at_most("version", read.version.len(), LIST_VERSION_BYTES_MAX)?;
+            at_most("only", read.only.len(), LIST_NAMED_MAX)?;
+        }
+        Request::MarkAllRead(mark) => {
+            at_most("version", mark.version.len(), LIST_VERSION_BYTES_MAX)?;
+            at_most("news", mark.news.len(), LIST_NEWS_SHARDS_MAX)?;
+        }
+        Request::KeepChannel(KeepChannel {
+            change: KeepChange::Draft(draft),
+            ..
+        }) if draft.len() > DRAFT_BYTES_MAX => {
+            return Err(CommandError::DraftTooLarge(draft.len()));
+        }
+        _ => {}
+    }
+    Ok(request)
+}
+
+fn invalid(field: &'static str, problem: &'static str) -> CommandError {
+    CommandError::Field { field, problem }
+}
+
+/// Only the cluster checks that an expiry is in the future: the device's clock may be wrong.
+fn check_notifications(set: &SetNotifications) -> Result<(), CommandError> {
+    if set.group.is_none() && (set.as_default || set.channel.is_some()) {
+        return Err(invalid("group", "is required for a default or a channel"));
+    }
+    match set.as_default && set.setting.is_some_and(|setting| setting.until_ms != 0) {
+        true => Err(invalid("until_ms", "only a user's own level can expire")),
+        false => Ok(()),
+    }
+}
+
+fn at_most(field: &'static str, count: usize, max: usize) -> Result<(), CommandError> {
+    match count > max {
+        true => Err(CommandError::Count { field, count, max }),
+        false => Ok(()),
+    }
+}
+
+impl Send {
+    /// Checks the message against the limits that hold in every cluster.
+    pub fn check(&self) -> Result<(), CommandError> {
+        if self.push_text.len() > PUSH_TEXT_BYTES_MAX {
+            return Err(invalid("push_text", "is over the limit of 1024 bytes"));
+        }
+        check_message(
+            &self.body,
+            self.qualities.as_deref(),
+            &self.expansion,
+            &self.push_text,
+        )
+    }
+}
+
+/// Judges what there is to say in a message.
+pub(super) fn check_message(
+    body: &[u8],
+    qualities: Option<&Qualities>,
+    expansion: &[(String, String)],
+    push_text: &str,
+) -> Result<(), CommandError> {
+    if body.len() > BODY_BYTES_MAX {
+        return Err(CommandError::BodyTooLarge(body.len()));
+    }
+    qualities
+        .map_or(Ok(()), Qualities::check)
+        .map_err(CommandError::Qualities)?;
+    check_expansion(expansion, &[]).map_err(CommandError::Change)?;
+    let texts = expansion.iter().map(|(key, value)| key.len() + value.len() + 32);
+    let beside = texts.sum::<usize>() + qualities.map_or(0, Qualities::size) + push_text.len();
+    match body.len() + beside + ADDRESS_BYTES_MAX > FRAME_BYTES_MAX {
+        true => Err(CommandError::MessageTooLarge(body.len() + beside)),
+        false => Ok(()),
+    }
+}
+
+fn check_signal(signal: &Signal) -> Result<(), CommandError> {
+    let over = |what, length, max| Err(CommandError::Signal { what, length, max });
+    match (signal.content_type.len(), signal.body.len(), signal.users.len()) {
+        (length, ..) if length > CONTENT_TYPE_BYTES_MAX => {
+            over("bytes of a content type", length, CONTENT_TYPE_BYTES_MAX)
+        }
+        (_, length, _) if length > SIGNAL_BODY_BYTES_MAX => {
+            over("bytes of a body", length, SIGNAL_BODY_BYTES_MAX)
+        }
+        (.., length) if length > TARGETS_MAX => over("users", length, TARGETS_MAX),
+        _ => Ok(()),
+    }
+}

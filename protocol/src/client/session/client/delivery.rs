@@ -1,0 +1,371 @@
+//! The reorder buffer: turns out-of-order frames into in-order entries.
+//!
+//! A channel's frames arrive on a live lane, on the bulk stream during catch-up, and on the control stream as
+//! pages that fill a gap. All three race. An entry is emitted after its predecessor and buffered until then;
+//! entries that exceed the buffer are fetched again. A gap is fetched after [`GAP_WAIT_MS`] without progress.
+
+use throng_planted::planted;
+
+use super::orphans::Live;
+use super::rate_limits::Refusal;
+use super::retention::{self, Part};
+use super::subscriptions::{GapSync, Subscription, Wire};
+use super::{
+    AckPace, ClientEvent, ClientMachine, Entries, GAP_WAIT_MS, Key, LAST_ENTRIES_WAIT_MS, Phase, Timer,
+};
+use crate::frames::message::{self, ClientAck, Deliver, Entry};
+use crate::model::code::{Class, Code};
+use crate::model::ids::{ChannelNumber, Epoch, Position, Seq, SessionId};
+use crate::model::limits::REORDER_ENTRIES_MAX;
+use crate::util::vec_map::VecMap;
+
+impl Subscription {
+    /// Takes entries of the held epoch in, gives those out that come next. An entry comes next when
+    /// the one before it is at or below the position: for this subscriber nothing lies between.
+    pub(super) fn extend(&mut self, mut prev: Seq, entries: Vec<Entry>) -> Vec<Entry> {
+        let last = self.last_allowed();
+        let Some(position) = self.position.as_mut() else {
+            return Vec::new();
+        };
+        let mut out = Vec::new();
+        for entry in entries.into_iter().take_while(|entry| entry.seq <= last) {
+            let seq = entry.seq;
+            if seq > position.seq || planted!("client_keeps_duplicates") {
+                if prev <= position.seq || planted!("client_takes_over_gap") {
+                    position.seq = seq;
+                    out.push(entry);
+                } else {
+                    hold(&mut self.held, &mut self.must_reach, prev, entry);
+                }
+            }
+            prev = seq;
+        }
+        while let Some((&seq, &(prev, _))) = self.held.first_key_value() {
+            if seq <= position.seq {
+                self.held.pop_first();
+            } else if prev <= position.seq {
+                position.seq = seq;
+                out.extend(self.held.pop_first().map(|(_, (_, entry))| entry));
+            } else {
+                break;
+            }
+        }
+        out
+    }
+
+    /// Nothing after the end is this subscriber's, on whatever stream it came.
+    pub(super) fn last_allowed(&self) -> Seq {
+        self.end.as_ref().map_or(Seq(u64::MAX), |end| end.position.seq)
+    }
+
+    fn has_gap(&self) -> bool {
+        let seq = self.position.unwrap_or_default().seq;
+        !self.held.is_empty() || self.must_reach > seq
+    }
+}
+
+/// Keeps the lowest entries: they are emitted first, and a page brings the others again.
+fn hold(held: &mut VecMap<Seq, (Seq, Entry)>, must_reach: &mut Seq, prev: Seq, entry: Entry) {
+    held.insert(entry.seq, (prev, entry));
+    if held.len() > REORDER_ENTRIES_MAX
+        && let Some((seq, _)) = held.pop_last()
+    {
+        *must_reach = seq.max(*must_reach);
+    }
+}
+
+impl ClientMachine {
+    pub(super) fn handle_live(&mut self, now_ms: u64, live: Live) {
+        let known = self.subscriptions.by_number.get(&live.channel()).cloned();
+        let Some(key) = known else {
+            if self.subscriptions.asking() {
+                self.orphans.push(live);
+            }
+            return;
+        };
+        let Some(subscription) = self.subscriptions.all.get(&key) else {
+            return;
+        };
+        match subscription.wire {
+            Wire::Active if subscription.wanted => self.take_live(now_ms, &key, live),
+            Wire::Asked if !subscription.leaves_out(&live) => self.orphans.push(live),
+            _ => {}
+        }
+    }
+
+    fn take_live(&mut self, now_ms: u64, key: &Key, live: Live) {
+        match live {
+            Live::Deliver(deliver) => {
+                self.take_entries(now_ms, key, &deliver);
+            }
+            Live::Skipped(skipped) => self.take_skipped(now_ms, key, &skipped),
+            Live::Audience(audience) => self.take_audience(key, audience),
+        }
+    }
+
+    pub(super) fn deliver_orphans(&mut self, now_ms: u64, key: &Key, number: ChannelNumber) {
+        let (frames, lost) = self.orphans.take(number);
+        let ended = self.orphans.take_end(number);
+        if let Some(subscription) = self.subscriptions.all.get_mut(key) {
+            subscription.must_reach = subscription.must_reach.max(lost);
+        }
+        // The end first: what lies after it is among what is kept, if an edge broke the rules.
+        if let Some(ended) = ended {
+            self.take_end(now_ms, key, ended);
+        }
+        for live in frames {
+            self.take_live(now_ms, key, live);
+        }
+        if !self.subscriptions.asking() {
+            self.orphans.clear();
+        }
+        self.watch_gap(now_ms, key, false);
+    }
+
+    /// Whether a frame that follows `prev` in `epoch` applies. A higher epoch resets the position.
+    pub(super) fn enter_epoch(&mut self, key: &Key, epoch: Epoch, prev: Seq) -> bool {
+        let Some(held) = self.subscriptions.all.get(key).and_then(|s| s.position) else {
+            return false;
+        };
+        if epoch > held.epoch {
+            self.reset(key, Position { epoch, seq: prev });
+        }
+        epoch >= held.epoch
+    }
+
+    /// Entries came, by delivery or page. Tells whether the position moved.
+    fn take_entries(&mut self, now_ms: u64, key: &Key, deliver: &Deliver) -> bool {
+        if !self.enter_epoch(key, deliver.epoch, deliver.prev) {
+            return false;
+        }
+        let Some(subscription) = self.subscriptions.all.get_mut(key) else {
+            return false;
+        };
+        subscription.oldest = subscription.oldest.max(deliver.oldest);
+        let prev = subscription.position.unwrap_or_default().seq;
+        let entries = subscription.extend(deliver.prev, deliver.entries.clone());
+        let moved = !entries.is_empty();
+        self.emit(now_ms, key, deliver.channel, prev, entries);
+        self.watch_gap(now_ms, key, moved);
+        self.end_if_complete(now_ms, key);
+        moved
+    }
+
+    /// Hands entries to the application that follow `prev`, and acks them.
+    pub(super) fn emit(
+        &mut self,
+        now_ms: u64,
+        key: &Key,
+        number: ChannelNumber,
+        prev: Seq,
+        entries: Vec<Entry>,
+    ) {
+        let pace = self.ack_pace();
+        let Some(subscription) = self.subscriptions.all.get_mut(key) else {
+            return;
+        };
+        if entries.is_empty() {
+            return;
+        }
+        subscription.unacked = subscription
+            .unacked
+            .saturating_add(u32::try_from(entries.len()).unwrap_or(u32::MAX));
+        let ack_now = subscription.unacked >= pace.entries;
+        let epoch = subscription.position.unwrap_or_default().epoch;
+        let audience = subscription.audience.hide_senders(key, &entries);
+        let parts = retention::parts(prev, subscription.oldest, entries);
+        self.plan_ack(now_ms, key);
+        let (group, channel) = key;
+        for part in parts {
+            self.events.push_back(match part {
+                Part::Gone(from, to) => retention::gone(key, epoch, from, to),
+                Part::Entries(prev, entries) => ClientEvent::Entries(Entries {
+                    group: group.clone(),
+                    channel: channel.clone(),
+                    number,
+                    epoch,
+                    prev,
+                    entries,
+                }),
+            });
+        }
+        self.events.extend(audience);
+        if ack_now {
+            self.ack(key);
+        }
+    }
+
+    fn ack_pace(&self) -> AckPace {
+        let session = self.welcome.as_ref().map(|(welcome, _)| welcome.session);
+        AckPace::of(session.unwrap_or(SessionId(0)))
+    }
+
+    /// The position has moved, and is to be acked after the session's delay at the latest.
+    pub(super) fn plan_ack(&mut self, now_ms: u64, key: &Key) {
+        let delay_ms = self.ack_pace().delay_ms;
+        self.subscriptions.dirty.insert(key.clone());
+        self.ack_at_ms.get_or_insert(now_ms + delay_ms);
+    }
+
+    pub(super) fn reset(&mut self, key: &Key, to: Position) {
+        let Some(subscription) = self.subscriptions.all.get_mut(key) else {
+            return;
+        };
+        let in_flight = subscription.sync == GapSync::InFlight;
+        let end = subscription.end.take_if(|end| end.position.epoch == to.epoch);
+        subscription.forget_deliveries();
+        subscription.end = end;
+        if in_flight {
+            subscription.sync = GapSync::InFlight;
+        }
+        let from = subscription.position.replace(to).unwrap_or_default();
+        let (group, channel) = key.clone();
+        self.events.push_back(ClientEvent::Reset {
+            group,
+            channel,
+            from,
+            to,
+        });
+    }
+
+    /// Starts, restarts or ends the wait for what is missing.
+    pub(super) fn watch_gap(&mut self, now_ms: u64, key: &Key, moved: bool) {
+        let Some(subscription) = self.subscriptions.all.get_mut(key) else {
+            return;
+        };
+        if moved || !subscription.has_gap() {
+            subscription.refused = None;
+            if subscription.wire == Wire::Active {
+                self.subscriptions.refused.remove(key);
+            }
+        }
+        if !subscription.has_gap() {
+            subscription.gap_at_ms = None;
+            return;
+        }
+        if moved || subscription.gap_at_ms.is_none() {
+            subscription.gap_at_ms = Some(now_ms + GAP_WAIT_MS);
+        }
+        // One timer per subscription: it looks again when it fires early.
+        if !subscription.gap_timer {
+            subscription.gap_timer = true;
+            let timer = Timer::Gap(key.clone());
+            self.timers.insert((now_ms + GAP_WAIT_MS, timer));
+        }
+    }
+
+    pub(super) fn gap_due(&mut self, now_ms: u64, key: &Key) {
+        let Some(subscription) = self.subscriptions.all.get_mut(key) else {
+            return;
+        };
+        subscription.gap_timer = false;
+        let Some(at_ms) = subscription.gap_at_ms else {
+            return;
+        };
+        let again_ms = match subscription.sync {
+            _ if self.paused => now_ms + GAP_WAIT_MS,
+            GapSync::No if at_ms <= now_ms => {
+                if let Some(error) = subscription.refused.take() {
+                    return self.end_incomplete(key, error);
+                }
+                if subscription.wire == Wire::Active {
+                    subscription.sync = GapSync::Due;
+                    self.subscriptions.todo.insert(key.clone());
+                }
+                return;
+            }
+            GapSync::No => at_ms,
+            // The page's arrival looks at the gap again.
+            GapSync::Due | GapSync::InFlight => return,
+        };
+        subscription.gap_timer = true;
+        self.timers.insert((again_ms, Timer::Gap(key.clone())));
+    }
+
+    pub(super) fn gap_page(&mut self, now_ms: u64, key: &Key, page: message::Page) {
+        let Some(subscription) = self.subscriptions.all.get_mut(key) else {
+            return;
+        };
+        subscription.sync = GapSync::No;
+        subscription.gap_at_ms = None;
+        if !subscription.wanted || subscription.wire != Wire::Active {
+            return;
+        }
+        // What the page would begin with and does not is gone: asking again would bring nothing else.
+        let passed = self.pass_gone(now_ms, key, page.epoch, page.oldest);
+        let deliver = Deliver {
+            channel: page.channel,
+            epoch: page.epoch,
+            prev: page.prev,
+            entries: page.entries,
+            oldest: page.oldest,
+        };
+        let moved = self.take_entries(now_ms, key, &deliver) || passed;
+        self.watch_gap(now_ms, key, false);
+        // A page that helped is followed by the next one at once; one that did not, after a wait.
+        if let Some(subscription) = self.subscriptions.all.get_mut(key)
+            && moved
+            && subscription.has_gap()
+        {
+            subscription.sync = GapSync::Due;
+            self.subscriptions.todo.insert(key.clone());
+        }
+    }
+
+    pub(super) fn gap_refused(&mut self, now_ms: u64, key: &Key, error: message::Error) {
+        let Some(subscription) = self.subscriptions.all.get_mut(key) else {
+            return;
+        };
+        subscription.sync = GapSync::No;
+        subscription.gap_at_ms = None;
+        if !subscription.wanted {
+            return;
+        }
+        if error.is_rate_limited() && subscription.wire == Wire::Active {
+            // The wait for a gap is part of the limit's.
+            let from_ms = now_ms + error.wait_ms().saturating_sub(GAP_WAIT_MS);
+            let refusal = Refusal { error, at_ms: now_ms };
+            self.subscriptions.refused.insert(key.clone(), refusal);
+            return self.watch_gap(from_ms, key, false);
+        }
+        if error.class != Class::Fatal {
+            return self.watch_gap(now_ms + error.wait_ms(), key, false);
+        }
+        // Of the group, or of a private channel.
+        let over = matches!(error.known_code(), Some(Code::NotMember | Code::ChannelUnknown));
+        if !over || subscription.wire != Wire::Active {
+            return self.end_subscription(key, error);
+        }
+        // Pages end with the right to read; what was delivered before its end still arrives.
+        if subscription.has_gap() {
+            subscription.refused = Some(error);
+            subscription.gap_at_ms = Some(now_ms + LAST_ENTRIES_WAIT_MS);
+            self.watch_gap(now_ms, key, false);
+        }
+    }
+
+    fn ack(&mut self, key: &Key) {
+        self.subscriptions.dirty.remove(key);
+        let Some(subscription) = self.subscriptions.all.get_mut(key) else {
+            return;
+        };
+        subscription.unacked = 0;
+        let open = matches!(self.phase, Phase::Open | Phase::Leaving { .. });
+        if let (true, Wire::Active, Some(channel), Some(position)) = (
+            open,
+            subscription.wire,
+            subscription.number,
+            subscription.position,
+        ) {
+            self.transmit(ClientAck { channel, position });
+        }
+    }
+
+    /// Says up to where everything was received. For a shell that ends the connection: the edge knows then what was not.
+    pub fn flush_acks(&mut self) {
+        self.ack_at_ms = None;
+        while let Some(key) = self.subscriptions.dirty.first().cloned() {
+            self.ack(&key);
+        }
+    }
+}

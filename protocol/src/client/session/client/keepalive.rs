@@ -1,0 +1,241 @@
+//! Keepalive pings and failure detection.
+//!
+//! A ping is sent at the interval given in `Welcome`, and whenever a response is late relative to the latency
+//! measured on this connection. Responses may come from a core on another continent while pongs come from the
+//! edge, so each has its own estimate. While a pong is late the connection is *silent*: the shell looks for
+//! another edge but keeps this one. Any incoming frame ends that state, and `PONG_WAIT_MS` of silence ends
+//! the connection. A timer that itself fires late (a frozen process, a suspended machine) proves nothing
+//! about the peer, so the connection is probed again first.
+//!
+//! Pings and pongs suffer head-of-line blocking: on a slow network a large frame delays them by many seconds.
+//! The shell detects from the link's byte counter that packets still arrive. The connection is then not
+//! silent, and the timeout is extended up to `PONG_WAIT_BUSY_MS`.
+
+use std::ops::RangeInclusive;
+
+use super::pace::Pace;
+use super::{ClientMachine, DisconnectReason, HANDSHAKE_TIMEOUT_MS, Phase, Reason};
+use crate::frames::message::{Message, Ping};
+
+/// Milliseconds after a ping without any frame or packet until a connection is dead: Centrifugo's 8 s.
+pub const PONG_WAIT_MS: u64 = 8_000;
+
+/// The same while packets arrive and no frame does: the largest frame in each direction at 64 kbit/s.
+pub const PONG_WAIT_BUSY_MS: u64 = 60_000;
+
+/// Milliseconds a request waits in silence, at most, before a ping asks whether anybody is there.
+pub const PROBE_AFTER_MS: u64 = 2_000;
+
+/// Milliseconds after which the answer to a request is late. The least is above what a busy edge takes for a pause, the
+/// most leaves time for the pong and another edge within three seconds.
+const ANSWER_LATE_MS: RangeInclusive<u64> = 400..=1_000;
+
+/// Milliseconds after which a pong is late while a request waits; bounds as of [`ANSWER_LATE_MS`].
+const PONG_LATE_MS: RangeInclusive<u64> = 400..=1_000;
+
+/// Milliseconds after which a pong is late while nothing is asked for: a phone's radio takes up to two seconds to wake.
+const PONG_LATE_AT_REST_MS: u64 = 2_000;
+
+/// Milliseconds without a frame after which an edge is late to open the session. It may have to ask the core about the token.
+const OPENING_LATE_MS: u64 = 2_000;
+
+/// A wake-up later than this is the fault of this process.
+const LATE_MS: u64 = 1_000;
+
+#[derive(Debug, Default)]
+pub(super) struct KeepAlive {
+    interval_ms: u64,
+    ping_at_ms: u64,
+    last_frame_ms: u64,
+    /// A ping after which nothing has come.
+    asked: Option<Asked>,
+    /// The edge is late to open the session.
+    opens_late: bool,
+    /// When the last ping went out, and its number.
+    pinged_ms: u64,
+    nonce: u64,
+    /// Pings since the last answer to a request.
+    probes: u32,
+    answers: Pace,
+    pongs: Pace,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Asked {
+    since_ms: u64,
+    late_at_ms: u64,
+    dead_at_ms: u64,
+    late: bool,
+}
+
+impl Asked {
+    /// When the connection turns silent or dead.
+    fn due_ms(&self) -> u64 {
+        match self.late {
+            true => self.dead_at_ms,
+            // After slow transfers the measured pong time may exceed the wait itself.
+            false => self.late_at_ms.min(self.dead_at_ms),
+        }
+    }
+}
+
+impl KeepAlive {
+    pub(super) fn open(&mut self, now_ms: u64, interval_ms: u64) {
+        self.interval_ms = interval_ms.max(1_000);
+        self.ping_at_ms = now_ms + self.interval_ms;
+        self.last_frame_ms = now_ms;
+        self.asked = None;
+    }
+
+    pub(super) fn frame_came(&mut self, now_ms: u64) {
+        self.last_frame_ms = now_ms;
+        self.asked = None;
+        self.opens_late = false;
+    }
+
+    /// The edge itself has answered, as it does a ping.
+    pub(super) fn greeted(&mut self, took_ms: u64) {
+        self.pongs.note(took_ms);
+    }
+
+    pub(super) fn ponged(&mut self, now_ms: u64, nonce: u64) {
+        if nonce == self.nonce && nonce > 0 {
+            self.pongs.note(now_ms.saturating_sub(self.pinged_ms));
+        }
+    }
+
+    /// How long a request may wait in silence. Twice as long after each ping that shows the edge to be there: then it is
+    /// the cluster that takes its time.
+    fn patience_ms(&self) -> u64 {
+        (self.answers.late_ms(&ANSWER_LATE_MS) << self.probes.min(3)).min(PROBE_AFTER_MS)
+    }
+}
+
+impl ClientMachine {
+    /// Whether the edge owes a pong for longer than it takes for one, or is late to open the session: it may be gone, or the
+    /// network slow.
+    pub fn is_silent(&self) -> bool {
+        self.keepalive.opens_late || self.keepalive.asked.is_some_and(|asked| asked.late)
+    }
+
+    /// Something has come over the link since the last ping went out, and maybe no frame. A pong is late only when nothing has
+    /// come for as long again, and `PONG_WAIT_MS` begins anew; `PONG_WAIT_BUSY_MS` without a frame end the connection all the same.
+    pub fn link_heard(&mut self, now_ms: u64) {
+        let late_at_ms = now_ms + self.pong_late_ms();
+        if let Some(asked) = &mut self.keepalive.asked {
+            (asked.late, asked.late_at_ms) = (false, late_at_ms);
+            asked.dead_at_ms = (now_ms + PONG_WAIT_MS).min(asked.since_ms + PONG_WAIT_BUSY_MS);
+        }
+    }
+
+    /// The client has another address. The way to the edge may not be there any more, so the edge is asked at once.
+    pub fn handle_moved(&mut self, now_ms: u64) {
+        if !matches!(self.phase, Phase::Open | Phase::Leaving { .. }) {
+            return;
+        }
+        self.keepalive.asked = None;
+        self.ping(now_ms);
+        let late_at_ms = now_ms + self.keepalive.pongs.late_ms(&PONG_LATE_MS);
+        if let Some(asked) = &mut self.keepalive.asked {
+            asked.late_at_ms = late_at_ms;
+        }
+    }
+
+    /// How long a pong may take.
+    fn pong_late_ms(&self) -> u64 {
+        match self.in_flight.is_empty() {
+            true => PONG_LATE_AT_REST_MS,
+            false => self.keepalive.pongs.late_ms(&PONG_LATE_MS),
+        }
+    }
+
+    /// Measures how long an answer took.
+    pub(super) fn note_pace(&mut self, now_ms: u64, message: &Message) {
+        if let Some(flight) = message.answers().and_then(|request| self.in_flight.get(&request)) {
+            self.keepalive
+                .answers
+                .note(now_ms.saturating_sub(flight.since_ms));
+            self.keepalive.probes = 0;
+        }
+    }
+
+    fn probe_at_ms(&self) -> Option<u64> {
+        if self.keepalive.asked.is_some() {
+            return None;
+        }
+        let oldest = self.in_flight.first_key_value()?.1.since_ms;
+        Some(oldest.max(self.keepalive.last_frame_ms) + self.keepalive.patience_ms())
+    }
+
+    /// When the session should have been opened; nobody waits for the edge while there is no token.
+    pub(super) fn opening_late_at_ms(&self) -> Option<u64> {
+        let waits = matches!(self.phase, Phase::Hello | Phase::Authenticating) && !self.keepalive.opens_late;
+        waits.then(|| self.phase_since_ms.max(self.keepalive.last_frame_ms) + OPENING_LATE_MS)
+    }
+
+    pub(super) fn keepalive_due(&self) -> Option<(u64, Reason)> {
+        if !matches!(self.phase, Phase::Open | Phase::Leaving { .. }) {
+            return None;
+        }
+        let ping = Some((self.keepalive.ping_at_ms, Reason::Ping));
+        let probe = self.probe_at_ms().map(|at_ms| (at_ms, Reason::Ping));
+        let silence = self
+            .keepalive
+            .asked
+            .map(|asked| (asked.due_ms(), Reason::Silence));
+        [ping, probe, silence]
+            .into_iter()
+            .flatten()
+            .min_by_key(|due| due.0)
+    }
+
+    pub(super) fn keep_alive(&mut self, now_ms: u64) {
+        match self.phase {
+            Phase::Hello | Phase::Token | Phase::Authenticating => {
+                if now_ms >= self.phase_since_ms + HANDSHAKE_TIMEOUT_MS {
+                    self.die(DisconnectReason::Handshake);
+                }
+                self.keepalive.opens_late |= self.opening_late_at_ms().is_some_and(|at_ms| now_ms >= at_ms);
+                return;
+            }
+            Phase::Open | Phase::Leaving { .. } => {}
+            Phase::Disconnected | Phase::Dead => return,
+        }
+        if let Some(asked) = &mut self.keepalive.asked {
+            let due_ms = match asked.late || now_ms >= asked.dead_at_ms {
+                true => asked.dead_at_ms,
+                false => asked.late_at_ms,
+            };
+            if now_ms >= due_ms + LATE_MS {
+                self.keepalive.asked = None;
+                return self.ping(now_ms);
+            }
+            if now_ms >= asked.dead_at_ms {
+                return self.die(DisconnectReason::Silent);
+            }
+            asked.late |= now_ms >= asked.late_at_ms;
+        }
+        if self.probe_at_ms().is_some_and(|at_ms| now_ms >= at_ms) {
+            self.keepalive.probes += 1;
+            self.ping(now_ms);
+        } else if now_ms >= self.keepalive.ping_at_ms {
+            self.ping(now_ms);
+        }
+    }
+
+    fn ping(&mut self, now_ms: u64) {
+        let late_ms = self.pong_late_ms();
+        let keepalive = &mut self.keepalive;
+        keepalive.ping_at_ms = now_ms + keepalive.interval_ms;
+        keepalive.asked.get_or_insert(Asked {
+            since_ms: now_ms,
+            late_at_ms: now_ms + late_ms,
+            dead_at_ms: now_ms + PONG_WAIT_MS,
+            late: false,
+        });
+        keepalive.pinged_ms = now_ms;
+        keepalive.nonce += 1;
+        let nonce = keepalive.nonce;
+        self.transmit(Ping { nonce });
+    }
+}

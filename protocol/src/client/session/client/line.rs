@@ -1,0 +1,185 @@
+//! Ordering keys: which commands execute in call order, across retries and edges.
+
+use std::ops::Range;
+
+use super::operations::{Operations, Task};
+use super::{ClientMachine, Key, OpId};
+use crate::frames::message::{self, Change, CreateGroup, Join, Leave, MarkRead, Request, Send};
+use crate::model::KeepChange;
+use crate::model::ids::{ChannelId, Epoch, GroupId, UserId};
+
+/// The most channels whose marks as unread are remembered. A caller learns the new generation from the result or from its list, so
+/// only the latest marks matter.
+const OWN_MARKS_MAX: usize = 64;
+
+/// The generations of a channel's read position that this client has ended itself, by consecutive marks as unread.
+#[derive(Debug)]
+pub(super) struct OwnMarks {
+    key: Key,
+    /// A channel that is created again counts its generations from 0.
+    epoch: Epoch,
+    ended: Range<u32>,
+}
+
+/// What keeps an order of its own.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Line {
+    /// Messages and changes of a channel.
+    Channel(Key),
+    /// Mutes of a member: of one and its end, the later counts. A kick needs no place among them: it ends both.
+    Mute(GroupId, UserId),
+    /// Whether the user itself is in a group.
+    Own(GroupId),
+    /// Whether a channel is pinned.
+    Pin(Key),
+    /// Whether a channel is hidden from the list.
+    Hide(Key),
+    /// Writes and reads of a channel's draft.
+    Draft(Key),
+    /// Marking a channel as unread, and the changes of its read position that follow.
+    Unread(Key),
+    /// Marking all channels as read, and the marks as unread that follow.
+    AllRead,
+    /// Writes of the user's own profile.
+    Profile,
+    /// Writes of the title and topic of a group or channel.
+    GroupProfile(GroupId, Option<ChannelId>),
+    /// Writes and reads of the notification settings in a group, or of the global ones.
+    Notifications(Option<GroupId>),
+    /// Writes and reads of the user's devices.
+    Devices,
+    /// Writes and reads of the user's blocks.
+    Blocks,
+    /// Reads of the inbox, of which the last decides whether the edge sends updates.
+    Inbox,
+}
+
+impl Operations {
+    /// The lines that a new command joins. It is sent when it is the first in all of them.
+    pub(super) fn lines_for(&self, task: &Task) -> Vec<Line> {
+        let Task::Ask(request) = task else {
+            return Vec::new();
+        };
+        vec![match request {
+            Request::Send(Send { group, channel, .. }) | Request::Change(Change { group, channel, .. }) => {
+                Line::Channel((group.clone(), channel.clone()))
+            }
+            Request::Mute(mute) => Line::Mute(mute.group.clone(), mute.user.clone()),
+            Request::CreateGroup(CreateGroup { group, .. })
+            | Request::Join(Join { group, .. })
+            | Request::Leave(Leave { group, .. }) => Line::Own(group.clone()),
+            Request::KeepChannel(keep) => {
+                let key = (keep.group.clone(), keep.channel.clone());
+                match keep.change {
+                    KeepChange::Pin(_) => Line::Pin(key),
+                    KeepChange::Hide(_) => Line::Hide(key),
+                    KeepChange::Draft(_) => Line::Draft(key),
+                }
+            }
+            Request::ReadDraft(read) => Line::Draft((read.group.clone(), read.channel.clone())),
+            Request::MarkRead(mark) => return self.lines_for_mark(mark),
+            Request::MarkAllRead(_) => {
+                let unread = self.lines.keys().filter(|line| matches!(line, Line::Unread(_)));
+                return unread.cloned().chain([Line::AllRead]).collect();
+            }
+            Request::SetProfile(_) => Line::Profile,
+            Request::SetGroupProfile(set) => Line::GroupProfile(set.group.clone(), set.channel.clone()),
+            Request::SetNotifications(set) => Line::Notifications(set.group.clone()),
+            Request::ReadNotifications(read) => Line::Notifications(read.group.clone()),
+            Request::SetQuietHours(_) => Line::Notifications(None),
+            Request::RegisterDevice(_) | Request::ReadDevices(_) | Request::RemoveDevice(_) => Line::Devices,
+            Request::SetBlock(_) | Request::ReadBlocks(_) => Line::Blocks,
+            Request::ReadInbox(_) => Line::Inbox,
+            _ => return Vec::new(),
+        }]
+    }
+
+    /// Positions that move forward commute, and an edge may take a second for each: they wait only for a mark as unread. One
+    /// that is always current would undo a later mark as unread if that overtook it, so it is ordered like such a mark.
+    fn lines_for_mark(&self, mark: &MarkRead) -> Vec<Line> {
+        let line = Line::Unread((mark.group.clone(), mark.channel.clone()));
+        if mark.back || mark.read.is_always_current() {
+            let all_read = self.lines.contains_key(&Line::AllRead).then_some(Line::AllRead);
+            return all_read.into_iter().chain([line]).collect();
+        }
+        let goes_back =
+            |op: &OpId| matches!(self.task(*op), Some(Task::Ask(Request::MarkRead(mark))) if mark.back);
+        match self
+            .lines
+            .get(&line)
+            .is_some_and(|queued| queued.iter().any(goes_back))
+        {
+            true => vec![line],
+            false => Vec::new(),
+        }
+    }
+
+    /// Moves a new call into the generation that this client's own marks have begun: only another device makes a call stale.
+    pub(super) fn follow_own_marks(&self, task: &mut Task) {
+        if let Task::Ask(Request::MarkRead(mark)) = task
+            && let Some(own) = self
+                .own_marks
+                .iter()
+                .find(|own| own.key.0 == mark.group && own.key.1 == mark.channel)
+            && own.epoch == mark.read.position.epoch
+            && own.ended.contains(&mark.read.generation)
+        {
+            mark.read.generation = own.ended.end;
+        }
+    }
+
+    fn remember_mark(&mut self, key: Key, epoch: Epoch, mut ended: Range<u32>) {
+        let index = self.own_marks.iter().position(|own| own.key == key);
+        if let Some(earlier) = index.and_then(|index| self.own_marks.remove(index))
+            && (earlier.epoch, earlier.ended.end) == (epoch, ended.start)
+        {
+            ended.start = earlier.ended.start;
+        }
+        self.own_marks.push_front(OwnMarks { key, epoch, ended });
+        self.own_marks.truncate(OWN_MARKS_MAX);
+    }
+
+    /// A mark as unread has begun the next generation. The calls queued behind it could not know that generation, and the
+    /// cluster would ignore them as stale although they are the later ones.
+    pub(super) fn pass_generation_on(&mut self, op: OpId, answer: &message::ReadUpTo) {
+        let Some(Task::Ask(Request::MarkRead(mark))) = self.task(op) else {
+            return;
+        };
+        let holds = answer.read;
+        let before = match mark.read.is_always_current() {
+            true => holds.generation.saturating_sub(1),
+            false => mark.read.generation,
+        };
+        if !mark.back || holds.position != mark.read.position || holds.generation != before.saturating_add(1)
+        {
+            return;
+        }
+        let key = (mark.group.clone(), mark.channel.clone());
+        self.remember_mark(key.clone(), holds.position.epoch, before..holds.generation);
+        for queued in self.lines.get(&Line::Unread(key)).cloned().unwrap_or_default() {
+            if let Some(Task::Ask(Request::MarkRead(next))) = self.task_mut(queued)
+                && next.read.generation == before
+            {
+                next.read.generation = holds.generation;
+            }
+        }
+    }
+}
+
+impl ClientMachine {
+    /// Why something is tried again, the oldest command first or else a subscription: how it was refused last. `None` while
+    /// nothing is tried again. For an application that shows what it waits for. Rate limits are in [`Self::rate_limits`] instead.
+    pub fn refusal(&self) -> Option<&message::Error> {
+        self.refusal_of(|_| true)
+    }
+
+    /// The same of the operations that count, and of subscriptions.
+    pub fn refusal_of(&self, counts: impl Fn(OpId) -> bool) -> Option<&message::Error> {
+        let operations = self.operations.refusals().filter(|(op, _)| counts(*op));
+        let all = operations
+            .map(|(_, refusal)| refusal)
+            .chain(self.subscriptions.refused.values());
+        all.map(|refusal| &refusal.error)
+            .find(|error| !error.is_rate_limited())
+    }
+}

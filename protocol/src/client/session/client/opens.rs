@@ -1,0 +1,48 @@
+//! Prefetch hints (`opens`) sent to the edge during authentication.
+
+use super::ClientMachine;
+use super::operations::Task;
+use crate::frames::message::Intent;
+use crate::model::limits::INTENTS_MAX;
+
+impl ClientMachine {
+    /// What waits for an answer, since somebody waits for it, and then the channels that are subscribed to: all of it is asked
+    /// for as soon as the session is open.
+    pub(super) fn opens(&self) -> Vec<Intent> {
+        let asked = self.operations.tasks().filter_map(Task::intent);
+        let wanted = self
+            .subscriptions
+            .all
+            .iter()
+            .filter(|(_, subscription)| subscription.wanted);
+        let subscribed = wanted.map(|((group, channel), _)| Intent {
+            group: group.clone(),
+            channel: Some(channel.clone()),
+        });
+        let mut opens = Vec::new();
+        for intent in asked.chain(subscribed) {
+            if opens.len() == INTENTS_MAX {
+                break;
+            }
+            if !opens.contains(&intent) {
+                opens.push(intent);
+            }
+        }
+        opens
+    }
+}
+
+impl Task {
+    /// The group and the channel that it needs to be there.
+    pub(super) fn intent(&self) -> Option<Intent> {
+        let (group, channel) = match self {
+            Self::Ask(request) => request.place()?,
+            Self::Subscribe((group, channel)) => (group, Some(channel)),
+            Self::Unsubscribe => return None,
+        };
+        Some(Intent {
+            group: group.clone(),
+            channel: channel.cloned(),
+        })
+    }
+}

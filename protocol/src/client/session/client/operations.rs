@@ -1,0 +1,422 @@
+//! Pending commands: queueing, retries and deadlines.
+//!
+//! Ordered commands wait in a queue ([`Line`]) of which only the first may be in flight; all others are
+//! independent. A command in flight when the connection ends is resent on the next one with the same
+//! `client_message_id` and `first_attempt_ms`, which is safe because operations are idempotent.
+
+use std::collections::VecDeque;
+
+use super::line::{Line, OwnMarks};
+use super::rate_limits::Refusal;
+use super::{
+    Answer, ClientEvent, ClientMachine, CommandError, Draft, Key, OpId, Purpose, RequestError,
+    SIGNAL_DEADLINE_MS, Timer, checks,
+};
+use crate::frames::message::{self, Asked, Message, Request, UNSENT};
+use crate::model::code::{Class, Code};
+use crate::model::ids::{ChannelId, ClientMessageId, GroupId};
+use crate::util::vec_map::{VecMap, VecSet};
+use throng_planted::planted;
+
+/// What a command does.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Task {
+    Ask(Request),
+    /// Carried out by the subscription itself; here for its deadline.
+    Subscribe(Key),
+    Unsubscribe,
+}
+
+impl Task {
+    /// What is sent of it, when it was tried first at that moment.
+    fn request(&self, first_attempt_ms: u64) -> Option<Request> {
+        let Self::Ask(request) = self else { return None };
+        let mut request = request.clone();
+        match &mut request {
+            Request::Send(send) => send.first_attempt_ms = first_attempt_ms,
+            Request::Change(change) => change.first_attempt_ms = first_attempt_ms,
+            _ => {}
+        }
+        Some(request)
+    }
+
+    /// Whether it writes an entry into a log, under a key of the caller's.
+    fn writes(&self) -> bool {
+        matches!(self, Self::Ask(Request::Send(_) | Request::Change(_)))
+    }
+
+    /// Whether it is of the moment, and tried once.
+    fn is_signal(&self) -> bool {
+        matches!(self, Self::Ask(Request::Signal(_)))
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum State {
+    /// In `ready`, or behind another send of its channel, or without a connection.
+    Waiting,
+    InFlight,
+    Backoff,
+    /// Given up while in flight; its channel waits for the answer or the end of the connection.
+    Abandoned,
+}
+
+#[derive(Debug)]
+struct Operation {
+    task: Task,
+    lines: Vec<Line>,
+    state: State,
+    deadline_ms: u64,
+    attempts: u32,
+    /// An earlier attempt may have been carried out: nobody heard its answer, or it was refused for
+    /// the moment, which a node also says that does not know. A refusal by a rate limit does not count.
+    tried: bool,
+    first_attempt_ms: Option<u64>,
+    last: Option<Refusal>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Operations {
+    last_id: u64,
+    all: VecMap<OpId, Operation>,
+    ready: VecSet<OpId>,
+    pub(super) lines: VecMap<Line, VecDeque<OpId>>,
+    /// The latest first.
+    pub(super) own_marks: VecDeque<OwnMarks>,
+    /// Those that were refused for the moment and are tried again.
+    refused: VecSet<OpId>,
+}
+
+impl Operations {
+    pub(super) fn ids(&self) -> Vec<OpId> {
+        self.all.keys().copied().collect()
+    }
+
+    pub(super) fn tasks(&self) -> impl Iterator<Item = &Task> {
+        self.all.values().map(|operation| &operation.task)
+    }
+
+    pub(super) fn task(&self, op: OpId) -> Option<&Task> {
+        self.all.get(&op).map(|operation| &operation.task)
+    }
+
+    pub(super) fn task_mut(&mut self, op: OpId) -> Option<&mut Task> {
+        self.all.get_mut(&op).map(|operation| &mut operation.task)
+    }
+
+    /// The commands that are tried again, oldest first, each with its last refusal.
+    pub(super) fn refusals(&self) -> impl Iterator<Item = (OpId, &Refusal)> {
+        let last = |op: &OpId| Some((*op, self.all.get(op)?.last.as_ref()?));
+        self.refused.iter().filter_map(last)
+    }
+
+    /// The last refusal of the command that is first in the line of another.
+    fn refusal_ahead(&self, operation: &Operation) -> Option<&Refusal> {
+        let first = self.lines.get(operation.lines.first()?)?.front()?;
+        self.all.get(first)?.last.as_ref()
+    }
+
+    /// Whether nothing stands before it in its lines.
+    fn first_in_line(&self, op: OpId) -> bool {
+        let is_first = |line| self.lines.get(line).and_then(VecDeque::front) == Some(&op);
+        self.all.get(&op).is_some_and(|operation| {
+            matches!(operation.task, Task::Ask(_)) && operation.lines.iter().all(is_first)
+        })
+    }
+
+    fn waiting(&self, op: OpId) -> bool {
+        self.all
+            .get(&op)
+            .is_some_and(|operation| operation.state == State::Waiting)
+    }
+
+    fn ready_if_first(&mut self, op: OpId) {
+        if self.waiting(op) && self.first_in_line(op) {
+            self.ready.insert(op);
+        }
+    }
+
+    pub(super) fn make_ready(&mut self) {
+        for op in self.ids() {
+            self.ready_if_first(op);
+        }
+    }
+
+    /// The next waits are as short as after a first refusal.
+    pub(super) fn forget_refusals(&mut self) {
+        self.all.values_mut().for_each(|operation| operation.attempts = 0);
+    }
+
+    pub(super) fn retry_due(&mut self, op: OpId) {
+        if let Some(operation) = self.all.get_mut(&op)
+            && operation.state == State::Backoff
+        {
+            operation.state = State::Waiting;
+            self.ready_if_first(op);
+        }
+    }
+
+    fn remove(&mut self, op: OpId) -> Option<Operation> {
+        let operation = self.all.remove(&op)?;
+        self.ready.remove(&op);
+        self.refused.remove(&op);
+        for key in &operation.lines {
+            let Some(line) = self.lines.get_mut(key) else {
+                continue;
+            };
+            line.retain(|other| *other != op);
+            match line.front().copied() {
+                Some(next) => self.ready_if_first(next),
+                None => {
+                    self.lines.remove(key);
+                }
+            }
+        }
+        Some(operation)
+    }
+}
+
+impl ClientMachine {
+    /// Asks for something; whatever it is, it has one answer, however often it has to be tried. The other calls for this are
+    /// made of it.
+    pub fn ask(&mut self, now_ms: u64, asked: impl Into<Asked>) -> Result<OpId, CommandError> {
+        let request = checks::checked(asked.into().0)?;
+        let op = self.command(now_ms, Task::Ask(request))?;
+        Ok(self.begin(now_ms, op))
+    }
+
+    /// Sends a message that an earlier run of this client may have sent already.
+    pub fn send_since(
+        &mut self,
+        now_ms: u64,
+        group: GroupId,
+        channel: ChannelId,
+        id: ClientMessageId,
+        draft: impl Into<Draft>,
+        first_attempt_ms: Option<u64>,
+    ) -> Result<OpId, CommandError> {
+        let send = draft.into().into_request((group, channel), id);
+        self.send_request(now_ms, send, first_attempt_ms)
+    }
+
+    /// [`Self::send_since`] for a complete frame, which may have options that a [`Draft`] cannot hold.
+    pub fn send_request(
+        &mut self,
+        now_ms: u64,
+        send: message::Send,
+        first_attempt_ms: Option<u64>,
+    ) -> Result<OpId, CommandError> {
+        let op = self.command(now_ms, Task::Ask(checks::checked(send.into())?))?;
+        if let Some(operation) = self.operations.all.get_mut(&op) {
+            operation.first_attempt_ms = first_attempt_ms;
+            operation.tried = first_attempt_ms.is_some();
+        }
+        Ok(self.begin(now_ms, op))
+    }
+
+    /// How long messages wait for an answer from now on, in place of the deadline of all requests.
+    pub fn let_sends_wait(&mut self, wait_ms: u64) {
+        self.sends_wait_ms = wait_ms;
+    }
+
+    /// Whether another command is taken.
+    pub fn has_room(&self) -> bool {
+        self.operations.all.len() < self.config.operations_max
+    }
+
+    /// Requests sent and not yet answered.
+    pub fn requests_in_flight(&self) -> usize {
+        self.in_flight.len()
+    }
+
+    pub(super) fn command(&mut self, now_ms: u64, mut task: Task) -> Result<OpId, CommandError> {
+        if !self.has_room() {
+            return Err(CommandError::QueueFull(self.config.operations_max));
+        }
+        self.operations.last_id += 1;
+        let op = OpId(self.operations.last_id);
+        let patience_ms = match &task {
+            Task::Ask(Request::Signal(_)) => SIGNAL_DEADLINE_MS.min(self.config.request_deadline_ms),
+            Task::Ask(Request::Send(_)) => self.sends_wait_ms,
+            _ => self.config.request_deadline_ms,
+        };
+        let deadline_ms = now_ms.saturating_add(patience_ms);
+        self.operations.follow_own_marks(&mut task);
+        let lines = self.operations.lines_for(&task);
+        for line in &lines {
+            self.operations
+                .lines
+                .get_or_insert_with(line.clone(), Default::default)
+                .push_back(op);
+        }
+        let operation = Operation {
+            task,
+            lines,
+            state: State::Waiting,
+            deadline_ms,
+            attempts: 0,
+            tried: false,
+            first_attempt_ms: None,
+            last: None,
+        };
+        self.operations.all.insert(op, operation);
+        self.timers.insert((deadline_ms, Timer::Deadline(op)));
+        Ok(op)
+    }
+
+    pub(super) fn begin(&mut self, now_ms: u64, op: OpId) -> OpId {
+        self.operations.ready_if_first(op);
+        self.pump(now_ms);
+        op
+    }
+
+    /// Sends the first command that is ready. The caller has checked for an open slot.
+    pub(super) fn start_operation(&mut self, now_ms: u64) -> bool {
+        let server_ms = self.server_time_ms(now_ms);
+        let Some(op) = self.operations.ready.pop_first() else {
+            return false;
+        };
+        let Some(operation) = self.operations.all.get_mut(&op) else {
+            return true;
+        };
+        if let Task::Ask(request) = &operation.task
+            && !self.capabilities.serves(request)
+        {
+            // An older edge would skip the frame, and the caller would wait until the deadline.
+            let text = format!(
+                "{} is not supported: the edge runs an older release of throng",
+                request.name()
+            );
+            self.operation_refused(now_ms, op, message::Error::new(UNSENT, Code::NotSupported, text));
+            return true;
+        }
+        if operation.task.writes() && operation.first_attempt_ms.is_none() {
+            let first_attempt_ms = server_ms;
+            self.events
+                .push_back(ClientEvent::Attempted { op, first_attempt_ms });
+        }
+        let first_attempt_ms = *operation.first_attempt_ms.get_or_insert(server_ms);
+        operation.state = State::InFlight;
+        if let Some(request) = operation.task.request(first_attempt_ms) {
+            self.request(now_ms, Purpose::Operation(op), |id| request.into_message(id));
+        }
+        true
+    }
+
+    /// An answer from the server; one of the wrong kind ends the connection, and the command goes
+    /// out again on the next.
+    pub(super) fn answer_with(&mut self, op: OpId, answer: Message) {
+        let task = self.operations.task(op);
+        let fits = match task {
+            Some(Task::Ask(request)) => request.takes(&answer),
+            _ => true,
+        };
+        if !fits {
+            self.operation_lost(op);
+            return self.protocol_error("the response type does not match its request");
+        }
+        let left = match task {
+            Some(Task::Ask(Request::Leave(leave))) => Some(leave.group.clone()),
+            _ => None,
+        };
+        if let Message::ReadUpTo(read) = &answer {
+            self.operations.pass_generation_on(op, read);
+        }
+        self.answer(op, Ok(answer.into()));
+        if let Some(group) = left {
+            self.group_left(&group);
+        }
+    }
+
+    /// Ends a command. Does nothing for one that has ended.
+    pub(super) fn answer(&mut self, op: OpId, outcome: Result<Answer, RequestError>) {
+        let Some(operation) = self.operations.remove(op) else {
+            return;
+        };
+        self.timers.remove(&(operation.deadline_ms, Timer::Deadline(op)));
+        if operation.state != State::Abandoned {
+            self.events.push_back(ClientEvent::Answered { op, outcome });
+        }
+    }
+
+    pub(super) fn operation_refused(&mut self, now_ms: u64, op: OpId, error: message::Error) {
+        let Some(operation) = self.operations.all.get_mut(&op) else {
+            return;
+        };
+        let is_last = operation.task.is_signal() || error.outlasts(now_ms, operation.deadline_ms);
+        if operation.state == State::Abandoned || error.class == Class::Fatal || is_last {
+            // A conflict says itself that no attempt of this message was stored.
+            let certain = !operation.tried || error.known_code() == Some(Code::IdempotencyConflict);
+            let refused = if certain {
+                RequestError::Refused(error)
+            } else {
+                RequestError::RefusedLater(error)
+            };
+            return self.answer(op, Err(refused));
+        }
+        operation.tried |= !error.is_rate_limited();
+        operation.state = State::Backoff;
+        let wait_ms = self.jitter.wait_after(&error, &mut operation.attempts);
+        operation.last = Some(Refusal { error, at_ms: now_ms });
+        self.operations.refused.insert(op);
+        self.timers.insert((now_ms + wait_ms, Timer::Retry(op)));
+    }
+
+    /// The connection ended under a command in flight.
+    pub(super) fn operation_lost(&mut self, op: OpId) {
+        let Some(operation) = self.operations.all.get_mut(&op) else {
+            return;
+        };
+        match operation.state {
+            State::Abandoned => self.answer(op, Ok(Answer::Done)),
+            _ if operation.task.is_signal() => {
+                let (attempted, last) = (true, None);
+                self.answer(op, Err(RequestError::Deadline { attempted, last }));
+            }
+            _ => {
+                operation.state = State::Waiting;
+                operation.tried = true;
+                if let (true, Task::Ask(Request::Send(send))) =
+                    (planted!("retry_under_new_key"), &mut operation.task)
+                {
+                    send.client_message_id.0 ^= 1;
+                }
+            }
+        }
+    }
+
+    /// A command's last refusal, or else the rate limit that has kept it from its first attempt.
+    fn deadline_cause(&self, op: OpId) -> Option<&Refusal> {
+        let operation = self.operations.all.get(&op)?;
+        let other = match &operation.task {
+            Task::Subscribe(key) => self.subscriptions.refused.get(key),
+            _ => self.operations.refusal_ahead(operation),
+        };
+        let limit = other.filter(|refusal| refusal.error.is_rate_limited());
+        operation.last.as_ref().or(limit)
+    }
+
+    pub(super) fn operation_deadline(&mut self, now_ms: u64, op: OpId) {
+        let last = self.deadline_cause(op).map(|refusal| refusal.error_at(now_ms));
+        let Some(operation) = self.operations.all.get_mut(&op) else {
+            return;
+        };
+        operation.last = None;
+        let attempted = operation.tried || operation.state == State::InFlight;
+        let error = RequestError::Deadline { attempted, last };
+        if let Task::Subscribe(key) = &operation.task {
+            let key = key.clone();
+            self.answer(op, Err(error));
+            self.withdraw(&key, op);
+        } else if operation.state == State::InFlight && !operation.lines.is_empty() {
+            operation.state = State::Abandoned;
+            let outcome = Err(error);
+            self.events.push_back(ClientEvent::Answered { op, outcome });
+        } else {
+            // Its answer may never come: an edge of an older release skips a question that it does not know.
+            let purpose = Purpose::Operation(op);
+            self.in_flight.retain(|_, flight| flight.purpose != purpose);
+            self.answer(op, Err(error));
+        }
+    }
+}

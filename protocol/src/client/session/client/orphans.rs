@@ -1,0 +1,110 @@
+//! Frames that have overtaken their `Subscribed`, which travels on another stream.
+
+use std::collections::VecDeque;
+
+use crate::frames::message::{Audience, Deliver, Ended, Skipped};
+use crate::model::ids::{ChannelNumber, Seq};
+use crate::model::limits::{REORDER_ENTRIES_MAX, SUBSCRIPTIONS_MAX};
+use crate::util::vec_map::VecMap;
+
+/// A frame of a running subscription.
+#[derive(Debug)]
+pub(super) enum Live {
+    Deliver(Deliver),
+    Skipped(Skipped),
+    Audience(Audience),
+}
+
+impl Live {
+    pub(super) fn channel(&self) -> ChannelNumber {
+        match self {
+            Self::Deliver(deliver) => deliver.channel,
+            Self::Skipped(skipped) => skipped.channel,
+            Self::Audience(audience) => audience.channel,
+        }
+    }
+
+    /// The last entry that it covers.
+    pub(super) fn last(&self) -> Option<Seq> {
+        match self {
+            Self::Deliver(deliver) => deliver.entries.last().map(|entry| entry.seq),
+            Self::Skipped(skipped) => Some(skipped.seq),
+            Self::Audience(_) => None,
+        }
+    }
+
+    /// What it counts against [`REORDER_ENTRIES_MAX`].
+    fn weight(&self) -> usize {
+        match self {
+            Self::Deliver(deliver) => deliver.entries.len(),
+            Self::Skipped(_) => 1,
+            Self::Audience(_) => 0,
+        }
+    }
+}
+
+/// The frames of channels whose `Subscribed` has not arrived yet.
+#[derive(Debug, Default)]
+pub(super) struct Orphans {
+    /// At most [`REORDER_ENTRIES_MAX`] entries and skips, and the newest `Audience` of each channel.
+    waiting: VecDeque<Live>,
+    entries: usize,
+    /// What did not fit: the highest position of each channel.
+    lost: VecMap<ChannelNumber, Seq>,
+    /// Ends of subscriptions that have not begun here yet.
+    ended: VecMap<ChannelNumber, Ended>,
+}
+
+impl Orphans {
+    pub(super) fn push(&mut self, live: Live) {
+        let channel = live.channel();
+        if let Live::Audience(_) = live {
+            let is_older = |other: &Live| matches!(other, Live::Audience(older) if older.channel == channel);
+            if let Some(older) = self.waiting.iter().position(is_older) {
+                self.waiting[older] = live;
+            } else if self.waiting.len() < REORDER_ENTRIES_MAX + SUBSCRIPTIONS_MAX {
+                self.waiting.push_back(live);
+            }
+            return;
+        }
+        let Some(last) = live.last() else { return };
+        if self.entries + live.weight() <= REORDER_ENTRIES_MAX {
+            self.entries += live.weight();
+            self.waiting.push_back(live);
+        } else if self.lost.len() < SUBSCRIPTIONS_MAX || self.lost.contains_key(&channel) {
+            let lost = self.lost.get_or_insert_with(channel, Default::default);
+            *lost = last.max(*lost);
+        }
+    }
+
+    /// Takes a channel's frames, and the position up to which others were dropped.
+    pub(super) fn take(&mut self, channel: ChannelNumber) -> (Vec<Live>, Seq) {
+        let mut taken = Vec::new();
+        let mut rest = VecDeque::with_capacity(self.waiting.len());
+        for live in self.waiting.drain(..) {
+            if live.channel() == channel {
+                self.entries -= live.weight();
+                taken.push(live);
+            } else {
+                rest.push_back(live);
+            }
+        }
+        self.waiting = rest;
+        (taken, self.lost.remove(&channel).unwrap_or_default())
+    }
+
+    /// One for each channel, and no more channels than a session may have subscribed to.
+    pub(super) fn push_end(&mut self, ended: Ended) {
+        if self.ended.len() < SUBSCRIPTIONS_MAX || self.ended.contains_key(&ended.channel) {
+            self.ended.insert(ended.channel, ended);
+        }
+    }
+
+    pub(super) fn take_end(&mut self, channel: ChannelNumber) -> Option<Ended> {
+        self.ended.remove(&channel)
+    }
+
+    pub(super) fn clear(&mut self) {
+        *self = Self::default();
+    }
+}

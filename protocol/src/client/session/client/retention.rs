@@ -1,0 +1,138 @@
+//! Entries that retention removed before they were delivered.
+//!
+//! If the edge knows of the removal, it delivers the next retained entries and names the oldest one in the
+//! same frame. Otherwise the client sees a gap and fetches it once; the page shows that the missing entries
+//! are gone.
+
+use super::subscriptions::Subscription;
+use super::{ClientEvent, ClientMachine, Key};
+use crate::frames::message::Entry;
+use crate::model::ids::{Epoch, Position, Seq};
+
+/// A part of what is told to the application.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Part {
+    /// Entries after the first position are gone, up to the second.
+    Gone(Seq, Seq),
+    /// Entries that follow a position.
+    Entries(Seq, Vec<Entry>),
+}
+
+/// Entries that follow `prev`, apart where others are gone between them. `oldest` is the first that is kept.
+pub(super) fn parts(mut prev: Seq, oldest: Seq, entries: Vec<Entry>) -> Vec<Part> {
+    let mut parts = Vec::with_capacity(1);
+    let mut rest = entries;
+    while prev.next() < oldest {
+        let mut before = prev;
+        let follows = |entry: &Entry| {
+            let follows = entry.seq == before.next() || before.next() >= oldest;
+            before = entry.seq;
+            follows
+        };
+        let count = rest.iter().map(follows).take_while(|follows| *follows).count();
+        let later = rest.split_off(count);
+        let last = rest.last().map_or(prev, |entry| entry.seq);
+        if !rest.is_empty() {
+            parts.push(Part::Entries(prev, rest));
+        }
+        rest = later;
+        let Some(next) = rest.first() else { return parts };
+        prev = Seq(next.seq.0.min(oldest.0).saturating_sub(1));
+        parts.push(Part::Gone(last, prev));
+    }
+    if !rest.is_empty() {
+        parts.push(Part::Entries(prev, rest));
+    }
+    parts
+}
+
+/// What the application is told of entries that are gone.
+pub(super) fn gone((group, channel): &Key, epoch: Epoch, from: Seq, to: Seq) -> ClientEvent {
+    let at = |seq| Position { epoch, seq };
+    ClientEvent::Gone {
+        group: group.clone(),
+        channel: channel.clone(),
+        from: at(from),
+        to: at(to),
+    }
+}
+
+impl Subscription {
+    /// Takes what is held of the entries before `oldest`: nothing else of them comes any more.
+    fn pass(&mut self, oldest: Seq) -> Vec<Entry> {
+        let Some(position) = self.position.as_mut() else {
+            return Vec::new();
+        };
+        let mut out = Vec::new();
+        while let Some((&seq, &(prev, _))) = self.held.first_key_value() {
+            if seq <= position.seq {
+                self.held.pop_first();
+            } else if prev < oldest || prev <= position.seq {
+                position.seq = seq;
+                out.extend(self.held.pop_first().map(|(_, (_, entry))| entry));
+            } else {
+                break;
+            }
+        }
+        position.seq = position.seq.max(Seq(oldest.0.saturating_sub(1)));
+        out
+    }
+}
+
+impl ClientMachine {
+    /// Entries before `oldest` do not come any more, unless they are here: goes on after them. Tells whether the
+    /// position moved.
+    pub(super) fn pass_gone(&mut self, now_ms: u64, key: &Key, epoch: Epoch, oldest: Seq) -> bool {
+        let Some(subscription) = self.subscriptions.all.get_mut(key) else {
+            return false;
+        };
+        let held = subscription.position.unwrap_or_default();
+        if held.epoch != epoch || held.seq.next() >= oldest {
+            return false;
+        }
+        subscription.oldest = subscription.oldest.max(oldest);
+        let entries = subscription.pass(oldest);
+        let number = subscription.number.unwrap_or_default();
+        let last = entries.last().map_or(held.seq, |entry| entry.seq);
+        self.emit(now_ms, key, number, held.seq, entries);
+        if last.next() < oldest {
+            let to = Seq(oldest.0.saturating_sub(1));
+            self.events.push_back(gone(key, epoch, last, to));
+        }
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::entry;
+    use super::*;
+
+    fn shown(prev: u64, oldest: u64, seqs: &[u64]) -> Vec<(char, u64, u64)> {
+        let entries = seqs.iter().map(|seq| entry(*seq)).collect();
+        let parts = parts(Seq(prev), Seq(oldest), entries).into_iter();
+        parts
+            .map(|part| match part {
+                Part::Gone(from, to) => ('-', from.0, to.0),
+                Part::Entries(prev, entries) => ('+', prev.0, entries.last().map_or(0, |entry| entry.seq.0)),
+            })
+            .collect()
+    }
+
+    #[test]
+    fn what_is_gone_stands_between_the_entries_around_it() {
+        assert_eq!(shown(3, 0, &[4, 5]), [('+', 3, 5)]);
+        assert_eq!(shown(3, 9, &[9, 10]), [('-', 3, 8), ('+', 8, 10)]);
+        assert_eq!(shown(3, 9, &[4, 5, 9]), [('+', 3, 5), ('-', 5, 8), ('+', 8, 9)]);
+        assert_eq!(
+            shown(3, 9, &[4, 6, 12]),
+            [('+', 3, 4), ('-', 4, 5), ('+', 5, 6), ('-', 6, 8), ('+', 8, 12)]
+        );
+        assert_eq!(
+            shown(8, 9, &[12, 14]),
+            [('+', 8, 14)],
+            "others may be missing for another reason"
+        );
+        assert_eq!(shown(3, 9, &[]), []);
+    }
+}

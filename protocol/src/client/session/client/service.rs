@@ -1,0 +1,46 @@
+//! The edge's availability (`Service` frames) and its effect on pending requests.
+//!
+//! An unavailable edge fails nothing by itself: requests are still retried, on this connection or on the one
+//! that the shell opens to another edge.
+
+use super::{ClientEvent, ClientMachine, Timer};
+use crate::frames::message::Service;
+
+/// Milliseconds over which retries are spread once an edge serves. An edge tells its clients one after the other, and these
+/// come to the next one so; this is for those who hear it at the same moment.
+const RETRY_SPREAD_MS: u64 = 100;
+
+impl ClientMachine {
+    pub(super) fn handle_service(&mut self, now_ms: u64, service: Service) {
+        let Service {
+            serves,
+            reason,
+            edges,
+        } = service;
+        if serves {
+            self.retry_soon(now_ms);
+        }
+        self.events.push_back(ClientEvent::Service {
+            serves,
+            reason,
+            edges,
+        });
+    }
+
+    /// What waits for another attempt waits no longer than the spread: the edge serves again, or it is another one, which may
+    /// carry out what the last one could not. If it cannot yet, it is asked again as soon as after a first refusal.
+    pub(super) fn retry_soon(&mut self, now_ms: u64) {
+        self.operations.forget_refusals();
+        self.subscriptions.forget_refusals();
+        let waits = |timer: &Timer| matches!(timer, Timer::Retry(_) | Timer::Ask(_));
+        let waiting = self.timers.iter().filter(|(_, timer)| waits(timer));
+        let waiting: Vec<(u64, Timer)> = waiting.cloned().collect();
+        for due in waiting {
+            let soon_ms = now_ms + self.jitter.up_to_ms(RETRY_SPREAD_MS);
+            if soon_ms < due.0 {
+                self.timers.remove(&due);
+                self.timers.insert((soon_ms, due.1));
+            }
+        }
+    }
+}

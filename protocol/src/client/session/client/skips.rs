@@ -1,0 +1,54 @@
+//! Ranges that the edge skips for a subscription that allows it (SPEC §6.8).
+
+use super::subscriptions::GapSync;
+use super::{ClientEvent, ClientMachine, Key};
+use crate::client::timeline::Skip;
+use crate::frames::message::Skipped;
+use crate::model::ids::{Position, Seq};
+
+/// The skip as this client experiences it: from its own position, up to `last`.
+fn skip_of(skipped: &Skipped, from: Position, last: Seq) -> Skip {
+    let mut skip = Skip::from(skipped);
+    if (from.seq, last) != (skipped.prev, skipped.seq) {
+        let overtaken = skipped.prev.0.saturating_sub(from.seq.0);
+        let messages = overtaken.saturating_add(u64::from(skipped.messages));
+        skip.messages = u32::try_from(messages.min(last.0 - from.seq.0)).unwrap_or(u32::MAX);
+        (skip.from, skip.to.seq, skip.revalidate) = (from, last, true);
+        skip.changed.clear();
+    }
+    skip
+}
+
+impl ClientMachine {
+    pub(super) fn take_skipped(&mut self, now_ms: u64, key: &Key, skipped: &Skipped) {
+        if !self.enter_epoch(key, skipped.epoch, skipped.prev) {
+            return;
+        }
+        let Some(subscription) = self.subscriptions.all.get_mut(key) else {
+            return;
+        };
+        let from = subscription.position.unwrap_or_default();
+        let last = skipped.seq.min(subscription.last_allowed());
+        if last <= from.seq {
+            return;
+        }
+        if !subscription.options.allow_skip {
+            // The frame is of an earlier subscription of this channel.
+            subscription.must_reach = subscription.must_reach.max(last);
+            return self.watch_gap(now_ms, key, false);
+        }
+        let skip = skip_of(skipped, from, last);
+        subscription.position = Some(skip.to);
+        let entries = subscription.extend(last, Vec::new());
+        if subscription.sync == GapSync::Due {
+            subscription.sync = GapSync::No;
+        }
+        let (group, channel) = key.clone();
+        self.events
+            .push_back(ClientEvent::Skipped { group, channel, skip });
+        self.plan_ack(now_ms, key);
+        self.emit(now_ms, key, skipped.channel, last, entries);
+        self.watch_gap(now_ms, key, true);
+        self.end_if_complete(now_ms, key);
+    }
+}

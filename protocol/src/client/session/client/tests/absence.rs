@@ -1,0 +1,185 @@
+//! Coming back to a log that has gone on for long.
+
+use super::*;
+use crate::model::limits::ABSENCE_ENTRIES_MAX;
+
+/// More than is taken one after the other.
+const FAR: u64 = ABSENCE_ENTRIES_MAX + 1;
+
+/// A machine that has asked for channel `a` after (1, 10), and its requests.
+fn asking() -> (ClientMachine, Vec<Message>) {
+    let mut machine = machine();
+    open(&mut machine, 0);
+    machine
+        .subscribe_newest_first(0, group(), channel("a"), SubscribeFrom::Position(at(1, 10)))
+        .unwrap();
+    events(&mut machine);
+    let asked = sent(&mut machine);
+    (machine, asked)
+}
+
+/// An answer of a log that ends at `head`.
+fn begun(asked: &Message, position: Position, start: Start, head: u64) -> Subscribed {
+    Subscribed {
+        head: Seq(head),
+        ..subscribed(request_of(asked), position, start)
+    }
+}
+
+/// What is asked for of channel `a`, by the positions given.
+fn subscribes(messages: &[Message]) -> Vec<Position> {
+    let asked = messages.iter().filter_map(|message| match message {
+        Message::Subscribe(subscribe) => Some(subscribe.position),
+        _ => None,
+    });
+    asked.collect()
+}
+
+fn resets(events: &[ClientEvent]) -> Vec<(Position, Position)> {
+    let resets = events.iter().filter_map(|event| match event {
+        ClientEvent::Reset { from, to, .. } => Some((*from, *to)),
+        _ => None,
+    });
+    resets.collect()
+}
+
+/// Where the subscription was answered to begin.
+fn begins(events: &[ClientEvent]) -> Vec<(Position, Start)> {
+    let answers = answers(events).into_iter();
+    let begun = answers.map(|(_, outcome)| match outcome {
+        Ok(Answer::Subscribed(at)) => (at.position, at.start),
+        other => panic!("{other:?}"),
+    });
+    begun.collect()
+}
+
+#[test]
+fn whoever_wants_the_newest_first_begins_at_the_head_if_too_much_is_missing() {
+    let (mut machine, asked) = asking();
+    feed(
+        &mut machine,
+        1,
+        begun(&asked[0], at(1, 10), Start::Resumed, 10 + FAR),
+    );
+    let again = sent(&mut machine);
+    assert_eq!(subscribes(&again), [Position::default()]);
+    // What the edge had begun with is left out; what comes after the head may overtake the answer.
+    feed(&mut machine, 2, deliver(1, 10, &[11, 12]));
+    feed(&mut machine, 2, deliver(1, 12 + FAR, &[13 + FAR]));
+    assert_eq!(events(&mut machine), []);
+    feed(
+        &mut machine,
+        3,
+        begun(&again[0], at(1, 12 + FAR), Start::Head, 12 + FAR),
+    );
+    let events = events(&mut machine);
+    assert_eq!(begins(&events), [(at(1, 12 + FAR), Start::Head)]);
+    assert_eq!((resets(&events), emitted(&events)), (vec![], vec![13 + FAR]));
+    machine.handle_timeout(3 + GAP_WAIT_MS);
+    assert_eq!(sent(&mut machine), [], "what was left out is no gap");
+}
+
+#[test]
+fn whoever_misses_no_more_than_a_page_goes_on_after_what_is_held() {
+    let (mut machine, asked) = asking();
+    let head = 10 + ABSENCE_ENTRIES_MAX;
+    feed(&mut machine, 1, begun(&asked[0], at(1, 10), Start::Resumed, head));
+    feed(&mut machine, 2, deliver(1, 10, &[11]));
+    let events = events(&mut machine);
+    assert_eq!(begins(&events), [(at(1, 10), Start::Resumed)]);
+    assert_eq!((emitted(&events), sent(&mut machine)), (vec![11], vec![]));
+}
+
+#[test]
+fn a_connection_after_a_long_time_without_one_begins_at_the_head_and_says_so() {
+    let (mut machine, asked) = asking();
+    feed(&mut machine, 1, begun(&asked[0], at(1, 10), Start::Resumed, 10));
+    feed(&mut machine, 2, deliver(1, 10, &[11]));
+    machine.handle_disconnected(3);
+    events(&mut machine);
+    open(&mut machine, 4);
+    let resume = sent(&mut machine);
+    feed(
+        &mut machine,
+        5,
+        begun(&resume[0], at(1, 11), Start::Resumed, 11 + FAR),
+    );
+    let again = sent(&mut machine);
+    assert_eq!(subscribes(&again), [Position::default()]);
+    feed(
+        &mut machine,
+        5,
+        Done {
+            request: request_of(&resume[0]),
+        },
+    );
+    feed(
+        &mut machine,
+        6,
+        begun(&again[0], at(1, 11 + FAR), Start::Head, 11 + FAR),
+    );
+    assert_eq!(resets(&events(&mut machine)), [(at(1, 11), at(1, 11 + FAR))]);
+    assert_eq!(machine.positions()[0].position, at(1, 11 + FAR));
+}
+
+#[test]
+fn whoever_subscribes_for_every_entry_gets_every_entry_however_many_are_missing() {
+    let mut machine = subscribed_machine(10);
+    machine.handle_disconnected(1);
+    open(&mut machine, 2);
+    let resume = sent(&mut machine);
+    feed(
+        &mut machine,
+        3,
+        begun(&resume[0], at(1, 10), Start::Resumed, 10 + FAR),
+    );
+    feed(&mut machine, 4, deliver(1, 10, &[11]));
+    let events = events(&mut machine);
+    assert_eq!((resets(&events), emitted(&events)), (vec![], vec![11]));
+    assert_eq!(subscribes(&sent(&mut machine)), []);
+}
+
+#[test]
+fn a_connection_that_ends_while_the_head_is_asked_for_leaves_it_to_the_next_one() {
+    let (mut machine, asked) = asking();
+    feed(
+        &mut machine,
+        1,
+        begun(&asked[0], at(1, 10), Start::Resumed, 10 + FAR),
+    );
+    assert_eq!(subscribes(&sent(&mut machine)), [Position::default()]);
+    machine.handle_disconnected(2);
+    open(&mut machine, 3);
+    let again = sent(&mut machine);
+    assert_eq!(subscribes(&again), [at(1, 10)]);
+    feed(
+        &mut machine,
+        4,
+        begun(&again[0], at(1, 10), Start::Resumed, 10 + FAR),
+    );
+    assert_eq!(subscribes(&sent(&mut machine)), [Position::default()]);
+}
+
+#[test]
+fn a_subscription_whose_head_was_refused_is_asked_for_again_or_given_up_at_the_edge() {
+    let (mut machine, asked) = asking();
+    feed(
+        &mut machine,
+        1,
+        begun(&asked[0], at(1, 10), Start::Resumed, 10 + FAR),
+    );
+    let again = sent(&mut machine);
+    feed(&mut machine, 2, error(request_of(&again[0]), Code::Unavailable));
+    machine.handle_timeout(60_000);
+    let again = sent(&mut machine);
+    assert_eq!(subscribes(&again), [Position::default()]);
+    let subscribe = again.iter().find(|asked| matches!(asked, Message::Subscribe(_)));
+    feed(
+        &mut machine,
+        60_001,
+        error(request_of(subscribe.unwrap()), Code::Unavailable),
+    );
+    machine.unsubscribe(60_002, group(), channel("a")).unwrap();
+    let left = sent(&mut machine);
+    assert!(matches!(&left[..], [Message::Unsubscribe(left)] if left.channel == ChannelNumber(7)));
+}

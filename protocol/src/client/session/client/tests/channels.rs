@@ -1,0 +1,38 @@
+//! Asking which channels there are.
+
+use super::*;
+use crate::frames::message::{Channels, ReadChannels};
+
+#[test]
+fn channels_are_listed_behind_a_name_and_no_other_answer_is_taken_for_them() {
+    let mut machine = machine();
+    open(&mut machine, 0);
+    let after = Some(channel("a"));
+    let op = machine.channels(0, group(), after.clone()).unwrap();
+    let asked = |machine: &mut ClientMachine| match &sent(machine)[..] {
+        [Message::ReadChannels(read)] => read.clone(),
+        other => panic!("{other:?}"),
+    };
+    let ReadChannels {
+        request,
+        after: behind,
+        ..
+    } = asked(&mut machine);
+    assert_eq!(behind, after);
+    let channels = Channels {
+        request,
+        channels: Vec::new(),
+        default_channel: Some(channel("b")),
+        more: false,
+    };
+    feed(&mut machine, 1, channels.clone());
+    assert_eq!(
+        answers(&events(&mut machine)),
+        [(op, Ok(Answer::Channels(channels)))]
+    );
+    // An answer of another kind ends the connection, and the question is asked again on the next.
+    machine.channels(2, group(), None).unwrap();
+    let ReadChannels { request, .. } = asked(&mut machine);
+    feed(&mut machine, 3, Done { request });
+    assert_eq!(answers(&events(&mut machine)), []);
+}

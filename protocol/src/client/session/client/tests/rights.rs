@@ -1,0 +1,38 @@
+//! Asking what the user may do, also an edge that does not know the question.
+
+use super::*;
+use crate::frames::message::{ReadRights, Rights, UNSENT};
+
+#[test]
+fn a_question_that_is_never_answered_leaves_its_place_at_its_deadline() {
+    let mut machine = machine();
+    open(&mut machine, 0);
+    let read = ReadRights {
+        request: UNSENT,
+        group: group(),
+    };
+    let op = machine.ask(0, read).unwrap();
+    let [Message::ReadRights(asked)] = &sent(&mut machine)[..] else {
+        panic!("it is asked");
+    };
+    let request = asked.request;
+    assert_eq!(machine.requests_in_flight(), 1);
+    let deadline_ms = machine.config.request_deadline_ms;
+    machine.handle_timeout(deadline_ms);
+    let given_up = RequestError::Deadline {
+        attempted: true,
+        last: None,
+    };
+    assert_eq!(answers(&events(&mut machine)), [(op, Err(given_up))]);
+    assert_eq!(machine.requests_in_flight(), 0);
+    // An answer that comes all the same is nobody's, and harms nothing.
+    let rights = Rights {
+        request,
+        permissions: vec!["send".to_owned()],
+        roles: Vec::new(),
+        muted_until_ms: 0,
+    };
+    feed(&mut machine, deadline_ms + 1, rights);
+    assert_eq!(answers(&events(&mut machine)), []);
+    assert!(machine.is_open());
+}

@@ -1,0 +1,131 @@
+//! What becomes of requests that wait when the edge says that it serves again.
+
+use super::*;
+use crate::frames::message::Service;
+
+fn service(serves: bool) -> Service {
+    Service {
+        serves,
+        reason: String::new(),
+        edges: Vec::new(),
+    }
+}
+
+/// Forty sends, each refused for the moment so often that it waits for at least a second.
+fn refused(machine: &mut ClientMachine) -> u64 {
+    for id in 0..40 {
+        send(machine, 0, &format!("c{id}"), id);
+    }
+    let mut now_ms = 0;
+    for _ in 0..6 {
+        let tried = sends(&sent(machine));
+        assert_eq!(tried.len(), 40);
+        for send in tried {
+            feed(
+                machine,
+                now_ms,
+                message::Error::new(send.request, Code::Unavailable, ""),
+            );
+        }
+        now_ms += 2_000;
+        machine.handle_timeout(now_ms);
+    }
+    for send in sends(&sent(machine)) {
+        feed(
+            machine,
+            now_ms,
+            message::Error::new(send.request, Code::Unavailable, ""),
+        );
+    }
+    now_ms
+}
+
+#[test]
+fn requests_that_wait_go_out_soon_and_not_all_at_once() {
+    let mut machine = machine();
+    open(&mut machine, 0);
+    let now_ms = refused(&mut machine);
+    machine.handle_timeout(now_ms + 900);
+    assert_eq!(sends(&sent(&mut machine)).len(), 0, "they wait for longer");
+    feed(&mut machine, now_ms + 900, service(true));
+    let by = |machine: &mut ClientMachine, after_ms: u64| {
+        machine.handle_timeout(now_ms + 900 + after_ms);
+        sends(&sent(machine)).len()
+    };
+    let thirds = [33, 66, 100].map(|after_ms| by(&mut machine, after_ms));
+    assert_eq!(thirds.iter().sum::<usize>(), 40);
+    assert!(thirds.iter().all(|third| *third >= 5), "{thirds:?}");
+}
+
+#[test]
+fn an_edge_that_serves_again_and_refuses_once_more_is_asked_again_soon() {
+    let mut machine = machine();
+    open(&mut machine, 0);
+    let now_ms = refused(&mut machine);
+    feed(&mut machine, now_ms, service(true));
+    machine.handle_timeout(now_ms + 100);
+    for send in sends(&sent(&mut machine)) {
+        feed(
+            &mut machine,
+            now_ms + 100,
+            message::Error::new(send.request, Code::Unavailable, ""),
+        );
+    }
+    machine.handle_timeout(now_ms + 200);
+    assert_eq!(sends(&sent(&mut machine)).len(), 40);
+}
+
+#[test]
+fn what_one_edge_refused_for_the_moment_is_soon_asked_of_the_next() {
+    let mut machine = machine();
+    open(&mut machine, 0);
+    let now_ms = refused(&mut machine);
+    machine.handle_disconnected(now_ms);
+    open(&mut machine, now_ms);
+    machine.handle_timeout(now_ms + 300);
+    assert_eq!(sends(&sent(&mut machine)).len(), 40);
+}
+
+#[test]
+fn a_subscription_that_waits_is_asked_for_again_as_well() {
+    let mut machine = machine();
+    open(&mut machine, 0);
+    machine
+        .subscribe(0, group(), channel("a"), SubscribeFrom::Head)
+        .unwrap();
+    let mut now_ms = 0;
+    for _ in 0..6 {
+        let asked = sent(&mut machine);
+        let [Message::Subscribe(subscribe)] = &asked[..] else {
+            panic!("{asked:?}");
+        };
+        let refusal = message::Error::new(subscribe.request, Code::Unavailable, "");
+        feed(&mut machine, now_ms, refusal);
+        machine.handle_timeout(now_ms + 2_000);
+        now_ms += 2_000;
+    }
+    let request = match &sent(&mut machine)[..] {
+        [Message::Subscribe(subscribe)] => subscribe.request,
+        other => panic!("{other:?}"),
+    };
+    feed(
+        &mut machine,
+        now_ms,
+        message::Error::new(request, Code::Unavailable, ""),
+    );
+    feed(&mut machine, now_ms, service(true));
+    machine.handle_timeout(now_ms + 300);
+    assert!(matches!(&sent(&mut machine)[..], [Message::Subscribe(_)]));
+}
+
+#[test]
+fn an_edge_that_does_not_serve_brings_no_retry_forward() {
+    let mut machine = machine();
+    open(&mut machine, 0);
+    let now_ms = refused(&mut machine);
+    feed(&mut machine, now_ms, service(false));
+    machine.handle_timeout(now_ms + 900);
+    assert_eq!(sends(&sent(&mut machine)).len(), 0);
+    machine.handle_timeout(now_ms + 2_000);
+    assert_eq!(sends(&sent(&mut machine)).len(), 40);
+}

@@ -1,0 +1,511 @@
+//! The server's session state machine for one connection.
+//!
+//! [`ServerSession`] takes control stream frames and the current time, and returns frames for that stream,
+//! events for the IO layer (the *shell*) and its next timer. It enforces frame order, the limit on requests
+//! in flight and timeouts, and chooses the close code. Tokens, groups, logs and deliveries are handled by the
+//! shell.
+//!
+//! ```text
+//!  Hello ─Hello→ Token ─Authenticate→ Authenticating ─authenticated→ Open ─drain→ Draining
+//!    └───────────┴──────────── any closing error, silence ────────────┴────────────┴──→ Closed
+//! ```
+//!
+//! Time is in Unix milliseconds and never decreases. An error that closes the connection is always reported
+//! twice: as an `Error` frame for request 0, and as the application close code.
+
+mod event;
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+
+use crate::frames::frame::{Frame, FrameError};
+use crate::frames::message::{
+    self, Authenticate, Capabilities, Drain, Hello, HelloOk, ListChanged, Message, Pong, ProfilesChanged,
+    RequestId, Service, VERSIONS, Welcome,
+};
+use crate::model::KeepChange;
+use crate::model::code::Code;
+use crate::model::ids::{Position, Seq};
+use crate::model::limits::{
+    AUTHENTICATE_TIMEOUT_MS, FRAME_TIMEOUT_MS, IDLE_TIMEOUT_MS, REQUESTS_IN_FLIGHT_MAX, RESUME_POSITIONS_MAX,
+    SUBSCRIPTIONS_MAX,
+};
+
+pub use event::{Reason, ServerEvent, ServerRequest};
+
+/// Resumes that may wait for their end at once: as many as name all subscriptions a session may have.
+const RESUMES_IN_FLIGHT_MAX: usize = SUBSCRIPTIONS_MAX.div_ceil(RESUME_POSITIONS_MAX);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    Hello,
+    Token,
+    /// The shell verifies a token.
+    Authenticating,
+    Open,
+    /// Told to leave; requests are still served until the deadline.
+    Draining {
+        until_ms: u64,
+    },
+    Closed,
+}
+
+/// How many answers a request in flight has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum InFlight {
+    /// The first answer or error ends it.
+    One,
+    /// A resume: any number of answers and errors, then `Done`.
+    UntilDone,
+}
+
+/// What a frame type is for; decided before the payload is looked at, so that the order of frames
+/// is judged first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Role {
+    Hello,
+    Authenticate,
+    Request,
+    /// Ping, pong, error: allowed at any time after hello.
+    Attention,
+    ServerOnly,
+    Unknown,
+}
+
+fn role(kind: u8) -> Role {
+    match kind {
+        1 => Role::Hello,
+        3 => Role::Authenticate,
+        // Acks of deliveries, which have no answer.
+        16 => Role::Request,
+        20 | 21 | 23 => Role::Attention,
+        kind if ServerRequest::is_kind(kind) => Role::Request,
+        kind if Message::kind_name(kind).is_some() => Role::ServerOnly,
+        _ => Role::Unknown,
+    }
+}
+
+/// The state of one client's connection.
+#[derive(Debug)]
+pub struct ServerSession {
+    edge: String,
+    phase: Phase,
+    authenticate_by_ms: u64,
+    heard_ms: u64,
+    /// When the frame that has begun must be whole; `u64::MAX` while none has.
+    frame_by_ms: u64,
+    token_expires_ms: u64,
+    in_flight: BTreeMap<RequestId, InFlight>,
+    /// Whether the edge serves, as the client believes it to.
+    serves: bool,
+    /// Whether `Authenticate` has requested `Capabilities`.
+    sends_capabilities: bool,
+    events: VecDeque<ServerEvent>,
+    transmits: VecDeque<Bytes>,
+}
+
+impl ServerSession {
+    /// A connection whose handshake is done now. `edge` is the name clients are told.
+    pub fn new(now_ms: u64, edge: impl Into<String>) -> Self {
+        Self {
+            edge: edge.into(),
+            phase: Phase::Hello,
+            authenticate_by_ms: now_ms.saturating_add(AUTHENTICATE_TIMEOUT_MS),
+            heard_ms: now_ms,
+            frame_by_ms: u64::MAX,
+            token_expires_ms: u64::MAX,
+            in_flight: BTreeMap::new(),
+            serves: true,
+            sends_capabilities: false,
+            events: VecDeque::new(),
+            transmits: VecDeque::new(),
+        }
+    }
+
+    /// Takes note that the first bytes of a frame have come, and the rest has not.
+    pub fn frame_begun(&mut self, now_ms: u64) {
+        self.frame_by_ms = self.frame_by_ms.min(now_ms.saturating_add(FRAME_TIMEOUT_MS));
+    }
+
+    /// Takes a frame of the control stream.
+    pub fn handle_frame(&mut self, now_ms: u64, frame: &Frame) {
+        if self.phase == Phase::Closed {
+            return;
+        }
+        self.heard_ms = self.heard_ms.max(now_ms);
+        self.frame_by_ms = u64::MAX;
+        if let Err(text) = self.allowed(role(frame.kind)) {
+            let name = Message::kind_name(frame.kind).unwrap_or("unknown");
+            self.close(
+                Code::OutOfOrder,
+                format!("{name} (frame type {}): {text}", frame.kind),
+            );
+            return;
+        }
+        match Message::decode(frame) {
+            Ok(Some(message)) => self.handle_message(now_ms, message),
+            // Skippable: a newer client's extra.
+            Ok(None) => {}
+            Err(error) if error.code().closes() => self.close(error.code(), error.to_string()),
+            Err(error) if self.in_flight.contains_key(&error.request()) => {
+                self.close_repeated(error.request())
+            }
+            Err(error) => self.transmit_error(error.request(), error.code(), error.to_string()),
+        }
+    }
+
+    /// Takes bytes that are no frame; the stream cannot be read any further.
+    pub fn handle_frame_error(&mut self, error: FrameError) {
+        self.close(error.code(), error.to_string());
+    }
+
+    /// To be called when [`Self::poll_timeout`] is reached; calling it early does nothing.
+    pub fn handle_timeout(&mut self, now_ms: u64) {
+        let Some((at_ms, reason)) = self.poll_timeout() else {
+            return;
+        };
+        if now_ms < at_ms {
+            return;
+        }
+        match reason {
+            Reason::Authenticate => self.close(
+                Code::Timeout,
+                format!("no Authenticate within {AUTHENTICATE_TIMEOUT_MS} ms"),
+            ),
+            Reason::Frame => self.close(
+                Code::Timeout,
+                format!("a frame was not finished within {FRAME_TIMEOUT_MS} ms"),
+            ),
+            Reason::Idle => self.close(Code::Timeout, format!("idle for {IDLE_TIMEOUT_MS} ms")),
+            Reason::TokenExpiry => self.close(Code::TokenExpired, "the token has expired"),
+            Reason::Drain => self.close(Code::Draining, "the edge is draining"),
+        }
+    }
+
+    /// What the shell has to do next.
+    pub fn poll_event(&mut self) -> Option<ServerEvent> {
+        self.events.pop_front()
+    }
+
+    /// The next frame for the control stream. The shell takes all of them before it reads another
+    /// frame, which bounds the queue to the answers of the requests in flight.
+    pub fn poll_transmit(&mut self) -> Option<Bytes> {
+        self.transmits.pop_front()
+    }
+
+    /// Frees the buffers that earlier requests left behind, except room for a pong. For idle sessions.
+    pub fn shrink(&mut self) {
+        self.events.shrink_to_fit();
+        self.transmits.shrink_to(1);
+        // An emptied map keeps its root node.
+        if self.in_flight.is_empty() {
+            self.in_flight = BTreeMap::new();
+        }
+    }
+
+    /// When [`Self::handle_timeout`] must be called next, and why.
+    pub fn poll_timeout(&self) -> Option<(u64, Reason)> {
+        let idle = (
+            self.heard_ms.saturating_add(u64::from(IDLE_TIMEOUT_MS)),
+            Reason::Idle,
+        );
+        let idle = idle.min((self.frame_by_ms, Reason::Frame));
+        let expiry = (self.token_expires_ms, Reason::TokenExpiry);
+        match self.phase {
+            // Shorter than a frame may take.
+            Phase::Hello | Phase::Token => Some((self.authenticate_by_ms, Reason::Authenticate)),
+            Phase::Authenticating => Some(idle),
+            Phase::Open => Some(idle.min(expiry)),
+            Phase::Draining { until_ms } => Some(idle.min(expiry).min((until_ms, Reason::Drain))),
+            Phase::Closed => None,
+        }
+    }
+
+    /// The token is good: opens the session.
+    pub fn authenticated(&mut self, now_ms: u64, welcome: Welcome) {
+        if self.phase != Phase::Authenticating {
+            return;
+        }
+        self.phase = Phase::Open;
+        self.heard_ms = self.heard_ms.max(now_ms);
+        self.token_expires_ms = welcome.token_expires_ms;
+        if self.sends_capabilities {
+            self.transmit(&Capabilities::all().into());
+        }
+        self.transmit(&welcome.into());
+        self.handle_timeout(now_ms);
+    }
+
+    /// The token is refused, or cannot be verified now. Ends the connection whatever the code: a
+    /// session that is not open has nothing to go on with.
+    pub fn refuse(&mut self, code: Code, text: impl Into<String>) {
+        self.refuse_with(code, message::Error::new(0, code, text));
+    }
+
+    /// [`Self::refuse`] with a complete frame, which can name a rate limit and a wait.
+    pub fn refuse_with(&mut self, code: Code, error: message::Error) {
+        if self.phase == Phase::Authenticating {
+            self.close_with(code, error);
+        }
+    }
+
+    /// Answers a request and frees its slot; a resume's is freed by its `Done` alone. Messages that
+    /// answer nothing in flight are dropped.
+    pub fn respond(&mut self, message: &Message) {
+        let Some(request) = message.answers() else { return };
+        let Some(in_flight) = self.in_flight.get(&request) else {
+            return;
+        };
+        if *in_flight == InFlight::One || matches!(message, Message::Done(_)) {
+            self.in_flight.remove(&request);
+        }
+        self.transmit(message);
+    }
+
+    /// Refuses a request and frees its slot, or one place of a resume. A code that closes ends the
+    /// connection.
+    pub fn error(&mut self, request: RequestId, code: Code, text: impl Into<String>, retry_after_ms: u32) {
+        let mut error = message::Error::new(request, code, text);
+        error.retry_after_ms = retry_after_ms;
+        self.reject(error);
+    }
+
+    /// [`Self::error`] with a complete frame, which can name a rate limit.
+    pub fn reject(&mut self, error: message::Error) {
+        if let Some(code) = error.known_code().filter(|code| code.closes()) {
+            self.close(code, error.message);
+            return;
+        }
+        let request = error.request;
+        match self.in_flight.get(&request) {
+            None => return,
+            Some(InFlight::One) => {
+                self.in_flight.remove(&request);
+            }
+            Some(InFlight::UntilDone) => {}
+        }
+        self.transmit(&error.into());
+    }
+
+    /// Asks the client to leave within `deadline_ms` milliseconds; afterwards the connection is
+    /// closed. A session that is not open is closed at once.
+    pub fn drain(&mut self, now_ms: u64, deadline_ms: u32, reason: impl Into<String>, edges: Vec<String>) {
+        match self.phase {
+            Phase::Hello | Phase::Token | Phase::Authenticating => {
+                self.close(Code::Draining, "the edge is draining");
+            }
+            Phase::Open => {
+                self.phase = Phase::Draining {
+                    until_ms: now_ms.saturating_add(u64::from(deadline_ms)),
+                };
+                let reason = reason.into();
+                self.transmit(
+                    &Drain {
+                        deadline_ms,
+                        reason,
+                        edges,
+                    }
+                    .into(),
+                );
+            }
+            Phase::Draining { .. } | Phase::Closed => {}
+        }
+    }
+
+    /// Tells the client whether this edge can carry out requests, unless it believes just that. To be called again when the
+    /// session opens: one that is not open is told nothing.
+    pub fn service(&mut self, service: &Service) {
+        if self.is_open() && self.serves != service.serves {
+            self.serves = service.serves;
+            self.transmit(&service.clone().into());
+        }
+    }
+
+    /// Tells the client that something in the list of its channels has changed.
+    pub fn list_changed(&mut self) {
+        self.rows_changed(ListChanged::default());
+    }
+
+    /// Like [`Self::list_changed`], but may name the rows.
+    pub fn rows_changed(&mut self, changed: ListChanged) {
+        if self.is_open() {
+            self.transmit(&changed.into());
+        }
+    }
+
+    /// Tells the client news of that list: encoded [`ListNews`](message::ListNews) and [`ListRead`](message::ListRead), which are the same for
+    /// many clients.
+    pub fn list_news(&mut self, frames: impl IntoIterator<Item = Bytes>) {
+        if self.is_open() {
+            self.transmits.extend(frames);
+        }
+    }
+
+    /// Notifies the client that profiles which it watches have changed.
+    pub fn profiles_changed(&mut self, changed: ProfilesChanged) {
+        if self.is_open() {
+            self.transmit(&changed.into());
+        }
+    }
+
+    /// Sends a live change of the user's inbox.
+    pub fn inbox_news(&mut self, news: message::InboxNews) {
+        if self.is_open() {
+            self.transmit(&news.into());
+        }
+    }
+
+    /// Ends the connection for an error that is not about one request.
+    pub fn close(&mut self, code: Code, text: impl Into<String>) {
+        self.close_with(code, message::Error::new(0, code, text));
+    }
+
+    fn close_with(&mut self, code: Code, error: message::Error) {
+        if self.phase == Phase::Closed {
+            return;
+        }
+        let reason = error.message.clone();
+        self.transmit(&error.into());
+        self.phase = Phase::Closed;
+        self.in_flight.clear();
+        self.events.push_back(ServerEvent::Close { code, reason });
+    }
+
+    /// Whether requests are served.
+    pub fn is_open(&self) -> bool {
+        matches!(self.phase, Phase::Open | Phase::Draining { .. })
+    }
+
+    /// Whether the connection is over for this machine.
+    pub fn is_closed(&self) -> bool {
+        self.phase == Phase::Closed
+    }
+
+    /// Requests that wait for an answer.
+    pub fn requests_in_flight(&self) -> usize {
+        self.in_flight.len()
+    }
+
+    fn allowed(&self, role: Role) -> Result<(), &'static str> {
+        match (role, self.phase) {
+            (Role::Unknown, _) => Ok(()),
+            (Role::ServerOnly, _) => Err("only a server may send this frame"),
+            (Role::Hello, Phase::Hello) => Ok(()),
+            (_, Phase::Hello) => Err("the first frame must be Hello"),
+            (Role::Hello, _) => Err("duplicate Hello"),
+            (Role::Authenticate, Phase::Token) | (Role::Attention, _) => Ok(()),
+            (Role::Authenticate, _) => Err("duplicate Authenticate"),
+            (Role::Request, Phase::Open | Phase::Draining { .. }) => Ok(()),
+            (Role::Request, _) => Err("the session is not open yet; wait for Welcome"),
+        }
+    }
+
+    fn handle_message(&mut self, now_ms: u64, mut message: Message) {
+        // For a client from before `capabilities`, seq 0 always unhides (LI-5.10-M45).
+        if let Message::KeepChannel(keep) = &mut message
+            && let KeepChange::Hide(up_to) = &mut keep.change
+            && up_to.seq == Seq(0)
+            && !self.sends_capabilities
+        {
+            *up_to = Position::default();
+        }
+        match message {
+            Message::Hello(hello) => self.handle_hello(now_ms, &hello),
+            Message::Authenticate(Authenticate {
+                token,
+                device,
+                opens,
+                capabilities,
+            }) => {
+                self.sends_capabilities = capabilities;
+                self.phase = Phase::Authenticating;
+                self.events
+                    .push_back(ServerEvent::Authenticate { token, device, opens });
+            }
+            Message::Ping(ping) => self.transmit(
+                &Pong {
+                    nonce: ping.nonce,
+                    time_ms: now_ms,
+                }
+                .into(),
+            ),
+            Message::ClientAck(ack) => self.events.push_back(ServerEvent::ClientAck(ack)),
+            // A pong only says that the client is there; a client that reports an error closes.
+            Message::Pong(_) | Message::Error(_) => {}
+            request => {
+                if let Some(request) = ServerRequest::from_message(request) {
+                    self.handle_request(request);
+                }
+            }
+        }
+    }
+
+    fn handle_hello(&mut self, now_ms: u64, hello: &Hello) {
+        let common = VERSIONS
+            .iter()
+            .copied()
+            .filter(|version| hello.versions.contains(version));
+        let Some(version) = common.max() else {
+            let text = format!(
+                "this edge supports versions {VERSIONS:?}, the client offers {:?}",
+                hello.versions
+            );
+            self.close(Code::VersionUnsupported, text);
+            return;
+        };
+        self.phase = Phase::Token;
+        let edge = self.edge.clone();
+        self.transmit(
+            &HelloOk {
+                version,
+                edge,
+                server_time_ms: now_ms,
+            }
+            .into(),
+        );
+    }
+
+    fn handle_request(&mut self, request: ServerRequest) {
+        let id = request.request();
+        if self.in_flight.contains_key(&id) {
+            self.close_repeated(id);
+            return;
+        }
+        if self.in_flight.len() >= REQUESTS_IN_FLIGHT_MAX {
+            let text = format!("{REQUESTS_IN_FLIGHT_MAX} requests are already in flight");
+            self.transmit_error(id, Code::TooManyRequests, text);
+            return;
+        }
+        let answers = match request {
+            ServerRequest::Resume(_) => InFlight::UntilDone,
+            _ => InFlight::One,
+        };
+        let resumes = self.in_flight.values().filter(|of| **of == InFlight::UntilDone);
+        if answers == InFlight::UntilDone && resumes.count() >= RESUMES_IN_FLIGHT_MAX {
+            let text = format!("{RESUMES_IN_FLIGHT_MAX} Resume requests are already in flight");
+            self.transmit_error(id, Code::TooManyRequests, text);
+            return;
+        }
+        self.in_flight.insert(id, answers);
+        self.events.push_back(ServerEvent::Request(request));
+    }
+
+    /// For an id that is in flight already: its answers could not be told apart.
+    fn close_repeated(&mut self, id: RequestId) {
+        self.close(Code::OutOfOrder, format!("request {id} is already in flight"));
+    }
+
+    fn transmit_error(&mut self, request: RequestId, code: Code, text: String) {
+        self.transmit(&message::Error::new(request, code, text).into());
+    }
+
+    fn transmit(&mut self, message: &Message) {
+        if self.phase != Phase::Closed {
+            self.transmits.push_back(message.encode());
+        }
+    }
+}

@@ -1,0 +1,371 @@
+//! The client-side cache of one channel: the current state of its messages, and which ranges of the log are
+//! loaded.
+//!
+//! ```text
+//!  seq   1 ........ 40 41 ......... 60 61 ......... 99
+//!        │ page, 1–40 │  not loaded   │ live, 61–99 ──►
+//!        └ head 70    └               └ has every change after 60
+//! ```
+//!
+//! Deliveries and pages may overlap and arrive in any order. Three rules keep the result exact:
+//!
+//! - A message received again replaces the cached one if its version is higher.
+//! - A change applies if the cached version is at least the change's predecessor version and below the
+//!   change's seq. A change that arrives too early is buffered.
+//! - A range includes all changes up to the head at which its page was read, and beyond that as far as the
+//!   log is loaded without a gap. Later changes must be fetched ([`Timeline::stale`]); for a large cache,
+//!   block versions narrow the search first ([`Timeline::versions_wanted`]).
+//!
+//! After a long absence the client loads the newest page and leaves a gap before it
+//! ([`Timeline::begins_at_head`], [`Timeline::not_loaded`]). Pages fill the gap from either end as the user
+//! scrolls.
+//!
+//! Messages that the user has hidden ([`Timeline::hide`]) are kept current too, but never shown.
+//!
+//! The timeline is independent of clocks, connections and users, and evicts only between skipped ranges
+//! ([`Timeline::skip`]): it even keeps changes to messages that are not loaded. A long-running application
+//! should evict old entries with [`Timeline::forget_before`].
+
+mod absence;
+mod skips;
+mod stretches;
+mod versions;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::frames::message::Entry;
+use crate::model::ids::{Epoch, Seq};
+use crate::model::{EntryKind, Hole};
+
+use skips::SkippedRange;
+use stretches::Stretch;
+
+pub use absence::{NotLoaded, Row, begins_at_head};
+pub use skips::Skip;
+pub use stretches::{Held, Stretches};
+
+/// The cached state of one position in the log.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Shown<'a> {
+    /// Not loaded; a history page loads it.
+    NotLoaded,
+    /// Permanently removed by retention.
+    Gone,
+    /// A message in its current state; [`Entry::hole`] indicates whether it still has content.
+    Message(&'a Entry),
+    /// A change entry, which is visible only through the message that it changed.
+    Change,
+    /// Hidden by the user: it appears deleted, to this user only.
+    Hidden,
+}
+
+/// A loaded range whose messages may have changed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Stale {
+    /// The first seq of the range.
+    pub from: Seq,
+    /// The last seq of the range.
+    pub to: Seq,
+    /// The cached messages include all changes up to this seq.
+    pub since: Seq,
+}
+
+/// The client-side cache of one channel.
+#[derive(Debug, Clone, Default)]
+pub struct Timeline {
+    epoch: Epoch,
+    messages: BTreeMap<Seq, Entry>,
+    stretches: Stretches,
+    /// Changes to messages that are not held, or without the changes before these; by target and position.
+    pending: BTreeMap<(Seq, Seq), Entry>,
+    /// Nothing before it is kept.
+    forgotten: Seq,
+    /// The oldest entry that the log has.
+    oldest: Seq,
+    /// What the user has hidden, held or not.
+    hidden: BTreeSet<Seq>,
+    /// Ascending; at most `SKIPPED_RANGES_MAX`.
+    skipped: Vec<SkippedRange>,
+    /// Spans the entries that were evicted between skipped ranges, with the highest version among them.
+    evicted: Option<Held>,
+    /// The first and last seq of the pages that scrolling has loaded, newest last; at most `RECENT_PAGES_MAX`.
+    recent_pages: Vec<(Seq, Seq)>,
+}
+
+impl Timeline {
+    /// An empty timeline for this epoch.
+    pub fn new(epoch: Epoch) -> Self {
+        Self {
+            epoch,
+            ..Self::default()
+        }
+    }
+
+    /// The log's epoch.
+    pub fn epoch(&self) -> Epoch {
+        self.epoch
+    }
+
+    /// Applies delivered entries that follow `prev` without a gap; they are current as of the last one.
+    /// Entries of another epoch clear the cache.
+    pub fn deliver(&mut self, epoch: Epoch, prev: Seq, entries: &[Entry]) {
+        let Some(last) = entries.last() else { return };
+        self.enter(epoch);
+        self.take(prev, last.seq, last.seq, entries);
+    }
+
+    /// Applies a history or sync page that was read when the log ended at `head`. A page of another epoch
+    /// clears the cache, even if it is empty.
+    pub fn page(&mut self, epoch: Epoch, prev: Seq, head: Seq, entries: &[Entry]) {
+        self.enter(epoch);
+        let Some(last) = entries.last() else { return };
+        if !self.predates_eviction(prev.next(), last.seq, head) {
+            self.take(prev, last.seq, head, entries);
+            self.note_page(prev.next(), last.seq);
+        }
+    }
+
+    /// Applies the complete set of changed messages in a stale range, read when the log ended at `head`.
+    pub fn changes(&mut self, epoch: Epoch, stale: Stale, head: Seq, entries: &[Entry]) {
+        if epoch != self.epoch {
+            return;
+        }
+        // Parts of the range may have been evicted since the request, and loaded again from an older copy.
+        for held in self.stretches.within(stale.from, stale.to) {
+            let inside = |entry: &&Entry| (held.from..=held.to).contains(&entry.seq);
+            entries.iter().filter(inside).for_each(|entry| self.put(entry));
+            if self.stretches.known(held.since) >= stale.since {
+                self.note(held.from, held.to, head);
+            }
+        }
+    }
+
+    /// Applies messages fetched by position, such as quoted ones, when the log ended at `head`. Each is
+    /// cached individually and then kept current like any other. A no-permission hole is not cached, because
+    /// the reader may gain access later.
+    pub fn messages_at(&mut self, epoch: Epoch, head: Seq, entries: &[Entry]) {
+        if epoch != self.epoch {
+            return;
+        }
+        let readable = |entry: &&Entry| entry.hole != Hole::NoPermission.number();
+        for entry in entries.iter().filter(readable) {
+            if !self.predates_eviction(entry.seq, entry.seq, head) {
+                self.put(entry);
+                self.note(entry.seq, entry.seq, head);
+            }
+        }
+    }
+
+    fn enter(&mut self, epoch: Epoch) {
+        if epoch != self.epoch {
+            *self = Self::new(epoch);
+        }
+    }
+
+    fn take(&mut self, prev: Seq, last: Seq, since: Seq, entries: &[Entry]) {
+        for entry in entries {
+            match change_of(entry) {
+                Some(target) => self.change(target, entry),
+                None => self.put(entry),
+            }
+        }
+        self.note(prev.next(), last, since);
+    }
+
+    /// A message comes, maybe again.
+    fn put(&mut self, entry: &Entry) {
+        let seq = entry.seq;
+        if entry.kind != EntryKind::Message.number() || seq < self.forgotten {
+            return;
+        }
+        match self.messages.get_mut(&seq) {
+            // What is gone stays gone: an entry that was read before brings it in vain.
+            Some(held) if held.hole != 0 && entry.hole == 0 => held.version = held.version.max(entry.version),
+            Some(held) if !replaces(held, entry) => {}
+            _ => drop(self.messages.insert(seq, entry.clone())),
+        }
+        self.catch_up(seq);
+    }
+
+    /// Makes the changes that came before the message did, or before those they follow.
+    fn catch_up(&mut self, target: Seq) {
+        let of_target = (target, Seq(0))..=(target, Seq(u64::MAX));
+        let waiting: Vec<_> = self.pending.range(of_target).map(|(key, _)| *key).collect();
+        for key in waiting {
+            let Some(change) = self.pending.remove(&key) else {
+                continue;
+            };
+            let held = self.messages.get_mut(&target);
+            if let Some(held) = held.filter(|held| held.version >= change.version) {
+                apply(held, &change);
+            } else {
+                self.pending.insert(key, change);
+                return;
+            }
+        }
+    }
+
+    fn change(&mut self, target: Seq, change: &Entry) {
+        if change.hole == Hole::Retention.number() {
+            // Retention begins with the oldest entry: what lies before the target is gone as well.
+            self.kept_from(self.epoch, target.next());
+        }
+        if target < self.forgotten {
+            return;
+        }
+        self.pending.insert((target, change.seq), change.clone());
+        self.catch_up(target);
+    }
+
+    /// Entries `from..=to` are held, with the changes up to `since`.
+    fn note(&mut self, from: Seq, to: Seq, since: Seq) {
+        self.stretches.note(from.max(self.forgotten), to, since);
+    }
+
+    /// Applies a message's separately fetched expansion, read at `version`. Returns whether that matches the
+    /// cached version; if not, fetch it again.
+    pub fn expansion(&mut self, seq: Seq, version: Seq, mut expansion: Vec<(String, String)>) -> bool {
+        let held = self.messages.get_mut(&seq);
+        let Some(held) = held.filter(|held| held.version == version && held.hole == 0) else {
+            return false;
+        };
+        crate::util::sort::sort_by(&mut expansion, Ord::cmp);
+        (held.expansion, held.keys_elsewhere) = (expansion, false);
+        true
+    }
+
+    /// Drops the entries before `oldest`, which retention has removed. Pages report `oldest`, and so do
+    /// subscriptions that skip removed entries.
+    pub fn kept_from(&mut self, epoch: Epoch, oldest: Seq) {
+        if epoch == self.epoch && oldest > self.oldest {
+            self.oldest = oldest;
+            self.forget_before(oldest);
+        }
+    }
+
+    /// Marks messages as hidden by the user; they are never shown again, even if received again. Seqs of
+    /// another epoch are ignored, so fetch the hidden set again when the epoch changes.
+    pub fn hide(&mut self, epoch: Epoch, seqs: &[Seq]) {
+        if epoch == self.epoch {
+            let kept = seqs.iter().filter(|seq| **seq >= self.forgotten);
+            self.hidden.extend(kept);
+        }
+    }
+
+    /// Evicts everything before `seq`. Later changes to evicted messages are not kept.
+    pub fn forget_before(&mut self, seq: Seq) {
+        self.forgotten = self.forgotten.max(seq);
+        let forgotten = self.forgotten;
+        self.messages.retain(|held, _| *held >= forgotten);
+        self.pending.retain(|(target, _), _| *target >= forgotten);
+        self.hidden = self.hidden.split_off(&forgotten);
+        self.stretches.forget_before(forgotten);
+    }
+
+    /// The cached state at `seq`.
+    pub fn get(&self, seq: Seq) -> Shown<'_> {
+        match self.messages.get(&seq) {
+            _ if seq < self.oldest => Shown::Gone,
+            _ if self.hidden.contains(&seq) => Shown::Hidden,
+            Some(entry) => Shown::Message(entry),
+            None if self.holds(seq) => Shown::Change,
+            None => Shown::NotLoaded,
+        }
+    }
+
+    fn holds(&self, seq: Seq) -> bool {
+        let before = self.stretches.0.range(..=seq).next_back();
+        before.is_some_and(|(_, stretch)| stretch.to >= seq)
+    }
+
+    /// The loaded messages in ascending order, excluding those that the user has hidden.
+    pub fn messages(&self) -> impl Iterator<Item = &Entry> {
+        let held = self.messages.values();
+        held.filter(|entry| !self.hidden.contains(&entry.seq))
+    }
+
+    /// The ranges within `from..=to` that are not loaded, ascending. Entries removed by retention are not a
+    /// gap.
+    pub fn gaps(&self, from: Seq, to: Seq) -> Vec<(Seq, Seq)> {
+        let mut gaps = Vec::new();
+        let mut next = from.max(self.oldest);
+        for (&first, stretch) in self.stretches.0.range(..=to) {
+            if stretch.to < next {
+                continue;
+            }
+            if first > next {
+                gaps.push((next, Seq(first.0 - 1)));
+            }
+            next = stretch.to.next();
+        }
+        if next <= to {
+            gaps.push((next, to));
+        }
+        gaps
+    }
+
+    /// The ranges that may have missed changes up to `head`, ascending. A range is stale if the log is not
+    /// fully loaded from its last known change to `head`.
+    pub fn stale(&self, head: Seq) -> Vec<Stale> {
+        let of = |(&from, stretch): (&Seq, &Stretch)| Stale {
+            from,
+            to: stretch.to,
+            since: self.stretches.known(stretch.since),
+        };
+        let stretches = self.stretches.0.iter().map(of);
+        stretches.filter(|stale| stale.since < head).collect()
+    }
+}
+
+/// Whether a message that comes again says more than the one that is held.
+fn replaces(held: &Entry, entry: &Entry) -> bool {
+    let completes = held.keys_elsewhere && !entry.keys_elsewhere;
+    held.version < entry.version || (completes && held.version == entry.version)
+}
+
+/// Makes a change to a message that has every change before it.
+fn apply(held: &mut Entry, change: &Entry) {
+    if change.seq <= held.version {
+        return;
+    }
+    held.version = change.seq;
+    if held.hole != 0 && change.hole == 0 {
+        // It was read before the message was gone.
+        return;
+    }
+    if change.hole != 0 {
+        held.hole = change.hole;
+        held.body.clear();
+        held.expansion.clear();
+        held.keys_elsewhere = false;
+        held.qualities = held.qualities.take().and_then(|qualities| qualities.of_hole());
+        return;
+    }
+    if change.kind == EntryKind::Modify.number() {
+        held.body = change.body.clone();
+        let mentions = change.qualities.as_deref().map(|said| said.mentions.clone());
+        let mut qualities = held.qualities.take().map(|held| *held).unwrap_or_default();
+        qualities.mentions = mentions.unwrap_or_default();
+        held.qualities = qualities.boxed();
+    }
+    for key in &change.removed {
+        held.expansion.retain(|(name, _)| name != key);
+    }
+    for (key, value) in &change.expansion {
+        match held
+            .expansion
+            .binary_search_by(|(name, _)| name.as_str().cmp(key))
+        {
+            Ok(place) => held.expansion[place].1.clone_from(value),
+            Err(place) => held.expansion.insert(place, (key.clone(), value.clone())),
+        }
+    }
+}
+
+/// The message that a change changes; `None` for an entry that is no change.
+fn change_of(entry: &Entry) -> Option<Seq> {
+    (entry.target != Seq(0)).then_some(entry.target)
+}
+
+#[cfg(test)]
+pub(crate) mod tests;

@@ -1,0 +1,628 @@
+mod absence;
+mod skips;
+mod versions;
+
+use bytes::Bytes;
+use proptest::prelude::*;
+
+use super::*;
+use crate::model::ids::{ClientMessageId, Ts, UserId, UserNumber};
+use crate::model::{Mentions, Qualities};
+
+const EPOCH: Epoch = Epoch(1);
+
+/// What is written into a log.
+#[derive(Debug, Clone)]
+enum Write {
+    Message,
+    Modify(usize),
+    Recall(usize),
+    Expand { target: usize, key: u8, set: bool },
+}
+
+/// A log as the cluster has it: the naive way, by doing everything from the first entry on.
+#[derive(Debug, Default)]
+struct Log {
+    writes: Vec<Write>,
+    /// Entries up to here are gone.
+    gone: u64,
+}
+
+fn blank(seq: u64, kind: EntryKind) -> Entry {
+    Entry {
+        seq: Seq(seq),
+        ts: Ts(seq),
+        kind: kind.number(),
+        sender: UserId::new("ann").expect("valid"),
+        sender_number: UserNumber(1),
+        client_message_id: ClientMessageId(seq),
+        body: Bytes::new(),
+        target: Seq(0),
+        version: Seq(0),
+        hole: 0,
+        expansion: Vec::new(),
+        removed: Vec::new(),
+        keys_elsewhere: false,
+        counted: 0,
+        qualities: None,
+    }
+}
+
+fn mentioning(number: u64) -> Option<Box<Qualities>> {
+    let user = UserId::new(&format!("u{number}")).expect("valid");
+    let mentions = Mentions {
+        users: vec![user],
+        ..Mentions::default()
+    };
+    Qualities {
+        mentions,
+        ..Qualities::default()
+    }
+    .boxed()
+}
+
+/// A message with a version.
+pub(crate) fn message(seq: u64, version: u64) -> Entry {
+    Entry {
+        version: Seq(version),
+        ..blank(seq, EntryKind::Message)
+    }
+}
+
+impl Log {
+    fn head(&self) -> u64 {
+        self.writes.len() as u64
+    }
+
+    fn messages(&self) -> Vec<u64> {
+        let numbered = (1..).zip(&self.writes);
+        let kept = numbered.filter(|(seq, _)| *seq > self.gone);
+        let messages = kept.filter(|(_, write)| matches!(write, Write::Message));
+        messages.map(|(seq, _)| seq).collect()
+    }
+
+    /// A change of a message of which something is left is written; any other write is a message.
+    fn write(&mut self, write: &Write) {
+        let mut messages = self.messages();
+        messages.retain(|seq| self.message(*seq, self.head()).hole == 0);
+        let place = |n: usize| messages.get(n % messages.len().max(1)).map(|seq| *seq as usize);
+        let write = match *write {
+            Write::Message => Write::Message,
+            Write::Modify(n) => place(n).map_or(Write::Message, Write::Modify),
+            Write::Recall(n) => place(n).map_or(Write::Message, Write::Recall),
+            Write::Expand { target, key, set } => {
+                place(target).map_or(Write::Message, |target| Write::Expand { target, key, set })
+            }
+        };
+        self.writes.push(write);
+    }
+
+    /// A message as it is when the log ends at `head`.
+    fn message(&self, seq: u64, head: u64) -> Entry {
+        let mut entry = blank(seq, EntryKind::Message);
+        entry.body = Bytes::from(format!("first {seq}"));
+        for (at, write) in (1..=head).zip(&self.writes) {
+            let version = match *write {
+                Write::Modify(target) if target as u64 == seq && entry.hole == 0 => {
+                    entry.body = Bytes::from(format!("body of {at}"));
+                    // One in three changes whom it mentions, and one in three that it mentions anybody.
+                    match at % 3 {
+                        0 => entry.qualities = mentioning(at),
+                        1 => entry.qualities = None,
+                        _ => {}
+                    }
+                    at
+                }
+                Write::Recall(target) if target as u64 == seq => {
+                    (entry.hole, entry.body, entry.qualities) = (1, Bytes::new(), None);
+                    entry.expansion.clear();
+                    at
+                }
+                Write::Expand { target, key, set } if target as u64 == seq && entry.hole == 0 => {
+                    let name = format!("k{key}");
+                    entry.expansion.retain(|(held, _)| *held != name);
+                    if set {
+                        entry.expansion.push((name, at.to_string()));
+                        entry.expansion.sort();
+                    }
+                    at
+                }
+                _ => continue,
+            };
+            entry.version = Seq(version);
+        }
+        entry
+    }
+
+    /// An entry as it is read when the log ends at `head`.
+    fn entry(&self, seq: u64, head: u64) -> Entry {
+        let of = |target: usize, kind| {
+            let mut entry = blank(seq, kind);
+            entry.target = Seq(target as u64);
+            let mut now = self.message(target as u64, head);
+            if target as u64 <= self.gone {
+                (now.hole, now.body, now.qualities) = (Hole::Retention.number(), Bytes::new(), None);
+                now.expansion.clear();
+            }
+            entry.hole = now.hole;
+            entry.version = self.message(target as u64, seq - 1).version;
+            (entry, now)
+        };
+        match self.writes[seq as usize - 1] {
+            Write::Message => self.message(seq, head),
+            Write::Modify(target) => {
+                let (mut entry, now) = of(target, EntryKind::Modify);
+                (entry.body, entry.qualities) = (now.body, now.qualities);
+                entry
+            }
+            Write::Recall(target) => of(target, EntryKind::Recall).0,
+            Write::Expand { target, key, .. } => {
+                let (mut entry, now) = of(target, EntryKind::Expand);
+                let name = format!("k{key}");
+                match now.expansion.into_iter().find(|(held, _)| *held == name) {
+                    Some(pair) => entry.expansion.push(pair),
+                    None if now.hole == 0 => entry.removed.push(name),
+                    None => {}
+                }
+                entry
+            }
+        }
+    }
+
+    fn entries(&self, from: u64, to: u64, head: u64) -> Vec<Entry> {
+        (from..=to).map(|seq| self.entry(seq, head)).collect()
+    }
+
+    /// The messages of a stretch that have changed after `since`.
+    fn changed(&self, stale: Stale) -> Vec<Entry> {
+        let messages = self.messages().into_iter();
+        let within = messages.filter(|seq| (stale.from.0..=stale.to.0).contains(seq));
+        within
+            .map(|seq| self.message(seq, self.head()))
+            .filter(|entry| entry.version > stale.since)
+            .collect()
+    }
+}
+
+#[derive(Debug, Clone)]
+enum Step {
+    Write(Write),
+    /// The live stream brings some more.
+    Live(u64),
+    /// It is begun anew at the end of the log.
+    Jump,
+    /// A page is read; it arrives later.
+    Read {
+        from: u64,
+        count: u64,
+    },
+    /// A page that was read arrives.
+    Arrive(usize),
+    /// What is stale first is asked for.
+    Refresh,
+    /// Some more entries are gone by retention.
+    Sweep(u64),
+}
+
+fn write() -> impl Strategy<Value = Write> {
+    prop_oneof![
+        3 => Just(Write::Message),
+        2 => any::<usize>().prop_map(Write::Modify),
+        1 => any::<usize>().prop_map(Write::Recall),
+        3 => (any::<usize>(), 0..3u8, any::<bool>())
+            .prop_map(|(target, key, set)| Write::Expand { target, key, set }),
+    ]
+}
+
+fn step() -> impl Strategy<Value = Step> {
+    prop_oneof![
+        6 => write().prop_map(Step::Write),
+        3 => (1..6u64).prop_map(Step::Live),
+        1 => Just(Step::Jump),
+        3 => (1..40u64, 1..8u64).prop_map(|(from, count)| Step::Read { from, count }),
+        3 => any::<usize>().prop_map(Step::Arrive),
+        1 => Just(Step::Refresh),
+        1 => (1..6u64).prop_map(Step::Sweep),
+    ]
+}
+
+/// A page on its way.
+#[derive(Clone)]
+struct Page {
+    prev: u64,
+    head: u64,
+    entries: Vec<Entry>,
+    oldest: Seq,
+}
+
+#[derive(Default)]
+struct World {
+    log: Log,
+    timeline: Timeline,
+    /// The live stream has brought everything up to here.
+    live: u64,
+    pages: Vec<Page>,
+    /// What must be held.
+    held: BTreeSet<u64>,
+}
+
+impl World {
+    fn step(&mut self, step: &Step) {
+        let head = self.log.head();
+        match *step {
+            Step::Write(ref write) => self.log.write(write),
+            Step::Sweep(count) => self.log.gone = (self.log.gone + count).min(head),
+            Step::Live(count) => {
+                if self.live < self.log.gone {
+                    self.live = self.log.gone;
+                    self.timeline.kept_from(EPOCH, Seq(self.live + 1));
+                }
+                let to = (self.live + count).min(head);
+                if to > self.live {
+                    let entries = self.log.entries(self.live + 1, to, head);
+                    self.timeline.deliver(EPOCH, Seq(self.live), &entries);
+                    self.held.extend(self.live + 1..=to);
+                    self.live = to;
+                }
+            }
+            Step::Jump => self.live = head,
+            Step::Read { from, count } if from.max(self.log.gone + 1) <= head => {
+                let from = from.max(self.log.gone + 1);
+                let to = (from + count - 1).min(head);
+                self.pages.push(Page {
+                    prev: from - 1,
+                    head,
+                    entries: self.log.entries(from, to, head),
+                    oldest: Seq(self.log.gone + 1),
+                });
+            }
+            Step::Arrive(n) if !self.pages.is_empty() => {
+                let page = self.pages.swap_remove(n % self.pages.len());
+                self.timeline
+                    .page(EPOCH, Seq(page.prev), Seq(page.head), &page.entries);
+                self.timeline.kept_from(EPOCH, page.oldest);
+                self.held
+                    .extend(page.prev + 1..=page.prev + page.entries.len() as u64);
+            }
+            Step::Refresh => {
+                if let Some(stale) = self.timeline.stale(Seq(head)).first().copied() {
+                    let entries = self.log.changed(stale);
+                    self.timeline.changes(EPOCH, stale, Seq(head), &entries);
+                    self.timeline.kept_from(EPOCH, Seq(self.log.gone + 1));
+                }
+            }
+            Step::Read { .. } | Step::Arrive(_) => {}
+        }
+    }
+
+    fn check(&mut self) {
+        let head = self.log.head();
+        let oldest = self.timeline.oldest.0;
+        assert!(oldest <= self.log.gone + 1, "more is gone here than there");
+        for seq in 1..=head {
+            let held = self.held.contains(&seq);
+            match self.timeline.get(Seq(seq)) {
+                Shown::Gone => assert!(seq < oldest, "{seq} is not gone"),
+                Shown::NotLoaded => assert!(!held && seq >= oldest, "{seq} is held, or gone"),
+                Shown::Message(_) | Shown::Change => assert!(held && seq >= oldest, "{seq} is not held"),
+                Shown::Hidden => panic!("nobody has hidden {seq}"),
+            }
+        }
+        let missing = (1..=head).filter(|seq| *seq >= oldest && !self.held.contains(seq));
+        let missing: Vec<u64> = missing.collect();
+        let gaps = self.timeline.gaps(Seq(1), Seq(head));
+        let told: Vec<u64> = gaps.iter().flat_map(|(from, to)| from.0..=to.0).collect();
+        assert_eq!(told, missing);
+        self.check_rows(&missing);
+        // What is not said to be stale is as it is now.
+        let stale = self.timeline.stale(Seq(head));
+        for entry in self.timeline.messages() {
+            if !stale
+                .iter()
+                .any(|stale| (stale.from..=stale.to).contains(&entry.seq))
+            {
+                assert_eq!(*entry, self.log.message(entry.seq.0, head));
+            }
+        }
+    }
+
+    /// A screen shows each message once, and each gap before the last entry that is held, in the order of the log.
+    fn check_rows(&self, missing: &[u64]) {
+        let last = self.timeline.last().map_or(0, |last| last.seq.0);
+        let (mut told, mut shown, mut upto) = (Vec::new(), Vec::new(), 0);
+        for row in self.timeline.rows() {
+            let (from, to) = match row {
+                Row::Message(entry) => {
+                    shown.push(entry.seq);
+                    (entry.seq.0, entry.seq.0)
+                }
+                Row::NotLoaded(gap) => {
+                    told.extend(gap.after.0 + 1..gap.before.0);
+                    (gap.after.0 + 1, gap.before.0 - 1)
+                }
+            };
+            assert!(from > upto && to >= from, "rows ascend");
+            upto = to;
+        }
+        assert!(told.iter().eq(missing.iter().filter(|seq| **seq < last)));
+        assert!(
+            shown
+                .into_iter()
+                .eq(self.timeline.messages().map(|entry| entry.seq))
+        );
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: throng_tools::cases(1_000), failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn what_is_held_becomes_what_the_log_says_whatever_came_in_which_order(
+        steps in proptest::collection::vec(step(), 1..120)
+    ) {
+        let mut world = World { timeline: Timeline::new(EPOCH), ..World::default() };
+        for step in &steps {
+            world.step(step);
+            world.check();
+        }
+        let mut rounds = 0;
+        while !world.timeline.stale(Seq(world.log.head())).is_empty() {
+            world.step(&Step::Refresh);
+            rounds += 1;
+            prop_assert!(rounds < 200, "asking comes to an end");
+        }
+        world.check();
+        for entry in world.timeline.messages() {
+            prop_assert_eq!(entry, &world.log.message(entry.seq.0, world.log.head()));
+        }
+    }
+}
+
+#[test]
+fn another_epoch_voids_what_is_held() {
+    let mut timeline = Timeline::new(EPOCH);
+    timeline.deliver(EPOCH, Seq(0), &[blank(1, EntryKind::Message)]);
+    timeline.deliver(Epoch(2), Seq(4), &[blank(5, EntryKind::Message)]);
+    assert_eq!(timeline.get(Seq(1)), Shown::NotLoaded);
+    assert_eq!(
+        (timeline.epoch(), timeline.gaps(Seq(1), Seq(5))),
+        (Epoch(2), vec![(Seq(1), Seq(4))])
+    );
+    let stale = Stale {
+        from: Seq(5),
+        to: Seq(5),
+        since: Seq(5),
+    };
+    timeline.changes(EPOCH, stale, Seq(9), &[]);
+    assert_eq!(
+        timeline.stale(Seq(6)).len(),
+        1,
+        "changes of another epoch say nothing"
+    );
+}
+
+fn changed(seq: u64, target: u64, version: u64, body: &'static str) -> Entry {
+    Entry {
+        target: Seq(target),
+        version: Seq(version),
+        body: Bytes::from_static(body.as_bytes()),
+        ..blank(seq, EntryKind::Modify)
+    }
+}
+
+fn body(timeline: &Timeline, seq: u64) -> String {
+    match timeline.get(Seq(seq)) {
+        Shown::Message(entry) => String::from_utf8_lossy(&entry.body).into_owned(),
+        other => panic!("{seq} is {other:?}"),
+    }
+}
+
+#[test]
+fn a_change_whose_predecessor_is_missing_waits_for_it() {
+    let mut timeline = Timeline::new(EPOCH);
+    timeline.deliver(EPOCH, Seq(0), &[blank(1, EntryKind::Message)]);
+    timeline.deliver(EPOCH, Seq(8), &[changed(9, 1, 5, "second")]);
+    assert_eq!(body(&timeline, 1), "", "change 5 is missing");
+    timeline.deliver(EPOCH, Seq(4), &[changed(5, 1, 0, "first")]);
+    assert_eq!(body(&timeline, 1), "second");
+}
+
+#[test]
+fn a_modification_leaves_what_it_says_nothing_of() {
+    let said = Entry {
+        qualities: mentioning(1).map(|said| {
+            Box::new(Qualities {
+                content_type: "text/markdown".to_owned(),
+                ..*said
+            })
+        }),
+        ..blank(1, EntryKind::Message)
+    };
+    let mut timeline = Timeline::new(EPOCH);
+    timeline.deliver(EPOCH, Seq(0), &[said]);
+    timeline.deliver(EPOCH, Seq(1), &[changed(2, 1, 0, "better")]);
+    let Shown::Message(held) = timeline.get(Seq(1)) else {
+        panic!("it is held")
+    };
+    let left = Qualities {
+        content_type: "text/markdown".to_owned(),
+        ..Qualities::default()
+    };
+    assert_eq!(held.qualities.as_deref(), Some(&left));
+}
+
+#[test]
+fn a_page_that_was_read_earlier_takes_nothing_back() {
+    let mut timeline = Timeline::new(EPOCH);
+    let old = blank(1, EntryKind::Message);
+    timeline.deliver(EPOCH, Seq(0), std::slice::from_ref(&old));
+    timeline.deliver(EPOCH, Seq(1), &[changed(2, 1, 0, "better")]);
+    timeline.page(EPOCH, Seq(0), Seq(1), &[old]);
+    assert_eq!(body(&timeline, 1), "better");
+    // The same change once more does nothing either.
+    timeline.deliver(EPOCH, Seq(1), &[changed(2, 1, 0, "worse")]);
+    assert_eq!(body(&timeline, 1), "better");
+}
+
+#[test]
+fn what_is_gone_stays_gone_whatever_was_read_before() {
+    let recall = Entry {
+        hole: 1,
+        ..changed(3, 1, 2, "")
+    };
+    let mut timeline = Timeline::new(EPOCH);
+    timeline.deliver(EPOCH, Seq(0), &[blank(1, EntryKind::Message)]);
+    // Read after the recall: a modification that shows the hole already.
+    let late = Entry {
+        hole: 1,
+        ..changed(2, 1, 0, "")
+    };
+    timeline.deliver(EPOCH, Seq(1), &[late]);
+    // Read before it, by an edge that is behind.
+    let page = Entry {
+        version: Seq(2),
+        body: Bytes::from_static(b"a secret"),
+        ..blank(1, EntryKind::Message)
+    };
+    timeline.page(EPOCH, Seq(0), Seq(2), &[page]);
+    timeline.deliver(EPOCH, Seq(2), &[recall]);
+    let Shown::Message(entry) = timeline.get(Seq(1)) else {
+        panic!("it is held")
+    };
+    assert_eq!((entry.hole, entry.body.len(), entry.version), (1, 0, Seq(3)));
+}
+
+#[test]
+fn what_could_not_be_read_by_its_place_is_there_once_its_reader_is_let_in() {
+    let mut timeline = Timeline::new(EPOCH);
+    let withheld = Entry {
+        hole: Hole::NoPermission.number(),
+        ..message(2, 0)
+    };
+    timeline.messages_at(EPOCH, Seq(3), &[message(1, 0), withheld]);
+    assert_eq!(timeline.get(Seq(1)), Shown::Message(&message(1, 0)));
+    assert_eq!(timeline.get(Seq(2)), Shown::NotLoaded);
+    timeline.page(EPOCH, Seq(1), Seq(3), &[message(2, 0), message(3, 0)]);
+    assert_eq!(timeline.get(Seq(2)), Shown::Message(&message(2, 0)));
+}
+
+#[test]
+fn an_expansion_that_was_elsewhere_becomes_whole_by_a_page_or_by_itself() {
+    let large = Entry {
+        keys_elsewhere: true,
+        ..blank(1, EntryKind::Message)
+    };
+    let shrunk = Entry {
+        removed: vec!["large".to_owned()],
+        kind: EntryKind::Expand.number(),
+        ..changed(2, 1, 0, "")
+    };
+    let whole = Entry {
+        version: Seq(2),
+        expansion: vec![("k".to_owned(), "v".to_owned())],
+        ..blank(1, EntryKind::Message)
+    };
+    let keys = |timeline: &Timeline| match timeline.get(Seq(1)) {
+        Shown::Message(entry) => (entry.expansion.len(), entry.keys_elsewhere),
+        other => panic!("{other:?}"),
+    };
+    let mut timeline = Timeline::new(EPOCH);
+    timeline.deliver(EPOCH, Seq(0), &[large, shrunk]);
+    assert_eq!(keys(&timeline), (0, true));
+    let mut by_page = timeline.clone();
+    by_page.page(EPOCH, Seq(0), Seq(2), std::slice::from_ref(&whole));
+    assert_eq!(keys(&by_page), (1, false));
+    assert!(
+        !timeline.expansion(Seq(1), Seq(1), whole.expansion.clone()),
+        "of another version"
+    );
+    assert!(timeline.expansion(Seq(1), Seq(2), whole.expansion));
+    assert_eq!(keys(&timeline), (1, false));
+}
+
+#[test]
+fn what_was_let_go_is_not_kept_again() {
+    let mut timeline = Timeline::new(EPOCH);
+    let entries: Vec<Entry> = (1..=6).map(|seq| blank(seq, EntryKind::Message)).collect();
+    timeline.deliver(EPOCH, Seq(0), &entries);
+    timeline.forget_before(Seq(4));
+    assert_eq!(timeline.gaps(Seq(1), Seq(6)), [(Seq(1), Seq(3))]);
+    timeline.deliver(EPOCH, Seq(6), &[changed(7, 2, 0, "x"), changed(8, 5, 0, "y")]);
+    timeline.page(EPOCH, Seq(0), Seq(8), &entries[..5]);
+    assert_eq!(
+        timeline.messages().map(|entry| entry.seq.0).collect::<Vec<_>>(),
+        [4, 5, 6]
+    );
+    assert_eq!(
+        (timeline.pending.len(), timeline.get(Seq(2))),
+        (0, Shown::NotLoaded)
+    );
+    assert_eq!(body(&timeline, 5), "y");
+}
+
+#[test]
+fn what_retention_removed_is_gone_here_too_and_never_asked_for() {
+    let mut timeline = Timeline::new(EPOCH);
+    let entries: Vec<Entry> = (1..=4).map(|seq| blank(seq, EntryKind::Message)).collect();
+    timeline.deliver(EPOCH, Seq(0), &entries);
+    timeline.kept_from(Epoch(2), Seq(9));
+    assert_eq!(
+        timeline.get(Seq(1)),
+        Shown::Message(&entries[0]),
+        "of another epoch"
+    );
+    let late = Entry {
+        hole: Hole::Retention.number(),
+        ..changed(9, 2, 0, "")
+    };
+    timeline.deliver(EPOCH, Seq(8), &[late]);
+    assert_eq!(
+        (timeline.get(Seq(1)), timeline.get(Seq(2))),
+        (Shown::Gone, Shown::Gone)
+    );
+    assert_eq!(timeline.get(Seq(3)), Shown::Message(&entries[2]));
+    timeline.kept_from(EPOCH, Seq(7));
+    assert_eq!(timeline.get(Seq(3)), Shown::Gone);
+    assert_eq!(
+        (timeline.gaps(Seq(1), Seq(9)), timeline.pending.len()),
+        (vec![(Seq(7), Seq(8))], 0)
+    );
+    timeline.page(EPOCH, Seq(0), Seq(9), &entries);
+    assert_eq!(
+        timeline.messages().count(),
+        0,
+        "what was read before comes in vain"
+    );
+}
+
+#[test]
+fn what_its_user_has_hidden_is_not_shown_whatever_comes_of_it() {
+    let mut timeline = Timeline::new(EPOCH);
+    let shown = |timeline: &Timeline| timeline.messages().map(|entry| entry.seq.0).collect::<Vec<_>>();
+    // Before it is delivered, and behind it.
+    timeline.hide(EPOCH, &[Seq(2)]);
+    timeline.deliver(EPOCH, Seq(0), &[message(1, 0), message(2, 0), message(3, 0)]);
+    timeline.hide(EPOCH, &[Seq(3)]);
+    assert_eq!(shown(&timeline), [1]);
+    assert_eq!(timeline.get(Seq(2)), Shown::Hidden);
+    assert!(matches!(timeline.get(Seq(1)), Shown::Message(_)));
+    // A change to it brings nothing back, and neither does a page.
+    let change = Entry {
+        target: Seq(3),
+        ..blank(4, EntryKind::Modify)
+    };
+    timeline.deliver(EPOCH, Seq(3), &[change]);
+    timeline.page(EPOCH, Seq(1), Seq(4), &[message(2, 0), message(3, 4)]);
+    assert_eq!(shown(&timeline), [1]);
+    assert_eq!(timeline.get(Seq(3)), Shown::Hidden);
+    assert_eq!(timeline.gaps(Seq(1), Seq(4)), [], "nothing is loaded for it");
+    // The places are of one log.
+    timeline.hide(Epoch(2), &[Seq(1)]);
+    assert_eq!(shown(&timeline), [1]);
+    timeline.deliver(Epoch(2), Seq(0), &[message(1, 0), message(2, 0)]);
+    assert_eq!(shown(&timeline), [1, 2]);
+    // What retention removed is gone for everybody.
+    timeline.hide(Epoch(2), &[Seq(1)]);
+    timeline.kept_from(Epoch(2), Seq(2));
+    assert_eq!(timeline.get(Seq(1)), Shown::Gone);
+}

@@ -1,0 +1,244 @@
+//! Merges a member's mentions from several shards into one list with cursor pagination.
+//!
+//! Each shard numbers its mentions in the order it records them. For each shard, a [`Cursor`] holds the
+//! high-water mark and the range still to be returned below it. This does not depend on clocks: a mention
+//! that reaches its shard late is still returned, and none is returned twice. The module is pure; the caller
+//! queries the shards and passes in the results.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::fmt::Write;
+
+use serde::{Deserialize, Serialize};
+
+use crate::cluster::{FIRST_INCARNATION, MentionsPage};
+use crate::model::Mention;
+use crate::model::ids::ShardId;
+use crate::model::limits::{MENTIONS_CURSOR_BYTES_MAX, MENTIONS_PAGE_MAX};
+
+/// The first byte of a cursor's text. Another form of it gets another one.
+const VERSION: u8 = 1;
+
+/// The first byte in a recovered cluster, where the incarnation number precedes the sources.
+const RECOVERED_VERSION: u8 = 2;
+
+/// The place after every record.
+const END: u64 = u64::MAX;
+
+/// Somebody gave a text as a cursor that is none.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("invalid cursor: use the `next` of an earlier response")]
+pub struct NoCursor;
+
+/// How far a member's mentions were read.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Cursor {
+    sources: BTreeMap<ShardId, Source>,
+    /// The incarnation of the cluster, if it was recovered.
+    recovered: Option<u32>,
+}
+
+/// How far those of one shard were.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Source {
+    /// Records up to this place were told or are left.
+    top: u64,
+    left: Option<Range>,
+}
+
+/// Places between two others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+struct Range {
+    after: u64,
+    /// [`END`] until the shard has answered for the first time.
+    before: u64,
+}
+
+/// What to ask a shard.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Ask {
+    /// The shard.
+    pub shard: ShardId,
+    /// Only records after this place.
+    pub after: u64,
+    /// Only records before this place.
+    pub before: u64,
+}
+
+/// A page of mentions.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Digest {
+    /// The mentions, the newest first.
+    pub mentions: Vec<Mention>,
+    /// What the next page begins with.
+    pub next: String,
+    /// Whether there may be more now.
+    pub more: bool,
+    /// How many shards did not answer.
+    pub missing: u32,
+}
+
+/// How many mentions a page has at most, where 0 leaves it to whoever answers.
+pub fn page_limit(wanted: u32) -> u32 {
+    match wanted {
+        0 => MENTIONS_PAGE_MAX,
+        wanted => wanted.min(MENTIONS_PAGE_MAX),
+    }
+}
+
+impl Cursor {
+    /// Goes on from a cursor's text, or begins with the newest for an empty one, over the shards that may know of
+    /// mentions now. With `newer` what is left of older ones is given up.
+    pub fn open(text: &str, shards: &[ShardId], newer: bool) -> Result<Self, NoCursor> {
+        Self::open_in(FIRST_INCARNATION, text, shards, newer)
+    }
+
+    /// [`Self::open`] in an incarnation of the cluster. A cursor of any other counts as empty: a recovered shard reuses the places
+    /// of lost mentions, and the cursor would skip the new ones.
+    pub fn open_in(incarnation: u32, text: &str, shards: &[ShardId], newer: bool) -> Result<Self, NoCursor> {
+        let recovered = (incarnation > FIRST_INCARNATION).then_some(incarnation);
+        let given = if text.is_empty() { None } else { Some(read(text)?) };
+        let given = given.filter(|given| given.recovered == recovered);
+        let known = given.map(|given| given.sources).unwrap_or_default();
+        // A shard that has joined since has told nothing: all it knows is news.
+        let source = |shard: &ShardId| (*shard, known.get(shard).copied().unwrap_or_default());
+        let mut sources: BTreeMap<ShardId, Source> = shards.iter().map(source).collect();
+        if newer {
+            for source in sources.values_mut() {
+                // What a shard never answered for is no older one.
+                source.left = source.left.filter(|left| left.before == END);
+            }
+        }
+        if newer || sources.values().all(|source| source.left.is_none()) {
+            for source in sources.values_mut() {
+                source.left.get_or_insert(Range {
+                    after: source.top,
+                    before: END,
+                });
+            }
+        }
+        Ok(Self { sources, recovered })
+    }
+
+    /// What to ask for the next page, each shard at most once.
+    pub fn asks(&self) -> Vec<Ask> {
+        let ask = |(shard, source): (&ShardId, &Source)| {
+            let Range { after, before } = source.left?;
+            Some(Ask {
+                shard: *shard,
+                after,
+                before,
+            })
+        };
+        self.sources.iter().filter_map(ask).collect()
+    }
+
+    /// The next page, from the answers of the shards; `None` for one that gave none, which is asked for the same again.
+    pub fn merge(mut self, answers: Vec<(ShardId, Option<MentionsPage>)>, limit: u32) -> Digest {
+        let (mut pages, mut missing) = (BTreeMap::new(), 0);
+        for (shard, answer) in answers {
+            match answer {
+                Some(page) => drop(pages.insert(shard, Reading::from(page))),
+                None => missing += 1,
+            }
+        }
+        let mut mentions = Vec::new();
+        // Where a shard has more than it gave, the next one may be its own.
+        while mentions.len() < limit as usize && !pages.values().any(Reading::is_short) {
+            let newest = pages.values_mut().max_by_key(|page| page.next_ts());
+            match newest.and_then(|page| page.mentions.pop_front()) {
+                Some((_, mention)) => mentions.push(mention),
+                None => break,
+            }
+        }
+        for (shard, page) in pages {
+            if let Some(source) = self.sources.get_mut(&shard) {
+                source.top = source.top.max(page.newest);
+                source.left = source.left.and_then(|left| page.left_of(left));
+            }
+        }
+        Digest {
+            mentions,
+            more: self.sources.values().any(|source| source.left.is_some()),
+            next: self.text(),
+            missing,
+        }
+    }
+
+    fn text(&self) -> String {
+        let bytes = match self.recovered {
+            None => postcard::to_stdvec(&(VERSION, &self.sources)),
+            Some(incarnation) => postcard::to_stdvec(&(RECOVERED_VERSION, incarnation, &self.sources)),
+        };
+        let bytes = bytes
+            .expect("invariant: a cursor holds no sequences of unknown length, and memory does not refuse");
+        let mut text = String::with_capacity(2 * bytes.len());
+        for byte in bytes {
+            // Writing to a string does not fail.
+            let _ = write!(text, "{byte:02x}");
+        }
+        text
+    }
+}
+
+/// The answer of a shard while it is merged with others.
+struct Reading {
+    mentions: VecDeque<(u64, Mention)>,
+    newest: u64,
+    looked: u64,
+    more: bool,
+}
+
+impl From<MentionsPage> for Reading {
+    fn from(page: MentionsPage) -> Self {
+        Self {
+            mentions: page.mentions.into(),
+            newest: page.newest,
+            looked: page.looked,
+            more: page.more,
+        }
+    }
+}
+
+impl Reading {
+    fn is_short(&self) -> bool {
+        self.more && self.mentions.is_empty()
+    }
+
+    fn next_ts(&self) -> Option<(u64, u64)> {
+        let (_, mention) = self.mentions.front()?;
+        Some((mention.ts.0, mention.number.0))
+    }
+
+    /// What is left of a range when those taken are told.
+    fn left_of(&self, range: Range) -> Option<Range> {
+        let before = match self.mentions.front() {
+            Some((place, _)) => place.saturating_add(1),
+            None if self.more => self.looked,
+            None => return None,
+        };
+        Some(Range { before, ..range })
+    }
+}
+
+fn read(text: &str) -> Result<Cursor, NoCursor> {
+    if text.len() > MENTIONS_CURSOR_BYTES_MAX || !text.is_ascii() || !text.len().is_multiple_of(2) {
+        return Err(NoCursor);
+    }
+    let byte = |at: usize| u8::from_str_radix(&text[at..at + 2], 16).map_err(|_| NoCursor);
+    let bytes: Vec<u8> = (0..text.len()).step_by(2).map(byte).collect::<Result<_, _>>()?;
+    let (recovered, rest) = match bytes.split_first() {
+        Some((&VERSION, rest)) => (None, rest),
+        Some((&RECOVERED_VERSION, rest)) => {
+            let (incarnation, rest) = postcard::take_from_bytes::<u32>(rest).map_err(|_| NoCursor)?;
+            (Some(incarnation), rest)
+        }
+        _ => return Err(NoCursor),
+    };
+    match postcard::take_from_bytes(rest) {
+        Ok((sources, [])) => Ok(Cursor { sources, recovered }),
+        _ => Err(NoCursor),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,386 @@
+//! Sharding and replica placement: slots, shards and nodes.
+//!
+//! Keys hash to one of [`SLOTS`] slots per plane. The [`ClusterMap`], stored in the meta shard, maps slots to
+//! shards and shards to nodes. The map is plain data: the core's planner chooses the nodes, and rendezvous hashing breaks its ties.
+
+mod policy;
+mod role;
+
+use std::collections::BTreeMap;
+
+use sha2::{Digest, Sha256};
+
+use crate::model::device::TokenDigest;
+use crate::model::ids::{AppId, ChannelId, GroupId, NodeId, PoolId, ShardId, UserId, UserNumber};
+
+pub use policy::Placement;
+pub use role::{DataPlane, NodeRole, Tenant};
+
+/// Slots of each plane. 4,096 slots let a cluster grow to hundreds of shards without re-hashing.
+pub const SLOTS: u16 = 4_096;
+
+/// The one shard of the meta plane.
+pub const META_SHARD: ShardId = ShardId(0);
+
+/// The version of a cluster's first map.
+pub const FIRST_MAP: u64 = 1;
+
+/// Most shards of each plane in a new cluster: the planes' ids begin so far apart.
+pub const SHARDS_PER_PLANE_MAX: u32 = 100;
+
+/// The kinds of shard; each plane is separately available.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Plane {
+    /// Apps, nodes, placement, ranges of user numbers. One shard.
+    Meta,
+    /// Groups, channels, members, the user directory. Keyed by (app, group) or (app, user).
+    Management,
+    /// Channel logs. Keyed by (app, group, channel).
+    Message,
+    /// What users keep on the server: where they were mentioned by name. Keyed by (app, user).
+    Session,
+}
+
+/// A slot of a plane.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Slot(pub u16);
+
+impl Slot {
+    /// Which of a plane's `shards` holds the slot: shard i of n holds the slots `[i * SLOTS / n, (i + 1) * SLOTS / n)`.
+    pub fn shard_index(self, shards: usize) -> usize {
+        usize::from(self.0) * shards / usize::from(SLOTS)
+    }
+}
+
+/// The key of something placed on a shard.
+#[derive(Debug, Clone, Copy)]
+pub enum PlacementKey<'a> {
+    /// A group's management.
+    Group(&'a AppId, &'a GroupId),
+    /// A user's directory entry, on the management plane.
+    Directory(&'a AppId, &'a UserId),
+    /// A channel's log.
+    Channel(&'a AppId, &'a GroupId, &'a ChannelId),
+    /// A user's session state.
+    Session(&'a AppId, &'a UserId),
+}
+
+impl PlacementKey<'_> {
+    /// The plane this key is placed on.
+    pub fn plane(&self) -> Plane {
+        match self {
+            Self::Group(..) | Self::Directory(..) => Plane::Management,
+            Self::Channel(..) => Plane::Message,
+            Self::Session(..) => Plane::Session,
+        }
+    }
+
+    /// The slot this key hashes to. Stable for ever: placement of stored data depends on it.
+    pub fn slot(&self) -> Slot {
+        let mut hash = Sha256::new();
+        let mut part = |kind: &[u8], text: &str| {
+            hash.update(kind);
+            hash.update([text.len() as u8]);
+            hash.update(text.as_bytes());
+        };
+        match self {
+            Self::Group(app, group) => {
+                part(b"a", app.as_str());
+                part(b"g", group.as_str());
+            }
+            Self::Directory(app, user) | Self::Session(app, user) => {
+                part(b"a", app.as_str());
+                part(b"u", user.as_str());
+            }
+            Self::Channel(app, group, channel) => {
+                part(b"a", app.as_str());
+                part(b"g", group.as_str());
+                part(b"c", channel.as_str());
+            }
+        }
+        let digest = hash.finalize();
+        Slot(u16::from_be_bytes([digest[0], digest[1]]) % SLOTS)
+    }
+}
+
+/// A core node as the map knows it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NodeInfo {
+    /// The node's id; its certificate carries the same.
+    pub id: NodeId,
+    /// Where it listens for the cluster wire, `host:port`.
+    pub address: String,
+}
+
+/// A shard as the map knows it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ShardInfo {
+    /// The shard's id.
+    pub id: ShardId,
+    /// Its plane.
+    pub plane: Plane,
+    /// The nodes that should hold a voting replica, the preferred leader first. During a move the Raft group still has others.
+    pub voters: Vec<NodeId>,
+}
+
+/// Slot → shard → nodes. Kept in the meta shard, handed to every node and edge.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct ClusterMap {
+    /// Grows with every change.
+    pub version: u64,
+    /// All core nodes.
+    pub nodes: Vec<NodeInfo>,
+    /// All shards, ascending by id.
+    pub shards: Vec<ShardInfo>,
+}
+
+impl ClusterMap {
+    /// The map of a new cluster: `management`, `message` and `session` shards spread over `nodes`, each on
+    /// `replicas` of them. There are at most [`SHARDS_PER_PLANE_MAX`] of a plane.
+    pub fn initial(
+        nodes: Vec<NodeInfo>,
+        (management, message, session): (u32, u32, u32),
+        replicas: usize,
+    ) -> Self {
+        let ids: Vec<NodeId> = nodes.iter().map(|node| node.id).collect();
+        let shard = |plane, id| ShardInfo {
+            id,
+            plane,
+            voters: rendezvous(id, &ids, replicas),
+        };
+        let mut shards = vec![shard(Plane::Meta, META_SHARD)];
+        shards.extend((1..=management).map(|n| shard(Plane::Management, ShardId(n))));
+        shards.extend((1..=message).map(|n| shard(Plane::Message, ShardId(SHARDS_PER_PLANE_MAX + n))));
+        shards.extend((1..=session).map(|n| shard(Plane::Session, ShardId(2 * SHARDS_PER_PLANE_MAX + n))));
+        Self {
+            version: FIRST_MAP,
+            nodes,
+            shards,
+        }
+    }
+
+    /// The map after a change of the nodes: each of them holds every shard.
+    #[must_use]
+    pub fn with_nodes(&self, mut nodes: Vec<NodeInfo>) -> Self {
+        nodes.sort_by_key(|node| node.id);
+        let ids: Vec<NodeId> = nodes.iter().map(|node| node.id).collect();
+        let shards = self.shards.iter().map(|shard| ShardInfo {
+            voters: rendezvous(shard.id, &ids, ids.len()),
+            ..shard.clone()
+        });
+        Self {
+            version: self.version + 1,
+            shards: shards.collect(),
+            nodes,
+        }
+    }
+
+    /// Whether a node is one of the cluster.
+    pub fn has(&self, id: NodeId) -> bool {
+        self.node(id).is_some()
+    }
+
+    /// The shard that holds a key; `None` while its plane has no shards.
+    ///
+    /// For a channel this is valid only until a shard is added or closed: its shard is the one in its `ChannelInfo`.
+    pub fn shard_of(&self, key: PlacementKey<'_>) -> Option<&ShardInfo> {
+        self.shard_at(key.plane(), key.slot())
+    }
+
+    /// The message shard for a new channel, in its tenant's pool or in none; `None` if all of those are closed.
+    ///
+    /// Once shards are added or closed, this is the open shard with the highest rendezvous weight. Before that it is the shard of the
+    /// channel's slot, as in older releases.
+    pub fn shard_for_new_channel(
+        &self,
+        placement: &Placement,
+        app: &AppId,
+        group: &GroupId,
+        channel: &ChannelId,
+    ) -> Option<ShardId> {
+        let slot = PlacementKey::Channel(app, group, channel).slot();
+        if placement.last_added.is_none() && placement.closed.is_empty() {
+            return self.shard_at(Plane::Message, slot).map(|shard| shard.id);
+        }
+        self.open_shards(placement, placement.pool_of(app, group))
+            .max_by_key(|shard| weight(*shard, slot.0.into()))
+    }
+
+    /// The message shards of a pool, or of none, that accept new channels.
+    pub fn open_shards(&self, placement: &Placement, pool: Option<&PoolId>) -> impl Iterator<Item = ShardId> {
+        self.shard_ids(Plane::Message)
+            .filter(move |shard| !placement.closed.contains(shard) && placement.pools.get(shard) == pool)
+    }
+
+    /// The shards of a plane, ascending.
+    pub fn shard_ids(&self, plane: Plane) -> impl Iterator<Item = ShardId> {
+        let of_plane = self.shards.iter().filter(move |shard| shard.plane == plane);
+        of_plane.map(|shard| shard.id)
+    }
+
+    /// Whether this map lacks a shard that a newer one may have. Only message shards are added.
+    pub fn may_gain(&self, id: ShardId) -> bool {
+        (SHARDS_PER_PLANE_MAX + 1..=2 * SHARDS_PER_PLANE_MAX).contains(&id.0) && self.shard(id).is_none()
+    }
+
+    /// The session shard that records the owner of a push token; `None` without session shards. Stored data depends on it.
+    pub fn shard_of_token(&self, digest: TokenDigest) -> Option<&ShardInfo> {
+        let [high, low, ..] = digest.0;
+        self.shard_at(Plane::Session, Slot(u16::from_be_bytes([high, low]) % SLOTS))
+    }
+
+    fn shard_at(&self, plane: Plane, slot: Slot) -> Option<&ShardInfo> {
+        let of_plane: Vec<&ShardInfo> = self.shards.iter().filter(|shard| shard.plane == plane).collect();
+        if of_plane.is_empty() {
+            return None;
+        }
+        of_plane.get(slot.shard_index(of_plane.len())).copied()
+    }
+
+    /// Users by their session shards; none while there are no such shards.
+    pub fn session_shards<'a>(
+        &self,
+        app: &AppId,
+        users: impl IntoIterator<Item = (&'a UserId, UserNumber)>,
+    ) -> BTreeMap<ShardId, Vec<UserNumber>> {
+        let mut shards: BTreeMap<ShardId, Vec<UserNumber>> = BTreeMap::new();
+        for (user, number) in users {
+            if let Some(shard) = self.shard_of(PlacementKey::Session(app, user)) {
+                shards.entry(shard.id).or_default().push(number);
+            }
+        }
+        shards
+    }
+
+    /// A shard by its id.
+    pub fn shard(&self, id: ShardId) -> Option<&ShardInfo> {
+        self.shards.iter().find(|shard| shard.id == id)
+    }
+
+    /// A node by its id.
+    pub fn node(&self, id: NodeId) -> Option<&NodeInfo> {
+        self.nodes.iter().find(|node| node.id == id)
+    }
+}
+
+/// The `count` nodes with the highest weight for a shard, highest first.
+pub fn rendezvous(shard: ShardId, nodes: &[NodeId], count: usize) -> Vec<NodeId> {
+    let mut weighted: Vec<(u64, NodeId)> = nodes.iter().map(|node| (weight(shard, node.0), *node)).collect();
+    weighted.sort_unstable_by(|a, b| b.cmp(a));
+    weighted.into_iter().take(count).map(|(_, node)| node).collect()
+}
+
+/// The rendezvous weight of a shard for a node id or a slot.
+fn weight(shard: ShardId, key: u64) -> u64 {
+    let digest = Sha256::new()
+        .chain_update(shard.0.to_be_bytes())
+        .chain_update(key.to_be_bytes())
+        .finalize();
+    digest
+        .iter()
+        .take(8)
+        .fold(0, |weight, byte| weight << 8 | u64::from(*byte))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn nodes(count: u64) -> Vec<NodeId> {
+        (1..=count).map(NodeId).collect()
+    }
+
+    #[test]
+    fn a_new_node_only_takes_shards_and_never_shuffles_the_rest() {
+        for shard in (0..200).map(ShardId) {
+            let before = rendezvous(shard, &nodes(5), 3);
+            let after = rendezvous(shard, &nodes(6), 3);
+            let kept: Vec<_> = after.iter().filter(|node| node.0 != 6).copied().collect();
+            assert_eq!(kept, before[..kept.len()], "shard {shard}");
+        }
+    }
+
+    #[test]
+    fn every_key_finds_a_shard_of_its_plane_and_apps_do_not_share_slots_by_name() {
+        let infos = nodes(3)
+            .into_iter()
+            .map(|id| NodeInfo {
+                id,
+                address: String::new(),
+            })
+            .collect();
+        let map = ClusterMap::initial(infos, (4, 8, 2), 3);
+        let (app, other) = (AppId::new("a").expect("valid"), AppId::new("b").expect("valid"));
+        let mut differ = 0;
+        for n in 0..100 {
+            let group = GroupId::new(&format!("g{n}")).expect("valid");
+            let key = PlacementKey::Group(&app, &group);
+            assert_eq!(
+                map.shard_of(key).map(|shard| shard.plane),
+                Some(Plane::Management)
+            );
+            differ += u32::from(key.slot() != PlacementKey::Group(&other, &group).slot());
+        }
+        assert!(differ > 90);
+        let user = UserId::new("u").expect("valid");
+        let of_user = map
+            .shard_of(PlacementKey::Session(&app, &user))
+            .map(|shard| shard.id);
+        assert!(of_user.is_some_and(|shard| [ShardId(201), ShardId(202)].contains(&shard)));
+        let twice = [(&user, UserNumber(7)), (&user, UserNumber(8))];
+        let placed = map.session_shards(&app, twice);
+        let both = vec![UserNumber(7), UserNumber(8)];
+        assert_eq!(
+            placed,
+            of_user.into_iter().map(|shard| (shard, both.clone())).collect()
+        );
+        let without = ClusterMap::initial(Vec::new(), (4, 8, 0), 3);
+        assert_eq!(without.shard_of(PlacementKey::Session(&app, &user)), None);
+        assert!(without.session_shards(&app, twice).is_empty());
+    }
+
+    #[test]
+    fn new_channels_spread_over_the_open_shards() {
+        let (app, group) = (AppId::new("a").expect("valid"), GroupId::new("g").expect("valid"));
+        let map = ClusterMap::initial(Vec::new(), (1, 4, 1), 3);
+        let added = Placement {
+            last_added: Some(ShardId(104)),
+            ..Placement::default()
+        };
+        let closed = Placement {
+            closed: [ShardId(102)].into(),
+            ..Placement::default()
+        };
+        let mut counts = BTreeMap::new();
+        for n in 0..1_000 {
+            let channel = ChannelId::new(&format!("c{n}")).expect("valid");
+            let place = |placement: &Placement| map.shard_for_new_channel(placement, &app, &group, &channel);
+            let by_slot = map.shard_of(PlacementKey::Channel(&app, &group, &channel));
+            assert_eq!(place(&Placement::default()), by_slot.map(|shard| shard.id));
+            assert_eq!(
+                place(&added) != place(&closed),
+                place(&added) == Some(ShardId(102))
+            );
+            *counts.entry(place(&added).expect("open")).or_insert(0) += 1;
+        }
+        assert!(counts.keys().copied().eq(map.shard_ids(Plane::Message)));
+        assert!(
+            counts.values().all(|count| (190..310).contains(count)),
+            "{counts:?}"
+        );
+    }
+
+    #[test]
+    fn slots_of_stored_data_never_change() {
+        let app = AppId::new("app").expect("valid");
+        let group = GroupId::new("community").expect("valid");
+        let channel = ChannelId::new("lean4").expect("valid");
+        let slots = [
+            PlacementKey::Group(&app, &group).slot(),
+            PlacementKey::Channel(&app, &group, &channel).slot(),
+        ];
+        assert_eq!(slots, PINNED);
+    }
+
+    const PINNED: [Slot; 2] = [Slot(4083), Slot(1623)];
+}

@@ -1,0 +1,311 @@
+//! Packed encoding of list updates (`ListNews`). A base update is identical for all members of a group, and each client derives the
+//! effect for its user. In a personal update the edge has done so.
+
+use serde::{Deserialize, Serialize};
+
+use super::{LastMessage, Reader, RowsError, put, put_flags, put_last, put_name};
+use crate::model::ids::{ChannelId, Epoch, Seq, UserNumber};
+use crate::model::limits::{LIST_ROWS_MAX, NEWS_ITEMS_MAX};
+
+const REMOVES: u64 = 1;
+const MENTIONS_ALL: u64 = 1 << 1;
+const UNCOUNTED: u64 = 1 << 2;
+/// Above the flags stands the sender, or in a personal update `2 × more + named`.
+const SENDER_SHIFT: u32 = 3;
+
+const LAST: u64 = 1;
+const CONTENT: u64 = 1 << 1;
+const GONE: u64 = 1 << 2;
+/// The channel itself.
+const CHANNEL_GONE: u64 = 1 << 3;
+/// Only in personal updates.
+const BUSY: u64 = 1 << 4;
+
+/// The flags that every client can read; frozen like those of list rows (LI-5.10-M18).
+const BASE_FLAGS: u64 = 0x0f;
+
+/// What has come to a channel, or that it is gone.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NewsRow {
+    /// The channel; a private one only in a personal update.
+    pub channel: ChannelId,
+    /// The incarnation of its log.
+    pub epoch: Epoch,
+    /// The news are all that came after this entry.
+    pub from: Seq,
+    /// The last entry that they know of.
+    pub head: Seq,
+    /// The oldest entry that there is.
+    pub oldest: Seq,
+    /// What changes counts, in the order of the log.
+    pub items: Vec<NewsItem>,
+    /// The last message of the channel that is for everybody, if it is new or was changed.
+    pub last: Option<LastMessage>,
+    /// Whether the channel was deleted. Then nothing else is said.
+    pub gone: bool,
+    /// In a personal update: whether the items are a summary. An update without it follows when the channel has calmed down.
+    #[serde(skip)]
+    pub busy: bool,
+}
+
+impl NewsRow {
+    /// Says that a channel was deleted.
+    pub fn gone(channel: ChannelId, epoch: Epoch) -> Self {
+        Self {
+            channel,
+            epoch,
+            from: Seq(0),
+            head: Seq(0),
+            oldest: Seq(0),
+            items: Vec::new(),
+            last: None,
+            gone: true,
+            busy: false,
+        }
+    }
+}
+
+/// A message, or that one was recalled or deleted. Both are for everybody.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NewsItem {
+    /// The entry.
+    pub seq: Seq,
+    /// The message that it removes; 0 for a message.
+    pub removes: Seq,
+    /// Who sent the message; 0 in a personal update.
+    pub sender: UserNumber,
+    /// Whether the message mentions everybody; never set for a removal. In a personal update: whether it mentions the user in any way,
+    /// also for a removal.
+    pub mentions_all: bool,
+    /// Whether the message counts for nobody.
+    pub uncounted: bool,
+    /// In a personal update: whether the message mentions the user by name.
+    #[serde(skip)]
+    pub named: bool,
+    /// In a personal update: how many earlier entries of the same kind the item also stands for. `removes` is then the oldest of their
+    /// messages.
+    #[serde(skip)]
+    pub more: u64,
+}
+
+/// Packs rows, which ascend by the bytes of their names.
+pub fn pack_news(rows: &[NewsRow], now_s: u64) -> Vec<u8> {
+    pack_update(rows, now_s, false)
+}
+
+/// Like [`pack_news`], for a base or a personal update.
+pub fn pack_update(rows: &[NewsRow], now_s: u64, personal: bool) -> Vec<u8> {
+    let readable = if personal { BASE_FLAGS | BUSY } else { BASE_FLAGS };
+    let (mut out, mut before) = (Vec::with_capacity(rows.len() * 32), "");
+    for row in rows {
+        put_name(&mut out, before, row.channel.as_str());
+        before = row.channel.as_str();
+        put(&mut out, u64::from(row.epoch.0));
+        put(&mut out, row.from.0);
+        put(&mut out, row.head.0.saturating_sub(row.from.0));
+        put(&mut out, row.oldest.0);
+        put(&mut out, row.items.len() as u64);
+        let mut seq = row.from;
+        for item in &row.items {
+            let flag = |is: bool, flag: u64| if is { flag } else { 0 };
+            put(&mut out, item.seq.0.saturating_sub(seq.0));
+            seq = item.seq;
+            let removes = item.removes > Seq(0);
+            let flags = flag(removes, REMOVES)
+                | flag(item.mentions_all, MENTIONS_ALL)
+                | flag(item.uncounted, UNCOUNTED);
+            let above = if personal {
+                item.more << 1 | u64::from(item.named)
+            } else {
+                item.sender.0
+            };
+            put(&mut out, above << SENDER_SHIFT | flags);
+            if removes {
+                put(&mut out, item.seq.0.saturating_sub(item.removes.0));
+            }
+        }
+        let busy = if row.busy { BUSY } else { 0 };
+        let Some(last) = &row.last else {
+            put_flags(&mut out, if row.gone { CHANNEL_GONE } else { busy }, readable);
+            continue;
+        };
+        let content = if last.content.is_some() { CONTENT } else { 0 };
+        let gone = if last.gone { GONE } else { 0 };
+        put_flags(&mut out, LAST | content | gone | busy, readable);
+        put_last(&mut out, row.head, last, now_s);
+    }
+    out
+}
+
+/// Reads what [`pack_news`] has written.
+pub fn unpack_news(bytes: &bytes::Bytes, now_s: u64) -> Result<Vec<NewsRow>, RowsError> {
+    unpack_update(bytes, now_s, false)
+}
+
+/// Reads the result of [`pack_update`].
+pub fn unpack_update(bytes: &bytes::Bytes, now_s: u64, personal: bool) -> Result<Vec<NewsRow>, RowsError> {
+    let mut reader = Reader { bytes, at: 0 };
+    let mut rows: Vec<NewsRow> = Vec::new();
+    while reader.at < bytes.len() {
+        if rows.len() == LIST_ROWS_MAX {
+            return Err(RowsError::Many);
+        }
+        let row = reader.news(rows.last().map(|row| &row.channel), now_s, personal)?;
+        rows.push(row);
+    }
+    Ok(rows)
+}
+
+impl Reader<'_> {
+    fn news(&mut self, before: Option<&ChannelId>, now_s: u64, personal: bool) -> Result<NewsRow, RowsError> {
+        let channel = self.name(before)?;
+        let epoch = Epoch(u32::try_from(self.number()?).map_err(|_| RowsError::Field)?);
+        let from = Seq(self.number()?);
+        let head = self.later(from)?;
+        let oldest = Seq(self.number()?);
+        let count = usize::try_from(self.number()?).unwrap_or(usize::MAX);
+        if count > NEWS_ITEMS_MAX {
+            return Err(RowsError::Field);
+        }
+        let (mut items, mut seq) = (Vec::with_capacity(count), from);
+        for _ in 0..count {
+            let item = self.item(seq, personal)?;
+            if item.seq <= seq || item.seq > head {
+                return Err(RowsError::Field);
+            }
+            seq = item.seq;
+            items.push(item);
+        }
+        let flags = self.number()?;
+        let last = match flags & LAST != 0 {
+            true => Some(self.last_message(flags & GONE != 0, flags & CONTENT != 0, head, now_s)?),
+            false => None,
+        };
+        Ok(NewsRow {
+            channel,
+            epoch,
+            from,
+            head,
+            oldest,
+            items,
+            last,
+            gone: flags & CHANNEL_GONE != 0,
+            busy: personal && flags & BUSY != 0,
+        })
+    }
+
+    fn item(&mut self, after: Seq, personal: bool) -> Result<NewsItem, RowsError> {
+        let seq = self.later(after)?;
+        let said = self.number()?;
+        let removes = match said & REMOVES != 0 {
+            true => {
+                let behind = self.number()?;
+                self.before(seq, behind)?
+            }
+            false => Seq(0),
+        };
+        let above = said >> SENDER_SHIFT;
+        let (sender, run) = if personal { (0, above) } else { (above, 0) };
+        Ok(NewsItem {
+            seq,
+            removes,
+            sender: UserNumber(sender),
+            mentions_all: said & MENTIONS_ALL != 0,
+            uncounted: said & UNCOUNTED != 0,
+            named: run & 1 != 0,
+            more: run >> 1,
+        })
+    }
+
+    /// The place that lies so far after another one.
+    fn later(&mut self, than: Seq) -> Result<Seq, RowsError> {
+        let after = self.number()?;
+        than.0.checked_add(after).map(Seq).ok_or(RowsError::Field)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::frames::listing::LastContent;
+    use crate::model::ids::UserId;
+
+    const NOW_S: u64 = 1_800_000_000;
+
+    prop_compose! {
+        fn any_row()(
+            name in "[a-c]{1,6}", from in 0..1_000_u64, oldest in 0..900_u64, at in 0..90_u64,
+            steps in prop::collection::vec((1..9_u64, 0..3_u64, 0..1_u64 << 40, any::<[bool; 2]>()), 0..20),
+            last in prop::option::of((any::<bool>(), prop::option::of("[a-z]{0,9}"))),
+        ) -> NewsRow {
+            let mut seq = from;
+            let items = steps.into_iter().map(|(step, removes, sender, [mentions_all, uncounted])| {
+                seq += step;
+                let removes = Seq(if removes < seq { removes } else { 0 });
+                NewsItem { seq: Seq(seq), removes, sender: UserNumber(sender), mentions_all, uncounted, named: false, more: 0 }
+            });
+            let items = items.collect();
+            let last = last.map(|(gone, body)| LastMessage {
+                seq: Seq(seq.saturating_sub(at)),
+                at_s: NOW_S - at,
+                gone,
+                content: body.map(|body| LastContent {
+                    sender: UserId::new("ann").unwrap(),
+                    content_type: "text".to_owned(),
+                    body: body.into(),
+                }),
+            });
+            NewsRow {
+                channel: ChannelId::new(&name).unwrap(), epoch: Epoch(2), from: Seq(from), head: Seq(seq),
+                oldest: Seq(oldest), items, last, gone: false, busy: false,
+            }
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn news_come_out_as_they_went_in(rows in prop::collection::vec(any_row(), 0..9)) {
+            let mut rows = rows;
+            rows.sort_by(|one, other| one.channel.cmp(&other.channel));
+            rows.dedup_by(|one, other| one.channel == other.channel);
+            rows.push(NewsRow::gone(ChannelId::new("d").unwrap(), Epoch(3)));
+            let packed = Bytes::from(pack_news(&rows, NOW_S));
+            prop_assert_eq!(unpack_news(&packed, NOW_S), Ok(rows));
+            for end in 0..packed.len() {
+                let _ = unpack_news(&packed.slice(..end), NOW_S);
+            }
+        }
+
+        #[test]
+        fn personal_rows_round_trip(mut row in any_row(), busy: bool) {
+            row.busy = busy;
+            for item in &mut row.items {
+                let drawn = std::mem::take(&mut item.sender.0);
+                (item.more, item.named) = (drawn / 2, drawn % 2 == 1);
+            }
+            let rows = vec![row];
+            let packed = Bytes::from(pack_update(&rows, NOW_S, true));
+            prop_assert_eq!(unpack_update(&packed, NOW_S, true), Ok(rows));
+        }
+
+        #[test]
+        fn no_bytes_make_the_reader_panic(bytes in prop::collection::vec(any::<u8>(), 0..64)) {
+            let _ = unpack_news(&Bytes::from(bytes), NOW_S);
+        }
+    }
+
+    #[test]
+    fn what_is_no_news_is_refused() {
+        let of = |bytes: &[u8]| unpack_news(&Bytes::copy_from_slice(bytes), NOW_S).map(|rows| rows.len());
+        let row = |items: &[u8]| [&[0, 1, b'a', 1, 9, 3, 1], items, &[0]].concat();
+        assert_eq!(of(&row(&[0])), Ok(1));
+        assert_eq!(of(&row(&[2, 1, 8, 2, 8])), Ok(1));
+        // Twice the same entry, one after the end, one that removes what never was, and one too few.
+        for items in [&[2, 1, 8, 0, 8][..], &[1, 4, 8], &[1, 1, 1, 99], &[2, 1, 8]] {
+            assert!(of(&row(items)).is_err(), "{items:?}");
+        }
+    }
+}

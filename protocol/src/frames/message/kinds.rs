@@ -1,0 +1,263 @@
+//! Code generated from the message list: the frame types, which of them are requests, and the response to
+//! each.
+//!
+//! Each message file lists its frames in a macro named after the file. After its type number, a frame
+//! declares its role:
+//!
+//! - `asks ANSWER of PLACE`: a request made by applications. PLACE is the scope that must exist: a `channel`,
+//!   a `group`, `either` of them, `anywhere` if the group is optional too, or `nothing`.
+//! - `follows ANSWER`: a request by which the client maintains its subscriptions.
+//! - `answers FIELD`: a response; the field holds the request id.
+
+use bytes::Bytes;
+
+use super::table::{Builder, Payload, Table};
+use super::*;
+use crate::frames::frame::{self, Frame};
+use crate::model::ids::{ChannelId, GroupId};
+
+macro_rules! messages {
+    ($(
+        $(#[$doc:meta])*
+        $name:ident = $kind:literal
+        $(asks $answer:ident of $place:ident)? $(follows $followed:ident)? $(answers $field:ident)?,
+    )*) => {
+        /// One message of the client wire.
+        #[derive(Debug, Clone, PartialEq, Eq)]
+        pub enum Message { $($(#[$doc])* $name($name),)* }
+
+        impl Message {
+            /// The frame type.
+            pub fn kind(&self) -> u8 {
+                match self { $(Self::$name(_) => $kind,)* }
+            }
+
+            /// The name of a frame type, for logs and vectors.
+            pub fn kind_name(kind: u8) -> Option<&'static str> {
+                match kind { $($kind => Some(stringify!($name)),)* _ => None }
+            }
+
+            /// Verifies and reads a frame. `None` for a type this build does not know and may skip.
+            pub fn decode(frame: &Frame) -> Result<Option<Self>, DecodeError> {
+                let payload = Payload { kind: frame.kind, bytes: &frame.payload };
+                match frame.kind {
+                    $($kind => $name::read(&payload).map(|message| Some(Self::$name(message))),)*
+                    kind @ CRITICAL_KINDS_FROM.. => Err(DecodeError::UnknownCritical { kind }),
+                    _ => Ok(None),
+                }
+            }
+
+            /// The same of what an edge sends. `None` also for requests, which only clients send: so a client has no code to read them,
+            /// which would be a fiftieth of the library for phones.
+            pub fn decode_of_edge(frame: &Frame) -> Result<Option<Self>, DecodeError> {
+                let payload = Payload { kind: frame.kind, bytes: &frame.payload };
+                match frame.kind {
+                    $($kind => of_edge! { $name payload $($answer)? $($followed)? },)*
+                    kind @ CRITICAL_KINDS_FROM.. => Err(DecodeError::UnknownCritical { kind }),
+                    _ => Ok(None),
+                }
+            }
+
+            /// The whole frame. Callers keep bodies, pages and texts below their limits; a frame is then
+            /// below `FRAME_BYTES_MAX`.
+            pub fn encode(&self) -> Bytes {
+                let mut builder = Builder::with_capacity(256);
+                match self { $(Self::$name(message) => message.build(&mut builder),)* }
+                frame::encode(self.kind(), builder.finished_data())
+            }
+
+            /// The request that it answers; `None` for what is no answer. An error may answer any.
+            pub fn answers(&self) -> Option<RequestId> {
+                match self {
+                    $($(Self::$name(answer) => Some(answer.$field),)?)*
+                    _ => None,
+                }
+            }
+        }
+
+        $(
+            impl $name {
+                /// Verifies and reads a frame that holds nothing else.
+                pub fn decode(frame: &Frame) -> Result<Self, DecodeError> {
+                    match frame.kind {
+                        $kind => Self::read(&Payload { kind: $kind, bytes: &frame.payload }),
+                        kind => Err(DecodeError::Malformed { kind }),
+                    }
+                }
+            }
+
+            impl From<$name> for Message {
+                fn from(message: $name) -> Self {
+                    Self::$name(message)
+                }
+            }
+
+            impl TryFrom<Message> for $name {
+                type Error = Message;
+
+                fn try_from(message: Message) -> Result<Self, Message> {
+                    match message {
+                        Message::$name(message) => Ok(message),
+                        other => Err(other),
+                    }
+                }
+            }
+        )*
+
+        requests! { $($($name $kind $answer,)? $($name $kind $followed,)?)* }
+        asks! { $($($name $answer $place,)?)* }
+    };
+}
+
+macro_rules! of_edge {
+    ($name:ident $payload:ident) => {
+        $name::read(&$payload).map(|message| Some(Message::$name(message)))
+    };
+    ($name:ident $payload:ident $answer:ident) => {
+        Ok(None)
+    };
+}
+
+macro_rules! requests {
+    ($($name:ident $kind:literal $answer:ident,)*) => {
+        /// A request of a client.
+        #[derive(Debug, Clone, PartialEq, Eq)]
+        pub enum Request {
+            $(
+                #[doc = concat!("See [`Message::", stringify!($name), "`]; `", stringify!($answer), "` answers it.")]
+                $name($name),
+            )*
+        }
+
+        impl Request {
+            /// Whether frames of a type are requests.
+            pub fn is_kind(kind: u8) -> bool {
+                matches!(kind, $($kind)|*)
+            }
+
+            /// The frame type.
+            pub fn kind(&self) -> u8 {
+                match self { $(Self::$name(_) => $kind,)* }
+            }
+
+            /// The request's id.
+            pub fn request(&self) -> RequestId {
+                match self { $(Self::$name(request) => request.request,)* }
+            }
+
+            /// The request's name, for logs and metrics.
+            pub fn name(&self) -> &'static str {
+                match self { $(Self::$name(_) => stringify!($name),)* }
+            }
+
+            /// The request that a message is, if it is one.
+            pub fn from_message(message: Message) -> Option<Self> {
+                match message {
+                    $(Message::$name(request) => Some(Self::$name(request)),)*
+                    _ => None,
+                }
+            }
+
+            /// The message that it is, under an id.
+            pub fn into_message(self, id: RequestId) -> Message {
+                match self {
+                    $(Self::$name(mut request) => {
+                        request.request = id;
+                        Message::$name(request)
+                    })*
+                }
+            }
+
+            /// Passes it to the handler's [`CarryOut`] for its type.
+            pub fn carry_out_by<H, T>(self, handler: H) -> T
+            where
+                $(H: CarryOut<$name, T>,)*
+            {
+                match self { $(Self::$name(request) => handler.carry_out(request),)* }
+            }
+
+            /// Whether a message is the answer that it has when it succeeds.
+            pub fn takes(&self, answer: &Message) -> bool {
+                matches!((self, answer), $((Self::$name(_), Message::$answer(_)))|*)
+            }
+        }
+    };
+}
+
+/// Carries out requests of one type. A handler that has this for every type takes any [`Request`].
+pub trait CarryOut<R, T> {
+    /// Begins with a request, or does it.
+    fn carry_out(self, request: R) -> T;
+}
+
+/// What applications ask for: a request that has one answer and needs nothing else of the session.
+pub trait Ask: Into<Request> {
+    /// What answers it when it succeeds.
+    type Answer: TryFrom<Message>;
+}
+
+/// Something that is asked for, whatever it is.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Asked(pub(crate) Request);
+
+impl<A: Ask> From<A> for Asked {
+    fn from(ask: A) -> Self {
+        Self(ask.into())
+    }
+}
+
+macro_rules! place {
+    ($ask:ident channel) => {
+        Some((&$ask.group, Some(&$ask.channel)))
+    };
+    ($ask:ident group) => {
+        Some((&$ask.group, None))
+    };
+    ($ask:ident either) => {
+        Some((&$ask.group, $ask.channel.as_ref()))
+    };
+    ($ask:ident anywhere) => {
+        $ask.group.as_ref().map(|group| (group, $ask.channel.as_ref()))
+    };
+    ($ask:ident nothing) => {{
+        let _ = $ask;
+        None
+    }};
+}
+
+macro_rules! asks {
+    ($($name:ident $answer:ident $place:ident,)*) => {
+        $(
+            impl From<$name> for Request {
+                fn from(ask: $name) -> Self {
+                    Self::$name(ask)
+                }
+            }
+
+            impl Ask for $name {
+                type Answer = $answer;
+            }
+        )*
+
+        impl Request {
+            /// The group, and the channel, that must be there for it; `None` if there are none, and for subscriptions.
+            pub fn place(&self) -> Option<(&GroupId, Option<&ChannelId>)> {
+                match self {
+                    $(Self::$name(ask) => place!(ask $place),)*
+                    Self::Subscribe(_) | Self::Unsubscribe(_) | Self::Resume(_) => None,
+                }
+            }
+        }
+    };
+}
+
+/// Joins what the files of messages list, and makes the messages of it.
+macro_rules! list {
+    (() $($messages:tt)*) => { messages! { $($messages)* } };
+    (($file:ident $($more:ident)*) $($messages:tt)*) => { $file! { ($($more)*) $($messages)* } };
+}
+
+list! {
+    (opening session group log subscription rights change signal mention version hidden channel service membership unread listing
+        member profile notify device skipped presence inbox direct)
+}

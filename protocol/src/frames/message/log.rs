@@ -1,0 +1,553 @@
+//! Frames for writing to a channel's log and for reading its entries.
+
+use bytes::Bytes;
+use flatbuffers::{ForwardsUOffset, Vector, WIPOffset};
+
+use super::fields::position;
+use super::table::{Builder, Payload, Table, optional_string, pairs, strings};
+use super::{DecodeError, RequestId, UNSENT, quality};
+use crate::frames::wire::v1;
+use crate::model::ids::{
+    ChannelId, ChannelNumber, ClientMessageId, Epoch, GroupId, Position, Seq, Ts, UserId, UserNumber,
+};
+use crate::model::push::PUSH_TEXT_BYTES_MAX;
+use crate::model::{Anchor, Direction, Qualities};
+
+type Entries<'a> = WIPOffset<Vector<'a, ForwardsUOffset<v1::Entry<'a>>>>;
+
+macro_rules! log {
+    ($($listed:tt)*) => {
+        list! { $($listed)*
+            /// Client: a message for a channel.
+            Send = 10 asks Ack of channel,
+            /// Server: the message is committed by a quorum and on disk there.
+            Ack = 11 answers request,
+            /// Server: entries of a channel.
+            Deliver = 15,
+            /// Client: entries have arrived.
+            ClientAck = 16,
+            /// Client: entries after a position.
+            Sync = 17 asks Page of channel,
+            /// Client: a page of history.
+            History = 18 asks Page of channel,
+            /// Server: a page.
+            Page = 19 answers request,
+        }
+    };
+}
+
+/// See [`Message::Send`](super::Message::Send).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Send {
+    /// Answered with it.
+    pub request: RequestId,
+    /// The group.
+    pub group: GroupId,
+    /// The channel.
+    pub channel: ChannelId,
+    /// The sender's key; a retry carries the same.
+    pub client_message_id: ClientMessageId,
+    /// When it was first tried, server time as the client knows it, Unix milliseconds.
+    pub first_attempt_ms: u64,
+    /// The body, opaque.
+    pub body: Bytes,
+    /// What it is beside its body; `None` for an ordinary message.
+    pub qualities: Option<Box<Qualities>>,
+    /// The expansion it begins with.
+    pub expansion: Vec<(String, String)>,
+    /// Replaces the body in push notifications; empty for none.
+    pub push_text: String,
+    /// Whether the message causes no push notification.
+    pub silent: bool,
+}
+
+/// See [`Message::Ack`](super::Message::Ack).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Ack {
+    /// The send it answers.
+    pub request: RequestId,
+    /// The channel.
+    pub channel: ChannelNumber,
+    /// Its epoch.
+    pub epoch: Epoch,
+    /// The message's position.
+    pub seq: Seq,
+    /// Its time stamp.
+    pub ts: Ts,
+    /// Whether an earlier attempt had stored it.
+    pub repeat: bool,
+    /// Of a change: the last change of its target before it; 0 for none.
+    pub before: Seq,
+}
+
+/// See [`Message::Deliver`](super::Message::Deliver).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Deliver {
+    /// The channel.
+    pub channel: ChannelNumber,
+    /// Its epoch.
+    pub epoch: Epoch,
+    /// The entry before the first, for this subscription.
+    pub prev: Seq,
+    /// The entries, ascending; at least one.
+    pub entries: Vec<Entry>,
+    /// Entries before it are gone by retention; said where some are missing after `prev`, and 0 elsewhere.
+    pub oldest: Seq,
+}
+
+/// One entry of a channel's log, as clients see it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Entry {
+    /// The entry's sequence number in the log.
+    pub seq: Seq,
+    /// The timestamp assigned by the cluster.
+    pub ts: Ts,
+    /// The entry's kind, see [`EntryKind::number`](crate::model::EntryKind::number); 1 is a message. A client
+    /// shows unknown kinds as "unsupported" and still advances its position.
+    pub kind: u8,
+    /// The sender's name.
+    pub sender: UserId,
+    /// The sender's numeric id.
+    pub sender_number: UserNumber,
+    /// The sender's idempotency key.
+    pub client_message_id: ClientMessageId,
+    /// The body. For a change, the current body of its target.
+    pub body: Bytes,
+    /// For a change, the seq of the message that it changes; 0 for a message.
+    pub target: Seq,
+    /// For a message, the seq of the latest change included here. For a change, the seq of the previous
+    /// change to its target. 0 if there is none.
+    pub version: Seq,
+    /// Why the content is missing, see [`Hole::number`](crate::model::Hole::number); 0 if it is present. For
+    /// a change, the hole of its target. A client shows an unknown value as a removed message.
+    pub hole: u8,
+    /// For a message, its key-value extensions. For a change to them, the keys it set, with their current
+    /// values.
+    pub expansion: Vec<(String, String)>,
+    /// For a change to an expansion, the keys it touched that no longer exist.
+    pub removed: Vec<String>,
+    /// Whether the message's expansion is too large to inline; fetch it with
+    /// [`ReadExpansion`](super::ReadExpansion).
+    pub keys_elsewhere: bool,
+    /// Running total of the entries that count as unread, up to and including this one.
+    pub counted: u64,
+    /// The message options; `None` for a plain message. In an entry of kind 6, the quote identifies the
+    /// message that has changed.
+    pub qualities: Option<Box<Qualities>>,
+}
+
+/// See [`Message::ClientAck`](super::Message::ClientAck).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ClientAck {
+    /// The channel.
+    pub channel: ChannelNumber,
+    /// Everything up to here has arrived.
+    pub position: Position,
+}
+
+/// See [`Message::Sync`](super::Message::Sync).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Sync {
+    /// Answered with it.
+    pub request: RequestId,
+    /// The group.
+    pub group: GroupId,
+    /// The channel.
+    pub channel: ChannelId,
+    /// The position held.
+    pub position: Position,
+    /// Most entries; 0 leaves it to the server.
+    pub limit: u32,
+    /// Not 0: the entries with a later time stamp, whatever the position.
+    pub ts: Ts,
+}
+
+impl Sync {
+    /// Asks for what follows what a client holds.
+    pub fn after(group: GroupId, channel: ChannelId, from: impl Into<SyncFrom>, limit: u32) -> Self {
+        let (position, ts) = match from.into() {
+            SyncFrom::Position(position) => (position, Ts(0)),
+            SyncFrom::Ts(ts) => (Position::default(), ts),
+        };
+        Self {
+            request: UNSENT,
+            group,
+            channel,
+            position,
+            limit,
+            ts,
+        }
+    }
+}
+
+/// The starting point of an incremental sync.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SyncFrom {
+    /// The client has everything up to this position.
+    Position(Position),
+    /// The client has everything up to this timestamp.
+    Ts(Ts),
+}
+
+impl From<Position> for SyncFrom {
+    fn from(position: Position) -> Self {
+        Self::Position(position)
+    }
+}
+
+impl From<Ts> for SyncFrom {
+    fn from(ts: Ts) -> Self {
+        Self::Ts(ts)
+    }
+}
+
+/// See [`Message::History`](super::Message::History).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct History {
+    /// Answered with it.
+    pub request: RequestId,
+    /// The group.
+    pub group: GroupId,
+    /// The channel.
+    pub channel: ChannelId,
+    /// The entry to start from, itself not part of the page. With `Before`, 0 means after the head.
+    pub anchor: Seq,
+    /// Which way.
+    pub direction: Direction,
+    /// Most entries; 0 leaves it to the server.
+    pub limit: u32,
+    /// Not 0: the entries with an earlier or a later time stamp, whatever the anchor.
+    pub ts: Ts,
+}
+
+impl History {
+    /// Asks for a page next to an entry or a time stamp.
+    pub fn at(
+        group: GroupId,
+        channel: ChannelId,
+        anchor: impl Into<Anchor>,
+        direction: Direction,
+        limit: u32,
+    ) -> Self {
+        let (anchor, ts) = match anchor.into() {
+            Anchor::Seq(seq) => (seq, Ts(0)),
+            // On the wire a stamp of 0 is none. No entry is as old as 1 either.
+            Anchor::Ts(Ts(0)) if direction == Direction::Before => (Seq(0), Ts(1)),
+            Anchor::Ts(ts) => (Seq(0), ts),
+        };
+        Self {
+            request: UNSENT,
+            group,
+            channel,
+            anchor,
+            direction,
+            limit,
+            ts,
+        }
+    }
+}
+
+/// See [`Message::Page`](super::Message::Page).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Page {
+    /// The sync or history it answers.
+    pub request: RequestId,
+    /// The channel.
+    pub channel: ChannelNumber,
+    /// Its epoch.
+    pub epoch: Epoch,
+    /// The entry before the first of the page.
+    pub prev: Seq,
+    /// The last entry of the log.
+    pub head: Seq,
+    /// The entries, ascending.
+    pub entries: Vec<Entry>,
+    /// The oldest entry that is kept: one after the head if none is.
+    pub oldest: Seq,
+}
+
+impl Table for Send {
+    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
+        let t = payload.table::<v1::Send<'_>>()?;
+        let fields = payload.request(t.request())?;
+        Ok(Self {
+            request: t.request(),
+            group: fields.name("group", t.group(), GroupId::new)?,
+            channel: fields.name("channel", t.channel(), ChannelId::new)?,
+            client_message_id: ClientMessageId(t.client_message_id()),
+            first_attempt_ms: t.first_attempt_ms(),
+            body: fields.body(t.body())?,
+            qualities: fields.qualities(t.qualities())?,
+            expansion: fields.first_expansion(t.keys(), t.values())?,
+            push_text: fields.text("push_text", t.push_text(), PUSH_TEXT_BYTES_MAX)?,
+            silent: t.silent(),
+        })
+    }
+
+    fn build(&self, b: &mut Builder<'_>) {
+        let group = Some(b.create_string(self.group.as_str()));
+        let channel = Some(b.create_string(self.channel.as_str()));
+        let body = Some(b.create_vector(&self.body));
+        let qualities = quality::build(b, self.qualities.as_deref());
+        let (keys, values) = pairs(b, &self.expansion);
+        let push_text = optional_string(b, &self.push_text);
+        let args = v1::SendArgs {
+            request: self.request,
+            group,
+            channel,
+            client_message_id: self.client_message_id.0,
+            first_attempt_ms: self.first_attempt_ms,
+            body,
+            qualities,
+            keys,
+            values,
+            push_text,
+            silent: self.silent,
+        };
+        let table = v1::Send::create(b, &args);
+        b.finish_minimal(table);
+    }
+}
+
+impl Table for Ack {
+    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
+        let t = payload.table::<v1::Ack<'_>>()?;
+        Ok(Self {
+            request: t.request(),
+            channel: ChannelNumber(t.channel()),
+            epoch: Epoch(t.epoch()),
+            seq: Seq(t.seq()),
+            ts: Ts(t.ts()),
+            repeat: t.repeat(),
+            before: Seq(t.before()),
+        })
+    }
+
+    fn build(&self, b: &mut Builder<'_>) {
+        let args = v1::AckArgs {
+            request: self.request,
+            channel: self.channel.0,
+            epoch: self.epoch.0,
+            seq: self.seq.0,
+            ts: self.ts.0,
+            repeat: self.repeat,
+            before: self.before.0,
+        };
+        let table = v1::Ack::create(b, &args);
+        b.finish_minimal(table);
+    }
+}
+
+impl Table for Deliver {
+    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
+        let t = payload.table::<v1::Deliver<'_>>()?;
+        let fields = payload.fields(0);
+        let entries = fields.entries(t.entries())?;
+        match entries.first() {
+            None => return Err(fields.error("entries", "a Deliver frame must have at least one entry")),
+            Some(first) if first.seq.0 <= t.prev() => {
+                return Err(fields.error("prev", "must be before the first entry"));
+            }
+            Some(_) => {}
+        }
+        let (channel, epoch) = (ChannelNumber(t.channel()), Epoch(t.epoch()));
+        Ok(Self {
+            channel,
+            epoch,
+            prev: Seq(t.prev()),
+            entries,
+            oldest: Seq(t.oldest()),
+        })
+    }
+
+    fn build(&self, b: &mut Builder<'_>) {
+        let entries = Some(entries(b, &self.entries));
+        let args = v1::DeliverArgs {
+            channel: self.channel.0,
+            epoch: self.epoch.0,
+            prev: self.prev.0,
+            entries,
+            oldest: self.oldest.0,
+        };
+        let table = v1::Deliver::create(b, &args);
+        b.finish_minimal(table);
+    }
+}
+
+impl Table for ClientAck {
+    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
+        let t = payload.table::<v1::ClientAck<'_>>()?;
+        Ok(Self {
+            channel: ChannelNumber(t.channel()),
+            position: position(t.epoch(), t.seq()),
+        })
+    }
+
+    fn build(&self, b: &mut Builder<'_>) {
+        let args = v1::ClientAckArgs {
+            channel: self.channel.0,
+            epoch: self.position.epoch.0,
+            seq: self.position.seq.0,
+        };
+        let table = v1::ClientAck::create(b, &args);
+        b.finish_minimal(table);
+    }
+}
+
+impl Table for Sync {
+    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
+        let t = payload.table::<v1::Sync<'_>>()?;
+        let fields = payload.request(t.request())?;
+        Ok(Self {
+            request: t.request(),
+            group: fields.name("group", t.group(), GroupId::new)?,
+            channel: fields.name("channel", t.channel(), ChannelId::new)?,
+            position: position(t.epoch(), t.seq()),
+            limit: fields.limit(t.limit())?,
+            ts: fields.one_place(t.epoch() != 0 || t.seq() != 0, t.ts())?,
+        })
+    }
+
+    fn build(&self, b: &mut Builder<'_>) {
+        let group = Some(b.create_string(self.group.as_str()));
+        let channel = Some(b.create_string(self.channel.as_str()));
+        let (epoch, seq) = (self.position.epoch.0, self.position.seq.0);
+        let args = v1::SyncArgs {
+            request: self.request,
+            group,
+            channel,
+            epoch,
+            seq,
+            limit: self.limit,
+            ts: self.ts.0,
+        };
+        let table = v1::Sync::create(b, &args);
+        b.finish_minimal(table);
+    }
+}
+
+impl Table for History {
+    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
+        let t = payload.table::<v1::History<'_>>()?;
+        let fields = payload.request(t.request())?;
+        let direction = match t.direction() {
+            v1::Direction::After => Direction::After,
+            v1::Direction::Before => Direction::Before,
+            v1::Direction(other) => return Err(fields.error("direction", format!("{other} is unknown"))),
+        };
+        Ok(Self {
+            request: t.request(),
+            group: fields.name("group", t.group(), GroupId::new)?,
+            channel: fields.name("channel", t.channel(), ChannelId::new)?,
+            anchor: Seq(t.anchor()),
+            direction,
+            limit: fields.limit(t.limit())?,
+            ts: fields.one_place(t.anchor() != 0, t.ts())?,
+        })
+    }
+
+    fn build(&self, b: &mut Builder<'_>) {
+        let group = Some(b.create_string(self.group.as_str()));
+        let channel = Some(b.create_string(self.channel.as_str()));
+        let direction = match self.direction {
+            Direction::After => v1::Direction::After,
+            Direction::Before => v1::Direction::Before,
+        };
+        let args = v1::HistoryArgs {
+            request: self.request,
+            group,
+            channel,
+            anchor: self.anchor.0,
+            direction,
+            limit: self.limit,
+            ts: self.ts.0,
+        };
+        let table = v1::History::create(b, &args);
+        b.finish_minimal(table);
+    }
+}
+
+impl Table for Page {
+    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
+        let t = payload.table::<v1::Page<'_>>()?;
+        let fields = payload.fields(t.request());
+        Ok(Self {
+            request: t.request(),
+            channel: ChannelNumber(t.channel()),
+            epoch: Epoch(t.epoch()),
+            prev: Seq(t.prev()),
+            head: Seq(t.head()),
+            entries: fields.entries(t.entries())?,
+            oldest: Seq(t.oldest()),
+        })
+    }
+
+    fn build(&self, b: &mut Builder<'_>) {
+        let entries = Some(entries(b, &self.entries));
+        let args = v1::PageArgs {
+            request: self.request,
+            channel: self.channel.0,
+            epoch: self.epoch.0,
+            prev: self.prev.0,
+            head: self.head.0,
+            entries,
+            oldest: self.oldest.0,
+        };
+        let table = v1::Page::create(b, &args);
+        b.finish_minimal(table);
+    }
+}
+
+pub(super) fn entries<'a>(b: &mut Builder<'a>, entries: &[Entry]) -> Entries<'a> {
+    let tables: Vec<_> = entries
+        .iter()
+        .map(|entry| {
+            let sender = b.create_string(entry.sender.as_str());
+            let body = b.create_vector(&entry.body);
+            let of_change = is_of_change(entry);
+            let ((keys, values), removed) = match of_change {
+                true => (
+                    pairs(b, &entry.expansion),
+                    strings(b, entry.removed.iter().map(String::as_str)),
+                ),
+                false => ((None, None), None),
+            };
+            let qualities = quality::build(b, entry.qualities.as_deref());
+            // Wide fields before narrow ones: there is no padding between them.
+            let mut table = v1::EntryBuilder::new(b);
+            if of_change {
+                table.add_version(entry.version.0);
+                table.add_target(entry.target.0);
+            }
+            table.add_counted(entry.counted);
+            table.add_client_message_id(entry.client_message_id.0);
+            table.add_sender_number(entry.sender_number.0);
+            table.add_ts(entry.ts.0);
+            table.add_seq(entry.seq.0);
+            if of_change {
+                removed.into_iter().for_each(|removed| table.add_removed(removed));
+                values.into_iter().for_each(|values| table.add_values(values));
+                keys.into_iter().for_each(|keys| table.add_keys(keys));
+            }
+            qualities
+                .into_iter()
+                .for_each(|qualities| table.add_qualities(qualities));
+            table.add_body(body);
+            table.add_sender(sender);
+            if of_change {
+                table.add_keys_elsewhere(entry.keys_elsewhere);
+                table.add_hole(entry.hole);
+            }
+            table.add_kind(entry.kind);
+            table.finish()
+        })
+        .collect();
+    b.create_vector(&tables)
+}
+
+/// Whether an entry is a change, or a message that was changed: most are neither, and are spared its fields.
+fn is_of_change(entry: &Entry) -> bool {
+    entry.target.0 | entry.version.0 | u64::from(entry.hole) != 0
+        || entry.keys_elsewhere
+        || !(entry.expansion.is_empty() && entry.removed.is_empty())
+}

@@ -1,0 +1,233 @@
+//! Generic responses, keepalive and connection shutdown frames.
+
+use super::table::{Builder, Payload, Table};
+use super::{DecodeError, RequestId};
+use crate::frames::wire::v1;
+use crate::model::code::{Class, Code};
+use crate::model::limits::TEXT_BYTES_MAX;
+use crate::model::rate_limit::Exceeded;
+
+macro_rules! session {
+    ($($listed:tt)*) => {
+        list! { $($listed)*
+            /// Server: a request without another answer succeeded.
+            Done = 9 answers request,
+            /// Either: are you there.
+            Ping = 20,
+            /// Either: yes.
+            Pong = 21,
+            /// Server: connect elsewhere.
+            Drain = 22,
+            /// Either: something went wrong.
+            Error = 23,
+        }
+    };
+}
+
+/// See [`Message::Done`](super::Message::Done).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Done {
+    /// The request it answers.
+    pub request: RequestId,
+}
+
+/// See [`Message::Ping`](super::Message::Ping).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Ping {
+    /// Comes back in the pong.
+    pub nonce: u64,
+}
+
+/// See [`Message::Pong`](super::Message::Pong).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Pong {
+    /// Of the ping.
+    pub nonce: u64,
+    /// The answering side's clock, Unix milliseconds.
+    pub time_ms: u64,
+}
+
+/// See [`Message::Drain`](super::Message::Drain).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Drain {
+    /// Milliseconds until the edge closes the connection.
+    pub deadline_ms: u32,
+    /// Why, for people.
+    pub reason: String,
+    /// Other edges, `host:port`; may be empty.
+    pub edges: Vec<String>,
+}
+
+/// See [`Message::Error`](super::Message::Error).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Error {
+    /// The request it answers; 0 for the connection.
+    pub request: RequestId,
+    /// The code's number; one this build does not know is still carried.
+    pub code: u16,
+    /// What to do about it.
+    pub class: Class,
+    /// What happened, for people.
+    pub message: String,
+    /// Milliseconds to wait before a retry; 0 leaves it to the client.
+    pub retry_after_ms: u32,
+    /// With [`Code::RateLimited`]: the limit, if this build knows its scope and kind.
+    pub limit: Option<Exceeded>,
+}
+
+impl Error {
+    /// An error of a known code.
+    pub fn new(request: RequestId, code: Code, message: impl Into<String>) -> Self {
+        let mut message = message.into();
+        if message.len() > TEXT_BYTES_MAX {
+            let cut = (0..=TEXT_BYTES_MAX)
+                .rev()
+                .find(|at| message.is_char_boundary(*at));
+            message.truncate(cut.unwrap_or(0));
+        }
+        Self {
+            request,
+            code: code.number(),
+            class: code.class(),
+            message,
+            retry_after_ms: 0,
+            limit: None,
+        }
+    }
+
+    /// The code, if this build knows it.
+    pub fn known_code(&self) -> Option<Code> {
+        Code::from_number(self.code)
+    }
+}
+
+impl Table for Done {
+    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
+        Ok(Self {
+            request: payload.table::<v1::Done<'_>>()?.request(),
+        })
+    }
+
+    fn build(&self, b: &mut Builder<'_>) {
+        let table = v1::Done::create(
+            b,
+            &v1::DoneArgs {
+                request: self.request,
+            },
+        );
+        b.finish_minimal(table);
+    }
+}
+
+impl Table for Ping {
+    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
+        Ok(Self {
+            nonce: payload.table::<v1::Ping<'_>>()?.nonce(),
+        })
+    }
+
+    fn build(&self, b: &mut Builder<'_>) {
+        let table = v1::Ping::create(b, &v1::PingArgs { nonce: self.nonce });
+        b.finish_minimal(table);
+    }
+}
+
+impl Table for Pong {
+    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
+        let t = payload.table::<v1::Pong<'_>>()?;
+        Ok(Self {
+            nonce: t.nonce(),
+            time_ms: t.time_ms(),
+        })
+    }
+
+    fn build(&self, b: &mut Builder<'_>) {
+        let table = v1::Pong::create(
+            b,
+            &v1::PongArgs {
+                nonce: self.nonce,
+                time_ms: self.time_ms,
+            },
+        );
+        b.finish_minimal(table);
+    }
+}
+
+impl Table for Drain {
+    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
+        let fields = payload.fields(0);
+        let t = payload.table::<v1::Drain<'_>>()?;
+        let mut edges = Vec::new();
+        for edge in t.edges().iter().flatten() {
+            edges.push(fields.text("edges", Some(edge), TEXT_BYTES_MAX)?);
+        }
+        let reason = fields.text("reason", t.reason(), TEXT_BYTES_MAX)?;
+        Ok(Self {
+            deadline_ms: t.deadline_ms(),
+            reason,
+            edges,
+        })
+    }
+
+    fn build(&self, b: &mut Builder<'_>) {
+        let reason = Some(b.create_string(&self.reason));
+        let edges: Vec<_> = self.edges.iter().map(|edge| b.create_string(edge)).collect();
+        let edges = Some(b.create_vector(&edges));
+        let args = v1::DrainArgs {
+            deadline_ms: self.deadline_ms,
+            reason,
+            edges,
+        };
+        let table = v1::Drain::create(b, &args);
+        b.finish_minimal(table);
+    }
+}
+
+impl Table for Error {
+    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
+        let fields = payload.fields(0);
+        let t = payload.table::<v1::Error<'_>>()?;
+        let class = match t.class() {
+            v1::ErrorClass::Retryable => Class::Retryable,
+            v1::ErrorClass::Redirect => Class::Redirect,
+            // A class from the future is the cautious one.
+            _ => Class::Fatal,
+        };
+        let scope = t.scope().and_then(|name| name.parse().ok());
+        let kind = t.kind().and_then(|name| name.parse().ok());
+        Ok(Self {
+            request: t.request(),
+            code: t.code(),
+            class,
+            message: fields.text("message", t.message(), TEXT_BYTES_MAX)?,
+            retry_after_ms: t.retry_after_ms(),
+            limit: scope
+                .zip(kind)
+                .map(|(scope, kind)| Exceeded::new(scope, kind, t.limited_for_ms())),
+        })
+    }
+
+    fn build(&self, b: &mut Builder<'_>) {
+        let message = Some(b.create_string(&self.message));
+        let args = v1::ErrorArgs {
+            request: self.request,
+            code: self.code,
+            class: class(self.class),
+            message,
+            retry_after_ms: self.retry_after_ms,
+            scope: self.limit.map(|limit| b.create_string(limit.scope.name())),
+            kind: self.limit.map(|limit| b.create_string(limit.kind.name())),
+            limited_for_ms: self.limit.map_or(0, |limit| limit.limited_for_ms),
+        };
+        let table = v1::Error::create(b, &args);
+        b.finish_minimal(table);
+    }
+}
+
+fn class(class: Class) -> v1::ErrorClass {
+    match class {
+        Class::Retryable => v1::ErrorClass::Retryable,
+        Class::Redirect => v1::ErrorClass::Redirect,
+        Class::Fatal => v1::ErrorClass::Fatal,
+    }
+}

@@ -1,0 +1,88 @@
+//! Conversion between a message and its FlatBuffers table.
+
+use bytes::Bytes;
+use flatbuffers::{
+    FlatBufferBuilder, Follow, ForwardsUOffset, Vector, Verifiable, VerifierOptions, WIPOffset,
+};
+
+use super::fields::Fields;
+use super::{DecodeError, RequestId};
+use crate::model::limits::{FRAME_BYTES_MAX, VERIFIER_DEPTH_MAX, VERIFIER_TABLES_MAX};
+
+pub(super) type Builder<'a> = FlatBufferBuilder<'a>;
+pub(super) type Strings<'a> = WIPOffset<Vector<'a, ForwardsUOffset<&'a str>>>;
+
+/// What every message of the list is.
+pub(super) trait Table: Sized {
+    /// Verifies and reads it; every field is checked against its limit.
+    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError>;
+
+    /// Writes it, and finishes the builder.
+    fn build(&self, b: &mut Builder<'_>);
+}
+
+/// What a frame holds, beside its type.
+pub(super) struct Payload<'a> {
+    pub kind: u8,
+    pub bytes: &'a Bytes,
+}
+
+impl<'a> Payload<'a> {
+    /// The table, verified.
+    pub fn table<T>(&self) -> Result<T::Inner, DecodeError>
+    where
+        T: Follow<'a> + Verifiable + 'a,
+    {
+        let options = VerifierOptions {
+            max_depth: VERIFIER_DEPTH_MAX,
+            max_tables: VERIFIER_TABLES_MAX,
+            max_apparent_size: FRAME_BYTES_MAX * 2,
+            ignore_missing_null_terminator: false,
+        };
+        let kind = self.kind;
+        flatbuffers::root_with_opts::<T>(&options, self.bytes).map_err(|_| DecodeError::Malformed { kind })
+    }
+
+    /// Its fields, of which an error names the request.
+    pub fn fields(&self, request: RequestId) -> Fields<'a> {
+        Fields {
+            kind: self.kind,
+            request,
+            payload: self.bytes,
+        }
+    }
+
+    /// The fields of a request, which must have an id.
+    pub fn request(&self, request: RequestId) -> Result<Fields<'a>, DecodeError> {
+        let fields = self.fields(request);
+        fields.request_given()?;
+        Ok(fields)
+    }
+}
+
+/// A text as a field; absent if it is empty.
+pub(super) fn optional_string<'a>(b: &mut Builder<'a>, text: &str) -> Option<WIPOffset<&'a str>> {
+    (!text.is_empty()).then(|| b.create_string(text))
+}
+
+/// Texts as a field; absent if there are none, since most entries have none.
+pub(super) fn strings<'a, 't>(
+    b: &mut Builder<'a>,
+    texts: impl Iterator<Item = &'t str>,
+) -> Option<Strings<'a>> {
+    let texts: Vec<_> = texts.map(|text| b.create_string(text)).collect();
+    (!texts.is_empty()).then(|| b.create_vector(&texts))
+}
+
+/// Keys and values as two fields.
+pub(super) fn pairs<'a>(
+    b: &mut Builder<'a>,
+    pairs: &[(String, String)],
+) -> (Option<Strings<'a>>, Option<Strings<'a>>) {
+    if pairs.is_empty() {
+        return (None, None);
+    }
+    let keys: Vec<_> = pairs.iter().map(|(key, _)| b.create_string(key)).collect();
+    let values: Vec<_> = pairs.iter().map(|(_, value)| b.create_string(value)).collect();
+    (Some(b.create_vector(&keys)), Some(b.create_vector(&values)))
+}

@@ -1,0 +1,149 @@
+//! Frames for querying block versions.
+
+use super::fields::{Fields, position};
+use super::table::{Builder, Payload, Table};
+use super::{DecodeError, RequestId};
+use crate::frames::wire::v1;
+use crate::model::block::{Block, BlockVersions, ChangedBlock};
+use crate::model::ids::{ChannelId, ChannelNumber, Epoch, GroupId, Position, Seq};
+use crate::model::limits::VERSIONS_MAX;
+
+macro_rules! version {
+    ($($listed:tt)*) => {
+        list! { $($listed)*
+            /// Client: which blocks of a range have changed.
+            ReadVersions = 43 asks Versions of channel,
+            /// Server: the changed blocks.
+            Versions = 44 answers request,
+        }
+    };
+}
+
+/// See [`Message::ReadVersions`](super::Message::ReadVersions).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ReadVersions {
+    /// Answered with it.
+    pub request: RequestId,
+    /// The group.
+    pub group: GroupId,
+    /// The channel.
+    pub channel: ChannelId,
+    /// The first entry of the range.
+    pub from: Position,
+    /// Its last entry, of the same epoch, however far away.
+    pub to: Seq,
+    /// Changes up to this entry are known.
+    pub since: Seq,
+}
+
+/// See [`Message::Versions`](super::Message::Versions).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Versions {
+    /// The request it answers.
+    pub request: RequestId,
+    /// The channel.
+    pub channel: ChannelNumber,
+    /// What has changed.
+    pub found: BlockVersions,
+}
+
+impl Table for ReadVersions {
+    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
+        let t = payload.table::<v1::ReadVersions<'_>>()?;
+        let fields = payload.request(t.request())?;
+        if t.epoch() == 0 || t.from() == 0 {
+            return Err(fields.error("from", "epoch and seq must not be 0"));
+        }
+        if t.to() < t.from() {
+            return Err(fields.error("to", "the range must not be empty"));
+        }
+        Ok(Self {
+            request: t.request(),
+            group: fields.name("group", t.group(), GroupId::new)?,
+            channel: fields.name("channel", t.channel(), ChannelId::new)?,
+            from: position(t.epoch(), t.from()),
+            to: Seq(t.to()),
+            since: Seq(t.since()),
+        })
+    }
+
+    fn build(&self, b: &mut Builder<'_>) {
+        let group = Some(b.create_string(self.group.as_str()));
+        let channel = Some(b.create_string(self.channel.as_str()));
+        let args = v1::ReadVersionsArgs {
+            request: self.request,
+            group,
+            channel,
+            epoch: self.from.epoch.0,
+            from: self.from.seq.0,
+            to: self.to.0,
+            since: self.since.0,
+        };
+        let table = v1::ReadVersions::create(b, &args);
+        b.finish_minimal(table);
+    }
+}
+
+impl Table for Versions {
+    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
+        let _fields = payload.fields(0);
+        let t = payload.table::<v1::Versions<'_>>()?;
+        let found = BlockVersions {
+            epoch: Epoch(t.epoch()),
+            head: Seq(t.head()),
+            oldest: Seq(t.oldest()),
+            through: Seq(t.through()),
+            changed: changed(&payload.fields(t.request()), &t)?,
+        };
+        Ok(Self {
+            request: t.request(),
+            channel: ChannelNumber(t.channel()),
+            found,
+        })
+    }
+
+    fn build(&self, b: &mut Builder<'_>) {
+        let (blocks, versions): (Vec<u64>, Vec<u64>) = self
+            .found
+            .changed
+            .iter()
+            .map(|changed| (changed.block.0, changed.version.0))
+            .unzip();
+        let blocks = Some(b.create_vector(&blocks));
+        let versions = Some(b.create_vector(&versions));
+        let args = v1::VersionsArgs {
+            request: self.request,
+            channel: self.channel.0,
+            epoch: self.found.epoch.0,
+            head: self.found.head.0,
+            oldest: self.found.oldest.0,
+            through: self.found.through.0,
+            blocks,
+            versions,
+        };
+        let table = v1::Versions::create(b, &args);
+        b.finish_minimal(table);
+    }
+}
+fn changed(fields: &Fields<'_>, t: &v1::Versions<'_>) -> Result<Vec<ChangedBlock>, DecodeError> {
+    let (blocks, versions) = (t.blocks().unwrap_or_default(), t.versions().unwrap_or_default());
+    if blocks.len() != versions.len() || blocks.len() > VERSIONS_MAX {
+        let (blocks, versions) = (blocks.len(), versions.len());
+        let reason = format!(
+            "{blocks} blocks with {versions} versions; the counts must match and be at most {VERSIONS_MAX}"
+        );
+        return Err(fields.error("blocks", reason));
+    }
+    let changed: Vec<_> = blocks
+        .iter()
+        .zip(versions)
+        .map(|(block, version)| ChangedBlock {
+            block: Block(block),
+            version: Seq(version),
+        })
+        .collect();
+    if changed.windows(2).any(|pair| pair[0].block >= pair[1].block) {
+        return Err(fields.error("blocks", "blocks must be in ascending order"));
+    }
+    Ok(changed)
+}
