@@ -4,6 +4,9 @@
 //! tight limits before reading any field. Bodies are zero-copy slices of the received frame.
 //! [`crate::session`] enforces which message is allowed when.
 
+#[macro_use]
+mod declare;
+
 // The files of messages, whose lists `kinds` joins.
 #[macro_use]
 mod change;
@@ -54,6 +57,7 @@ mod unread;
 #[macro_use]
 mod version;
 
+mod codec;
 mod decode;
 mod fields;
 mod intent;

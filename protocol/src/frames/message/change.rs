@@ -1,8 +1,7 @@
 //! Frames for changing a message and for querying changes.
 
-use std::ops::RangeInclusive;
-
-use super::fields::{Fields, position};
+use super::codec::{Codec, Decoded, Seqs, Text};
+use super::fields::Fields;
 use super::table::{Builder, Payload, Table, pairs, strings};
 use super::{DecodeError, RequestId, quality};
 use crate::frames::wire::v1;
@@ -48,81 +47,85 @@ pub struct Change {
     pub change: model::Change,
 }
 
-/// See [`Message::Changes`](super::Message::Changes).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Changes {
-    /// Answered with it.
-    pub request: RequestId,
-    /// The group.
-    pub group: GroupId,
-    /// The channel.
-    pub channel: ChannelId,
-    /// The first entry of the range.
-    pub from: Position,
-    /// Its last entry, of the same epoch; the range has at most `CHANGES_RANGE_MAX`.
-    pub to: Seq,
-    /// Changes up to this entry are known.
-    pub since: Seq,
-}
+const MESSAGES: Seqs = Seqs(1, PAGE_ENTRIES_MAX as usize);
 
-/// See [`Message::ReadExpansion`](super::Message::ReadExpansion).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ReadExpansion {
-    /// Answered with it.
-    pub request: RequestId,
-    /// The group.
-    pub group: GroupId,
-    /// The channel.
-    pub channel: ChannelId,
-    /// The message.
-    pub target: Position,
-    /// Keys after this one in the order of their bytes; empty for the first.
-    pub after: String,
-}
+tables! {
+    /// See [`Message::Changes`](super::Message::Changes).
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct Changes: Request<ChangesArgs> where check_range {
+        /// Answered with it.
+        pub request: RequestId,
+        /// The group.
+        pub group: GroupId,
+        /// The channel.
+        pub channel: ChannelId,
+        /// The first entry of the range.
+        pub from: Position as (epoch, from),
+        /// Its last entry, of the same epoch; the range has at most `CHANGES_RANGE_MAX`.
+        pub to: Seq,
+        /// Changes up to this entry are known.
+        pub since: Seq,
+    }
 
-/// See [`Message::ReadMessages`](super::Message::ReadMessages).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ReadMessages {
-    /// Answered with it.
-    pub request: RequestId,
-    /// The group.
-    pub group: GroupId,
-    /// The channel.
-    pub channel: ChannelId,
-    /// The incarnation of its log.
-    pub epoch: Epoch,
-    /// The messages, ascending; 1 to `PAGE_ENTRIES_MAX`.
-    pub seqs: Vec<Seq>,
-}
+    /// See [`Message::ReadExpansion`](super::Message::ReadExpansion).
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct ReadExpansion: Request<ReadExpansionArgs> {
+        /// Answered with it.
+        pub request: RequestId,
+        /// The group.
+        pub group: GroupId,
+        /// The channel.
+        pub channel: ChannelId,
+        /// The message.
+        pub target: Position as (epoch, seq) where check_target,
+        /// Keys after this one in the order of their bytes; empty for the first.
+        pub after: String = Text(EXPANSION_KEY_BYTES_MAX),
+    }
 
-/// See [`Message::QuerySend`](super::Message::QuerySend).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct QuerySend {
-    /// Answered with it.
-    pub request: RequestId,
-    /// The group.
-    pub group: GroupId,
-    /// The channel.
-    pub channel: ChannelId,
-    /// The key that the user sent under.
-    pub client_message_id: ClientMessageId,
-}
+    /// See [`Message::ReadMessages`](super::Message::ReadMessages).
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct ReadMessages: Request<ReadMessagesArgs> where check_messages {
+        /// Answered with it.
+        pub request: RequestId,
+        /// The group.
+        pub group: GroupId,
+        /// The channel.
+        pub channel: ChannelId,
+        /// The incarnation of its log.
+        pub epoch: Epoch,
+        /// The messages, ascending; 1 to `PAGE_ENTRIES_MAX`.
+        pub seqs: Vec<Seq> = MESSAGES,
+    }
 
-/// See [`Message::Expansion`](super::Message::Expansion).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Expansion {
-    /// The request it answers.
-    pub request: RequestId,
-    /// The channel.
-    pub channel: ChannelNumber,
-    /// The message.
-    pub target: Position,
-    /// The last change of the message; 0 for none.
-    pub version: Seq,
-    /// Keys and their values, ascending by the keys' bytes.
-    pub expansion: Vec<(String, String)>,
-    /// Whether there are more after the last.
-    pub more: bool,
+    /// See [`Message::QuerySend`](super::Message::QuerySend).
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct QuerySend: Request<QuerySendArgs> {
+        /// Answered with it.
+        pub request: RequestId,
+        /// The group.
+        pub group: GroupId,
+        /// The channel.
+        pub channel: ChannelId,
+        /// The key that the user sent under.
+        pub client_message_id: ClientMessageId,
+    }
+
+    /// See [`Message::Expansion`](super::Message::Expansion).
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct Expansion: Response<ExpansionArgs> {
+        /// The request it answers.
+        pub request: RequestId,
+        /// The channel.
+        pub channel: ChannelNumber,
+        /// The message.
+        pub target: Position as (epoch, seq),
+        /// The last change of the message; 0 for none.
+        pub version: Seq,
+        /// Keys and their values, ascending by the keys' bytes.
+        pub expansion: Vec<(String, String)> as (keys, values),
+        /// Whether there are more after the last.
+        pub more: bool,
+    }
 }
 
 impl Table for Change {
@@ -131,11 +134,11 @@ impl Table for Change {
         let fields = payload.request(t.request())?;
         Ok(Self {
             request: t.request(),
-            group: fields.name("group", t.group(), GroupId::new)?,
-            channel: fields.name("channel", t.channel(), ChannelId::new)?,
+            group: fields.name("group", t.group())?,
+            channel: fields.name("channel", t.channel())?,
             client_message_id: ClientMessageId(t.client_message_id()),
             first_attempt_ms: t.first_attempt_ms(),
-            target: target(&fields, "target", position(t.epoch(), t.target()))?,
+            target: fields.message("target", t.epoch(), t.target())?,
             change: change(&fields, &t)?,
         })
     }
@@ -174,189 +177,6 @@ impl Table for Change {
     }
 }
 
-impl Table for Changes {
-    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
-        let t = payload.table::<v1::Changes<'_>>()?;
-        let fields = payload.request(t.request())?;
-        let from = target(&fields, "from", position(t.epoch(), t.from()))?;
-        if t.to() < t.from() || t.to() - t.from() >= CHANGES_RANGE_MAX {
-            let reason = format!("the range must have 1 to {CHANGES_RANGE_MAX} entries");
-            return Err(fields.error("to", reason));
-        }
-        Ok(Self {
-            request: t.request(),
-            group: fields.name("group", t.group(), GroupId::new)?,
-            channel: fields.name("channel", t.channel(), ChannelId::new)?,
-            from,
-            to: Seq(t.to()),
-            since: Seq(t.since()),
-        })
-    }
-
-    fn build(&self, b: &mut Builder<'_>) {
-        let group = Some(b.create_string(self.group.as_str()));
-        let channel = Some(b.create_string(self.channel.as_str()));
-        let args = v1::ChangesArgs {
-            request: self.request,
-            group,
-            channel,
-            epoch: self.from.epoch.0,
-            from: self.from.seq.0,
-            to: self.to.0,
-            since: self.since.0,
-        };
-        let table = v1::Changes::create(b, &args);
-        b.finish_minimal(table);
-    }
-}
-
-impl Table for ReadExpansion {
-    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
-        let t = payload.table::<v1::ReadExpansion<'_>>()?;
-        let fields = payload.request(t.request())?;
-        Ok(Self {
-            request: t.request(),
-            group: fields.name("group", t.group(), GroupId::new)?,
-            channel: fields.name("channel", t.channel(), ChannelId::new)?,
-            target: target(&fields, "seq", position(t.epoch(), t.seq()))?,
-            after: fields.text("after", t.after(), EXPANSION_KEY_BYTES_MAX)?,
-        })
-    }
-
-    fn build(&self, b: &mut Builder<'_>) {
-        let group = Some(b.create_string(self.group.as_str()));
-        let channel = Some(b.create_string(self.channel.as_str()));
-        let after = Some(b.create_string(&self.after));
-        let args = v1::ReadExpansionArgs {
-            request: self.request,
-            group,
-            channel,
-            epoch: self.target.epoch.0,
-            seq: self.target.seq.0,
-            after,
-        };
-        let table = v1::ReadExpansion::create(b, &args);
-        b.finish_minimal(table);
-    }
-}
-
-impl Table for Expansion {
-    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
-        let _fields = payload.fields(0);
-        let t = payload.table::<v1::Expansion<'_>>()?;
-        Ok(Self {
-            request: t.request(),
-            channel: ChannelNumber(t.channel()),
-            target: position(t.epoch(), t.seq()),
-            version: Seq(t.version()),
-            expansion: payload.fields(t.request()).pairs(t.keys(), t.values())?,
-            more: t.more(),
-        })
-    }
-
-    fn build(&self, b: &mut Builder<'_>) {
-        let (keys, values) = pairs(b, &self.expansion);
-        let args = v1::ExpansionArgs {
-            request: self.request,
-            channel: self.channel.0,
-            epoch: self.target.epoch.0,
-            seq: self.target.seq.0,
-            version: self.version.0,
-            keys,
-            values,
-            more: self.more,
-        };
-        let table = v1::Expansion::create(b, &args);
-        b.finish_minimal(table);
-    }
-}
-
-impl Table for ReadMessages {
-    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
-        let t = payload.table::<v1::ReadMessages<'_>>()?;
-        let fields = payload.request(t.request())?;
-        let seqs = places(&fields, t.seqs().iter().flatten(), 1..=PAGE_ENTRIES_MAX as usize)?;
-        if t.epoch() == 0 {
-            return Err(fields.error("epoch", "the epoch must not be 0"));
-        }
-        Ok(Self {
-            request: t.request(),
-            group: fields.name("group", t.group(), GroupId::new)?,
-            channel: fields.name("channel", t.channel(), ChannelId::new)?,
-            epoch: Epoch(t.epoch()),
-            seqs,
-        })
-    }
-
-    fn build(&self, b: &mut Builder<'_>) {
-        let group = Some(b.create_string(self.group.as_str()));
-        let channel = Some(b.create_string(self.channel.as_str()));
-        let seqs: Vec<u64> = self.seqs.iter().map(|seq| seq.0).collect();
-        let seqs = Some(b.create_vector(&seqs));
-        let args = v1::ReadMessagesArgs {
-            request: self.request,
-            group,
-            channel,
-            epoch: self.epoch.0,
-            seqs,
-        };
-        let table = v1::ReadMessages::create(b, &args);
-        b.finish_minimal(table);
-    }
-}
-
-impl Table for QuerySend {
-    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
-        let t = payload.table::<v1::QuerySend<'_>>()?;
-        let fields = payload.request(t.request())?;
-        Ok(Self {
-            request: t.request(),
-            group: fields.name("group", t.group(), GroupId::new)?,
-            channel: fields.name("channel", t.channel(), ChannelId::new)?,
-            client_message_id: ClientMessageId(t.client_message_id()),
-        })
-    }
-
-    fn build(&self, b: &mut Builder<'_>) {
-        let group = Some(b.create_string(self.group.as_str()));
-        let channel = Some(b.create_string(self.channel.as_str()));
-        let args = v1::QuerySendArgs {
-            request: self.request,
-            group,
-            channel,
-            client_message_id: self.client_message_id.0,
-        };
-        let table = v1::QuerySend::create(b, &args);
-        b.finish_minimal(table);
-    }
-}
-
-/// A message is named by an epoch and a seq, of which none is 0.
-fn target(fields: &Fields<'_>, field: &'static str, at: Position) -> Result<Position, DecodeError> {
-    if at.epoch.0 == 0 || at.seq.0 == 0 {
-        return Err(fields.error(field, "epoch and seq must not be 0"));
-    }
-    Ok(at)
-}
-
-/// Places of a log, as many as are allowed, ascending from 1.
-pub(super) fn places(
-    fields: &Fields<'_>,
-    seqs: impl Iterator<Item = u64>,
-    count: RangeInclusive<usize>,
-) -> Result<Vec<Seq>, DecodeError> {
-    let seqs: Vec<Seq> = seqs.map(Seq).collect();
-    if !count.contains(&seqs.len()) {
-        let (least, most) = (count.start(), count.end());
-        let reason = format!("got {} seqs, expected {least} to {most}", seqs.len());
-        return Err(fields.error("seqs", reason));
-    }
-    if seqs.first() == Some(&Seq(0)) || seqs.windows(2).any(|pair| pair[0] >= pair[1]) {
-        return Err(fields.error("seqs", "seqs must be ascending and at least 1"));
-    }
-    Ok(seqs)
-}
-
 /// Whom a modified message mentions from then on; `None` if that stays.
 fn mentions(fields: &Fields<'_>, table: Option<v1::Qualities<'_>>) -> Result<Option<Mentions>, DecodeError> {
     if table.is_none() {
@@ -392,4 +212,23 @@ fn change(fields: &Fields<'_>, t: &v1::Change<'_>) -> Result<model::Change, Deco
         Ok(()) => Ok(change),
         Err(error) => Err(fields.error("keys", error.to_string())),
     }
+}
+
+fn check_range(fields: &Fields<'_>, t: &v1::Changes<'_>) -> Decoded<()> {
+    fields.message("from", t.epoch(), t.from())?;
+    if t.to() < t.from() || t.to() - t.from() >= CHANGES_RANGE_MAX {
+        let reason = format!("the range must have 1 to {CHANGES_RANGE_MAX} entries");
+        return Err(fields.error("to", reason));
+    }
+    Ok(())
+}
+
+fn check_target(fields: &Fields<'_>, t: &v1::ReadExpansion<'_>) -> Decoded<()> {
+    fields.message("seq", t.epoch(), t.seq()).map(drop)
+}
+
+/// An error in the seqs takes precedence.
+fn check_messages(fields: &Fields<'_>, t: &v1::ReadMessages<'_>) -> Decoded<()> {
+    MESSAGES.read(fields, "seqs", t.seqs())?;
+    fields.epoch_given(t.epoch())
 }

@@ -1,8 +1,6 @@
 //! Frames for a user's devices and their activity.
 
-use bytes::Bytes;
-
-use super::fields::Fields;
+use super::codec::{OptionalText, list, optional_name};
 use super::table::{Builder, Payload, Table, optional_string};
 use super::{DecodeError, RequestId};
 use crate::frames::wire::v1;
@@ -40,46 +38,39 @@ pub struct RegisterDevice {
     pub device: Device,
 }
 
-/// See [`Message::ReadDevices`](super::Message::ReadDevices).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ReadDevices {
-    /// The request id.
-    pub request: RequestId,
-}
+tables! {
+    /// See [`Message::ReadDevices`](super::Message::ReadDevices).
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct ReadDevices: Request<ReadDevicesArgs> {
+        /// The request id.
+        pub request: RequestId,
+    }
 
-/// See [`Message::Devices`](super::Message::Devices).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Devices {
-    /// The request it answers.
-    pub request: RequestId,
-    /// In the order of their names.
-    pub devices: Vec<ListedDevice>,
-}
+    /// See [`Message::Devices`](super::Message::Devices).
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct Devices: Response<DevicesArgs> {
+        /// The request it answers.
+        pub request: RequestId,
+        /// In the order of their names.
+        pub devices: Vec<ListedDevice> = list(DEVICES_MAX),
+    }
 
-/// See [`Message::RemoveDevice`](super::Message::RemoveDevice).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RemoveDevice {
-    /// The request id.
-    pub request: RequestId,
-    /// The device's name; `None` for the one in `Authenticate`.
-    pub name: Option<DeviceId>,
-}
+    /// See [`Message::RemoveDevice`](super::Message::RemoveDevice).
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct RemoveDevice: Request<RemoveDeviceArgs> {
+        /// The request id.
+        pub request: RequestId,
+        /// The device's name; `None` for the one in `Authenticate`.
+        pub name: Option<DeviceId>,
+    }
 
-/// See [`Message::SetActivity`](super::Message::SetActivity).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SetActivity {
-    /// The request id.
-    pub request: RequestId,
-    /// Whether the user is using this client. A session starts idle.
-    pub active: bool,
-}
-
-impl Fields<'_> {
-    fn optional_device(&self, name: Option<&str>) -> Result<Option<DeviceId>, DecodeError> {
-        match name {
-            None | Some("") => Ok(None),
-            name => self.name("name", name, DeviceId::new).map(Some),
-        }
+    /// See [`Message::SetActivity`](super::Message::SetActivity).
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct SetActivity: Request<SetActivityArgs> {
+        /// The request id.
+        pub request: RequestId,
+        /// Whether the user is using this client. A session starts idle.
+        pub active: bool,
     }
 }
 
@@ -87,8 +78,7 @@ impl Table for RegisterDevice {
     fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
         let t = payload.table::<v1::RegisterDevice<'_>>()?;
         let fields = payload.request(t.request())?;
-        let [p256dh, auth] = [t.p256dh(), t.auth()]
-            .map(|key| key.map_or_else(Bytes::new, |key| fields.payload.slice_ref(key.bytes())));
+        let (p256dh, auth) = (fields.slice(t.p256dh()), fields.slice(t.auth()));
         let device = Device {
             keys: (!p256dh.is_empty() || !auth.is_empty()).then_some(PushKeys { p256dh, auth }),
             language: t.language().unwrap_or_default().to_owned(),
@@ -100,7 +90,7 @@ impl Table for RegisterDevice {
             .map_err(|error| fields.error(error.field, error.problem))?;
         Ok(Self {
             request: t.request(),
-            name: fields.optional_device(t.name())?,
+            name: fields.optional_name("name", t.name())?,
             device,
         })
     }
@@ -109,7 +99,7 @@ impl Table for RegisterDevice {
         let (device, keys) = (&self.device, self.device.keys.as_ref());
         let args = v1::RegisterDeviceArgs {
             request: self.request,
-            name: optional_string(b, self.name.as_ref().map_or("", DeviceId::as_str)),
+            name: optional_name(b, &self.name),
             provider: optional_string(b, &device.provider),
             token: optional_string(b, device.token.expose()),
             p256dh: keys.map(|keys| b.create_vector(&keys.p256dh[..])),
@@ -122,97 +112,13 @@ impl Table for RegisterDevice {
     }
 }
 
-impl Table for ReadDevices {
-    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
-        let request = payload.table::<v1::ReadDevices<'_>>()?.request();
-        payload.request(request)?;
-        Ok(Self { request })
-    }
-
-    fn build(&self, b: &mut Builder<'_>) {
-        let request = self.request;
-        let table = v1::ReadDevices::create(b, &v1::ReadDevicesArgs { request });
-        b.finish_minimal(table);
-    }
-}
-
-impl Table for Devices {
-    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
-        let t = payload.table::<v1::Devices<'_>>()?;
-        let fields = payload.fields(t.request());
-        fields.at_most("devices", t.devices().map_or(0, |all| all.len()), DEVICES_MAX)?;
-        let mut devices = Vec::new();
-        for device in t.devices().iter().flatten() {
-            devices.push(ListedDevice {
-                name: fields.name("name", device.name(), DeviceId::new)?,
-                provider: fields.text("provider", device.provider(), PROVIDER_BYTES_MAX)?,
-                token_hint: fields.text("token_hint", device.token_hint(), NAME_BYTES_MAX)?,
-                language: fields.text("language", device.language(), LANGUAGE_BYTES_MAX)?,
-                hide_previews: device.hide_previews(),
-                seen_ms: device.seen_ms(),
-            });
-        }
-        let request = t.request();
-        Ok(Self { request, devices })
-    }
-
-    fn build(&self, b: &mut Builder<'_>) {
-        let devices = self.devices.iter().map(|device| {
-            let args = v1::ListedDeviceArgs {
-                name: Some(b.create_string(device.name.as_str())),
-                provider: optional_string(b, &device.provider),
-                token_hint: optional_string(b, &device.token_hint),
-                language: optional_string(b, &device.language),
-                hide_previews: device.hide_previews,
-                seen_ms: device.seen_ms,
-            };
-            v1::ListedDevice::create(b, &args)
-        });
-        let devices: Vec<_> = devices.collect();
-        let args = v1::DevicesArgs {
-            request: self.request,
-            devices: Some(b.create_vector(&devices)),
-        };
-        let table = v1::Devices::create(b, &args);
-        b.finish_minimal(table);
-    }
-}
-
-impl Table for RemoveDevice {
-    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
-        let t = payload.table::<v1::RemoveDevice<'_>>()?;
-        Ok(Self {
-            request: t.request(),
-            name: payload.request(t.request())?.optional_device(t.name())?,
-        })
-    }
-
-    fn build(&self, b: &mut Builder<'_>) {
-        let args = v1::RemoveDeviceArgs {
-            request: self.request,
-            name: optional_string(b, self.name.as_ref().map_or("", DeviceId::as_str)),
-        };
-        let table = v1::RemoveDevice::create(b, &args);
-        b.finish_minimal(table);
-    }
-}
-
-impl Table for SetActivity {
-    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
-        let t = payload.table::<v1::SetActivity<'_>>()?;
-        payload.request(t.request())?;
-        Ok(Self {
-            request: t.request(),
-            active: t.active(),
-        })
-    }
-
-    fn build(&self, b: &mut Builder<'_>) {
-        let args = v1::SetActivityArgs {
-            request: self.request,
-            active: self.active,
-        };
-        let table = v1::SetActivity::create(b, &args);
-        b.finish_minimal(table);
+table! {
+    ListedDevice: Element<ListedDeviceArgs> {
+        name,
+        provider = OptionalText(PROVIDER_BYTES_MAX),
+        token_hint = OptionalText(NAME_BYTES_MAX),
+        language = OptionalText(LANGUAGE_BYTES_MAX),
+        hide_previews,
+        seen_ms,
     }
 }

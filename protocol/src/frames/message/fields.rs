@@ -1,17 +1,44 @@
 //! Field validation shared by the message decoders.
 
 use bytes::Bytes;
-use flatbuffers::{ForwardsUOffset, Vector};
+use flatbuffers::Vector;
 
 use super::DecodeError;
+use super::codec::Offsets;
 use crate::frames::message::Entry;
 use crate::frames::wire::v1;
 use crate::model::code::Code;
 use crate::model::ids::{
-    ChannelId, ClientMessageId, Epoch, NameError, Position, Seq, Ts, UserId, UserNumber,
+    ChannelId, ClientMessageId, DeviceId, Epoch, GroupId, NameError, Position, RoleId, Seq, Ts, UserGroupId,
+    UserId, UserNumber,
 };
 use crate::model::limits::{BODY_BYTES_MAX, EXPANSION_KEYS_MAX, EXPANSION_VALUE_BYTES_MAX, PAGE_ENTRIES_MAX};
 use crate::model::{check_expansion, check_expansion_key};
+
+/// An id that is a string on the wire.
+pub(super) trait Name: Sized {
+    fn parse(text: &str) -> Result<Self, NameError>;
+
+    fn text(&self) -> &str;
+}
+
+macro_rules! names {
+    ($($name:ty),*) => {$(
+        impl Name for $name {
+            #[inline(always)]
+            fn parse(text: &str) -> Result<Self, NameError> {
+                Self::new(text)
+            }
+
+            #[inline(always)]
+            fn text(&self) -> &str {
+                self.as_str()
+            }
+        }
+    )*};
+}
+
+names!(ChannelId, DeviceId, GroupId, RoleId, UserGroupId, UserId);
 
 /// The context of one frame while its fields are read.
 pub(super) struct Fields<'a> {
@@ -52,25 +79,57 @@ impl Fields<'_> {
         Ok(Ts(ts))
     }
 
-    pub fn name<T>(
-        &self,
-        field: &'static str,
-        name: Option<&str>,
-        new: impl Fn(&str) -> Result<T, NameError>,
-    ) -> Result<T, DecodeError> {
-        new(name.unwrap_or_default()).map_err(|error| self.error(field, error.to_string()))
+    pub fn name<T: Name>(&self, field: &'static str, name: Option<&str>) -> Result<T, DecodeError> {
+        T::parse(name.unwrap_or_default()).map_err(|error| self.error(field, error.to_string()))
     }
 
-    /// A channel's name; `None` if the field is empty.
-    pub fn optional_channel(
+    /// `None` if the field is empty.
+    pub fn optional_name<T: Name>(
         &self,
         field: &'static str,
         name: Option<&str>,
-    ) -> Result<Option<ChannelId>, DecodeError> {
+    ) -> Result<Option<T>, DecodeError> {
         match name {
             None | Some("") => Ok(None),
-            name => self.name(field, name, ChannelId::new).map(Some),
+            name => self.name(field, name).map(Some),
         }
+    }
+
+    pub fn epoch_given(&self, epoch: u32) -> Result<(), DecodeError> {
+        if epoch == 0 {
+            return Err(self.error("epoch", "the epoch must not be 0"));
+        }
+        Ok(())
+    }
+
+    /// The position of a message.
+    pub fn message(&self, field: &'static str, epoch: u32, seq: u64) -> Result<Position, DecodeError> {
+        if epoch == 0 || seq == 0 {
+            return Err(self.error(field, "epoch and seq must not be 0"));
+        }
+        Ok(position(epoch, seq))
+    }
+
+    /// Like [`at_most`](Self::at_most), with a plural noun in the error.
+    pub fn count(
+        &self,
+        field: &'static str,
+        count: usize,
+        noun: &str,
+        max: usize,
+    ) -> Result<(), DecodeError> {
+        if count > max {
+            return Err(self.error(field, format!("{count} {noun} are over the limit of {max}")));
+        }
+        Ok(())
+    }
+
+    /// Checks the length of a list that must not be empty.
+    pub fn one_to(&self, field: &'static str, count: usize, max: usize) -> Result<(), DecodeError> {
+        if count == 0 || count > max {
+            return Err(self.error(field, format!("got {count} {field}, expected 1 to {max}")));
+        }
+        Ok(())
     }
 
     pub fn at_most(&self, field: &'static str, count: usize, max: usize) -> Result<(), DecodeError> {
@@ -86,6 +145,25 @@ impl Fields<'_> {
             return Err(self.error(field, format!("{} bytes are over the limit of {max}", text.len())));
         }
         Ok(text.to_owned())
+    }
+
+    /// Strings of at most `max` bytes each.
+    pub fn texts(
+        &self,
+        field: &'static str,
+        texts: Option<Offsets<'_, &str>>,
+        max: usize,
+    ) -> Result<Vec<String>, DecodeError> {
+        let mut out = Vec::new();
+        for text in texts.iter().flatten() {
+            out.push(self.text(field, Some(text), max)?);
+        }
+        Ok(out)
+    }
+
+    /// A byte vector as a slice of the frame.
+    pub fn slice(&self, bytes: Option<Vector<'_, u8>>) -> Bytes {
+        bytes.map_or_else(Bytes::new, |bytes| self.payload.slice_ref(bytes.bytes()))
     }
 
     pub fn body(&self, body: Option<Vector<'_, u8>>) -> Result<Bytes, DecodeError> {
@@ -105,7 +183,7 @@ impl Fields<'_> {
     pub fn keys(
         &self,
         field: &'static str,
-        keys: Option<Vector<'_, ForwardsUOffset<&str>>>,
+        keys: Option<Offsets<'_, &str>>,
     ) -> Result<Vec<String>, DecodeError> {
         let mut out = Vec::new();
         for key in keys.iter().flatten() {
@@ -121,8 +199,8 @@ impl Fields<'_> {
     /// Keys of an expansion with their values.
     pub fn pairs(
         &self,
-        keys: Option<Vector<'_, ForwardsUOffset<&str>>>,
-        values: Option<Vector<'_, ForwardsUOffset<&str>>>,
+        keys: Option<Offsets<'_, &str>>,
+        values: Option<Offsets<'_, &str>>,
     ) -> Result<Vec<(String, String)>, DecodeError> {
         let keys = self.keys("keys", keys)?;
         let count = values.map_or(0, |values| values.len());
@@ -147,8 +225,8 @@ impl Fields<'_> {
     /// The expansion a message begins with: as much as one change may set.
     pub fn first_expansion(
         &self,
-        keys: Option<Vector<'_, ForwardsUOffset<&str>>>,
-        values: Option<Vector<'_, ForwardsUOffset<&str>>>,
+        keys: Option<Offsets<'_, &str>>,
+        values: Option<Offsets<'_, &str>>,
     ) -> Result<Vec<(String, String)>, DecodeError> {
         let expansion = self.pairs(keys, values)?;
         let checked = check_expansion(&expansion, &[]);
@@ -157,19 +235,11 @@ impl Fields<'_> {
     }
 
     pub fn limit(&self, limit: u32) -> Result<u32, DecodeError> {
-        if limit > PAGE_ENTRIES_MAX {
-            return Err(self.error(
-                "limit",
-                format!("{limit} is over the limit of {PAGE_ENTRIES_MAX}"),
-            ));
-        }
+        self.at_most("limit", limit as usize, PAGE_ENTRIES_MAX as usize)?;
         Ok(limit)
     }
 
-    pub fn entries(
-        &self,
-        entries: Option<Vector<'_, ForwardsUOffset<v1::Entry<'_>>>>,
-    ) -> Result<Vec<Entry>, DecodeError> {
+    pub fn entries(&self, entries: Option<Offsets<'_, v1::Entry<'_>>>) -> Result<Vec<Entry>, DecodeError> {
         let mut out =
             Vec::with_capacity(entries.map_or(0, |entries| entries.len().min(PAGE_ENTRIES_MAX as usize)));
         for entry in entries.iter().flatten() {
@@ -177,7 +247,7 @@ impl Fields<'_> {
                 seq: Seq(entry.seq()),
                 ts: Ts(entry.ts()),
                 kind: entry.kind(),
-                sender: self.name("sender", entry.sender(), UserId::new)?,
+                sender: self.name("sender", entry.sender())?,
                 sender_number: UserNumber(entry.sender_number()),
                 client_message_id: ClientMessageId(entry.client_message_id()),
                 body: self.body(entry.body())?,

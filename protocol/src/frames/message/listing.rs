@@ -1,9 +1,13 @@
 //! Frames for the channel list and the user's per-channel settings.
 
 use bytes::Bytes;
+use flatbuffers::{Vector, WIPOffset};
 
+use super::codec::{
+    Body, Codec, Decoded, Element, Offsets, Written, list, optional_list, optional_name, optional_vector,
+};
 use super::fields::{Fields, position};
-use super::table::{Builder, Payload, Table, optional_string, strings};
+use super::table::{Builder, Payload, Table, optional_string};
 use super::{DecodeError, RequestId};
 use crate::frames::listing::{
     ChannelLevels, ChannelTitles, ListRow, NewsRow, pack, pack_update, unpack, unpack_update,
@@ -43,27 +47,69 @@ macro_rules! listing {
     };
 }
 
-/// See [`Message::ReadList`](super::Message::ReadList).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ReadList {
-    /// Answered with it.
-    pub request: RequestId,
-    /// The version of the last answer; empty for the whole list.
-    pub version: Bytes,
-    /// Whether the client wants to hear from now on when something changes.
-    pub live: bool,
-    /// Whether the client wants the titles of groups and channels.
-    pub titles: bool,
-    /// Whether the client wants their notification levels.
-    pub levels: bool,
-    /// With `live`: whether the client takes personal updates.
-    pub personal: bool,
-    /// Unless empty, this is a row request: only for these channels, and without a version.
-    pub only: Vec<ChannelName>,
-    /// Whether the client accepts a partial list while shards are down.
-    pub partial: bool,
-    /// Whether the client takes capped groups from the inbox: newest first, and without a limit.
-    pub inbox: bool,
+tables! {
+    /// See [`Message::ReadList`](super::Message::ReadList).
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct ReadList: Request<ReadListArgs> {
+        /// Answered with it.
+        pub request: RequestId,
+        /// The version of the last answer; empty for the whole list.
+        pub version: Bytes = Version,
+        /// Whether the client wants to hear from now on when something changes.
+        pub live: bool,
+        /// Whether the client wants the titles of groups and channels.
+        pub titles: bool,
+        /// Whether the client wants their notification levels.
+        pub levels: bool,
+        /// With `live`: whether the client takes personal updates.
+        pub personal: bool,
+        /// Unless empty, this is a row request: only for these channels, and without a version.
+        pub only: Vec<ChannelName> = optional_list(LIST_NAMED_MAX),
+        /// Whether the client accepts a partial list while shards are down.
+        pub partial: bool,
+        /// Whether the client takes capped groups from the inbox: newest first, and without a limit.
+        pub inbox: bool,
+    }
+
+    /// See [`Message::ReadDraft`](super::Message::ReadDraft).
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct ReadDraft: Request<ReadDraftArgs> {
+        /// Answered with it.
+        pub request: RequestId,
+        /// The group.
+        pub group: GroupId,
+        /// The channel.
+        pub channel: ChannelId,
+    }
+
+    /// See [`Message::KeptDraft`](super::Message::KeptDraft).
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct KeptDraft: Response<KeptDraftArgs> {
+        /// The request it answers.
+        pub request: RequestId,
+        /// What the user has begun to write; opaque, and empty if nothing.
+        pub draft: Bytes = Body(DRAFT_BYTES_MAX),
+    }
+
+    /// See [`Message::ListChanged`](super::Message::ListChanged).
+    #[derive(Debug, Clone, Default, PartialEq, Eq)]
+    pub struct ListChanged: Notice<ListChangedArgs> {
+        /// With personal updates: the rows that have changed. If there are none, anything may have.
+        pub channels: Vec<ChannelName> = optional_list(LIST_NAMED_MAX),
+    }
+
+    /// See [`Message::ListRead`](super::Message::ListRead).
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct ListRead: Notice<ListReadArgs> where check_epoch {
+        /// The group.
+        pub group: GroupId,
+        /// The channel.
+        pub channel: ChannelId,
+        /// Up to where, and the generation that the device has heard of last.
+        pub read: ReadUpTo as (epoch, seq, generation),
+        /// With personal updates: whether this is the stored position.
+        pub stored: bool,
+    }
 }
 
 /// A channel and its group.
@@ -149,26 +195,6 @@ pub struct KeepChannel {
     pub change: KeepChange,
 }
 
-/// See [`Message::ReadDraft`](super::Message::ReadDraft).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ReadDraft {
-    /// Answered with it.
-    pub request: RequestId,
-    /// The group.
-    pub group: GroupId,
-    /// The channel.
-    pub channel: ChannelId,
-}
-
-/// See [`Message::KeptDraft`](super::Message::KeptDraft).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct KeptDraft {
-    /// The request it answers.
-    pub request: RequestId,
-    /// What the user has begun to write; opaque, and empty if nothing.
-    pub draft: Bytes,
-}
-
 /// See [`Message::MarkAllRead`](super::Message::MarkAllRead).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MarkAllRead {
@@ -178,13 +204,6 @@ pub struct MarkAllRead {
     pub version: Bytes,
     /// The last news of each shard that the list has taken in since.
     pub news: Vec<(ShardId, u64)>,
-}
-
-/// See [`Message::ListChanged`](super::Message::ListChanged).
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct ListChanged {
-    /// With personal updates: the rows that have changed. If there are none, anything may have.
-    pub channels: Vec<ChannelName>,
 }
 
 /// See [`Message::ListNews`](super::Message::ListNews).
@@ -204,115 +223,19 @@ pub struct ListNews {
     pub personal: bool,
 }
 
-/// See [`Message::ListRead`](super::Message::ListRead).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ListRead {
-    /// The group.
-    pub group: GroupId,
-    /// The channel.
-    pub channel: ChannelId,
-    /// Up to where, and the generation that the device has heard of last.
-    pub read: ReadUpTo,
-    /// With personal updates: whether this is the stored position.
-    pub stored: bool,
-}
-
-type Names<'a> = flatbuffers::Vector<'a, flatbuffers::ForwardsUOffset<v1::ChannelName<'a>>>;
-
-fn read_names(
-    fields: &Fields<'_>,
-    field: &'static str,
-    given: Option<Names<'_>>,
-) -> Result<Vec<ChannelName>, DecodeError> {
-    fields.at_most(field, given.map_or(0, |names| names.len()), LIST_NAMED_MAX)?;
-    let mut names = Vec::new();
-    for name in given.iter().flatten() {
-        names.push((
-            fields.name(field, name.group(), GroupId::new)?,
-            fields.name(field, name.channel(), ChannelId::new)?,
-        ));
-    }
-    Ok(names)
-}
-
-fn build_names<'a>(b: &mut Builder<'a>, names: &[ChannelName]) -> Option<flatbuffers::WIPOffset<Names<'a>>> {
-    let mut tables = Vec::new();
-    for (group, channel) in names {
-        let args = v1::ChannelNameArgs {
-            group: Some(b.create_string(group.as_str())),
-            channel: Some(b.create_string(channel.as_str())),
-        };
-        tables.push(v1::ChannelName::create(b, &args));
-    }
-    (!tables.is_empty()).then(|| b.create_vector(&tables))
-}
-
-fn version(fields: &Fields<'_>, given: Option<flatbuffers::Vector<'_, u8>>) -> Result<Bytes, DecodeError> {
-    let length = given.map_or(0, |version| version.len());
-    if length > LIST_VERSION_BYTES_MAX {
-        let reason = format!("{length} bytes are over the limit of {LIST_VERSION_BYTES_MAX}");
-        return Err(fields.error("version", reason));
-    }
-    Ok(given.map_or_else(Bytes::new, |version| fields.payload.slice_ref(version.bytes())))
-}
-
-impl Table for ReadList {
-    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
-        let t = payload.table::<v1::ReadList<'_>>()?;
-        let fields = payload.request(t.request())?;
-        Ok(Self {
-            request: t.request(),
-            version: version(&fields, t.version())?,
-            live: t.live(),
-            titles: t.titles(),
-            levels: t.levels(),
-            personal: t.personal(),
-            only: read_names(&fields, "only", t.only())?,
-            inbox: t.inbox(),
-            partial: t.partial(),
-        })
-    }
-
-    fn build(&self, b: &mut Builder<'_>) {
-        let args = v1::ReadListArgs {
-            request: self.request,
-            version: Some(b.create_vector(&self.version[..])),
-            live: self.live,
-            titles: self.titles,
-            levels: self.levels,
-            personal: self.personal,
-            only: build_names(b, &self.only),
-            inbox: self.inbox,
-            partial: self.partial,
-        };
-        let table = v1::ReadList::create(b, &args);
-        b.finish_minimal(table);
-    }
-}
-
 impl Table for List {
     fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
         let t = payload.table::<v1::List<'_>>()?;
         let fields = payload.fields(t.request());
         let named = t.all().map_or(0, |all| all.len());
         let count = t.groups().map_or(0, |groups| groups.len()).max(named);
-        if count > LIST_GROUPS_MAX {
-            let reason = format!("{count} groups are over the limit of {LIST_GROUPS_MAX}");
-            return Err(fields.error("groups", reason));
-        }
-        let (mut all, mut removed) = (Vec::new(), Vec::new());
-        for (field, given, names) in [("all", t.all(), &mut all), ("removed", t.removed(), &mut removed)] {
-            fields.at_most(field, given.map_or(0, |given| given.len()), LIST_GROUPS_MAX)?;
-            for name in given.iter().flatten() {
-                names.push(fields.name(field, Some(name), GroupId::new)?);
-            }
-        }
+        fields.count("groups", count, "groups", LIST_GROUPS_MAX)?;
+        let all = list(LIST_GROUPS_MAX).read(&fields, "all", t.all())?;
+        let removed = list(LIST_GROUPS_MAX).read(&fields, "removed", t.removed())?;
         let mut groups = Vec::with_capacity(t.groups().map_or(0, |groups| groups.len()));
         let mut rows_in_all = 0;
         for told in t.groups().iter().flatten() {
-            let packed = told
-                .rows()
-                .map_or_else(Bytes::new, |rows| fields.payload.slice_ref(rows.bytes()));
+            let packed = fields.slice(told.rows());
             let (rows, channel_titles, channel_levels) =
                 unpack(&packed, t.now_s()).map_err(|error| fields.error("rows", error.to_string()))?;
             rows_in_all += rows.len();
@@ -320,7 +243,7 @@ impl Table for List {
                 return Err(fields.error("rows", format!("more than {LIST_ROWS_MAX} rows")));
             }
             groups.push(ListGroup {
-                group: fields.name("group", told.group(), GroupId::new)?,
+                group: fields.name("group", told.group())?,
                 whole: told.whole(),
                 rows,
                 title: fields.profile_field(Field::Title, told.title())?,
@@ -328,15 +251,12 @@ impl Table for List {
                 level: fields.effective_level(told.level(), told.rule(), told.until_ms())?,
                 channel_levels,
                 capped: told.capped(),
-                peer: match told.peer() {
-                    None | Some("") => None,
-                    peer => Some(fields.name("peer", peer, UserId::new)?),
-                },
+                peer: fields.optional_name("peer", told.peer())?,
             });
         }
         Ok(Self {
             request: t.request(),
-            version: version(&fields, t.version())?,
+            version: Version.read(&fields, "version", t.version())?,
             now_s: t.now_s(),
             others: t.others(),
             all,
@@ -362,12 +282,12 @@ impl Table for List {
                 rule: told.level.rule.number(),
                 until_ms: told.level.until_ms,
                 capped: told.capped,
-                peer: optional_string(b, told.peer.as_ref().map_or("", UserId::as_str)),
+                peer: optional_name(b, &told.peer),
             };
             v1::ListGroup::create(b, &args)
         };
         let groups: Vec<_> = self.groups.iter().map(group).collect();
-        let all = strings(b, self.all.iter().map(GroupId::as_str));
+        let all = optional_vector(b, &self.all);
         let args = v1::ListArgs {
             request: self.request,
             version: Some(b.create_vector(&self.version[..])),
@@ -377,7 +297,7 @@ impl Table for List {
             groups: Some(b.create_vector(&groups)),
             more: self.more,
             truncated: self.truncated,
-            removed: strings(b, self.removed.iter().map(GroupId::as_str)),
+            removed: optional_vector(b, &self.removed),
             reset: self.reset,
             partial: self.partial,
         };
@@ -404,8 +324,8 @@ impl Table for KeepChannel {
         };
         Ok(Self {
             request: t.request(),
-            group: fields.name("group", t.group(), GroupId::new)?,
-            channel: fields.name("channel", t.channel(), ChannelId::new)?,
+            group: fields.name("group", t.group())?,
+            channel: fields.name("channel", t.channel())?,
             change,
         })
     }
@@ -431,55 +351,13 @@ impl Table for KeepChannel {
     }
 }
 
-impl Table for ReadDraft {
-    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
-        let t = payload.table::<v1::ReadDraft<'_>>()?;
-        let fields = payload.request(t.request())?;
-        Ok(Self {
-            request: t.request(),
-            group: fields.name("group", t.group(), GroupId::new)?,
-            channel: fields.name("channel", t.channel(), ChannelId::new)?,
-        })
-    }
-
-    fn build(&self, b: &mut Builder<'_>) {
-        let args = v1::ReadDraftArgs {
-            request: self.request,
-            group: Some(b.create_string(self.group.as_str())),
-            channel: Some(b.create_string(self.channel.as_str())),
-        };
-        let table = v1::ReadDraft::create(b, &args);
-        b.finish_minimal(table);
-    }
-}
-
-impl Table for KeptDraft {
-    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
-        let t = payload.table::<v1::KeptDraft<'_>>()?;
-        let fields = payload.fields(t.request());
-        Ok(Self {
-            request: t.request(),
-            draft: fields.body_within(t.draft(), DRAFT_BYTES_MAX)?,
-        })
-    }
-
-    fn build(&self, b: &mut Builder<'_>) {
-        let args = v1::KeptDraftArgs {
-            request: self.request,
-            draft: Some(b.create_vector(&self.draft[..])),
-        };
-        let table = v1::KeptDraft::create(b, &args);
-        b.finish_minimal(table);
-    }
-}
-
 impl Table for MarkAllRead {
     fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
         let t = payload.table::<v1::MarkAllRead<'_>>()?;
         let fields = payload.request(t.request())?;
         Ok(Self {
             request: t.request(),
-            version: version(&fields, t.version())?,
+            version: Version.read(&fields, "version", t.version())?,
             news: news(&fields, t.news())?,
         })
     }
@@ -500,29 +378,12 @@ impl Table for MarkAllRead {
     }
 }
 
-impl Table for ListChanged {
-    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
-        let t = payload.table::<v1::ListChanged<'_>>()?;
-        let channels = read_names(&payload.fields(0), "channels", t.channels())?;
-        Ok(Self { channels })
-    }
-
-    fn build(&self, b: &mut Builder<'_>) {
-        let channels = build_names(b, &self.channels);
-        let table = v1::ListChanged::create(b, &v1::ListChangedArgs { channels });
-        b.finish_minimal(table);
-    }
-}
-
 fn news(
     fields: &Fields<'_>,
-    given: Option<flatbuffers::Vector<'_, flatbuffers::ForwardsUOffset<v1::NewsIndex<'_>>>>,
+    given: Option<Offsets<'_, v1::NewsIndex<'_>>>,
 ) -> Result<Vec<(ShardId, u64)>, DecodeError> {
     let count = given.map_or(0, |news| news.len());
-    if count > LIST_NEWS_SHARDS_MAX {
-        let reason = format!("{count} shards are over the limit of {LIST_NEWS_SHARDS_MAX}");
-        return Err(fields.error("news", reason));
-    }
+    fields.count("news", count, "shards", LIST_NEWS_SHARDS_MAX)?;
     let of_shard = |news: v1::NewsIndex<'_>| (ShardId(news.shard()), news.index());
     Ok(given.iter().flatten().map(of_shard).collect())
 }
@@ -531,11 +392,9 @@ impl Table for ListNews {
     fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
         let t = payload.table::<v1::ListNews<'_>>()?;
         let fields = payload.fields(0);
-        let packed = t
-            .rows()
-            .map_or_else(Bytes::new, |rows| fields.payload.slice_ref(rows.bytes()));
+        let packed = fields.slice(t.rows());
         Ok(Self {
-            group: fields.name("group", t.group(), GroupId::new)?,
+            group: fields.name("group", t.group())?,
             now_s: t.now_s(),
             shard: ShardId(t.shard()),
             index: t.index(),
@@ -560,34 +419,41 @@ impl Table for ListNews {
     }
 }
 
-impl Table for ListRead {
-    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
-        let t = payload.table::<v1::ListRead<'_>>()?;
-        let fields = payload.fields(0);
-        if t.epoch() == 0 {
-            return Err(fields.error("epoch", "the epoch must not be 0"));
-        }
-        Ok(Self {
-            group: fields.name("group", t.group(), GroupId::new)?,
-            channel: fields.name("channel", t.channel(), ChannelId::new)?,
-            read: ReadUpTo {
-                position: position(t.epoch(), t.seq()),
-                generation: t.generation(),
-            },
-            stored: t.stored(),
-        })
+fn check_epoch(fields: &Fields<'_>, t: &v1::ListRead<'_>) -> Decoded<()> {
+    fields.epoch_given(t.epoch())
+}
+
+/// The opaque version of a list.
+struct Version;
+
+impl Codec<Bytes> for Version {
+    type Input<'a> = Option<Vector<'a, u8>>;
+    type Output<'b> = Written<Vector<'b, u8>>;
+
+    fn read(self, fields: &Fields<'_>, field: &'static str, input: Self::Input<'_>) -> Decoded<Bytes> {
+        fields.count(
+            field,
+            input.unwrap_or_default().len(),
+            "bytes",
+            LIST_VERSION_BYTES_MAX,
+        )?;
+        Ok(fields.slice(input))
     }
 
-    fn build(&self, b: &mut Builder<'_>) {
-        let args = v1::ListReadArgs {
-            group: Some(b.create_string(self.group.as_str())),
-            channel: Some(b.create_string(self.channel.as_str())),
-            epoch: self.read.position.epoch.0,
-            seq: self.read.position.seq.0,
-            generation: self.read.generation,
-            stored: self.stored,
-        };
-        let table = v1::ListRead::create(b, &args);
-        b.finish_minimal(table);
+    fn write<'b>(self, b: &mut Builder<'b>, version: &Bytes) -> Self::Output<'b> {
+        Some(b.create_vector(version))
+    }
+}
+
+impl Element for ChannelName {
+    type Wire<'a> = v1::ChannelName<'a>;
+
+    fn read(fields: &Fields<'_>, field: &'static str, t: Self::Wire<'_>) -> Decoded<Self> {
+        Ok((fields.name(field, t.group())?, fields.name(field, t.channel())?))
+    }
+
+    fn build<'b>(&self, b: &mut Builder<'b>) -> WIPOffset<Self::Wire<'b>> {
+        let (group, channel) = (Some(self.0.build(b)), Some(self.1.build(b)));
+        v1::ChannelName::create(b, &v1::ChannelNameArgs { group, channel })
     }
 }

@@ -1,9 +1,10 @@
 //! Frames for writing to a channel's log and for reading its entries.
 
 use bytes::Bytes;
-use flatbuffers::{ForwardsUOffset, Vector, WIPOffset};
+use flatbuffers::WIPOffset;
 
-use super::fields::position;
+use super::codec::{Decoded, Offsets};
+use super::fields::Fields;
 use super::table::{Builder, Payload, Table, optional_string, pairs, strings};
 use super::{DecodeError, RequestId, UNSENT, quality};
 use crate::frames::wire::v1;
@@ -13,7 +14,7 @@ use crate::model::ids::{
 use crate::model::push::PUSH_TEXT_BYTES_MAX;
 use crate::model::{Anchor, Direction, Qualities};
 
-type Entries<'a> = WIPOffset<Vector<'a, ForwardsUOffset<v1::Entry<'a>>>>;
+type Entries<'a> = WIPOffset<Offsets<'a, v1::Entry<'a>>>;
 
 macro_rules! log {
     ($($listed:tt)*) => {
@@ -136,30 +137,32 @@ pub struct Entry {
     pub qualities: Option<Box<Qualities>>,
 }
 
-/// See [`Message::ClientAck`](super::Message::ClientAck).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ClientAck {
-    /// The channel.
-    pub channel: ChannelNumber,
-    /// Everything up to here has arrived.
-    pub position: Position,
-}
+tables! {
+    /// See [`Message::ClientAck`](super::Message::ClientAck).
+    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    pub struct ClientAck: Notice<ClientAckArgs> {
+        /// The channel.
+        pub channel: ChannelNumber,
+        /// Everything up to here has arrived.
+        pub position: Position as (epoch, seq),
+    }
 
-/// See [`Message::Sync`](super::Message::Sync).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Sync {
-    /// Answered with it.
-    pub request: RequestId,
-    /// The group.
-    pub group: GroupId,
-    /// The channel.
-    pub channel: ChannelId,
-    /// The position held.
-    pub position: Position,
-    /// Most entries; 0 leaves it to the server.
-    pub limit: u32,
-    /// Not 0: the entries with a later time stamp, whatever the position.
-    pub ts: Ts,
+    /// See [`Message::Sync`](super::Message::Sync).
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct Sync: Request<SyncArgs> {
+        /// Answered with it.
+        pub request: RequestId,
+        /// The group.
+        pub group: GroupId,
+        /// The channel.
+        pub channel: ChannelId,
+        /// The position held.
+        pub position: Position as (epoch, seq),
+        /// Most entries; 0 leaves it to the server.
+        pub limit: u32,
+        /// Not 0: the entries with a later time stamp, whatever the position.
+        pub ts: Ts where check_sync,
+    }
 }
 
 impl Sync {
@@ -272,8 +275,8 @@ impl Table for Send {
         let fields = payload.request(t.request())?;
         Ok(Self {
             request: t.request(),
-            group: fields.name("group", t.group(), GroupId::new)?,
-            channel: fields.name("channel", t.channel(), ChannelId::new)?,
+            group: fields.name("group", t.group())?,
+            channel: fields.name("channel", t.channel())?,
             client_message_id: ClientMessageId(t.client_message_id()),
             first_attempt_ms: t.first_attempt_ms(),
             body: fields.body(t.body())?,
@@ -374,58 +377,6 @@ impl Table for Deliver {
     }
 }
 
-impl Table for ClientAck {
-    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
-        let t = payload.table::<v1::ClientAck<'_>>()?;
-        Ok(Self {
-            channel: ChannelNumber(t.channel()),
-            position: position(t.epoch(), t.seq()),
-        })
-    }
-
-    fn build(&self, b: &mut Builder<'_>) {
-        let args = v1::ClientAckArgs {
-            channel: self.channel.0,
-            epoch: self.position.epoch.0,
-            seq: self.position.seq.0,
-        };
-        let table = v1::ClientAck::create(b, &args);
-        b.finish_minimal(table);
-    }
-}
-
-impl Table for Sync {
-    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
-        let t = payload.table::<v1::Sync<'_>>()?;
-        let fields = payload.request(t.request())?;
-        Ok(Self {
-            request: t.request(),
-            group: fields.name("group", t.group(), GroupId::new)?,
-            channel: fields.name("channel", t.channel(), ChannelId::new)?,
-            position: position(t.epoch(), t.seq()),
-            limit: fields.limit(t.limit())?,
-            ts: fields.one_place(t.epoch() != 0 || t.seq() != 0, t.ts())?,
-        })
-    }
-
-    fn build(&self, b: &mut Builder<'_>) {
-        let group = Some(b.create_string(self.group.as_str()));
-        let channel = Some(b.create_string(self.channel.as_str()));
-        let (epoch, seq) = (self.position.epoch.0, self.position.seq.0);
-        let args = v1::SyncArgs {
-            request: self.request,
-            group,
-            channel,
-            epoch,
-            seq,
-            limit: self.limit,
-            ts: self.ts.0,
-        };
-        let table = v1::Sync::create(b, &args);
-        b.finish_minimal(table);
-    }
-}
-
 impl Table for History {
     fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
         let t = payload.table::<v1::History<'_>>()?;
@@ -437,8 +388,8 @@ impl Table for History {
         };
         Ok(Self {
             request: t.request(),
-            group: fields.name("group", t.group(), GroupId::new)?,
-            channel: fields.name("channel", t.channel(), ChannelId::new)?,
+            group: fields.name("group", t.group())?,
+            channel: fields.name("channel", t.channel())?,
             anchor: Seq(t.anchor()),
             direction,
             limit: fields.limit(t.limit())?,
@@ -550,4 +501,9 @@ fn is_of_change(entry: &Entry) -> bool {
     entry.target.0 | entry.version.0 | u64::from(entry.hole) != 0
         || entry.keys_elsewhere
         || !(entry.expansion.is_empty() && entry.removed.is_empty())
+}
+
+fn check_sync(fields: &Fields<'_>, t: &v1::Sync<'_>) -> Decoded<()> {
+    fields.limit(t.limit())?;
+    fields.one_place(t.epoch() != 0 || t.seq() != 0, t.ts()).map(drop)
 }

@@ -1,5 +1,6 @@
 //! Frames for notification settings.
 
+use super::codec::optional_name;
 use super::fields::Fields;
 use super::table::{Builder, Payload, Table, optional_string};
 use super::{DecodeError, RequestId};
@@ -76,11 +77,11 @@ impl Fields<'_> {
         group: Option<&str>,
         channel: Option<&str>,
     ) -> Result<(Option<GroupId>, Option<ChannelId>), DecodeError> {
-        let channel = self.optional_channel("channel", channel)?;
+        let channel = self.optional_name("channel", channel)?;
         if channel.is_none() && group.is_none_or(str::is_empty) {
             return Ok((None, None));
         }
-        Ok((Some(self.name("group", group, GroupId::new)?), channel))
+        Ok((Some(self.name("group", group)?), channel))
     }
 
     fn level(&self, field: &'static str, number: u8) -> Result<Option<NotifyLevel>, DecodeError> {
@@ -167,8 +168,8 @@ impl Table for ReadNotifications {
     fn build(&self, b: &mut Builder<'_>) {
         let args = v1::ReadNotificationsArgs {
             request: self.request,
-            group: optional_string(b, self.group.as_ref().map_or("", GroupId::as_str)),
-            channel: optional_string(b, self.channel.as_ref().map_or("", ChannelId::as_str)),
+            group: optional_name(b, &self.group),
+            channel: optional_name(b, &self.channel),
         };
         let table = v1::ReadNotifications::create(b, &args);
         b.finish_minimal(table);
@@ -248,8 +249,8 @@ impl Table for SetNotifications {
         let (level, until_ms) = setting_fields(self.setting);
         let args = v1::SetNotificationsArgs {
             request: self.request,
-            group: optional_string(b, self.group.as_ref().map_or("", GroupId::as_str)),
-            channel: optional_string(b, self.channel.as_ref().map_or("", ChannelId::as_str)),
+            group: optional_name(b, &self.group),
+            channel: optional_name(b, &self.channel),
             level,
             until_ms,
             as_default: self.as_default,

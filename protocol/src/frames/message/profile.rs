@@ -2,12 +2,16 @@
 //!
 //! Writes are validated by [`crate::profile`]. In responses only lengths are checked, so that a later release can relax a rule.
 
+use super::codec::{Codec, Decoded, Element, OptionalText, list, names, optional_name};
 use super::fields::Fields;
-use super::table::{Builder, Payload, Table, optional_string, strings};
+use super::table::{Builder, Payload, Table, optional_string};
 use super::{DecodeError, RequestId};
 use crate::frames::wire::v1;
 use crate::model::ids::{ChannelId, GroupId, UserId};
-use crate::model::limits::{CHANNEL_PROFILES_MAX, PROFILES_CHANGED_MAX, PROFILES_MAX};
+use crate::model::limits::{
+    AVATAR_URL_BYTES_MAX, CHANNEL_PROFILES_MAX, DISPLAY_NAME_BYTES_MAX, PROFILE_DATA_BYTES_MAX,
+    PROFILES_CHANGED_MAX, PROFILES_MAX, TITLE_BYTES_MAX, TOPIC_BYTES_MAX,
+};
 use crate::model::profile::{Field, FieldError};
 
 macro_rules! profile {
@@ -31,37 +35,74 @@ macro_rules! profile {
     };
 }
 
-/// See [`Message::ReadProfiles`](super::Message::ReadProfiles).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ReadProfiles {
-    /// The request id.
-    pub request: RequestId,
-    /// 1 to `PROFILES_MAX` users.
-    pub users: Vec<UserId>,
-    /// Whether to arm a one-shot watch for each of them.
-    pub watch: bool,
-}
+tables! {
+    /// See [`Message::ReadProfiles`](super::Message::ReadProfiles).
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct ReadProfiles: Request<ReadProfilesArgs> {
+        /// The request id.
+        pub request: RequestId,
+        /// 1 to `PROFILES_MAX` users.
+        pub users: Vec<UserId> = names(PROFILES_MAX) where check_users,
+        /// Whether to arm a one-shot watch for each of them.
+        pub watch: bool,
+    }
 
-/// A user's profile. Unset fields are empty.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Profile {
-    /// The user's name.
-    pub user: UserId,
-    /// The name to display.
-    pub display_name: String,
-    /// The URL of the user's avatar.
-    pub avatar_url: String,
-    /// Application-defined data.
-    pub data: String,
-}
+    /// A user's profile. Unset fields are empty.
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct Profile: Element<ProfileArgs> {
+        /// The user's name.
+        pub user: UserId,
+        /// The name to display.
+        pub display_name: String = OptionalText(DISPLAY_NAME_BYTES_MAX),
+        /// The URL of the user's avatar.
+        pub avatar_url: String = OptionalText(AVATAR_URL_BYTES_MAX),
+        /// Application-defined data.
+        pub data: String = OptionalText(PROFILE_DATA_BYTES_MAX),
+    }
 
-/// See [`Message::Profiles`](super::Message::Profiles).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Profiles {
-    /// The request it answers.
-    pub request: RequestId,
-    /// Omits users who are unknown, erased or without a profile.
-    pub profiles: Vec<Profile>,
+    /// See [`Message::Profiles`](super::Message::Profiles).
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct Profiles: Response<ProfilesArgs> {
+        /// The request it answers.
+        pub request: RequestId,
+        /// Omits users who are unknown, erased or without a profile.
+        pub profiles: Vec<Profile> = list(PROFILES_MAX),
+    }
+
+    /// See [`Message::ReadGroupProfile`](super::Message::ReadGroupProfile).
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct ReadGroupProfile: Request<ReadGroupProfileArgs> {
+        /// The request id.
+        pub request: RequestId,
+        /// The group.
+        pub group: GroupId,
+        /// At most `CHANNEL_PROFILES_MAX` of its channels.
+        pub channels: Vec<ChannelId> = names(CHANNEL_PROFILES_MAX),
+        /// Whether to arm a one-shot watch for the group and all its channels.
+        pub watch: bool,
+    }
+
+    /// A channel's profile. Unset fields are empty.
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct ChannelProfile: Element<ChannelProfileArgs> {
+        /// The channel's name.
+        pub channel: ChannelId,
+        /// The channel's title.
+        pub title: String = OptionalText(TITLE_BYTES_MAX),
+        /// The channel's topic.
+        pub topic: String = OptionalText(TOPIC_BYTES_MAX),
+    }
+
+    /// See [`Message::ProfilesChanged`](super::Message::ProfilesChanged). The watches that it names are disarmed.
+    #[derive(Debug, Clone, Default, PartialEq, Eq)]
+    pub struct ProfilesChanged: Notice<ProfilesChangedArgs> {
+        /// At most `PROFILES_CHANGED_MAX` users.
+        pub users: Vec<UserId> = names(PROFILES_CHANGED_MAX),
+        /// At most `PROFILES_CHANGED_MAX` groups.
+        pub groups: Vec<GroupId> = names(PROFILES_CHANGED_MAX),
+        /// Whether any watched profile may have changed.
+        pub all: bool,
+    }
 }
 
 /// See [`Message::SetProfile`](super::Message::SetProfile). `None` keeps a field, and an empty value clears it.
@@ -75,30 +116,6 @@ pub struct SetProfile {
     pub avatar_url: Option<String>,
     /// The new application-defined data.
     pub data: Option<String>,
-}
-
-/// See [`Message::ReadGroupProfile`](super::Message::ReadGroupProfile).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ReadGroupProfile {
-    /// The request id.
-    pub request: RequestId,
-    /// The group.
-    pub group: GroupId,
-    /// At most `CHANNEL_PROFILES_MAX` of its channels.
-    pub channels: Vec<ChannelId>,
-    /// Whether to arm a one-shot watch for the group and all its channels.
-    pub watch: bool,
-}
-
-/// A channel's profile. Unset fields are empty.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ChannelProfile {
-    /// The channel's name.
-    pub channel: ChannelId,
-    /// The channel's title.
-    pub title: String,
-    /// The channel's topic.
-    pub topic: String,
 }
 
 /// See [`Message::GroupProfile`](super::Message::GroupProfile).
@@ -127,17 +144,6 @@ pub struct SetGroupProfile {
     pub title: Option<String>,
     /// The new topic.
     pub topic: Option<String>,
-}
-
-/// See [`Message::ProfilesChanged`](super::Message::ProfilesChanged). The watches that it names are disarmed.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct ProfilesChanged {
-    /// At most `PROFILES_CHANGED_MAX` users.
-    pub users: Vec<UserId>,
-    /// At most `PROFILES_CHANGED_MAX` groups.
-    pub groups: Vec<GroupId>,
-    /// Whether any watched profile may have changed.
-    pub all: bool,
 }
 
 impl SetProfile {
@@ -191,70 +197,6 @@ impl Fields<'_> {
     }
 }
 
-impl Table for ReadProfiles {
-    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
-        let t = payload.table::<v1::ReadProfiles<'_>>()?;
-        let fields = payload.request(t.request())?;
-        let users = fields.names("users", t.users(), PROFILES_MAX, UserId::new)?;
-        if users.is_empty() {
-            return Err(fields.error("users", "must name at least one user"));
-        }
-        Ok(Self {
-            request: t.request(),
-            users,
-            watch: t.watch(),
-        })
-    }
-
-    fn build(&self, b: &mut Builder<'_>) {
-        let args = v1::ReadProfilesArgs {
-            request: self.request,
-            users: strings(b, self.users.iter().map(UserId::as_str)),
-            watch: self.watch,
-        };
-        let table = v1::ReadProfiles::create(b, &args);
-        b.finish_minimal(table);
-    }
-}
-
-impl Table for Profiles {
-    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
-        let t = payload.table::<v1::Profiles<'_>>()?;
-        let fields = payload.fields(t.request());
-        fields.at_most("profiles", t.profiles().map_or(0, |all| all.len()), PROFILES_MAX)?;
-        let mut profiles = Vec::new();
-        for profile in t.profiles().iter().flatten() {
-            profiles.push(Profile {
-                user: fields.name("user", profile.user(), UserId::new)?,
-                display_name: fields.profile_field(Field::DisplayName, profile.display_name())?,
-                avatar_url: fields.profile_field(Field::AvatarUrl, profile.avatar_url())?,
-                data: fields.profile_field(Field::Data, profile.data())?,
-            });
-        }
-        let request = t.request();
-        Ok(Self { request, profiles })
-    }
-
-    fn build(&self, b: &mut Builder<'_>) {
-        let profiles = self.profiles.iter().map(|profile| {
-            let args = v1::ProfileArgs {
-                user: Some(b.create_string(profile.user.as_str())),
-                display_name: optional_string(b, &profile.display_name),
-                avatar_url: optional_string(b, &profile.avatar_url),
-                data: optional_string(b, &profile.data),
-            };
-            v1::Profile::create(b, &args)
-        });
-        let profiles: Vec<_> = profiles.collect();
-        let args = v1::ProfilesArgs {
-            request: self.request,
-            profiles: Some(b.create_vector(&profiles)),
-        };
-        let table = v1::Profiles::create(b, &args);
-        b.finish_minimal(table);
-    }
-}
-
 impl Table for SetProfile {
     fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
         let t = payload.table::<v1::SetProfile<'_>>()?;
@@ -284,44 +226,11 @@ impl Table for SetProfile {
     }
 }
 
-impl Table for ReadGroupProfile {
-    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
-        let t = payload.table::<v1::ReadGroupProfile<'_>>()?;
-        let fields = payload.request(t.request())?;
-        Ok(Self {
-            request: t.request(),
-            group: fields.name("group", t.group(), GroupId::new)?,
-            channels: fields.names("channels", t.channels(), CHANNEL_PROFILES_MAX, ChannelId::new)?,
-            watch: t.watch(),
-        })
-    }
-
-    fn build(&self, b: &mut Builder<'_>) {
-        let args = v1::ReadGroupProfileArgs {
-            request: self.request,
-            group: Some(b.create_string(self.group.as_str())),
-            channels: strings(b, self.channels.iter().map(ChannelId::as_str)),
-            watch: self.watch,
-        };
-        let table = v1::ReadGroupProfile::create(b, &args);
-        b.finish_minimal(table);
-    }
-}
-
 impl Table for GroupProfile {
     fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
         let t = payload.table::<v1::GroupProfile<'_>>()?;
         let fields = payload.fields(t.request());
-        let count = t.channels().map_or(0, |all| all.len());
-        fields.at_most("channels", count, CHANNEL_PROFILES_MAX)?;
-        let mut channels = Vec::new();
-        for profile in t.channels().iter().flatten() {
-            channels.push(ChannelProfile {
-                channel: fields.name("channel", profile.channel(), ChannelId::new)?,
-                title: fields.profile_field(Field::Title, profile.title())?,
-                topic: fields.profile_field(Field::Topic, profile.topic())?,
-            });
-        }
+        let channels = list(CHANNEL_PROFILES_MAX).read(&fields, "channels", t.channels())?;
         Ok(Self {
             request: t.request(),
             title: fields.profile_field(Field::Title, t.title())?,
@@ -331,15 +240,7 @@ impl Table for GroupProfile {
     }
 
     fn build(&self, b: &mut Builder<'_>) {
-        let channels = self.channels.iter().map(|profile| {
-            let args = v1::ChannelProfileArgs {
-                channel: Some(b.create_string(profile.channel.as_str())),
-                title: optional_string(b, &profile.title),
-                topic: optional_string(b, &profile.topic),
-            };
-            v1::ChannelProfile::create(b, &args)
-        });
-        let channels: Vec<_> = channels.collect();
+        let channels: Vec<_> = self.channels.iter().map(|profile| profile.build(b)).collect();
         let args = v1::GroupProfileArgs {
             request: self.request,
             title: optional_string(b, &self.title),
@@ -358,8 +259,8 @@ impl Table for SetGroupProfile {
         let [title, topic] = fields.masked(t.fields(), [t.title(), t.topic()])?;
         let set = Self {
             request: t.request(),
-            group: fields.name("group", t.group(), GroupId::new)?,
-            channel: fields.optional_channel("channel", t.channel())?,
+            group: fields.name("group", t.group())?,
+            channel: fields.optional_name("channel", t.channel())?,
             title,
             topic,
         };
@@ -371,7 +272,7 @@ impl Table for SetGroupProfile {
         let args = v1::SetGroupProfileArgs {
             request: self.request,
             group: Some(b.create_string(self.group.as_str())),
-            channel: optional_string(b, self.channel.as_ref().map_or("", ChannelId::as_str)),
+            channel: optional_name(b, &self.channel),
             fields: mask(&[&self.title, &self.topic]),
             title: optional_string(b, self.title.as_deref().unwrap_or_default()),
             topic: optional_string(b, self.topic.as_deref().unwrap_or_default()),
@@ -381,24 +282,9 @@ impl Table for SetGroupProfile {
     }
 }
 
-impl Table for ProfilesChanged {
-    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
-        let t = payload.table::<v1::ProfilesChanged<'_>>()?;
-        let fields = payload.fields(0);
-        Ok(Self {
-            users: fields.names("users", t.users(), PROFILES_CHANGED_MAX, UserId::new)?,
-            groups: fields.names("groups", t.groups(), PROFILES_CHANGED_MAX, GroupId::new)?,
-            all: t.all(),
-        })
+fn check_users(fields: &Fields<'_>, t: &v1::ReadProfiles<'_>) -> Decoded<()> {
+    if t.users().unwrap_or_default().is_empty() {
+        return Err(fields.error("users", "must name at least one user"));
     }
-
-    fn build(&self, b: &mut Builder<'_>) {
-        let args = v1::ProfilesChangedArgs {
-            users: strings(b, self.users.iter().map(UserId::as_str)),
-            groups: strings(b, self.groups.iter().map(GroupId::as_str)),
-            all: self.all,
-        };
-        let table = v1::ProfilesChanged::create(b, &args);
-        b.finish_minimal(table);
-    }
+    Ok(())
 }

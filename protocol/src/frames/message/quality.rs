@@ -1,16 +1,15 @@
 //! Wire encoding of message options (`qualities`).
 
-use flatbuffers::{ForwardsUOffset, Vector, WIPOffset};
+use flatbuffers::WIPOffset;
 
 use super::DecodeError;
+use super::codec::{Codec, names, optional_name, optional_vector};
 use super::fields::{Fields, position};
-use super::table::{Builder, strings};
+use super::table::{Builder, optional_string};
 use crate::frames::wire::v1;
-use crate::model::ids::{ChannelId, ChannelNumber, NameError, RoleId, UserGroupId, UserId};
+use crate::model::ids::ChannelNumber;
 use crate::model::limits::{MENTIONS_MAX, NAME_BYTES_MAX, TARGETS_MAX};
 use crate::model::{Mentions, Qualities, Quote};
-
-type Names<'a> = Option<Vector<'a, ForwardsUOffset<&'a str>>>;
 
 impl Fields<'_> {
     /// What a message is beside its body.
@@ -25,18 +24,17 @@ impl Fields<'_> {
             quote,
             mentions: Mentions {
                 all: t.mention_all(),
-                roles: self.names("mentioned_roles", t.mentioned_roles(), MENTIONS_MAX, RoleId::new)?,
-                user_groups: self.names(
+                roles: names(MENTIONS_MAX).read(self, "mentioned_roles", t.mentioned_roles())?,
+                user_groups: names(MENTIONS_MAX).read(
+                    self,
                     "mentioned_user_groups",
                     t.mentioned_user_groups(),
-                    MENTIONS_MAX,
-                    UserGroupId::new,
                 )?,
-                users: self.names("mentioned_users", t.mentioned_users(), MENTIONS_MAX, UserId::new)?,
+                users: names(MENTIONS_MAX).read(self, "mentioned_users", t.mentioned_users())?,
                 ..Mentions::default()
             },
             uncounted: t.uncounted(),
-            targets: self.names("targets", t.targets(), TARGETS_MAX, UserId::new)?,
+            targets: names(TARGETS_MAX).read(self, "targets", t.targets())?,
             low: self.low(t.priority())?,
             ..Qualities::default()
         };
@@ -55,31 +53,12 @@ impl Fields<'_> {
     }
 
     fn quote(&self, t: v1::Quote<'_>) -> Result<Quote, DecodeError> {
-        let channel = match t.channel() {
-            None | Some("") => None,
-            name => Some(self.name("channel", name, ChannelId::new)?),
-        };
         Ok(Quote {
-            channel,
+            channel: self.optional_name("channel", t.channel())?,
             position: position(t.epoch(), t.seq()),
             number: ChannelNumber(t.number()),
             ..Quote::default()
         })
-    }
-
-    pub(super) fn names<T>(
-        &self,
-        field: &'static str,
-        names: Names<'_>,
-        most: usize,
-        new: fn(&str) -> Result<T, NameError>,
-    ) -> Result<Vec<T>, DecodeError> {
-        let count = names.map_or(0, |names| names.len());
-        if count > most {
-            return Err(self.error(field, format!("{count} names are over the limit of {most}")));
-        }
-        let names = names.iter().flatten();
-        names.map(|name| self.name(field, Some(name), new)).collect()
     }
 }
 
@@ -97,15 +76,10 @@ pub(super) fn build<'a>(
         low,
         ..
     } = qualities?;
-    let text = |b: &mut Builder<'a>, text: &str| (!text.is_empty()).then(|| b.create_string(text));
-    let content_type = text(b, content_type);
+    let content_type = optional_string(b, content_type);
     let quote = quote.as_ref().map(|quote| {
-        let channel = quote
-            .channel
-            .as_ref()
-            .map(|channel| b.create_string(channel.as_str()));
         let args = v1::QuoteArgs {
-            channel,
+            channel: optional_name(b, &quote.channel),
             number: quote.number.0,
             epoch: quote.position.epoch.0,
             seq: quote.position.seq.0,
@@ -116,11 +90,11 @@ pub(super) fn build<'a>(
         content_type,
         quote,
         mention_all: mentions.all,
-        mentioned_roles: strings(b, mentions.roles.iter().map(RoleId::as_str)),
-        mentioned_user_groups: strings(b, mentions.user_groups.iter().map(UserGroupId::as_str)),
-        mentioned_users: strings(b, mentions.users.iter().map(UserId::as_str)),
+        mentioned_roles: optional_vector(b, &mentions.roles),
+        mentioned_user_groups: optional_vector(b, &mentions.user_groups),
+        mentioned_users: optional_vector(b, &mentions.users),
         uncounted: *uncounted,
-        targets: strings(b, targets.iter().map(UserId::as_str)),
+        targets: optional_vector(b, targets),
         priority: u8::from(*low),
     };
     Some(v1::Qualities::create(b, &args))

@@ -1,7 +1,7 @@
 //! The frame by which an edge reports whether it can serve requests.
 
-use super::DecodeError;
-use super::table::{Builder, Payload, Table};
+use super::codec::{Decoded, Text};
+use super::fields::Fields;
 use crate::frames::wire::v1;
 use crate::model::limits::TEXT_BYTES_MAX;
 
@@ -14,42 +14,20 @@ macro_rules! service {
     };
 }
 
-/// See [`Message::Service`](super::Message::Service).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Service {
-    /// Whether it can. The connection goes on either way.
-    pub serves: bool,
-    /// Why not, for people; empty if it can.
-    pub reason: String,
-    /// Other edges, `host:port`; may be empty.
-    pub edges: Vec<String>,
+tables! {
+    /// See [`Message::Service`](super::Message::Service).
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct Service: Notice<ServiceArgs> where check_edges {
+        /// Whether it can. The connection goes on either way.
+        pub serves: bool,
+        /// Why not, for people; empty if it can.
+        pub reason: String = Text(TEXT_BYTES_MAX),
+        /// Other edges, `host:port`; may be empty.
+        pub edges: Vec<String> = Text(TEXT_BYTES_MAX),
+    }
 }
 
-impl Table for Service {
-    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
-        let t = payload.table::<v1::Service<'_>>()?;
-        let fields = payload.fields(0);
-        let mut edges = Vec::new();
-        for edge in t.edges().iter().flatten() {
-            edges.push(fields.text("edges", Some(edge), TEXT_BYTES_MAX)?);
-        }
-        Ok(Self {
-            serves: t.serves(),
-            reason: fields.text("reason", t.reason(), TEXT_BYTES_MAX)?,
-            edges,
-        })
-    }
-
-    fn build(&self, b: &mut Builder<'_>) {
-        let reason = Some(b.create_string(&self.reason));
-        let edges: Vec<_> = self.edges.iter().map(|edge| b.create_string(edge)).collect();
-        let edges = Some(b.create_vector(&edges));
-        let args = v1::ServiceArgs {
-            serves: self.serves,
-            reason,
-            edges,
-        };
-        let table = v1::Service::create(b, &args);
-        b.finish_minimal(table);
-    }
+/// An error in the edges takes precedence.
+fn check_edges(fields: &Fields<'_>, t: &v1::Service<'_>) -> Decoded<()> {
+    fields.texts("edges", t.edges(), TEXT_BYTES_MAX).map(drop)
 }

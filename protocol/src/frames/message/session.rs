@@ -1,5 +1,7 @@
 //! Generic responses, keepalive and connection shutdown frames.
 
+use super::codec::{Decoded, Text};
+use super::fields::Fields;
 use super::table::{Builder, Payload, Table};
 use super::{DecodeError, RequestId};
 use crate::frames::wire::v1;
@@ -24,11 +26,24 @@ macro_rules! session {
     };
 }
 
-/// See [`Message::Done`](super::Message::Done).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Done {
-    /// The request it answers.
-    pub request: RequestId,
+tables! {
+    /// See [`Message::Done`](super::Message::Done).
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct Done: Response<DoneArgs> {
+        /// The request it answers.
+        pub request: RequestId,
+    }
+
+    /// See [`Message::Drain`](super::Message::Drain).
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct Drain: Notice<DrainArgs> where check_edges {
+        /// Milliseconds until the edge closes the connection.
+        pub deadline_ms: u32,
+        /// Why, for people.
+        pub reason: String = Text(TEXT_BYTES_MAX),
+        /// Other edges, `host:port`; may be empty.
+        pub edges: Vec<String> = Text(TEXT_BYTES_MAX),
+    }
 }
 
 /// See [`Message::Ping`](super::Message::Ping).
@@ -45,17 +60,6 @@ pub struct Pong {
     pub nonce: u64,
     /// The answering side's clock, Unix milliseconds.
     pub time_ms: u64,
-}
-
-/// See [`Message::Drain`](super::Message::Drain).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Drain {
-    /// Milliseconds until the edge closes the connection.
-    pub deadline_ms: u32,
-    /// Why, for people.
-    pub reason: String,
-    /// Other edges, `host:port`; may be empty.
-    pub edges: Vec<String>,
 }
 
 /// See [`Message::Error`](super::Message::Error).
@@ -101,24 +105,6 @@ impl Error {
     }
 }
 
-impl Table for Done {
-    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
-        Ok(Self {
-            request: payload.table::<v1::Done<'_>>()?.request(),
-        })
-    }
-
-    fn build(&self, b: &mut Builder<'_>) {
-        let table = v1::Done::create(
-            b,
-            &v1::DoneArgs {
-                request: self.request,
-            },
-        );
-        b.finish_minimal(table);
-    }
-}
-
 impl Table for Ping {
     fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
         Ok(Self {
@@ -149,36 +135,6 @@ impl Table for Pong {
                 time_ms: self.time_ms,
             },
         );
-        b.finish_minimal(table);
-    }
-}
-
-impl Table for Drain {
-    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
-        let fields = payload.fields(0);
-        let t = payload.table::<v1::Drain<'_>>()?;
-        let mut edges = Vec::new();
-        for edge in t.edges().iter().flatten() {
-            edges.push(fields.text("edges", Some(edge), TEXT_BYTES_MAX)?);
-        }
-        let reason = fields.text("reason", t.reason(), TEXT_BYTES_MAX)?;
-        Ok(Self {
-            deadline_ms: t.deadline_ms(),
-            reason,
-            edges,
-        })
-    }
-
-    fn build(&self, b: &mut Builder<'_>) {
-        let reason = Some(b.create_string(&self.reason));
-        let edges: Vec<_> = self.edges.iter().map(|edge| b.create_string(edge)).collect();
-        let edges = Some(b.create_vector(&edges));
-        let args = v1::DrainArgs {
-            deadline_ms: self.deadline_ms,
-            reason,
-            edges,
-        };
-        let table = v1::Drain::create(b, &args);
         b.finish_minimal(table);
     }
 }
@@ -230,4 +186,9 @@ fn class(class: Class) -> v1::ErrorClass {
         Class::Redirect => v1::ErrorClass::Redirect,
         Class::Fatal => v1::ErrorClass::Fatal,
     }
+}
+
+/// An error in the edges takes precedence.
+fn check_edges(fields: &Fields<'_>, t: &v1::Drain<'_>) -> Decoded<()> {
+    fields.texts("edges", t.edges(), TEXT_BYTES_MAX).map(drop)
 }

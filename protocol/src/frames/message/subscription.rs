@@ -1,10 +1,9 @@
 //! Frames for subscribing to channels and resuming from a position.
 
-use flatbuffers::WIPOffset;
-
-use super::fields::{Fields, position};
-use super::table::{Builder, Payload, Table};
-use super::{DecodeError, RequestId};
+use super::RequestId;
+use super::codec::{Codec, Decoded, Plain, list};
+use super::fields::Fields;
+use super::table::Builder;
 use crate::frames::wire::v1;
 use crate::model::ids::{ChannelId, ChannelNumber, GroupId, Position, Seq, Ts};
 use crate::model::limits::RESUME_POSITIONS_MAX;
@@ -33,21 +32,77 @@ pub struct SubscribeOptions {
     pub audience: bool,
 }
 
-/// See [`Message::Subscribe`](super::Message::Subscribe).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Subscribe {
-    /// Answered with it.
-    pub request: RequestId,
-    /// The group.
-    pub group: GroupId,
-    /// The channel.
-    pub channel: ChannelId,
-    /// The position held; epoch 0 starts after the head.
-    pub position: Position,
-    /// Not 0: begins after the last entry whose time stamp is not later, whatever the position.
-    pub ts: Ts,
-    /// The optional behaviour.
-    pub options: SubscribeOptions,
+tables! {
+    /// See [`Message::Subscribe`](super::Message::Subscribe).
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct Subscribe: Request<SubscribeArgs> {
+        /// Answered with it.
+        pub request: RequestId,
+        /// The group.
+        pub group: GroupId,
+        /// The channel.
+        pub channel: ChannelId,
+        /// The position held; epoch 0 starts after the head.
+        pub position: Position as (epoch, seq),
+        /// Not 0: begins after the last entry whose time stamp is not later, whatever the position.
+        pub ts: Ts where check_subscribe,
+        /// The optional behaviour.
+        pub options: SubscribeOptions as (allow_skip, audience),
+    }
+
+    /// See [`Message::Subscribed`](super::Message::Subscribed).
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct Subscribed: Response<SubscribedArgs> {
+        /// The subscribe or resume it answers.
+        pub request: RequestId,
+        /// The group.
+        pub group: GroupId,
+        /// The channel's name.
+        pub channel_name: ChannelId,
+        /// The channel's number, used by deliveries.
+        pub channel: ChannelNumber,
+        /// Deliveries begin after it.
+        pub position: Position as (epoch, seq),
+        /// The last entry of the log now.
+        pub head: Seq,
+        /// Why deliveries begin there.
+        pub start: Start,
+        /// The time stamp of the entry at the position; 0 if there is none or the edge does not hold it.
+        pub ts: Ts,
+    }
+
+    /// See [`Message::Unsubscribe`](super::Message::Unsubscribe).
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct Unsubscribe: Request<UnsubscribeArgs> {
+        /// Answered with it.
+        pub request: RequestId,
+        /// The channel.
+        pub channel: ChannelNumber,
+    }
+
+    /// See [`Message::Resume`](super::Message::Resume).
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct Resume: Request<ResumeArgs> where check_places {
+        /// Answered with it, once per place and with a final `Done`.
+        pub request: RequestId,
+        /// The channels; 1 to `RESUME_POSITIONS_MAX`.
+        pub places: Vec<Place> = list(RESUME_POSITIONS_MAX),
+        /// The optional behaviour, for all places.
+        pub options: SubscribeOptions as (allow_skip, audience),
+    }
+
+    /// One channel of a [`Resume`].
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct Place: Element<PlaceArgs> {
+        /// The group's name.
+        pub group: GroupId,
+        /// The channel's name.
+        pub channel: ChannelId,
+        /// The client's position; epoch 0 starts after the head.
+        pub position: Position as (epoch, seq),
+        /// As in [`Subscribe`].
+        pub ts: Ts where check_place,
+    }
 }
 
 /// Where a subscription's deliveries start, and why.
@@ -67,229 +122,46 @@ pub enum Start {
     FullRetention,
 }
 
-/// See [`Message::Subscribed`](super::Message::Subscribed).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Subscribed {
-    /// The subscribe or resume it answers.
-    pub request: RequestId,
-    /// The group.
-    pub group: GroupId,
-    /// The channel's name.
-    pub channel_name: ChannelId,
-    /// The channel's number, used by deliveries.
-    pub channel: ChannelNumber,
-    /// Deliveries begin after it.
-    pub position: Position,
-    /// The last entry of the log now.
-    pub head: Seq,
-    /// Why deliveries begin there.
-    pub start: Start,
-    /// The time stamp of the entry at the position; 0 if there is none or the edge does not hold it.
-    pub ts: Ts,
-}
+impl Codec<Start> for Plain {
+    type Input<'a> = v1::Start;
+    type Output<'b> = v1::Start;
 
-/// See [`Message::Unsubscribe`](super::Message::Unsubscribe).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Unsubscribe {
-    /// Answered with it.
-    pub request: RequestId,
-    /// The channel.
-    pub channel: ChannelNumber,
-}
-
-/// See [`Message::Resume`](super::Message::Resume).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Resume {
-    /// Answered with it, once per place and with a final `Done`.
-    pub request: RequestId,
-    /// The channels; 1 to `RESUME_POSITIONS_MAX`.
-    pub places: Vec<Place>,
-    /// The optional behaviour, for all places.
-    pub options: SubscribeOptions,
-}
-
-/// One channel of a [`Resume`].
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Place {
-    /// The group's name.
-    pub group: GroupId,
-    /// The channel's name.
-    pub channel: ChannelId,
-    /// The client's position; epoch 0 starts after the head.
-    pub position: Position,
-    /// As in [`Subscribe`].
-    pub ts: Ts,
-}
-
-impl Table for Subscribe {
-    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
-        let t = payload.table::<v1::Subscribe<'_>>()?;
-        let fields = payload.request(t.request())?;
-        Ok(Self {
-            request: t.request(),
-            group: fields.name("group", t.group(), GroupId::new)?,
-            channel: fields.name("channel", t.channel(), ChannelId::new)?,
-            position: position(t.epoch(), t.seq()),
-            ts: fields.one_place(t.epoch() != 0 || t.seq() != 0, t.ts())?,
-            options: SubscribeOptions {
-                allow_skip: t.allow_skip(),
-                audience: t.audience(),
-            },
-        })
-    }
-
-    fn build(&self, b: &mut Builder<'_>) {
-        let group = Some(b.create_string(self.group.as_str()));
-        let channel = Some(b.create_string(self.channel.as_str()));
-        let (epoch, seq) = (self.position.epoch.0, self.position.seq.0);
-        let args = v1::SubscribeArgs {
-            request: self.request,
-            group,
-            channel,
-            epoch,
-            seq,
-            ts: self.ts.0,
-            allow_skip: self.options.allow_skip,
-            audience: self.options.audience,
-        };
-        let table = v1::Subscribe::create(b, &args);
-        b.finish_minimal(table);
-    }
-}
-
-impl Table for Subscribed {
-    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
-        let t = payload.table::<v1::Subscribed<'_>>()?;
-        let fields = payload.fields(t.request());
-        Ok(Self {
-            request: t.request(),
-            group: fields.name("group", t.group(), GroupId::new)?,
-            channel_name: fields.name("channel_name", t.channel_name(), ChannelId::new)?,
-            channel: ChannelNumber(t.channel()),
-            position: position(t.epoch(), t.seq()),
-            head: Seq(t.head()),
-            start: start(&fields, t.start())?,
-            ts: Ts(t.ts()),
-        })
-    }
-
-    fn build(&self, b: &mut Builder<'_>) {
-        let group = Some(b.create_string(self.group.as_str()));
-        let channel_name = Some(b.create_string(self.channel_name.as_str()));
-        let args = v1::SubscribedArgs {
-            request: self.request,
-            group,
-            channel_name,
-            channel: self.channel.0,
-            epoch: self.position.epoch.0,
-            seq: self.position.seq.0,
-            head: self.head.0,
-            start: start_number(self.start),
-            ts: self.ts.0,
-        };
-        let table = v1::Subscribed::create(b, &args);
-        b.finish_minimal(table);
-    }
-}
-
-impl Table for Unsubscribe {
-    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
-        let t = payload.table::<v1::Unsubscribe<'_>>()?;
-        payload.request(t.request())?;
-        Ok(Self {
-            request: t.request(),
-            channel: ChannelNumber(t.channel()),
-        })
-    }
-
-    fn build(&self, b: &mut Builder<'_>) {
-        let args = v1::UnsubscribeArgs {
-            request: self.request,
-            channel: self.channel.0,
-        };
-        let table = v1::Unsubscribe::create(b, &args);
-        b.finish_minimal(table);
-    }
-}
-
-impl Table for Resume {
-    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
-        let t = payload.table::<v1::Resume<'_>>()?;
-        let fields = payload.request(t.request())?;
-        let count = t.places().map_or(0, |places| places.len());
-        if count == 0 || count > RESUME_POSITIONS_MAX {
-            return Err(fields.error(
-                "places",
-                format!("got {count} places, expected 1 to {RESUME_POSITIONS_MAX}"),
-            ));
+    fn read(self, fields: &Fields<'_>, field: &'static str, start: v1::Start) -> Decoded<Start> {
+        match start {
+            v1::Start::Resumed => Ok(Start::Resumed),
+            v1::Start::Head => Ok(Start::Head),
+            v1::Start::FullEpoch => Ok(Start::FullEpoch),
+            v1::Start::FullAhead => Ok(Start::FullAhead),
+            v1::Start::FullFence => Ok(Start::FullFence),
+            v1::Start::FullRetention => Ok(Start::FullRetention),
+            v1::Start(other) => Err(fields.error(field, format!("{other} is unknown"))),
         }
-        let mut places = Vec::with_capacity(count);
-        for place in t.places().iter().flatten() {
-            places.push(Place {
-                group: fields.name("group", place.group(), GroupId::new)?,
-                channel: fields.name("channel", place.channel(), ChannelId::new)?,
-                position: position(place.epoch(), place.seq()),
-                ts: fields.one_place(place.epoch() != 0 || place.seq() != 0, place.ts())?,
-            });
+    }
+
+    fn write<'b>(self, _: &mut Builder<'b>, start: &Start) -> Self::Output<'b> {
+        match start {
+            Start::Resumed => v1::Start::Resumed,
+            Start::Head => v1::Start::Head,
+            Start::FullEpoch => v1::Start::FullEpoch,
+            Start::FullAhead => v1::Start::FullAhead,
+            Start::FullFence => v1::Start::FullFence,
+            Start::FullRetention => v1::Start::FullRetention,
         }
-        Ok(Self {
-            request: t.request(),
-            places,
-            options: SubscribeOptions {
-                allow_skip: t.allow_skip(),
-                audience: t.audience(),
-            },
-        })
-    }
-
-    fn build(&self, b: &mut Builder<'_>) {
-        let places: Vec<_> = self.places.iter().map(|each| place(b, each)).collect();
-        let places = Some(b.create_vector(&places));
-        let table = v1::Resume::create(
-            b,
-            &v1::ResumeArgs {
-                request: self.request,
-                places,
-                allow_skip: self.options.allow_skip,
-                audience: self.options.audience,
-            },
-        );
-        b.finish_minimal(table);
     }
 }
 
-fn place<'a>(b: &mut Builder<'a>, place: &Place) -> WIPOffset<v1::Place<'a>> {
-    let group = Some(b.create_string(place.group.as_str()));
-    let channel = Some(b.create_string(place.channel.as_str()));
-    let args = v1::PlaceArgs {
-        group,
-        channel,
-        epoch: place.position.epoch.0,
-        seq: place.position.seq.0,
-        ts: place.ts.0,
-    };
-    v1::Place::create(b, &args)
+fn check_subscribe(fields: &Fields<'_>, t: &v1::Subscribe<'_>) -> Decoded<()> {
+    fields.one_place(t.epoch() != 0 || t.seq() != 0, t.ts()).map(drop)
 }
 
-fn start_number(start: Start) -> v1::Start {
-    match start {
-        Start::Resumed => v1::Start::Resumed,
-        Start::Head => v1::Start::Head,
-        Start::FullEpoch => v1::Start::FullEpoch,
-        Start::FullAhead => v1::Start::FullAhead,
-        Start::FullFence => v1::Start::FullFence,
-        Start::FullRetention => v1::Start::FullRetention,
-    }
+fn check_places(fields: &Fields<'_>, t: &v1::Resume<'_>) -> Decoded<()> {
+    fields.one_to(
+        "places",
+        t.places().unwrap_or_default().len(),
+        RESUME_POSITIONS_MAX,
+    )
 }
 
-fn start(fields: &Fields<'_>, start: v1::Start) -> Result<Start, DecodeError> {
-    match start {
-        v1::Start::Resumed => Ok(Start::Resumed),
-        v1::Start::Head => Ok(Start::Head),
-        v1::Start::FullEpoch => Ok(Start::FullEpoch),
-        v1::Start::FullAhead => Ok(Start::FullAhead),
-        v1::Start::FullFence => Ok(Start::FullFence),
-        v1::Start::FullRetention => Ok(Start::FullRetention),
-        v1::Start(other) => Err(fields.error("start", format!("{other} is unknown"))),
-    }
+fn check_place(fields: &Fields<'_>, t: &v1::Place<'_>) -> Decoded<()> {
+    fields.one_place(t.epoch() != 0 || t.seq() != 0, t.ts()).map(drop)
 }

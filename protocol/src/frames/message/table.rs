@@ -12,7 +12,7 @@ use crate::model::limits::{FRAME_BYTES_MAX, VERIFIER_DEPTH_MAX, VERIFIER_TABLES_
 pub(super) type Builder<'a> = FlatBufferBuilder<'a>;
 pub(super) type Strings<'a> = WIPOffset<Vector<'a, ForwardsUOffset<&'a str>>>;
 
-/// What every message of the list is.
+/// The decoder and encoder of a message. [`tables!`] implements it for most.
 pub(super) trait Table: Sized {
     /// Verifies and reads it; every field is checked against its limit.
     fn read(payload: &Payload<'_>) -> Result<Self, DecodeError>;

@@ -1,6 +1,7 @@
 //! Frames for querying block versions.
 
-use super::fields::{Fields, position};
+use super::codec::Decoded;
+use super::fields::Fields;
 use super::table::{Builder, Payload, Table};
 use super::{DecodeError, RequestId};
 use crate::frames::wire::v1;
@@ -19,21 +20,23 @@ macro_rules! version {
     };
 }
 
-/// See [`Message::ReadVersions`](super::Message::ReadVersions).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ReadVersions {
-    /// Answered with it.
-    pub request: RequestId,
-    /// The group.
-    pub group: GroupId,
-    /// The channel.
-    pub channel: ChannelId,
-    /// The first entry of the range.
-    pub from: Position,
-    /// Its last entry, of the same epoch, however far away.
-    pub to: Seq,
-    /// Changes up to this entry are known.
-    pub since: Seq,
+tables! {
+    /// See [`Message::ReadVersions`](super::Message::ReadVersions).
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct ReadVersions: Request<ReadVersionsArgs> where check_range {
+        /// Answered with it.
+        pub request: RequestId,
+        /// The group.
+        pub group: GroupId,
+        /// The channel.
+        pub channel: ChannelId,
+        /// The first entry of the range.
+        pub from: Position as (epoch, from),
+        /// Its last entry, of the same epoch, however far away.
+        pub to: Seq,
+        /// Changes up to this entry are known.
+        pub since: Seq,
+    }
 }
 
 /// See [`Message::Versions`](super::Message::Versions).
@@ -47,46 +50,8 @@ pub struct Versions {
     pub found: BlockVersions,
 }
 
-impl Table for ReadVersions {
-    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
-        let t = payload.table::<v1::ReadVersions<'_>>()?;
-        let fields = payload.request(t.request())?;
-        if t.epoch() == 0 || t.from() == 0 {
-            return Err(fields.error("from", "epoch and seq must not be 0"));
-        }
-        if t.to() < t.from() {
-            return Err(fields.error("to", "the range must not be empty"));
-        }
-        Ok(Self {
-            request: t.request(),
-            group: fields.name("group", t.group(), GroupId::new)?,
-            channel: fields.name("channel", t.channel(), ChannelId::new)?,
-            from: position(t.epoch(), t.from()),
-            to: Seq(t.to()),
-            since: Seq(t.since()),
-        })
-    }
-
-    fn build(&self, b: &mut Builder<'_>) {
-        let group = Some(b.create_string(self.group.as_str()));
-        let channel = Some(b.create_string(self.channel.as_str()));
-        let args = v1::ReadVersionsArgs {
-            request: self.request,
-            group,
-            channel,
-            epoch: self.from.epoch.0,
-            from: self.from.seq.0,
-            to: self.to.0,
-            since: self.since.0,
-        };
-        let table = v1::ReadVersions::create(b, &args);
-        b.finish_minimal(table);
-    }
-}
-
 impl Table for Versions {
     fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
-        let _fields = payload.fields(0);
         let t = payload.table::<v1::Versions<'_>>()?;
         let found = BlockVersions {
             epoch: Epoch(t.epoch()),
@@ -125,6 +90,7 @@ impl Table for Versions {
         b.finish_minimal(table);
     }
 }
+
 fn changed(fields: &Fields<'_>, t: &v1::Versions<'_>) -> Result<Vec<ChangedBlock>, DecodeError> {
     let (blocks, versions) = (t.blocks().unwrap_or_default(), t.versions().unwrap_or_default());
     if blocks.len() != versions.len() || blocks.len() > VERSIONS_MAX {
@@ -146,4 +112,12 @@ fn changed(fields: &Fields<'_>, t: &v1::Versions<'_>) -> Result<Vec<ChangedBlock
         return Err(fields.error("blocks", "blocks must be in ascending order"));
     }
     Ok(changed)
+}
+
+fn check_range(fields: &Fields<'_>, t: &v1::ReadVersions<'_>) -> Decoded<()> {
+    fields.message("from", t.epoch(), t.from())?;
+    if t.to() < t.from() {
+        return Err(fields.error("to", "the range must not be empty"));
+    }
+    Ok(())
 }
