@@ -116,4 +116,4 @@ pub type RequestId = u64;
 pub const UNSENT: RequestId = 0;
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

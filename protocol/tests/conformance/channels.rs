@@ -5,6 +5,7 @@ use throng_protocol::ids::{ChannelId, ChannelNumber};
 use throng_protocol::limits::CHANNELS_LISTED_MAX;
 use throng_protocol::message::{Channels, ListedChannel, Message, ReadChannels};
 
+use super::json::long;
 use super::malformed::{Malformed, field};
 use super::raw::{Table, Value, text};
 use super::samples::{Sample, group};
@@ -48,7 +49,6 @@ pub fn samples() -> Vec<Sample> {
 
 /// The fields of a message about which channels there are.
 pub fn fields(message: &Message) -> Option<Json> {
-    let long = |number: u64| number.to_string();
     let name = |channel: &Option<ChannelId>| channel.as_ref().map_or("", ChannelId::as_str).to_owned();
     Some(match message {
         Message::ReadChannels(m) => json!({

@@ -4,6 +4,7 @@ use serde_json::{Value as Json, json};
 use throng_protocol::ids::{ChannelNumber, Epoch, Seq};
 use throng_protocol::message::{Hidden, Hide, Message, ReadHidden};
 
+use super::json::long;
 use super::malformed::{Malformed, field};
 use super::raw::{Table, Value, text};
 use super::samples::{Sample, channel, group};
@@ -41,7 +42,6 @@ pub fn samples() -> Vec<Sample> {
 
 /// The fields of a message about hidden messages.
 pub fn fields(message: &Message) -> Option<Json> {
-    let long = |number: u64| number.to_string();
     let places = |seqs: &[Seq]| seqs.iter().map(|seq| long(seq.0)).collect::<Vec<_>>();
     Some(match message {
         Message::Hide(m) => json!({

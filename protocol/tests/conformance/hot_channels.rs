@@ -1,7 +1,7 @@
 //! The vectors about skipping, typing, viewers and online users.
 
 use serde_json::{Value as Json, json};
-use throng_protocol::ids::{ChannelNumber, Epoch, Position, Seq, Ts, UserId, UserNumber};
+use throng_protocol::ids::{ChannelNumber, Epoch, Position, Seq, Ts, UserNumber};
 use throng_protocol::limits::{ONLINE_USERS_MAX, SKIPPED_CHANGES_MAX, TYPISTS_NAMED_MAX};
 use throng_protocol::message::{
     Audience, Message, Online, OnlineState, Place, ReadOnline, Resume, SkipReason, Skipped, Subscribe,
@@ -11,13 +11,10 @@ use throng_protocol::message::{
 use super::json::{hex, long};
 use super::malformed::{Malformed, field};
 use super::raw::{Value, text};
-use super::samples::{Sample, channel, group};
+use super::samples::{Sample, channel, group, user};
+use super::support::at;
 
 const CHANNEL: ChannelNumber = ChannelNumber((3 << 40) | 7);
-
-fn user(name: &str) -> UserId {
-    UserId::new(name).expect("valid")
-}
 
 pub fn samples() -> Vec<Sample> {
     [subscriptions(), skips(), presence()].concat()
@@ -36,10 +33,7 @@ fn subscriptions() -> Vec<Sample> {
     let place = Place {
         group: group(),
         channel: channel(),
-        position: Position {
-            epoch: Epoch(1),
-            seq: Seq(41),
-        },
+        position: at(1, 41),
         ts: Ts(0),
     };
     let resume = |options| Resume {

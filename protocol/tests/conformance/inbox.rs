@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use serde_json::{Value as Json, json};
-use throng_protocol::ids::{ChannelId, ChannelNumber, Epoch, GroupId, Seq, UserId};
+use throng_protocol::ids::{ChannelId, ChannelNumber, Epoch, GroupId, Seq};
 use throng_protocol::limits::{
     BLOCKS_LISTED_MAX, INBOX_CURSOR_BYTES_MAX, INBOX_ENTRIES_MAX, INBOX_ITEMS_MAX, NAME_BYTES_MAX,
     VERIFIER_TABLES_MAX,
@@ -15,17 +15,13 @@ use throng_protocol::message::{
 use super::json::{entries, hex, long};
 use super::malformed::{Malformed, field};
 use super::raw::{Value, text};
-use super::samples::{Sample, channel, entry, group};
+use super::samples::{Sample, channel, entry, group, user};
 use super::support::read;
 
 const CURSOR: Bytes = Bytes::from_static(&[1, 0, 0xff, 42]);
 
 // An entry has up to three tables: itself, its options and its quote.
 const _: () = assert!(INBOX_ITEMS_MAX + 3 * INBOX_ENTRIES_MAX < VERIFIER_TABLES_MAX);
-
-fn user(name: &str) -> UserId {
-    UserId::new(name).expect("valid")
-}
 
 fn item(seqs: &[u64], more: bool, state: InboxState) -> InboxItem {
     InboxItem {

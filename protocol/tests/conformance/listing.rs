@@ -14,7 +14,7 @@ use throng_protocol::message::{
 };
 use throng_protocol::notify::{EffectiveLevel, NotifyLevel, NotifyRule};
 
-use super::json::hex;
+use super::json::{hex, long};
 use super::malformed::{Malformed, field};
 use super::raw::{Value, text};
 use super::samples::{Sample, channel, group};
@@ -480,7 +480,6 @@ fn kept() -> Vec<Sample> {
 
 /// The fields of a message about the list.
 pub fn fields(message: &Message) -> Option<Json> {
-    let long = |number: u64| number.to_string();
     let names = |names: &[ChannelName]| -> Json {
         let name = |(group, channel): &ChannelName| json!({"group": group, "channel": channel});
         names.iter().map(name).collect()

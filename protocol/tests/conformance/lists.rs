@@ -3,11 +3,12 @@
 use serde_json::{Value, json};
 use throng_protocol::channel_list::{ChannelList, Refresh};
 use throng_protocol::cluster::ReadUpTo;
-use throng_protocol::ids::{ChannelId, Epoch, GroupId, Position, Seq, ShardId, UserId, UserNumber};
+use throng_protocol::ids::{ChannelId, Epoch, GroupId, Seq, ShardId, UserId, UserNumber};
 use throng_protocol::listing::{LastContent, LastMessage, ListRow, NewsItem, NewsRow};
 use throng_protocol::message::{List, ListGroup, ListNews, ListRead, Message};
 
 use super::json::{fields, hex, long};
+use super::support::at;
 
 const NOW_S: u64 = 1_800_000_000;
 /// The user whose list it is.
@@ -31,10 +32,7 @@ pub fn last(seq: u64, body: &'static str) -> LastMessage {
 
 /// A list with one channel that ends at 20; the user has read up to 15.
 pub fn list(unread: u64, mentions: u64) -> Message {
-    let position = Position {
-        epoch: Epoch(1),
-        seq: Seq(15),
-    };
+    let position = at(1, 15);
     let row = ListRow {
         channel: ChannelId::new("hall").expect("valid"),
         private: false,
@@ -120,10 +118,7 @@ pub fn of_epoch(epoch: u32, message: Message, gone: bool) -> Message {
 
 /// Another device has read up to a place.
 pub fn read(seq: u64, generation: u32) -> Message {
-    let position = Position {
-        epoch: Epoch(1),
-        seq: Seq(seq),
-    };
+    let position = at(1, seq);
     ListRead {
         group: GroupId::new("town").expect("valid"),
         channel: ChannelId::new("hall").expect("valid"),

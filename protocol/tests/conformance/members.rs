@@ -2,19 +2,15 @@
 
 use serde_json::{Value as Json, json};
 use throng_protocol::cluster::{MEMBER_ROLES_MAX, ROLES_MAX};
-use throng_protocol::ids::{ChannelId, RoleId, UserId, UserNumber};
+use throng_protocol::ids::{ChannelId, RoleId, UserNumber};
 use throng_protocol::limits::{MEMBERS_CURSOR_BYTES_MAX, MEMBERS_MAX};
 use throng_protocol::message::{FindMembers, Member, Members, Message, ReadMembers};
 
 use super::json::long;
 use super::malformed::{Malformed, field};
 use super::raw::{Value, text};
-use super::samples::{Sample, channel, group};
+use super::samples::{Sample, channel, group, user};
 use super::support::read;
-
-fn user(name: &str) -> UserId {
-    UserId::new(name).expect("valid")
-}
 
 fn member(name: &str, number: u64, roles: &[&str]) -> Member {
     Member {

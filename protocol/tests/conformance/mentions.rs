@@ -2,13 +2,15 @@
 
 use serde_json::{Value as Json, json};
 use throng_protocol::cluster::{How, Mention};
-use throng_protocol::ids::{ChannelNumber, Epoch, Position, Seq, Ts, UserId, UserNumber};
+use throng_protocol::ids::{ChannelNumber, Ts, UserId, UserNumber};
 use throng_protocol::limits::{MENTIONS_CURSOR_BYTES_MAX, MENTIONS_PAGE_MAX};
 use throng_protocol::message::{Mentioned, Message, ReadMentions};
 
+use super::json::long;
 use super::malformed::{Malformed, field};
 use super::raw::{Table, Value, text};
 use super::samples::{Sample, channel, group};
+use super::support::at;
 
 pub fn samples() -> Vec<Sample> {
     let read = |since: &str, newer, limit| ReadMentions {
@@ -21,10 +23,7 @@ pub fn samples() -> Vec<Sample> {
     let mention = |seq, sender_number, how| Mention {
         channel: channel(),
         number: ChannelNumber((3 << 40) | 7),
-        position: Position {
-            epoch: Epoch(1),
-            seq: Seq(seq),
-        },
+        position: at(1, seq),
         ts: Ts::from_millis(1_795_478_400_000 + seq),
         sender: UserId::new("ann").expect("valid"),
         sender_number: UserNumber(sender_number),
@@ -67,7 +66,6 @@ pub fn samples() -> Vec<Sample> {
 
 /// The fields of a message about mentions.
 pub fn fields(message: &Message) -> Option<Json> {
-    let long = |number: u64| number.to_string();
     Some(match message {
         Message::ReadMentions(m) => json!({
             "request": long(m.request), "group": m.group.as_str(), "since": m.since, "newer": m.newer,

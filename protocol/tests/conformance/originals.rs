@@ -4,14 +4,13 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 use throng_protocol::cluster::{EntryKind, Hole};
-use throng_protocol::ids::{
-    ChannelId, ChannelNumber, ClientMessageId, Epoch, Position, Seq, UserId, UserNumber,
-};
+use throng_protocol::ids::{ChannelId, ChannelNumber, ClientMessageId, Epoch, Seq, UserId, UserNumber};
 use throng_protocol::message::{Deliver, Entry, Message, Page, Qualities, Quote};
 use throng_protocol::originals::{Original, Originals, Wanted};
 
 use super::json::{fields, hex, long};
 use super::samples::entry;
+use super::support::at;
 
 /// The channel that quotes, and the one it quotes.
 const OWN: ChannelNumber = ChannelNumber(7);
@@ -26,10 +25,7 @@ pub type Sample = (&'static str, Vec<Step>);
 fn quoting(seq: u64, number: ChannelNumber, original: u64) -> Entry {
     let quote = Quote {
         channel: Some(ChannelId::new("news").expect("valid")),
-        position: Position {
-            epoch: Epoch(2),
-            seq: Seq(original),
-        },
+        position: at(2, original),
         number,
         ..Quote::default()
     };

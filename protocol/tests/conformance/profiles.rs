@@ -1,7 +1,7 @@
 //! Profiles: their vectors, and the client's rules for writes.
 
 use serde_json::{Value as Json, json};
-use throng_protocol::ids::{ChannelId, UserId};
+use throng_protocol::ids::ChannelId;
 use throng_protocol::limits::{CHANNEL_PROFILES_MAX, PROFILES_CHANGED_MAX, PROFILES_MAX};
 use throng_protocol::message::{
     Capabilities, ChannelProfile, Done, GroupProfile, Message, Profile, Profiles, ProfilesChanged,
@@ -14,12 +14,8 @@ use super::capabilities::connect;
 use super::json::long;
 use super::malformed::{Malformed, field};
 use super::raw::{Value, text};
-use super::samples::{Sample, channel, group};
+use super::samples::{Sample, channel, group, user};
 use super::support::{Client, read};
-
-fn user(name: &str) -> UserId {
-    UserId::new(name).expect("valid")
-}
 
 fn set(display_name: Option<&str>, avatar_url: Option<&str>, data: Option<&str>) -> SetProfile {
     SetProfile {

@@ -5,8 +5,8 @@ use bytes::Bytes;
 use throng_protocol::cluster;
 use throng_protocol::code::{Class, Code};
 use throng_protocol::ids::{
-    ChannelId, ChannelNumber, ClientMessageId, DeviceId, Epoch, GroupId, Position, RoleId, Seq, SessionId,
-    Ts, UserGroupId, UserId, UserNumber,
+    ChannelId, ChannelNumber, ClientMessageId, DeviceId, Epoch, GroupId, RoleId, Seq, SessionId, Ts,
+    UserGroupId, UserId, UserNumber,
 };
 use throng_protocol::message::{
     Ack, Authenticate, Change, Changes, ClientAck, CreateChannel, CreateGroup, Deliver, Direction, Done,
@@ -15,6 +15,8 @@ use throng_protocol::message::{
     ReadMessages, Resume, Send, Start, Subscribe, Subscribed, Sync, Unsubscribe, Welcome,
 };
 use throng_protocol::rate_limit::{Exceeded, Kind, Scope};
+
+use super::support::at;
 
 /// A named message.
 pub type Sample = (&'static str, Message);
@@ -33,19 +35,16 @@ pub fn channel() -> ChannelId {
     ChannelId::new("lean4").expect("valid")
 }
 
+pub fn user(name: &str) -> UserId {
+    UserId::new(name).expect("valid")
+}
+
 fn long_group() -> GroupId {
     GroupId::new(LONG).expect("valid")
 }
 
 fn other_channel() -> ChannelId {
     ChannelId::new("général ☕").expect("valid")
-}
-
-fn position(epoch: u32, seq: u64) -> Position {
-    Position {
-        epoch: Epoch(epoch),
-        seq: Seq(seq),
-    }
 }
 
 pub fn entry(seq: u64, body: &'static [u8]) -> Entry {
@@ -310,7 +309,7 @@ fn sends() -> Vec<Sample> {
 fn quote(channel: Option<ChannelId>, number: u64) -> Quote {
     Quote {
         channel,
-        position: position(1, 42),
+        position: at(1, 42),
         number: ChannelNumber(number),
         ..Quote::default()
     }
@@ -354,7 +353,7 @@ fn many_places() -> Vec<Place> {
         .map(|number| Place {
             group: group(),
             channel: ChannelId::new(&format!("channel-{number}")).expect("valid"),
-            position: position(1, number * 1_000),
+            position: at(1, number * 1_000),
             ts: Ts(0),
         })
         .collect()
@@ -371,7 +370,7 @@ fn subscriptions() -> Vec<Sample> {
     };
     let by_ts = Subscribe {
         ts: Ts::from_millis(TIME_MS),
-        ..subscribe(position(0, 0))
+        ..subscribe(at(0, 0))
     };
     let subscribed = |position, head, start| Subscribed {
         request: 6,
@@ -385,36 +384,33 @@ fn subscriptions() -> Vec<Sample> {
     };
     let with_ts = Subscribed {
         ts: Ts(u64::MAX),
-        ..subscribed(position(1, 41), 50, Start::Resumed)
+        ..subscribed(at(1, 41), 50, Start::Resumed)
     };
     vec![
-        ("subscribe_at_the_head", subscribe(position(0, 0)).into()),
-        ("subscribe_behind_a_position", subscribe(position(1, 41)).into()),
+        ("subscribe_at_the_head", subscribe(at(0, 0)).into()),
+        ("subscribe_behind_a_position", subscribe(at(1, 41)).into()),
         (
             "subscribed_resumed",
-            subscribed(position(1, 41), 50, Start::Resumed).into(),
+            subscribed(at(1, 41), 50, Start::Resumed).into(),
         ),
-        (
-            "subscribed_head",
-            subscribed(position(1, 0), 0, Start::Head).into(),
-        ),
+        ("subscribed_head", subscribed(at(1, 0), 0, Start::Head).into()),
         (
             "subscribed_full_epoch",
-            subscribed(position(2, 30), 30, Start::FullEpoch).into(),
+            subscribed(at(2, 30), 30, Start::FullEpoch).into(),
         ),
         (
             "subscribed_full_ahead",
-            subscribed(position(1, 30), 30, Start::FullAhead).into(),
+            subscribed(at(1, 30), 30, Start::FullAhead).into(),
         ),
         ("subscribe_behind_a_time_stamp", by_ts.into()),
         ("subscribed_with_a_time_stamp", with_ts.into()),
         (
             "subscribed_full_fence",
-            subscribed(position(1, 30), 30, Start::FullFence).into(),
+            subscribed(at(1, 30), 30, Start::FullFence).into(),
         ),
         (
             "subscribed_full_retention",
-            subscribed(position(1, 30), 50, Start::FullRetention).into(),
+            subscribed(at(1, 30), 50, Start::FullRetention).into(),
         ),
     ]
 }
@@ -443,8 +439,8 @@ fn deliveries() -> Vec<Sample> {
         ),
         ("deliver_the_first", deliver(0, vec![entry(1, b"first")]).into()),
         ("deliver_an_unknown_kind", deliver(1, vec![unknown_kind]).into()),
-        ("client_ack", ack(position(1, 42)).into()),
-        ("client_ack_of_nothing", ack(position(1, 0)).into()),
+        ("client_ack", ack(at(1, 42)).into()),
+        ("client_ack_of_nothing", ack(at(1, 0)).into()),
         (
             "deliver_behind_what_is_gone",
             Deliver {
@@ -465,7 +461,7 @@ fn resumptions() -> Vec<Sample> {
     };
     let by_ts = Place {
         ts: Ts::from_millis(TIME_MS),
-        ..place(group(), other_channel(), position(0, 0))
+        ..place(group(), other_channel(), at(0, 0))
     };
     vec![
         (
@@ -488,7 +484,7 @@ fn resumptions() -> Vec<Sample> {
             "resume",
             Resume {
                 request: 10,
-                places: vec![place(group(), channel(), position(1, 41))],
+                places: vec![place(group(), channel(), at(1, 41))],
                 options: Default::default(),
             }
             .into(),
@@ -506,7 +502,7 @@ fn resumptions() -> Vec<Sample> {
             "resume_behind_a_time_stamp",
             Resume {
                 request: 12,
-                places: vec![place(group(), channel(), position(1, 41)), by_ts],
+                places: vec![place(group(), channel(), at(1, 41)), by_ts],
                 options: Default::default(),
             }
             .into(),
@@ -525,7 +521,7 @@ fn pages() -> Vec<Sample> {
     };
     let sync_by_ts = Sync {
         ts: Ts(u64::MAX),
-        ..sync(position(0, 0), 100)
+        ..sync(at(0, 0), 100)
     };
     let history = |anchor, direction, limit| History {
         request: 9,
@@ -550,12 +546,9 @@ fn pages() -> Vec<Sample> {
         entries,
     };
     vec![
-        ("sync", sync(position(1, 41), 100).into()),
-        ("sync_from_the_start", sync(position(1, 0), 0).into()),
-        (
-            "sync_with_the_largest_limit",
-            sync(position(1, u64::MAX), 300).into(),
-        ),
+        ("sync", sync(at(1, 41), 100).into()),
+        ("sync_from_the_start", sync(at(1, 0), 0).into()),
+        ("sync_with_the_largest_limit", sync(at(1, u64::MAX), 300).into()),
         ("history_before_the_end", history(0, Direction::Before, 20).into()),
         ("history_after", history(10, Direction::After, 0).into()),
         ("page", page(0, 2, vec![entry(1, b"a"), entry(2, b"b")]).into()),
@@ -591,7 +584,7 @@ fn rights() -> Vec<Sample> {
     let ended = |seq, code: u16, message: &str| Ended {
         request: 6,
         channel: ChannelNumber(CHANNEL),
-        position: position(1, seq),
+        position: at(1, seq),
         code,
         message: message.to_owned(),
     };
@@ -620,7 +613,7 @@ fn change(request: u64, change: cluster::Change) -> Change {
         channel: channel(),
         client_message_id: ClientMessageId(0x1234_5678_9abc_def0),
         first_attempt_ms: TIME_MS,
-        target: position(1, 42),
+        target: at(1, 42),
         change,
     }
 }
@@ -651,7 +644,7 @@ fn changes() -> Vec<Sample> {
         request: 16,
         group: group(),
         channel: other_channel(),
-        from: position(1, 41),
+        from: at(1, 41),
         to: Seq(to),
         since: Seq(since),
     };
@@ -659,13 +652,13 @@ fn changes() -> Vec<Sample> {
         request: 17,
         group: group(),
         channel: channel(),
-        target: position(1, 42),
+        target: at(1, 42),
         after: after.to_owned(),
     };
     let expansion = |version, expansion, more| Expansion {
         request: 17,
         channel: ChannelNumber(CHANNEL),
-        target: position(1, 42),
+        target: at(1, 42),
         version: Seq(version),
         expansion,
         more,

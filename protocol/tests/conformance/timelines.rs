@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use throng_protocol::block::{Block, BlockVersions, ChangedBlock};
 use throng_protocol::cluster::Hole;
-use throng_protocol::ids::{ChannelNumber, Epoch, Position, Seq, Ts, UserId};
+use throng_protocol::ids::{ChannelNumber, Epoch, Seq, Ts, UserId};
 use throng_protocol::message::{
     Deliver, Entry, Mentions, Message, Page, Qualities, Skipped, Start, Subscribed, Versions,
 };
@@ -12,6 +12,7 @@ use throng_protocol::timeline::{Shown, Skip, Stale, Timeline, begins_at_head};
 use super::json::{fields, hex, keys, long, qualities, values};
 use super::receiving::skipped;
 use super::samples::{channel, entry, group};
+use super::support::at;
 
 const CHANNEL: ChannelNumber = ChannelNumber(7);
 const MODIFY: u8 = 2;
@@ -223,10 +224,7 @@ fn subscribed(after: u64, head: u64, start: Start) -> Step {
         group: group(),
         channel_name: channel(),
         channel: CHANNEL,
-        position: Position {
-            epoch: Epoch(1),
-            seq: Seq(after),
-        },
+        position: at(1, after),
         head: Seq(head),
         start,
         ts: Ts(0),

@@ -2,21 +2,20 @@
 
 use serde_json::{Value as Json, json};
 use throng_protocol::cluster::ReadUpTo as Read;
-use throng_protocol::ids::{ChannelId, ChannelNumber, Epoch, GroupId, Position, Seq};
+use throng_protocol::ids::{ChannelId, ChannelNumber, Epoch, GroupId, Seq};
 use throng_protocol::limits::CHANNELS_LISTED_MAX;
 use throng_protocol::message::{
     GroupTotal, MarkRead, Message, ReadTotals, ReadUnread, ReadUpTo, Totals, Unread, UnreadChannel,
 };
 
+use super::json::long;
 use super::malformed::{Malformed, field};
 use super::raw::{Table, Value, text};
 use super::samples::{Sample, channel, group};
+use super::support::at;
 
 fn read(epoch: u32, seq: u64, generation: u32) -> Read {
-    let position = Position {
-        epoch: Epoch(epoch),
-        seq: Seq(seq),
-    };
+    let position = at(epoch, seq);
     Read { position, generation }
 }
 
@@ -110,7 +109,6 @@ pub fn samples() -> Vec<Sample> {
 
 /// The fields of a message about what is unread.
 pub fn fields(message: &Message) -> Option<Json> {
-    let long = |number: u64| number.to_string();
     Some(match message {
         Message::MarkRead(m) => json!({
             "request": long(m.request), "group": m.group.as_str(), "channel": m.channel.as_str(),

@@ -6,6 +6,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use bytes::BytesMut;
+use proptest::prelude::{ProptestConfig, any, proptest};
+use proptest::sample::Index;
 use serde_json::{Value, json};
 use throng_protocol::code::Code;
 use throng_protocol::frame::{self, Frame};
@@ -14,6 +16,7 @@ use throng_protocol::message::Message;
 use super::json::{fields, hex, unhex};
 use super::malformed::{self, Layer, Malformed};
 use super::raw::{Table, Value as Raw, framed, text};
+use super::support::frame_of;
 use super::{decisions, listing, lists, originals, personal_lists, receiving, samples, timelines};
 
 fn folder() -> PathBuf {
@@ -269,6 +272,28 @@ fn a_positive_vector_decodes_to_its_fields_and_encodes_to_its_message() {
             assert_eq!(hex(&again), hex(&bytes), "{name}");
         }
     }
+}
+
+#[test]
+fn every_sample_survives_its_frame() {
+    for (name, message) in samples::all() {
+        assert_eq!(decode(&message.encode()), Ok(Some(message)), "{name}");
+    }
+}
+
+#[test]
+fn no_flipped_byte_makes_the_decoder_panic() {
+    let frames: Vec<Frame> = samples::all()
+        .into_iter()
+        .map(|(_, message)| frame_of(message))
+        .collect();
+    let config = ProptestConfig::with_cases(throng_tools::cases(20_000));
+    proptest!(config, |(sample in 0..frames.len(), at in any::<Index>(), value in any::<u8>())| {
+        let mut payload = frames[sample].payload.to_vec();
+        let at = at.index(payload.len());
+        payload[at] = value;
+        let _ = Message::decode(&Frame { kind: frames[sample].kind, payload: payload.into() });
+    });
 }
 
 #[test]

@@ -2,23 +2,22 @@
 
 use serde_json::{Value as Json, json};
 use throng_protocol::block::{Block, BlockVersions, ChangedBlock};
-use throng_protocol::ids::{ChannelNumber, Epoch, Position, Seq};
+use throng_protocol::ids::{ChannelNumber, Epoch, Seq};
 use throng_protocol::limits::VERSIONS_MAX;
 use throng_protocol::message::{Message, ReadVersions, Versions};
 
+use super::json::long;
 use super::malformed::{Malformed, field};
 use super::raw::{Table, Value, text};
 use super::samples::{Sample, channel, group};
+use super::support::at;
 
 pub fn samples() -> Vec<Sample> {
     let read = |from, to, since| ReadVersions {
         request: 21,
         group: group(),
         channel: channel(),
-        from: Position {
-            epoch: Epoch(1),
-            seq: Seq(from),
-        },
+        from: at(1, from),
         to: Seq(to),
         since: Seq(since),
     };
@@ -58,7 +57,6 @@ pub fn samples() -> Vec<Sample> {
 
 /// The fields of a message about versions.
 pub fn fields(message: &Message) -> Option<Json> {
-    let long = |number: u64| number.to_string();
     Some(match message {
         Message::ReadVersions(m) => json!({
             "request": long(m.request), "group": m.group.as_str(), "channel": m.channel.as_str(),

@@ -30,21 +30,11 @@ struct Log {
 
 fn blank(seq: u64, kind: EntryKind) -> Entry {
     Entry {
-        seq: Seq(seq),
         ts: Ts(seq),
         kind: kind.number(),
-        sender: UserId::new("ann").expect("valid"),
         sender_number: UserNumber(1),
         client_message_id: ClientMessageId(seq),
-        body: Bytes::new(),
-        target: Seq(0),
-        version: Seq(0),
-        hole: 0,
-        expansion: Vec::new(),
-        removed: Vec::new(),
-        keys_elsewhere: false,
-        counted: 0,
-        qualities: None,
+        ..crate::frames::message::tests::entry(seq, b"")
     }
 }
 

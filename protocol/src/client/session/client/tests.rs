@@ -20,10 +20,11 @@ mod signals;
 mod succession;
 mod versions;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 
 use super::*;
 use crate::frames::frame;
+use crate::frames::message::tests::{decode, frame_of};
 use crate::frames::message::{Ack, Deliver, Done, Drain, Entry, HelloOk, Page, Place, Start, Subscribed};
 use crate::model::ids::{
     ChannelNumber, ClientMessageId, Epoch, Position, Seq, SessionId, Ts, UserId, UserNumber,
@@ -41,15 +42,8 @@ pub(super) fn machine() -> ClientMachine {
     ClientMachine::new(ClientMachineConfig::new(DeviceId::new("device").unwrap(), 1))
 }
 
-pub(super) fn decode(bytes: &Bytes) -> Message {
-    let frame = frame::decode(&mut BytesMut::from(&bytes[..])).unwrap().unwrap();
-    Message::decode(&frame).unwrap().unwrap()
-}
-
 pub(super) fn feed(machine: &mut ClientMachine, now_ms: u64, message: impl Into<Message>) {
-    let bytes = message.into().encode();
-    let frame = frame::decode(&mut BytesMut::from(&bytes[..])).unwrap().unwrap();
-    machine.handle_frame(now_ms, &frame);
+    machine.handle_frame(now_ms, &frame_of(message));
 }
 
 pub(super) fn sent(machine: &mut ClientMachine) -> Vec<Message> {
@@ -143,21 +137,11 @@ fn answers(events: &[ClientEvent]) -> Vec<(OpId, Result<Answer, RequestError>)> 
 
 pub(super) fn entry(seq: u64) -> Entry {
     Entry {
-        seq: Seq(seq),
         ts: Ts(seq),
-        kind: 1,
         sender: UserId::new("bob").unwrap(),
         sender_number: UserNumber(2),
         client_message_id: ClientMessageId(seq),
-        body: Bytes::from_static(b"hi"),
-        target: Seq(0),
-        version: Seq(0),
-        hole: 0,
-        expansion: Vec::new(),
-        removed: Vec::new(),
-        keys_elsewhere: false,
-        counted: 0,
-        qualities: None,
+        ..message::tests::entry(seq, b"hi")
     }
 }
 

@@ -1,12 +1,12 @@
 use super::*;
-use crate::frames::frame;
+use crate::frames::message::tests::{decode, frame_of, send_of_size};
 use crate::frames::message::{
-    Ack, ClientAck, Deliver, Done, Join, Ping, Place, Resume, Send, Start, Subscribed, Unsubscribe,
+    Ack, ClientAck, Deliver, Done, Join, Ping, Place, Resume, Start, Subscribed, Unsubscribe,
 };
 use crate::model::ids::{
-    ChannelId, ChannelNumber, ClientMessageId, DeviceId, Epoch, GroupId, Position, Seq, SessionId, Ts,
-    UserId, UserNumber,
+    ChannelId, ChannelNumber, DeviceId, Epoch, GroupId, Position, Seq, SessionId, Ts, UserId, UserNumber,
 };
+use crate::model::limits::BODY_BYTES_MAX;
 
 mod in_flight;
 mod signals;
@@ -14,19 +14,9 @@ mod signals;
 const NOW: u64 = 1_700_000_000_000;
 const EXPIRES: u64 = NOW + 3_600_000;
 
-fn frame_of(message: impl Into<Message>) -> Frame {
-    let mut bytes = bytes::BytesMut::from(&message.into().encode()[..]);
-    frame::decode(&mut bytes).expect("framed").expect("whole")
-}
-
 fn sent(session: &mut ServerSession) -> Vec<Message> {
     std::iter::from_fn(|| session.poll_transmit())
-        .map(|bytes| {
-            let frame = frame::decode(&mut bytes::BytesMut::from(&bytes[..])).expect("framed");
-            Message::decode(&frame.expect("whole"))
-                .expect("valid")
-                .expect("known")
-        })
+        .map(|bytes| decode(&bytes))
         .collect()
 }
 
@@ -321,18 +311,7 @@ fn a_field_outside_its_range_is_refused_and_the_session_goes_on() {
     let mut session = open();
     session.handle_frame(NOW, &frame_of(join(0)));
     assert_refused(&mut session, 0, Code::InvalidField);
-    let too_large = Send {
-        expansion: Vec::new(),
-        qualities: None,
-        request: 5,
-        group: GroupId::new("g").expect("valid"),
-        channel: ChannelId::new("c").expect("valid"),
-        client_message_id: ClientMessageId(1),
-        first_attempt_ms: 0,
-        body: Bytes::from(vec![0; crate::model::limits::BODY_BYTES_MAX + 1]),
-        push_text: String::new(),
-        silent: false,
-    };
+    let too_large = send_of_size(5, BODY_BYTES_MAX + 1);
     session.handle_frame(NOW, &frame_of(too_large));
     assert_refused(&mut session, 5, Code::MessageTooLarge);
     session.handle_frame(NOW, &frame_of(join(5)));

@@ -6,18 +6,7 @@ use super::*;
 fn an_invalid_request_with_the_id_of_one_in_flight_is_out_of_order() {
     let mut session = open();
     session.handle_frame(NOW, &frame_of(join(5)));
-    let too_large = Send {
-        expansion: Vec::new(),
-        qualities: None,
-        request: 5,
-        group: GroupId::new("g").expect("valid"),
-        channel: ChannelId::new("c").expect("valid"),
-        client_message_id: ClientMessageId(1),
-        first_attempt_ms: 0,
-        body: Bytes::from(vec![0; crate::model::limits::BODY_BYTES_MAX + 1]),
-        push_text: String::new(),
-        silent: false,
-    };
+    let too_large = send_of_size(5, BODY_BYTES_MAX + 1);
     session.handle_frame(NOW, &frame_of(too_large));
     assert_closed(&mut session, Code::OutOfOrder);
     session.respond(&Done { request: 5 }.into());
