@@ -14,41 +14,22 @@
 //! memberships. It is independent of the core's storage and replication. It retries a request only for about
 //! the duration of an election; further retries belong to the SDK.
 
-mod auth;
 mod cache;
-mod channels;
 mod clock;
 mod config;
-mod directory;
-mod erasures;
-mod error;
-mod floods;
-mod gateway;
-mod generations;
-mod incarnation;
 mod limits;
-mod listener;
-mod lists;
+mod live;
 mod metrics;
-mod observe;
-mod pages;
-mod presence;
-mod profiles;
-mod rate_limits;
-mod reads;
+mod node;
 mod refused;
-mod reload;
-mod service;
+mod requests;
 mod session;
 mod settings;
-mod shared;
 pub mod token;
 mod upstream;
-mod workers;
 
+pub use cache::history::PageStore;
 pub use clock::TimeSource;
 pub use config::{ClientTlsFiles, ClusterTlsFiles, CoreAddress, GatewayConfig, GatewayLimits, KeptPages};
-pub use error::GatewayError;
-pub use gateway::{ClientSide, Gateway, GatewayParts};
-pub use pages::PageStore;
+pub use node::{ClientSide, Gateway, GatewayError, GatewayParts};
 pub use settings::{CONNECTIONS_MAX, GatewaySettings, HandshakeLimits, PageSettings};

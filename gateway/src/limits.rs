@@ -1,5 +1,7 @@
 //! Limits and timeouts of an edge, with their reasons.
 
+mod distance;
+
 use std::time::Duration;
 
 use throng_protocol::cluster::{PAGE_READERS_MAX, PRESENCE_BEAT};
@@ -7,7 +9,7 @@ use throng_protocol::fair::Bounds;
 use throng_protocol::rate::Rate;
 use throng_transport::rpc::RPC_IN_FLIGHT_MAX;
 
-use crate::upstream::ByDistance;
+use distance::ByDistance;
 
 /// How long a client's request may take at an edge, redirects and elections included; afterwards it
 /// is refused with `unavailable` and the client retries. Half an election more would only hide it.

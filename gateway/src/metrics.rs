@@ -3,12 +3,12 @@
 mod audience;
 mod certificates;
 mod core_nodes;
+mod history;
 mod inbox;
+mod latency;
 mod lists;
 mod modes;
-mod pages;
 mod rate_limits;
-mod times;
 
 use std::sync::atomic::Ordering;
 
@@ -27,10 +27,10 @@ use crate::refused::Refused;
 use crate::upstream::Way;
 use certificates::Certificates;
 use core_nodes::CoreNodes;
+use history::PageCounts;
+use latency::Durations;
 use modes::ModeCounts;
-use pages::PageCounts;
 use rate_limits::RateLimitCounts;
-use times::Durations;
 
 use inbox::InboxCounts;
 pub(crate) use lists::ListCounts;

@@ -4,19 +4,18 @@
 //! Every request of an edge is idempotent (appends by their idempotency key), so an unanswered call may be
 //! retried on another node. Retries stop after [`REQUEST_BUDGET`].
 
-mod distance;
+mod addresses;
+mod clock_offset;
+mod grant_lifetime;
 mod identity;
 mod leaders;
-mod lifetime;
+mod link_stats;
 mod map;
 mod outages;
-mod places;
-mod pulse;
+mod probes;
 mod queues;
-mod reach;
-mod silence;
-mod time;
-mod ways;
+mod readiness;
+mod unresponsive;
 
 #[cfg(test)]
 pub(crate) use leaders::tests::upstream as test_upstream;
@@ -44,17 +43,16 @@ use crate::config::CoreAddress;
 use crate::limits::{ATTEMPT, ELECTION_WAIT, FENCE_BUDGET, FENCE_WORK, LANE_WAIT_MAX, LATE, REQUEST_BUDGET};
 use crate::metrics::Metrics;
 use crate::refused::Refused;
+use crate::upstream::addresses::{Places, Source};
 use crate::upstream::identity::Binding;
 use crate::upstream::leaders::Leaders;
 use crate::upstream::outages::Outages;
-use crate::upstream::places::{Places, Source};
-use crate::upstream::pulse::Pulses;
+use crate::upstream::probes::Pulses;
 use crate::upstream::queues::{LaneQueues, cost_of, flow_of};
-use crate::upstream::reach::Reach;
+use crate::upstream::readiness::Reach;
 
-pub(crate) use crate::upstream::distance::ByDistance;
 pub(crate) use crate::upstream::identity::Choice;
-pub(crate) use crate::upstream::ways::Way;
+pub(crate) use crate::upstream::link_stats::Way;
 
 /// When a request must be answered, and how long a node may work on it.
 #[derive(Debug, Clone, Copy)]

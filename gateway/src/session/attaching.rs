@@ -10,8 +10,8 @@ use throng_protocol::ids::ChannelNumber;
 use throng_protocol::rate_limit::Limited;
 use tokio::time::{Duration, Instant};
 
-use super::member::Member;
-use crate::channels::{Channel, Receiver};
+use crate::live::channels::{Channel, Receiver};
+use crate::live::member::Member;
 
 /// The subscriptions of a session whose deliveries have not started.
 #[derive(Debug, Default)]

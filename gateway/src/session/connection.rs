@@ -21,22 +21,22 @@ use throng_transport::{FrameReadError, FrameReader, FrameWriter, Link, Step};
 use tokio::sync::watch;
 use tokio::time::{Duration, Instant, sleep_until, timeout};
 
-use super::arriving::{self, Arrived};
 use super::attaching::Attaching;
 use super::budget::Budget;
-use super::member::Member;
-use super::requests::{Answer, Requests};
-use super::work::{Outcome, Part, Work};
-use crate::auth::{KeyWatch, check_served};
+use super::floods::FloodGuard;
+use super::in_flight::{Outcome, Part, Work};
+use super::login::{self, Arrived};
+use crate::cache::auth::{KeyWatch, check_served};
+use crate::cache::directory::Opens;
 use crate::clock::Clock;
-use crate::directory::Opens;
-use crate::floods::FloodGuard;
 use crate::limits::{CONTROL_PRIORITY, FAREWELL, TURN_STEPS_MAX};
-use crate::lists::{Revocation, Told, Watch};
+use crate::live::lists::{Revocation, Told, Watch};
+use crate::live::member::Member;
+use crate::node::availability::spread_over;
+use crate::node::state::{DrainNotice, Shared};
+use crate::node::workers::Worker;
 use crate::refused::Refused;
-use crate::service::spread_over;
-use crate::shared::{DrainNotice, Shared};
-use crate::workers::Worker;
+use crate::requests::{Answer, Requests};
 
 /// Waits for a client's control stream; `None` if the client leaves or is late.
 pub(crate) async fn accept(
@@ -419,7 +419,7 @@ impl Connection {
     fn authenticate(&mut self, token: String, device: DeviceId, opens: Opens) {
         let (shared, now_ms) = (Arc::clone(&self.shared), self.clock.now_ms());
         self.work.get_or_insert_default().run(Box::pin(async move {
-            Outcome::Authenticated(arriving::arrive(&shared, &token, device, opens, now_ms).await)
+            Outcome::Authenticated(login::arrive(&shared, &token, device, opens, now_ms).await)
         }));
     }
 

@@ -18,9 +18,9 @@ use tokio::sync::Notify;
 use tokio::task::yield_now;
 use tokio::time::Instant;
 
-use super::outbox::Outbox;
-use crate::channels::{Channel, Due, Receiver};
+use super::egress::Outbox;
 use crate::limits::TURN_BYTES;
+use crate::live::channels::{Channel, Due, Receiver};
 use lateness::Lateness;
 use signals::{Passing, Signals};
 

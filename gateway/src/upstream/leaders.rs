@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use tokio::time::{Duration, Instant};
 
 use super::Upstream;
-use super::silence::Silences;
+use super::unresponsive::Silences;
 use crate::limits::{ATTEMPT, LATE};
 
 /// What is known of leaders.

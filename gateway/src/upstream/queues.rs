@@ -75,7 +75,7 @@ pub(super) fn cost_of(request: &Request) -> usize {
 }
 
 /// The queue of a request. `None` for the edge's own requests, which never wait: polls, feed repair, batches that serve several
-/// apps, and history reads that have had their turn in [`crate::pages`].
+/// apps, and history reads that have had their turn in [`crate::cache::history`].
 pub(super) fn flow_of(request: &Request) -> Option<Flow> {
     match request {
         Request::Group {

@@ -105,7 +105,7 @@ const ALLOWED: &[(&str, &str)] = &[
         "polls a member count before a deadline: there is no notification of it",
     ),
     (
-        "gateway/src/lists/budget/tests.rs",
+        "gateway/src/live/lists/budget/tests.rs",
         "the clock is paused, and the pace over time is the subject",
     ),
     (

@@ -1,0 +1,220 @@
+//! Client authentication with short-lived JWTs, signed by the app's back end and verified once per
+//! connection.
+//!
+//! This module fetches, caches and polls the signing keys; [`crate::token`] validates tokens. Keys come from the leader of the
+//! meta shard. A poll compares whole key sets, so an edge that was disconnected catches up with its first one.
+
+mod keyring;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::{StreamExt, stream};
+use parking_lot::Mutex;
+use throng_protocol::cluster::{APPS_PAGE_MAX, AppKey, AppsReply, AppsRequest, MetaRequest, Reply, Request};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{AppId, UserId};
+use throng_protocol::placement::META_SHARD;
+use tokio::time::{Instant, sleep_until, timeout_at};
+
+pub(crate) use self::keyring::KeyWatch;
+use self::keyring::{Keyring, TokenKey};
+use super::{Cache, Coalesce};
+use crate::limits::{
+    APP_KEYS_INTERVAL_MIN, APP_KEYS_POLL, APP_KEYS_READS_MAX, APP_KEYS_TTL, APPS_MAX,
+    UNKNOWN_APP_INTERVAL_MIN,
+};
+use crate::refused::Refused;
+use crate::settings::GatewaySettings;
+use crate::token::{Token, Verified, unknown_key};
+use crate::upstream::{Deadline, Upstream};
+
+/// The start of a read and its result; `None` for an app that does not exist.
+type ReadKeys = (Instant, Option<Vec<AppKey>>);
+
+/// Verifies tokens with the keys of their apps.
+#[derive(Debug)]
+pub(crate) struct Auth {
+    upstream: Arc<Upstream>,
+    keyring: Mutex<Keyring>,
+    /// Apps that were not known, and when that was asked.
+    unknown: Cache<AppId, Instant>,
+    asked: Coalesce<AppId, Result<ReadKeys, Refused>>,
+}
+
+impl Auth {
+    pub fn new(upstream: Arc<Upstream>) -> Self {
+        Self {
+            upstream,
+            keyring: Mutex::default(),
+            unknown: Cache::new(APPS_MAX),
+            asked: Coalesce::default(),
+        }
+    }
+
+    /// Polls the keys of the apps in use until dropped, which ends the sessions of removed keys.
+    pub async fn keep_keys(&self) {
+        loop {
+            let began = Instant::now();
+            let apps = self.apps_in_use();
+            let pages: Vec<Vec<AppId>> = apps.chunks(APPS_PAGE_MAX).map(<[AppId]>::to_vec).collect();
+            let poll = |apps: Vec<AppId>| async move {
+                if let Err(error) = self.poll(apps).await {
+                    tracing::debug!(%error, "cannot refresh the token keys yet");
+                }
+            };
+            stream::iter(pages)
+                .for_each_concurrent(APP_KEYS_READS_MAX, poll)
+                .await;
+            sleep_until(began + APP_KEYS_POLL).await;
+        }
+    }
+
+    /// The apps that have sessions or had a client lately.
+    pub fn apps_in_use(&self) -> Vec<AppId> {
+        self.keyring.lock().in_use(Instant::now())
+    }
+
+    /// Ends the sessions of the apps that `settings` do not admit.
+    pub fn restrict(&self, settings: &GatewaySettings) {
+        self.keyring.lock().retain(|app| settings.serves(app));
+    }
+
+    async fn poll(&self, apps: Vec<AppId>) -> Result<(), Refused> {
+        let read = Instant::now();
+        let request = Request::Meta(MetaRequest::Apps(AppsRequest::TokenKeys { apps: apps.clone() }));
+        match self
+            .upstream
+            .call_shard(META_SHARD, &request, Deadline::start())
+            .await?
+        {
+            Reply::Apps(AppsReply::TokenKeys(keys)) => {
+                let mut keyring = self.keyring.lock();
+                for (app, keys) in apps.iter().zip(keys) {
+                    keyring.update(app, keys, read);
+                }
+                Ok(())
+            }
+            other => Err(Refused::unexpected(&other)),
+        }
+    }
+
+    /// Whom a token claims to be of, if the keys that could verify it have to be asked for.
+    pub fn claimed_without_keys(&self, token: &Token<'_>) -> Option<(AppId, UserId)> {
+        let (app, user) = (token.app.clone(), token.user.clone());
+        let now = Instant::now();
+        let held = self.keyring.lock().get(&app, now);
+        let is_held = held.is_some_and(|held| held.read + APP_KEYS_TTL >= now);
+        // An app that was unknown a moment ago has no users.
+        let is_missed = self
+            .unknown
+            .get(&app)
+            .is_some_and(|read| read + UNKNOWN_APP_INTERVAL_MIN >= now);
+        (!is_held && !is_missed).then_some((app, user))
+    }
+
+    /// Verifies a token at a time, and watches the key that signed it. Also returns its `iat` in Unix milliseconds.
+    pub async fn verify(
+        &self,
+        token: Token<'_>,
+        now_ms: u64,
+        by: Deadline,
+    ) -> Result<(Verified, u64, KeyWatch), Refused> {
+        let came = Instant::now();
+        let key = match signer(&self.keys(&token.app, came, APP_KEYS_TTL, by).await?, &token) {
+            Ok(key) => key,
+            // The key may have been added a moment ago, also under the id of a removed one.
+            Err(_) => signer(&self.keys(&token.app, came, Duration::ZERO, by).await?, &token)?,
+        };
+        let issued_ms = token.iat.unix_ms();
+        Ok((token.accept(now_ms)?, issued_ms, key.watch()))
+    }
+
+    /// An app's keys as they were when a client came with its token, or at most so long before. That there is no such app
+    /// is no answer from before it came: it may have been made since.
+    async fn keys(
+        &self,
+        app: &AppId,
+        came: Instant,
+        age_max: Duration,
+        by: Deadline,
+    ) -> Result<Arc<[Arc<TokenKey>]>, Refused> {
+        loop {
+            let (held, missed) = (self.keyring.lock().get(app, came), self.unknown.get(app));
+            let read = held.as_ref().map(|held| held.read);
+            match held.map(|held| (held.keys, held.read)) {
+                Some((Some(keys), read)) if read + age_max >= came => return Ok(keys),
+                Some((None, read)) if read >= came => return Err(unknown(app)),
+                _ if missed.is_some_and(|read| read >= came) => return Err(unknown(app)),
+                _ => {}
+            }
+            let due = read
+                .map(|read| read + APP_KEYS_INTERVAL_MIN)
+                .or(missed.map(|read| read + UNKNOWN_APP_INTERVAL_MIN));
+            let later = async {
+                match due.filter(|due| *due > Instant::now()) {
+                    // Others may have read them by then.
+                    Some(due) => {
+                        sleep_until(due).await;
+                        Ok(())
+                    }
+                    None => self.read(app).await,
+                }
+            };
+            timeout_at(by.at(), later).await.unwrap_or_else(|_| Err(late()))?;
+        }
+    }
+
+    /// Reads an app's keys, or waits with others who do.
+    async fn read(&self, app: &AppId) -> Result<(), Refused> {
+        let (upstream, asked_app) = (Arc::clone(&self.upstream), app.clone());
+        let asked = self.asked.ask(app.clone(), || async move {
+            // Before the question: what is added while it is answered counts as added later.
+            let read = Instant::now();
+            let request = Request::Meta(MetaRequest::App { app: asked_app });
+            match upstream
+                .call_shard(META_SHARD, &request, Deadline::start())
+                .await?
+            {
+                Reply::App(keys) => Ok((read, keys)),
+                other => Err(Refused::unexpected(&other)),
+            }
+        });
+        let (read, keys) = asked.await.unwrap_or_else(|| Err(late()))?;
+        if keys.is_none() {
+            self.unknown.insert(app.clone(), read);
+        }
+        self.keyring.lock().update(app, keys, read);
+        Ok(())
+    }
+}
+
+/// Refuses an app that the edge does not serve. The refusal reveals neither the served apps nor whether this one exists.
+pub(crate) fn check_served(settings: &GatewaySettings, app: &AppId) -> Result<(), Refused> {
+    if settings.serves(app) {
+        return Ok(());
+    }
+    let text = format!(
+        "this edge does not serve app {app}: connect to one of that app's edges, or add it to this edge's setting `apps`"
+    );
+    Err(Refused::new(Code::AppUnknown, text))
+}
+
+/// The key that a token names, if its signature matches.
+fn signer(keys: &[Arc<TokenKey>], token: &Token<'_>) -> Result<Arc<TokenKey>, Refused> {
+    let held = keys.iter().find(|held| held.key.kid == token.kid);
+    let held = held.ok_or_else(|| unknown_key(token))?;
+    token.verify(&held.key)?;
+    Ok(Arc::clone(held))
+}
+
+fn late() -> Refused {
+    Refused::unavailable("the app's keys could not be read in time")
+}
+
+fn unknown(app: &AppId) -> Refused {
+    let text = format!(
+        "this cluster has no app {app}: the token's app claim must be the id under which the app's secret was registered"
+    );
+    Refused::new(Code::AppUnknown, text)
+}

@@ -1,0 +1,330 @@
+//! A bounded cache of replies from the core, with request coalescing (single flight) for concurrent misses.
+
+use std::borrow::Borrow;
+use std::collections::{HashMap, HashSet};
+use std::hash::{Hash, Hasher};
+use std::sync::Arc;
+
+use futures_util::FutureExt;
+use futures_util::future::Shared;
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
+
+/// A map that forgets what was not asked for lately: two halves, the older of which is dropped when
+/// the younger is full.
+#[derive(Debug)]
+pub(crate) struct Cache<K, V> {
+    halves: Mutex<Halves<K, V>>,
+}
+
+#[derive(Debug)]
+struct Halves<K, V> {
+    /// The capacity of each half.
+    half: usize,
+    young: HashSet<Entry<K, V>>,
+    old: HashSet<Entry<K, V>>,
+}
+
+/// A key and its value, compared by the key. It is boxed because up to half of a table's buckets are empty.
+#[derive(Debug)]
+struct Entry<K, V>(Box<(K, V)>);
+
+impl<K, V> Borrow<K> for Entry<K, V> {
+    fn borrow(&self) -> &K {
+        &self.0.0
+    }
+}
+
+impl<K: Hash, V> Hash for Entry<K, V> {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        self.0.0.hash(hasher);
+    }
+}
+
+impl<K: Eq, V> PartialEq for Entry<K, V> {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.0 == other.0.0
+    }
+}
+
+impl<K: Eq, V> Eq for Entry<K, V> {}
+
+impl<K: Hash + Eq + Clone, V: Clone> Cache<K, V> {
+    pub fn new(entries_max: usize) -> Self {
+        let halves = Halves {
+            half: (entries_max / 2).max(1),
+            young: HashSet::new(),
+            old: HashSet::new(),
+        };
+        Self {
+            halves: Mutex::new(halves),
+        }
+    }
+
+    /// Changes the capacity. Excess entries are dropped as new ones arrive.
+    pub fn resize(&self, entries_max: usize) {
+        self.halves.lock().half = (entries_max / 2).max(1);
+    }
+
+    pub fn get(&self, key: &K) -> Option<V> {
+        let mut halves = self.halves.lock();
+        if let Some(entry) = halves.young.get(key) {
+            return Some(entry.0.1.clone());
+        }
+        if halves.young.len() >= halves.half {
+            // A read never evicts: during an outage, the older half could not be fetched again.
+            return halves.old.get(key).map(|entry| entry.0.1.clone());
+        }
+        let entry = halves.old.take(key)?;
+        let value = entry.0.1.clone();
+        Self::put(&mut halves, entry);
+        Some(value)
+    }
+
+    pub fn insert(&self, key: K, value: V) {
+        let mut halves = self.halves.lock();
+        halves.old.remove(&key);
+        Self::put(&mut halves, Entry(Box::new((key, value))));
+    }
+
+    /// Replaces an outdated entry, or inserts a missing one if that evicts no other. Neither counts as a use.
+    pub fn offer(&self, key: K, is_outdated: impl FnOnce(&V) -> bool, value: impl FnOnce() -> V) {
+        let Halves { half, young, old } = &mut *self.halves.lock();
+        let (is_wanted, place) = match young.get(&key) {
+            Some(entry) => (is_outdated(&entry.0.1), young),
+            None => (
+                old.get(&key)
+                    .map_or(old.len() < *half, |entry| is_outdated(&entry.0.1)),
+                old,
+            ),
+        };
+        if is_wanted {
+            place.replace(Entry(Box::new((key, value()))));
+        }
+    }
+
+    /// Changes a value without counting that as a use. Returns whether there is one.
+    pub fn update(&self, key: &K, change: impl FnOnce(&mut V)) -> bool {
+        let Halves { young, old, .. } = &mut *self.halves.lock();
+        for half in [young, old] {
+            if let Some(mut entry) = half.take(key) {
+                change(&mut entry.0.1);
+                half.insert(entry);
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Filters and maps all entries, in no particular order.
+    pub fn select<T>(&self, pick: impl Fn(&K, &V) -> Option<T>) -> Vec<T> {
+        let halves = self.halves.lock();
+        let entries = halves.young.iter().chain(&halves.old);
+        entries.filter_map(|entry| pick(&entry.0.0, &entry.0.1)).collect()
+    }
+
+    /// Holds a key from now on; whether it did not before.
+    pub fn note(&self, key: K) -> bool
+    where
+        V: Default,
+    {
+        let mut halves = self.halves.lock();
+        let is_new = !halves.young.contains(&key) && !halves.old.remove(&key);
+        Self::put(&mut halves, Entry(Box::new((key, V::default()))));
+        is_new
+    }
+
+    pub fn remove(&self, key: &K) {
+        let mut halves = self.halves.lock();
+        halves.young.remove(key);
+        halves.old.remove(key);
+    }
+
+    /// Drops the entries whose value fails a test. It visits every entry, so it suits only rare events.
+    pub fn retain_values(&self, keep: impl Fn(&V) -> bool) {
+        let mut halves = self.halves.lock();
+        halves.young.retain(|entry| keep(&entry.0.1));
+        halves.old.retain(|entry| keep(&entry.0.1));
+    }
+
+    fn put(halves: &mut Halves<K, V>, entry: Entry<K, V>) {
+        if halves.young.len() >= halves.half && !halves.young.contains(&entry) {
+            halves.old = std::mem::take(&mut halves.young);
+        }
+        halves.young.replace(entry);
+    }
+}
+
+type Flight<V> = Shared<oneshot::Receiver<V>>;
+
+/// Lets all who ask the same at once wait for one answer.
+#[derive(Debug)]
+pub(crate) struct Coalesce<K, V> {
+    flights: Arc<Mutex<HashMap<K, Flight<V>>>>,
+}
+
+impl<K, V> Default for Coalesce<K, V> {
+    fn default() -> Self {
+        Self {
+            flights: Arc::default(),
+        }
+    }
+}
+
+impl<K, V> Coalesce<K, V>
+where
+    K: Hash + Eq + Clone + Send + 'static,
+    V: Clone + Send + Sync + 'static,
+{
+    /// The answer to a question. `None` if the task that asked died.
+    pub async fn ask<F>(&self, key: K, question: impl FnOnce() -> F) -> Option<V>
+    where
+        F: Future<Output = V> + Send + 'static,
+    {
+        self.join(key, question).await.map(|(answer, _)| answer)
+    }
+
+    /// The same, for answers that change: one that others had asked for before this call came, and that is `outdated`,
+    /// is asked for anew. And whether the answer is from after this call came for certain.
+    pub async fn ask_anew<F>(
+        &self,
+        key: K,
+        question: impl Fn() -> F,
+        outdated: impl FnOnce(&V) -> bool,
+    ) -> Option<(V, bool)>
+    where
+        F: Future<Output = V> + Send + 'static,
+    {
+        match self.join(key.clone(), &question).await? {
+            // What others ask for by now, they ask for after this call came.
+            (answer, false) if outdated(&answer) => Some((self.join(key, question).await?.0, true)),
+            answered => Some(answered),
+        }
+    }
+
+    /// Asks, or waits with others who do; and whether this call asked. In a task of its own, so that nobody's leaving ends
+    /// it for the others.
+    async fn join<F>(&self, key: K, question: impl FnOnce() -> F) -> Option<(V, bool)>
+    where
+        F: Future<Output = V> + Send + 'static,
+    {
+        let (flight, asks) = {
+            let mut flights = self.flights.lock();
+            match flights.get(&key) {
+                Some(flight) => (flight.clone(), false),
+                None => {
+                    let (answer, answered) = oneshot::channel();
+                    let flight = answered.shared();
+                    flights.insert(key.clone(), flight.clone());
+                    let landing = Landing {
+                        flights: Arc::clone(&self.flights),
+                        key,
+                    };
+                    let asking = question();
+                    tokio::spawn(async move {
+                        let value = asking.await;
+                        drop(landing);
+                        // Nobody waits any more if it fails.
+                        let _ = answer.send(value);
+                    });
+                    (flight, true)
+                }
+            }
+        };
+        Some((flight.await.ok()?, asks))
+    }
+}
+
+/// Ends a question even if its task panics.
+struct Landing<K: Hash + Eq, V> {
+    flights: Arc<Mutex<HashMap<K, Flight<V>>>>,
+    key: K,
+}
+
+impl<K: Hash + Eq, V> Drop for Landing<K, V> {
+    fn drop(&mut self) {
+        self.flights.lock().remove(&self.key);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use futures_util::future::BoxFuture;
+    use tokio::sync::Notify;
+
+    use super::*;
+
+    #[test]
+    fn what_is_asked_for_stays_and_the_rest_goes() {
+        let cache = Cache::new(4);
+        for n in 0..100 {
+            cache.insert(n, n);
+            assert_eq!(cache.get(&0), Some(0), "at {n}");
+        }
+        let held = (0..100).filter(|n| cache.get(n).is_some()).count();
+        assert!(held <= 4, "{held} are held");
+        cache.remove(&0);
+        assert_eq!(cache.get(&0), None);
+    }
+
+    #[test]
+    fn reads_offers_and_updates_evict_nothing() {
+        let cache = Cache::new(4);
+        (0..2).for_each(|n| cache.insert(n, n));
+        (0..100).for_each(|n| cache.offer(n, |value| *value == 1, || 7));
+        assert_eq!(cache.get(&2), Some(7));
+        assert!(cache.update(&2, |value| *value = 8) && !cache.update(&4, |_| {}));
+        let mut entries = cache.select(|key, value| Some((*key, *value)));
+        entries.sort_unstable();
+        assert_eq!(entries, [(0, 0), (1, 7), (2, 8), (3, 7)]);
+    }
+
+    /// A question that is answered with how often it was put, from when the first answer may come on.
+    fn counting() -> (Arc<Notify>, impl Fn() -> BoxFuture<'static, usize>) {
+        let (asked, answer) = (Arc::new(AtomicUsize::new(0)), Arc::new(Notify::new()));
+        let may_come = Arc::clone(&answer);
+        let question = move || {
+            let count = asked.fetch_add(1, Ordering::SeqCst) + 1;
+            let may_come = Arc::clone(&may_come);
+            let answered = async move {
+                may_come.notified().await;
+                may_come.notify_one();
+                count
+            };
+            answered.boxed()
+        };
+        (answer, question)
+    }
+
+    #[tokio::test]
+    async fn those_who_ask_the_same_at_once_share_one_question() {
+        let coalesce = Coalesce::<u8, usize>::default();
+        let (answer, question) = counting();
+        let both = async { tokio::join!(coalesce.ask(1, &question), coalesce.ask(1, &question)) };
+        answer.notify_one();
+        assert_eq!(both.await, (Some(1), Some(1)));
+        assert_eq!(coalesce.ask(1, &question).await, Some(2), "an answer is not kept");
+    }
+
+    #[tokio::test]
+    async fn what_others_had_asked_for_before_is_asked_anew_if_it_is_outdated() {
+        let coalesce = Coalesce::<u8, usize>::default();
+        let (answer, question) = counting();
+        let first = |count: &usize| *count == 1;
+        let all = async {
+            tokio::join!(
+                coalesce.ask_anew(1, &question, first),
+                coalesce.ask_anew(1, &question, first),
+                coalesce.ask_anew(1, &question, |_| false),
+            )
+        };
+        answer.notify_one();
+        assert_eq!(
+            all.await,
+            (Some((1, true)), Some((2, true)), Some((1, false))),
+            "only who came later and finds it outdated asks again"
+        );
+    }
+}

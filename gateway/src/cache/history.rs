@@ -1,0 +1,439 @@
+//! The history cache: a read-through cache for sessions that read history or catch up.
+//!
+//! Frequently read entries are cached in the core's form, in the ranges that [`Unit`] defines. A cached page
+//! is served only after revalidation: the channel's shard reports the page's current range, the reader's
+//! access and the versions of its blocks. A response is therefore as fresh as a read on a core node, while
+//! the entries cross the link only once. Messages targeted at other users are withheld when the page is
+//! encoded into a frame.
+//!
+//! The first read of a block bypasses the cache, because most pages are read only once.
+
+mod disk;
+mod revalidation;
+mod store;
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use throng_pages::{Cut, Kept, Unit, Worth};
+use throng_protocol::block::Block;
+use throng_protocol::cluster::{Anchor, ChannelInfo, Direction, Entry, Page, PagePlace, Stretch};
+use throng_protocol::code::Code;
+use throng_protocol::fair::Flow;
+use throng_protocol::ids::{ChannelNumber, Epoch, Seq, UserNumber};
+use throng_protocol::model::EntryKind;
+use throng_transport::FairGate;
+use tokio::time::{Instant, timeout_at};
+
+pub use store::PageStore;
+
+use super::{Cache, Coalesce};
+use crate::limits::{
+    CATCH_UP_QUEUE, CATCH_UP_WAIT_MAX, CHAINED_CHANGES_MAX, OLDER_CORE_LAST, PAGE_CORE_READ, PAGE_ENDS_MAX,
+    PAGE_FILL_QUEUE, PAGE_RESTLESS_LAST, PAGE_ROUNDS_MAX, PAGE_TURN, PAGES_NOTED_MAX,
+};
+use crate::metrics::Metrics;
+use crate::refused::Refused;
+use crate::upstream::{Deadline, PageAsk, Upstream};
+use revalidation::{Asked, Questions};
+
+/// The pages of an edge.
+#[derive(Debug)]
+pub(crate) struct Pages {
+    upstream: Arc<Upstream>,
+    /// `None` if nothing is kept.
+    store: Option<PageStore>,
+    questions: Arc<Questions>,
+    /// What is being read from core nodes.
+    reading: Coalesce<Unit, Result<Arc<Kept>, Refused>>,
+    /// Places that somebody has asked for lately.
+    lately: Cache<(ChannelNumber, Block), ()>,
+    /// Places that changed too fast to be kept, and when that was.
+    restless: Cache<(ChannelNumber, Block), Instant>,
+    /// Where logs ended when somebody read them last.
+    ends: Cache<ChannelNumber, (Epoch, Seq)>,
+    /// The last change of a block that took something back, as feeds have brought it.
+    taken_back: Cache<(ChannelNumber, Epoch, Block), Seq>,
+    /// Bounds what is read from core nodes at once for those who catch up,
+    catch_up: FairGate,
+    /// and what is read to be kept.
+    reads: FairGate,
+    /// When a core node last did not know the questions.
+    older_core: Mutex<Option<Instant>>,
+    metrics: Metrics,
+}
+
+/// What comes of looking for a piece of a page.
+enum Found {
+    Kept(Arc<Kept>),
+    /// It is to be looked for in smaller pieces.
+    TooLarge,
+    /// The shard is to be asked again, also about these blocks.
+    Ask(Vec<Block>),
+    /// It cannot be read.
+    Nothing,
+}
+
+/// What comes of putting a page together.
+enum Made {
+    Page(Page),
+    /// As with [`Found`].
+    Ask(Vec<Block>),
+    Nothing,
+}
+
+impl Pages {
+    pub fn new(upstream: Arc<Upstream>, store: Option<PageStore>, metrics: Metrics) -> Self {
+        Self {
+            questions: Arc::new(Questions::new(Arc::clone(&upstream), metrics.clone())),
+            upstream,
+            store,
+            reading: Coalesce::default(),
+            lately: Cache::new(PAGES_NOTED_MAX),
+            restless: Cache::new(PAGES_NOTED_MAX),
+            ends: Cache::new(PAGE_ENDS_MAX),
+            taken_back: Cache::new(PAGES_NOTED_MAX),
+            catch_up: FairGate::new(CATCH_UP_QUEUE),
+            reads: FairGate::new(PAGE_FILL_QUEUE),
+            older_core: Mutex::default(),
+            metrics,
+        }
+    }
+
+    /// What is kept, if anything is.
+    pub fn store(&self) -> Option<&PageStore> {
+        self.store.as_ref()
+    }
+
+    /// A page of a channel's log for a reader, or for a subscriber who catches up and whom the edge judges.
+    pub async fn page(
+        self: &Arc<Self>,
+        info: &ChannelInfo,
+        ask: PageAsk,
+        reader: Option<UserNumber>,
+        by: Deadline,
+    ) -> Result<Page, Refused> {
+        // One entry says where a log ends.
+        let is_history = ask.limit > 1;
+        if is_history
+            && let Some(store) = &self.store
+            && self.is_asked_for_often(store, info.number, &ask)
+        {
+            match self.from_kept(store, info, &ask, reader, by).await {
+                Ok(Some(page)) => {
+                    self.metrics.pages.served(&page);
+                    return Ok(page);
+                }
+                Ok(None) => {}
+                Err(refused) if refused.older => *self.older_core.lock() = Some(Instant::now()),
+                Err(refused) => return Err(refused),
+            }
+        }
+        let (_turn, by) = match ask.grant {
+            Some(_) => (None, by),
+            None => {
+                let turn = self.catch_up.enter(1, CATCH_UP_WAIT_MAX, || flow_of(info)).await;
+                let turn = turn.map_err(|reason| self.metrics.shed("catch_up", reason))?;
+                // The deadline starts after the wait.
+                (Some(turn), Deadline::start())
+            }
+        };
+        let page = self.upstream.page(info, ask, by).await?;
+        self.ends.insert(info.number, (page.epoch, page.head));
+        if is_history {
+            self.metrics.pages.read_from_core(&page.entries);
+            self.metrics.pages.served(&page);
+        }
+        Ok(page)
+    }
+
+    /// Whether a page is worth keeping, or is kept: somebody has asked for the place before.
+    fn is_asked_for_often(&self, store: &PageStore, channel: ChannelNumber, ask: &PageAsk) -> bool {
+        // Two who look up a day hardly ever mean the same one.
+        let Some(place) = place_of(channel, ask) else {
+            return false;
+        };
+        let was_lately = |at: Instant, within| at.elapsed() < within;
+        let older_core = *self.older_core.lock();
+        if older_core.is_some_and(|at| was_lately(at, OLDER_CORE_LAST))
+            || (self.restless.get(&place)).is_some_and(|at| was_lately(at, PAGE_RESTLESS_LAST))
+        {
+            return false;
+        }
+        let near = self.near(channel, ask);
+        near.is_some_and(|[first, _]| store.has(&first)) || !self.lately.note(place)
+    }
+
+    /// The pieces with the ends of a page, the near one first, by where the log ended last.
+    fn near(&self, channel: ChannelNumber, ask: &PageAsk) -> Option<[Unit; 2]> {
+        let (epoch, head) = self.ends.get(&channel)?;
+        let Anchor::Seq(Seq(anchor)) = ask.anchor else {
+            return None;
+        };
+        let further = u64::from(ask.limit.saturating_sub(1));
+        let ends = match ask.direction {
+            Direction::After => [anchor.saturating_add(1), anchor.saturating_add(1 + further)],
+            Direction::Before => {
+                let near = anchor.saturating_sub(1).min(head.0);
+                [near, near.saturating_sub(further)]
+            }
+        };
+        Some(ends.map(|seq| Unit::of_block(channel, epoch, Seq(seq).clamp(Seq(1), head.max(Seq(1))))))
+    }
+
+    /// A page from what is kept, or is read to be kept. `None` if a core node is to read it: the log changes all the time, or the pieces are too large
+    /// or too slow.
+    async fn from_kept(
+        self: &Arc<Self>,
+        store: &PageStore,
+        info: &ChannelInfo,
+        ask: &PageAsk,
+        reader: Option<UserNumber>,
+        by: Deadline,
+    ) -> Result<Option<Page>, Refused> {
+        let mut asked = Asked {
+            channel: info.number,
+            anchor: ask.anchor,
+            direction: ask.direction,
+            limit: ask.limit,
+            beside: Vec::new(),
+        };
+        for unit in self.near(info.number, ask).into_iter().flatten() {
+            asked.add(store.at_hand(&unit).iter().flat_map(|kept| kept.depends_on()));
+        }
+        let until = by.at() - PAGE_CORE_READ;
+        for round in 0..PAGE_ROUNDS_MAX {
+            if round > 0 && Instant::now() >= until {
+                return Ok(None);
+            }
+            let grant = ask.grant.as_ref();
+            let place = self.questions.place(info, &asked, grant, by).await?;
+            self.ends.insert(info.number, (place.epoch, place.head));
+            let page = self.make(store, info, ask.direction, &place, reader, round > 0);
+            match timeout_at(until, page).await {
+                Ok(Made::Page(page)) => return Ok(Some(page)),
+                Ok(Made::Ask(beside)) => {
+                    asked.add(beside);
+                    for end in [place.from, Seq(place.to.0.saturating_sub(1))] {
+                        let unit = Unit::of_block(info.number, place.epoch, end);
+                        asked.add(store.look(&unit).await.iter().flat_map(|kept| kept.depends_on()));
+                    }
+                }
+                // What is still being read is kept when it comes.
+                Ok(Made::Nothing) | Err(_) => return Ok(None),
+            }
+        }
+        if let Some(place) = place_of(info.number, ask) {
+            self.restless.insert(place, Instant::now());
+        }
+        Ok(None)
+    }
+
+    /// Puts a page together whose place was confirmed.
+    async fn make(
+        self: &Arc<Self>,
+        store: &PageStore,
+        info: &ChannelInfo,
+        direction: Direction,
+        place: &Arc<PagePlace>,
+        reader: Option<UserNumber>,
+        asked_again: bool,
+    ) -> Made {
+        let mut cut = Cut::new(place, direction, reader);
+        while let Some(seq) = cut.next() {
+            let whole = Unit::of_block(info.number, place.epoch, seq);
+            let mut found = self.find(store, info, whole, place, asked_again).await;
+            if matches!(found, Found::TooLarge) {
+                let part = whole.part_with(seq);
+                found = self.find(store, info, part, place, asked_again).await;
+            }
+            match found {
+                Found::Kept(kept) if cut.take(kept.entries()) => {}
+                Found::Kept(_) => return Made::Ask(Vec::new()),
+                Found::Ask(beside) => return Made::Ask(beside),
+                Found::TooLarge | Found::Nothing => return Made::Nothing,
+            }
+        }
+        Made::Page(cut.page())
+    }
+
+    /// A piece of a log as it was when the place was confirmed.
+    async fn find(
+        self: &Arc<Self>,
+        store: &PageStore,
+        info: &ChannelInfo,
+        unit: Unit,
+        place: &Arc<PagePlace>,
+        asked_again: bool,
+    ) -> Found {
+        let mut shorter = None;
+        if let Some(kept) = store.look(&unit).await {
+            match kept.worth(unit, place) {
+                Worth::Holds => return Found::Kept(kept),
+                Worth::TooLarge => return Found::TooLarge,
+                Worth::Ask(beside) => return Found::Ask(beside),
+                Worth::Later if !asked_again => return Found::Ask(Vec::new()),
+                Worth::Later | Worth::Changed => store.remove(&unit),
+                Worth::Short => shorter = Some(kept),
+            }
+        }
+        let read = || {
+            let (pages, info, place) = (Arc::clone(self), info.clone(), Arc::clone(place));
+            let shorter = shorter.clone();
+            async move { pages.read(&info, unit, shorter, &place).await }
+        };
+        // Others may have begun to read it before the place was confirmed.
+        let is_outdated = |read: &Result<Arc<Kept>, Refused>| {
+            let worth = read.as_ref().map(|kept| kept.worth(unit, place));
+            matches!(worth, Ok(Worth::Changed | Worth::Short))
+        };
+        let read = self.reading.ask_anew(unit, read, is_outdated).await;
+        match read.map(|(read, _)| read) {
+            Some(Ok(kept)) => match kept.worth(unit, place) {
+                Worth::Holds => Found::Kept(kept),
+                Worth::TooLarge => Found::TooLarge,
+                Worth::Ask(beside) => Found::Ask(beside),
+                // It has changed since.
+                Worth::Later | Worth::Changed | Worth::Short => Found::Ask(Vec::new()),
+            },
+            // The log was made anew meanwhile.
+            Some(Err(refused)) if refused.code == Code::TargetUnknown => Found::Ask(Vec::new()),
+            Some(Err(_)) | None => Found::Nothing,
+        }
+    }
+
+    /// Reads a piece from the core and keeps it. Of one that has only grown, what has come since is enough.
+    async fn read(
+        &self,
+        info: &ChannelInfo,
+        unit: Unit,
+        shorter: Option<Arc<Kept>>,
+        place: &PagePlace,
+    ) -> Result<Arc<Kept>, Refused> {
+        // Who waits for long is better served by a core node.
+        let turn = self.reads.enter(1, PAGE_TURN, || flow_of(info)).await;
+        let _turn = turn.map_err(|reason| self.metrics.shed("cache_fill", reason))?;
+        if let Some(shorter) = shorter {
+            let rest = self.stretch(info, unit.epoch, shorter.rest(unit)).await?;
+            if let Some(longer) = shorter.with(rest, unit) {
+                let is_full = longer.end() == unit.end();
+                return Ok(self.keep(unit, longer, is_full));
+            }
+        }
+        // What a page needs crosses the link together.
+        let units = self.missing(unit, place);
+        if let [first, .., last] = units[..] {
+            let read = self.stretch(info, unit.epoch, (first.first, last.end())).await?;
+            let kept = Kept::each(&units, &read).into_iter();
+            let kept: Vec<_> = kept.map(|(of, kept)| (of, self.keep(of, kept, true))).collect();
+            if let Some((_, kept)) = kept.into_iter().find(|(of, _)| *of == unit) {
+                return Ok(kept);
+            }
+        }
+        let read = self.stretch(info, unit.epoch, (unit.first, unit.end())).await?;
+        Ok(self.keep(unit, Kept::new(unit, read), true))
+    }
+
+    async fn stretch(&self, info: &ChannelInfo, epoch: Epoch, range: (Seq, Seq)) -> Result<Stretch, Refused> {
+        let read = self
+            .upstream
+            .stretch(info, epoch, range, Deadline::start())
+            .await?;
+        self.metrics.pages.read_from_core(&read.page.entries);
+        Ok(read)
+    }
+
+    /// The pieces that a page needs beside one of them: the two blocks, or parts of the same block. None if others of them are kept.
+    fn missing(&self, unit: Unit, place: &PagePlace) -> Vec<Unit> {
+        let last = Seq(place.to.0.saturating_sub(1));
+        let mut units = match unit.is_block() {
+            true => [place.from, last]
+                .map(|seq| Unit::of_block(unit.channel, unit.epoch, seq))
+                .to_vec(),
+            false => unit.parts_with((place.from, place.to)),
+        };
+        units.dedup();
+        let is_kept =
+            |other: &Unit| *other != unit && self.store.as_ref().is_some_and(|store| store.has(other));
+        match units.contains(&unit) && !units.iter().any(is_kept) {
+            true => units,
+            false => Vec::new(),
+        }
+    }
+
+    /// Keeps a piece, on disk too if it is a block that will not soon be longer. Smaller ones stay in memory: a [`PagePlace`] need not name an entry of
+    /// theirs, so after a restart it would not be known whether the log is still the same.
+    fn keep(&self, unit: Unit, kept: Kept, on_disk: bool) -> Arc<Kept> {
+        let kept = Arc::new(kept);
+        if let Some(store) = &self.store {
+            store.insert(unit, Arc::clone(&kept), on_disk && unit.is_block());
+            // A feed may have brought a change while the piece was being read. One that it brings later finds the piece.
+            let key = |block| (unit.channel, unit.epoch, block);
+            let mut blocks = kept.blocks().iter();
+            if blocks.any(|was| {
+                self.taken_back
+                    .get(&key(was.block))
+                    .is_some_and(|at| at > was.version)
+            }) {
+                store.remove(&unit);
+            }
+        }
+        kept
+    }
+
+    /// Takes out what changes have taken back, which a feed has brought. Readers would not get it any more, and it is not to stay on a disk
+    /// either.
+    pub fn forget_changed(self: &Arc<Self>, channel: ChannelNumber, epoch: Epoch, entries: &[Entry]) {
+        if self.store.is_none() {
+            return;
+        }
+        let takes = |entry: &&Entry| {
+            matches!(
+                entry.kind,
+                EntryKind::Modify | EntryKind::Recall | EntryKind::Delete
+            )
+        };
+        for entry in entries.iter().filter(takes) {
+            let block = (channel, epoch, Block::of(entry.target));
+            self.taken_back.insert(block, entry.seq);
+            let (pages, target, before) = (Arc::clone(self), entry.target, entry.version);
+            tokio::spawn(async move { pages.forget(channel, epoch, target, before).await });
+        }
+    }
+
+    /// Removes a message, and the changes of it that show it, from the last one on: each names the one before.
+    async fn forget(&self, channel: ChannelNumber, epoch: Epoch, target: Seq, mut change: Seq) {
+        let Some(store) = &self.store else { return };
+        for _ in 0..CHAINED_CHANGES_MAX {
+            if change == Seq(0) {
+                break;
+            }
+            let mut before = Seq(0);
+            for unit in Unit::all_with(channel, epoch, change) {
+                if let Some(kept) = store.look(&unit).await {
+                    before = before.max(kept.entry(change).map_or(Seq(0), |entry| entry.version));
+                    store.remove(&unit);
+                }
+            }
+            change = before;
+        }
+        for unit in Unit::all_with(channel, epoch, target) {
+            if store.has(&unit) {
+                store.remove(&unit);
+            }
+        }
+    }
+}
+
+/// The queue of a channel's reads.
+fn flow_of(info: &ChannelInfo) -> Option<Flow> {
+    Some(Flow::group(&info.app, &info.group))
+}
+
+/// The place of a page, as it is noted; `None` for one at a time stamp.
+fn place_of(channel: ChannelNumber, ask: &PageAsk) -> Option<(ChannelNumber, Block)> {
+    match ask.anchor {
+        Anchor::Seq(seq) => Some((channel, Block::of(seq))),
+        Anchor::Ts(_) => None,
+    }
+}

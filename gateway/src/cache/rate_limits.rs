@@ -1,0 +1,230 @@
+//! Rate limits at the edge: the policies of the apps in use, and the cap on connections per user.
+//!
+//! An edge enforces the limits on connections and on [`history`] itself. Shard leaders enforce the others, and the edge caches
+//! their [`refusals`].
+
+mod history;
+mod refusals;
+mod usage;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use parking_lot::Mutex;
+use throng_protocol::cluster::{APPS_PAGE_MAX, EdgeRules, LimitsReply, LimitsRequest, Reply, Request};
+use throng_protocol::code::Class;
+use throng_protocol::ids::{AppId, UserNumber};
+use throng_protocol::placement::META_SHARD;
+use throng_protocol::rate_limit::{Kind, Limited, Limiter, Policy, Subject};
+use tokio::sync::OnceCell;
+use tokio::time::{Instant, sleep_until, timeout_at};
+
+use super::Cache;
+use super::auth::Auth;
+use super::directory::Identity;
+use crate::clock::Clock;
+use crate::limits::{
+    CONNECTION_RETRY_MS, HISTORY_BUCKETS_MAX, POLICY_POLL, POLICY_POLL_OLDER_CORE, REFUSALS_CACHED_MAX,
+    SWEEP_POLLS,
+};
+use crate::metrics::{LimitOutcome, Metrics};
+use crate::refused::Refused;
+use crate::upstream::{Deadline, Upstream};
+
+pub(crate) use history::{Allowance, Reservation};
+pub(crate) use refusals::Attempt;
+pub(crate) use usage::Origin;
+
+/// The limits of all apps in use.
+#[derive(Debug)]
+pub(crate) struct RateLimits {
+    upstream: Arc<Upstream>,
+    /// The apps whose token keys are cached, and until the next poll those that an unverified token has named.
+    apps: Mutex<BTreeMap<AppId, Arc<AppLimits>>>,
+    tables: Arc<Tables>,
+}
+
+/// The state that all apps share, so that one bound holds for the edge.
+#[derive(Debug)]
+struct Tables {
+    /// Monotonic: it is never read anew from the wall clock.
+    clock: Clock,
+    buckets: Mutex<Limiter>,
+    refusals: Cache<refusals::Key, refusals::Cached>,
+    unreported: Mutex<usage::Unreported>,
+    metrics: Metrics,
+}
+
+/// The limits of one app.
+#[derive(Debug)]
+pub(crate) struct AppLimits {
+    app: AppId,
+    tables: Arc<Tables>,
+    /// Set once the policy has been read.
+    loaded: OnceCell<()>,
+    /// The policy and its version.
+    policy: Mutex<(u64, Arc<Policy>)>,
+    /// These two keep locks off the path of requests that no limit concerns.
+    limits_history: AtomicBool,
+    /// When the app's last cached refusal expires; 0 if it has none.
+    cached_until_ms: AtomicU64,
+    /// Counted even without a cap, so that a new cap applies to the open connections.
+    connections: Mutex<BTreeMap<UserNumber, u32>>,
+}
+
+/// One of a user's connections; dropping it frees the slot.
+#[derive(Debug)]
+pub(crate) struct ConnectionSlot {
+    pub limits: Arc<AppLimits>,
+    user: UserNumber,
+}
+
+impl RateLimits {
+    pub fn new(clock: Clock, upstream: Arc<Upstream>, metrics: Metrics) -> Self {
+        let tables = Tables {
+            clock,
+            buckets: Mutex::new(Limiter::new(HISTORY_BUCKETS_MAX)),
+            refusals: Cache::new(REFUSALS_CACHED_MAX),
+            unreported: Mutex::default(),
+            metrics,
+        };
+        Self {
+            upstream,
+            apps: Mutex::default(),
+            tables: Arc::new(tables),
+        }
+    }
+
+    /// An app's limits. The first call reads its policy, so that no session starts without one.
+    pub async fn of_app(&self, app: &AppId, by: Deadline) -> Result<Arc<AppLimits>, Refused> {
+        let new = || Arc::new(AppLimits::new(app.clone(), Arc::clone(&self.tables)));
+        let limits = Arc::clone(self.apps.lock().entry(app.clone()).or_insert_with(new));
+        let load = limits.loaded.get_or_try_init(|| async {
+            match self.poll(std::slice::from_ref(&limits), by).await {
+                // A cluster that does not support limits has none.
+                Err(refused) if refused.older || refused.code.class() == Class::Fatal => Ok(()),
+                polled => polled,
+            }
+        });
+        let late = |_| Refused::unavailable("the app's rate limits could not be read in time");
+        timeout_at(by.at(), load).await.map_err(late)??;
+        Ok(limits)
+    }
+
+    /// Polls the policies and reports refusals until dropped. While the meta shard is unreachable, the last ones stay in force.
+    pub async fn keep_policies(&self, auth: &Auth) {
+        for round in 0_u64.. {
+            let (began, mut interval) = (Instant::now(), POLICY_POLL);
+            for page in self.in_use(auth).chunks(APPS_PAGE_MAX) {
+                match self.poll(page, Deadline::start()).await {
+                    Ok(()) => continue,
+                    Err(refused) if refused.older => interval = POLICY_POLL_OLDER_CORE,
+                    Err(error) => tracing::debug!(%error, "cannot refresh the rate limits yet"),
+                }
+                break;
+            }
+            self.report().await;
+            if round.is_multiple_of(SWEEP_POLLS) {
+                let mut buckets = self.tables.buckets.lock();
+                buckets.sweep(self.tables.clock.now_ms());
+                self.tables.metrics.rate_limits.observe(&buckets);
+            }
+            sleep_until(began + interval).await;
+        }
+    }
+
+    /// Evicts idle apps, and returns those to poll.
+    fn in_use(&self, auth: &Auth) -> Vec<Arc<AppLimits>> {
+        let with_keys: BTreeSet<AppId> = auth.apps_in_use().into_iter().collect();
+        let mut apps = self.apps.lock();
+        apps.retain(|app, limits| Arc::strong_count(limits) > 1 || with_keys.contains(app));
+        let loaded = apps.values().filter(|limits| limits.loaded.initialized());
+        loaded.cloned().collect()
+    }
+
+    async fn poll(&self, apps: &[Arc<AppLimits>], by: Deadline) -> Result<(), Refused> {
+        let held = apps
+            .iter()
+            .map(|limits| (limits.app.clone(), limits.policy.lock().0));
+        let request = Request::Limits(LimitsRequest::Poll { apps: held.collect() });
+        match self.upstream.call_shard(META_SHARD, &request, by).await? {
+            Reply::Limits(LimitsReply::Poll(changed)) => {
+                for rules in changed {
+                    if let Some(limits) = apps.iter().find(|limits| limits.app == rules.app) {
+                        limits.update(rules);
+                    }
+                }
+                Ok(())
+            }
+            other => Err(Refused::unexpected(&other)),
+        }
+    }
+}
+
+impl AppLimits {
+    fn new(app: AppId, tables: Arc<Tables>) -> Self {
+        Self {
+            app,
+            tables,
+            loaded: OnceCell::new(),
+            policy: Mutex::default(),
+            limits_history: AtomicBool::new(false),
+            cached_until_ms: AtomicU64::new(0),
+            connections: Mutex::default(),
+        }
+    }
+
+    /// Admits a new connection of a user, unless the user is at the cap. Open connections are never closed for it.
+    pub fn connect(self: Arc<Self>, who: &Identity) -> Result<ConnectionSlot, Refused> {
+        let (user, group, channel) = (who.number, None, None);
+        let origin = Origin { who, group, channel };
+        let (subject, kind) = (Subject::User(user), Kind::Connection);
+        let cap = self.policy().limit(&subject, kind);
+        let mut connections = self.connections.lock();
+        let open = connections.get(&user).copied().unwrap_or(0);
+        match cap.filter(|cap| open >= cap.rate) {
+            Some(cap) if cap.count_only => self.count(origin, &subject, kind, LimitOutcome::Excess),
+            Some(limit) => {
+                self.count(origin, &subject, kind, LimitOutcome::Refused);
+                return Err(Refused::rate_limited(Limited {
+                    subject,
+                    kind,
+                    limit,
+                    wait_ms: CONNECTION_RETRY_MS,
+                    cache_ms: 0,
+                }));
+            }
+            None => {}
+        }
+        connections.insert(user, open + 1);
+        drop(connections);
+        Ok(ConnectionSlot { limits: self, user })
+    }
+
+    /// Monotonic milliseconds.
+    pub fn now_ms(&self) -> u64 {
+        self.tables.clock.now_ms()
+    }
+
+    fn policy(&self) -> Arc<Policy> {
+        Arc::clone(&self.policy.lock().1)
+    }
+
+    fn update(&self, EdgeRules { version, rules, .. }: EdgeRules) {
+        let policy: Policy = rules.into_iter().collect();
+        let limits_history = policy.limits(Kind::HistoryBytes);
+        *self.policy.lock() = (version, Arc::new(policy));
+        self.limits_history.store(limits_history, Ordering::Relaxed);
+    }
+}
+
+impl Drop for ConnectionSlot {
+    fn drop(&mut self) {
+        let mut connections = self.limits.connections.lock();
+        match connections.get_mut(&self.user) {
+            Some(open) if *open > 1 => *open -= 1,
+            _ => _ = connections.remove(&self.user),
+        }
+    }
+}

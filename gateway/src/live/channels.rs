@@ -1,0 +1,177 @@
+//! The registry of followed channels: one feed per channel, shared by all subscribed sessions of this edge.
+
+mod channel;
+mod feed;
+mod lane;
+mod overload;
+mod policy;
+mod receiver;
+mod typing;
+
+use std::cmp::Reverse;
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use throng_fanout::RingLimits;
+use throng_protocol::cluster::ChannelInfo;
+use throng_protocol::ids::ChannelNumber;
+use tokio::runtime::Handle;
+use tokio::sync::Semaphore;
+use tokio_util::sync::CancellationToken;
+
+pub(crate) use channel::{Channel, Due, Opening, SubscribeFailure};
+pub(crate) use receiver::Receiver;
+pub(crate) use typing::Typing;
+
+use crate::cache::directory::Directory;
+use crate::cache::history::Pages;
+use crate::clock::Clock;
+use crate::limits::{BUSIEST_CHANNELS_MAX, HEAD_READS_MAX, POLICY_READS_MAX};
+use crate::metrics::{BusyChannel, Metrics, gauge};
+use crate::upstream::Upstream;
+use lane::Lanes;
+use overload::Overload;
+
+/// The followed channels of an edge.
+#[derive(Debug)]
+pub(crate) struct Channels {
+    clock: Clock,
+    limits: RingLimits,
+    upstream: Arc<Upstream>,
+    directory: Arc<Directory>,
+    pages: Arc<Pages>,
+    lanes: Lanes,
+    metrics: Metrics,
+    overload: Arc<Overload>,
+    /// Bounds the heads asked for at once.
+    heads: Semaphore,
+    /// Bounds the concurrent reads of delivery policies.
+    policy_reads: Semaphore,
+    /// Ends all feeds.
+    stop: CancellationToken,
+    /// Where feeds run, whoever asks for them.
+    runtime: Handle,
+    followed: Mutex<HashMap<ChannelNumber, Arc<Channel>>>,
+}
+
+impl Channels {
+    pub fn new(
+        clock: Clock,
+        limits: RingLimits,
+        upstream: Arc<Upstream>,
+        directory: Arc<Directory>,
+        pages: Arc<Pages>,
+        metrics: Metrics,
+    ) -> Self {
+        Self {
+            clock,
+            limits,
+            lanes: Lanes::new(Arc::clone(&upstream)),
+            upstream,
+            directory,
+            pages,
+            metrics,
+            overload: Arc::default(),
+            heads: Semaphore::new(HEAD_READS_MAX),
+            policy_reads: Semaphore::new(POLICY_READS_MAX),
+            stop: CancellationToken::new(),
+            runtime: Handle::current(),
+            followed: Mutex::new(HashMap::new()),
+        }
+    }
+
+    /// The pages of their logs.
+    pub fn pages(&self) -> &Arc<Pages> {
+        &self.pages
+    }
+
+    /// The channel, followed from now on if it was not.
+    pub fn follow(self: &Arc<Self>, info: &ChannelInfo) -> Arc<Channel> {
+        let mut followed = self.followed.lock();
+        if let Some(channel) = followed.get(&info.number) {
+            return Arc::clone(channel);
+        }
+        let channel = Arc::new(Channel::new(
+            self.clock,
+            info.clone(),
+            self.limits,
+            Arc::clone(&self.directory),
+            Arc::clone(&self.pages),
+            self.metrics.clone(),
+            Arc::clone(&self.overload),
+        ));
+        followed.insert(info.number, Arc::clone(&channel));
+        self.metrics.channels.set(gauge(followed.len()));
+        let task = Arc::clone(self).serve(Arc::clone(&channel));
+        self.runtime
+            .spawn(self.stop.clone().run_until_cancelled_owned(task));
+        channel
+    }
+
+    /// Maintains a channel's feed, delivery policy, release timer and audience, until the feed ends.
+    async fn serve(self: Arc<Self>, channel: Arc<Channel>) {
+        tokio::select! {
+            biased;
+            () = policy::run(Arc::clone(&self), Arc::clone(&channel)) => {}
+            never = Arc::clone(&channel).run_timer() => match never {},
+            () = feed::run(Arc::clone(&self), Arc::clone(&channel)) => {}
+            () = channel.pace_audience(&self.lanes) => {}
+        }
+    }
+
+    /// The channels that are followed now, ascending by number.
+    pub fn all(&self) -> Vec<Arc<Channel>> {
+        let mut channels: Vec<_> = self.followed.lock().values().cloned().collect();
+        channels.sort_unstable_by_key(|channel| channel.info().number);
+        channels
+    }
+
+    /// Sets the gauges that are read off the channels.
+    pub fn observe(&self) {
+        let channels = self.all();
+        let (mut bytes, mut subscribers, mut unacked) = (0, 0, 0);
+        let mut busy = Vec::new();
+        for channel in &channels {
+            let figures = channel.figures();
+            if figures.rate > 0 && figures.subscribers > 0 {
+                busy.push(BusyChannel {
+                    info: channel.info(),
+                    rate: figures.rate,
+                    subscribers: figures.subscribers,
+                    mode: figures.mode,
+                });
+            }
+            bytes += figures.ring_bytes;
+            subscribers += figures.subscribers;
+            unacked = unacked.max(figures.lag.unacked_max);
+        }
+        busy.sort_unstable_by_key(|channel| Reverse(u64::from(channel.rate) * channel.subscribers as u64));
+        busy.truncate(BUSIEST_CHANNELS_MAX);
+        self.metrics.modes.set_busiest(&busy);
+        let overloaded = self.overload.is_set(self.clock.now_ms());
+        self.metrics.modes.overloaded.set(overloaded.into());
+        self.metrics.ring_bytes.set(gauge(bytes));
+        self.metrics.subscriptions.set(gauge(subscribers));
+        self.metrics
+            .unacked_max
+            .set(i64::try_from(unacked).unwrap_or(i64::MAX));
+    }
+
+    /// Empties all hot rings, because the log's entries were rewritten. Subscribers that lag catch up from pages.
+    pub fn clear_rings(&self) {
+        let channels = self.all();
+        channels.iter().for_each(|channel| channel.clear_ring());
+    }
+
+    /// Ends all feeds; nothing is delivered any more.
+    pub fn stop(&self) {
+        self.stop.cancel();
+    }
+
+    fn forget(&self, channel: ChannelNumber) {
+        let mut followed = self.followed.lock();
+        followed.remove(&channel);
+        self.metrics.channels.set(gauge(followed.len()));
+    }
+}

@@ -1,0 +1,611 @@
+//! One followed channel: its fan-out state, the wake-up of workers, and pending work for its feed task.
+
+mod audience;
+mod latency;
+mod pacing;
+mod signals;
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use throng_fanout::{
+    Advance, Ask, AudienceFanout, ChannelFanout, Copies, Effect, Lag, Mode, RingLimits, Seat, SubscribeError,
+    Subscription, Take, ViewerReports, WorkerNumber,
+};
+use throng_protocol::cluster::{ChannelInfo, FeedEvent, Page, Refusal};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{Epoch, NodeId, Position, Seq, SessionId, Ts, UserNumber};
+use throng_protocol::message::SubscribeOptions;
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, timeout_at};
+
+use super::Receiver;
+use super::overload::Overload;
+use super::policy::PolicyPoll;
+use super::typing::PendingReport;
+use crate::cache::directory::Directory;
+use crate::cache::history::Pages;
+use crate::clock::Clock;
+use crate::metrics::Metrics;
+use crate::upstream::Deadline;
+use latency::Unwritten;
+
+/// Why a subscription does not begin.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SubscribeFailure {
+    /// The channel was given up a moment ago; ask for it again.
+    Gone,
+    /// As the fan-out says.
+    Fanout(SubscribeError),
+}
+
+/// How far the beginning of a channel's feed is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Opening {
+    /// No node has answered for certain.
+    Waits,
+    /// It has opened once.
+    Open,
+    /// The channel's shard does not know it: it is on its way there, or deleted.
+    Unknown,
+}
+
+/// What a channel's feed task has to do; filled by events, emptied by the task.
+#[derive(Debug, Default)]
+pub(super) struct Jobs {
+    /// Follow from after here.
+    pub follow: Option<Position>,
+    /// This node named the leader when it refused.
+    pub named: Option<NodeId>,
+    /// The feed has been answered.
+    pub opened: bool,
+    /// Read the log after here.
+    pub refetch: Option<Seq>,
+    /// Ask for the head now: somebody waits for what the feed has not told.
+    pub look: bool,
+    /// Stop.
+    pub unfollow: bool,
+}
+
+/// Figures of a channel for operators.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Figures {
+    pub ring_bytes: usize,
+    pub subscribers: usize,
+    pub lag: Lag,
+    pub rate: u32,
+    pub mode: Mode,
+}
+
+#[derive(Debug)]
+struct Inner {
+    fanout: ChannelFanout,
+    audience: AudienceFanout,
+    viewer_reports: ViewerReports,
+    /// Who is told, of each worker: the sessions that are attached.
+    receivers: BTreeMap<WorkerNumber, BTreeMap<SessionId, Arc<dyn Receiver>>>,
+    jobs: Jobs,
+    /// The node whose feed counts.
+    node: Option<NodeId>,
+    gone: bool,
+    /// Entries counted as encoded.
+    encoded: u64,
+    unwritten: Unwritten,
+    /// When the timer of the delivery policy fires.
+    timer_ms: Option<u64>,
+    effects: Vec<Effect>,
+}
+
+impl Inner {
+    /// A session is told of nothing any more.
+    fn forget(&mut self, seat: Seat) {
+        self.audience.remove(seat);
+        if let Some(of_worker) = self.receivers.get_mut(&seat.worker) {
+            of_worker.remove(&seat.session);
+        }
+    }
+}
+
+/// A session that has something to take.
+#[derive(Debug)]
+pub(crate) struct Due {
+    pub session: SessionId,
+    pub receiver: Arc<dyn Receiver>,
+}
+
+/// A channel this edge follows.
+#[derive(Debug)]
+pub(crate) struct Channel {
+    info: ChannelInfo,
+    clock: Clock,
+    directory: Arc<Directory>,
+    pages: Arc<Pages>,
+    metrics: Metrics,
+    overload: Arc<Overload>,
+    /// Wakes the timer of the delivery policy.
+    timer: Notify,
+    inner: Mutex<Inner>,
+    open: watch::Sender<Opening>,
+    /// The version up to which fences are known.
+    told: watch::Sender<u64>,
+    /// Triggers reads of the delivery policy.
+    pub policy: PolicyPoll,
+    /// Wakes the feed task.
+    pub(super) signal: Notify,
+    /// Notified when an `Audience` or a viewer report may have become due.
+    audience_timer: Notify,
+    pub(super) typing: PendingReport,
+}
+
+impl Channel {
+    pub(super) fn new(
+        clock: Clock,
+        info: ChannelInfo,
+        limits: RingLimits,
+        directory: Arc<Directory>,
+        pages: Arc<Pages>,
+        metrics: Metrics,
+        overload: Arc<Overload>,
+    ) -> Self {
+        // The one effect of a new fan-out is to follow at the head.
+        let fanout = ChannelFanout::new(clock.now_ms(), info.number, limits, &mut Vec::new());
+        let inner = Inner {
+            fanout,
+            audience: AudienceFanout::new(info.number),
+            viewer_reports: ViewerReports::default(),
+            receivers: BTreeMap::new(),
+            jobs: Jobs {
+                follow: Some(Position::default()),
+                ..Jobs::default()
+            },
+            node: None,
+            gone: false,
+            encoded: 0,
+            unwritten: Unwritten::default(),
+            timer_ms: None,
+            effects: Vec::new(),
+        };
+        Self {
+            info,
+            clock,
+            directory,
+            pages,
+            metrics,
+            overload,
+            timer: Notify::new(),
+            inner: Mutex::new(inner),
+            open: watch::Sender::new(Opening::Waits),
+            told: watch::Sender::new(0),
+            policy: PolicyPoll::default(),
+            signal: Notify::new(),
+            audience_timer: Notify::new(),
+            typing: PendingReport::default(),
+        }
+    }
+
+    /// The channel's names, number and shard.
+    pub fn info(&self) -> &ChannelInfo {
+        &self.info
+    }
+
+    /// Waits until it is known whether the feed opens; `None` if it is not by then.
+    pub async fn opened(&self, by: Deadline) -> Option<Opening> {
+        let mut open = self.open.subscribe();
+        let opened = timeout_at(by.at(), open.wait_for(|open| *open != Opening::Waits)).await;
+        Some(*opened.ok()?.ok()?)
+    }
+
+    /// Whether its shard has to be asked who gets in.
+    pub fn is_private(&self) -> bool {
+        self.inner.lock().fanout.is_private()
+    }
+
+    /// Waits until the feed has told the fences up to a version; `false` if it has not by then.
+    pub async fn told(&self, version: u64, by: Instant) -> bool {
+        let mut told = self.told.subscribe();
+        matches!(
+            timeout_at(by, told.wait_for(|told| *told >= version)).await,
+            Ok(Ok(_))
+        )
+    }
+
+    /// Has the leader asked for the channel's head, which also finds a feed that does not lag.
+    pub fn look(&self) {
+        self.inner.lock().jobs.look = true;
+        self.signal.notify_one();
+    }
+
+    /// The last entry with this time stamp or an earlier one, if what is held tells which it is.
+    pub fn locate(&self, ts: Ts) -> Option<(Position, Ts)> {
+        self.inner.lock().fanout.locate(ts)
+    }
+
+    /// Whether a session is subscribed.
+    pub fn is_subscribed(&self, seat: Seat) -> bool {
+        self.inner.lock().fanout.is_subscribed(seat)
+    }
+
+    /// Begins a subscription, or places it anew. Nothing is delivered before [`Self::attach`].
+    pub fn subscribe(
+        self: &Arc<Self>,
+        ask: Ask,
+        options: SubscribeOptions,
+    ) -> Result<Subscription, SubscribeFailure> {
+        let mut inner = self.inner.lock();
+        if inner.gone {
+            return Err(SubscribeFailure::Gone);
+        }
+        let begun = inner
+            .fanout
+            .subscribe_with(ask, options)
+            .map_err(SubscribeFailure::Fanout)?;
+        inner.forget(ask.seat);
+        if options.audience {
+            inner.audience.subscribe(ask.seat);
+        }
+        Ok(begun)
+    }
+
+    /// Lets deliveries of a subscription begin, unless it is over already.
+    pub fn attach(self: &Arc<Self>, seat: Seat, receiver: Arc<dyn Receiver>) {
+        let mut inner = self.inner.lock();
+        let Inner {
+            fanout,
+            receivers,
+            effects,
+            ..
+        } = &mut *inner;
+        if fanout.attach(seat, effects) {
+            let of_worker = receivers.entry(seat.worker).or_default();
+            of_worker.insert(seat.session, receiver);
+            inner.audience.attach(seat);
+            self.audience_timer.notify_one();
+            self.settle(&mut inner);
+        }
+    }
+
+    /// Ends a subscription; `false` if there was none.
+    pub fn unsubscribe(&self, seat: Seat) -> bool {
+        self.end(&mut self.inner.lock(), seat)
+    }
+
+    /// Ends the subscriptions of users whose grants have expired, with a retryable code.
+    pub fn expire(self: &Arc<Self>, is_expired: impl Fn(UserNumber) -> bool) {
+        let mut inner = self.inner.lock();
+        let Inner { fanout, effects, .. } = &mut *inner;
+        fanout.expire(is_expired, effects);
+        self.settle(&mut inner);
+    }
+
+    fn end(&self, inner: &mut Inner, seat: Seat) -> bool {
+        inner.forget(seat);
+        self.audience_timer.notify_one();
+        let was = inner.fanout.unsubscribe(self.clock.now_ms(), seat);
+        if was && inner.fanout.subscribers() == 0 {
+            // The task waits for the end of the linger from now on.
+            self.signal.notify_one();
+        }
+        was
+    }
+
+    /// The next frames for a session. With its end the subscription is over here too.
+    pub fn take(&self, seat: Seat, budget: usize, copies: &mut Copies) -> Take {
+        let mut inner = self.inner.lock();
+        let take = self.take_locked(&mut inner, seat, budget, copies);
+        self.metrics.modes.add(inner.fanout.take_deliveries());
+        take
+    }
+
+    fn take_locked(&self, inner: &mut Inner, seat: Seat, budget: usize, copies: &mut Copies) -> Take {
+        let take = inner.fanout.take(seat, budget, copies);
+        if matches!(take, Take::Ended(_)) {
+            self.end(inner, seat);
+        }
+        take
+    }
+
+    /// Names the next sessions of a worker that have something to take, at most `most`. Whether its
+    /// round goes on.
+    pub fn step(&self, worker: WorkerNumber, most: usize, due: &mut Vec<Due>) -> bool {
+        let mut inner = self.inner.lock();
+        let Inner {
+            fanout, receivers, ..
+        } = &mut *inner;
+        let of_worker = receivers.get(&worker);
+        fanout.step(worker, |session| {
+            if let Some(receiver) = of_worker.and_then(|of_worker| of_worker.get(&session)) {
+                due.push(Due {
+                    session,
+                    receiver: Arc::clone(receiver),
+                });
+            }
+            match due.len() < most {
+                true => ControlFlow::Continue(()),
+                false => ControlFlow::Break(()),
+            }
+        })
+    }
+
+    /// The next frames for each of these sessions, and the time stamps of entries that nobody was handed before.
+    pub fn take_all(
+        &self,
+        worker: WorkerNumber,
+        due: &[Due],
+        budget: usize,
+        copies: &mut Copies,
+        takes: &mut Vec<Take>,
+        stamps: &mut Vec<Ts>,
+    ) {
+        let mut inner = self.inner.lock();
+        inner.unwritten.take(stamps);
+        let seats = due.iter().map(|due| Seat {
+            worker,
+            session: due.session,
+        });
+        takes.extend(seats.map(|seat| self.take_locked(&mut inner, seat, budget, copies)));
+        self.metrics.modes.add(inner.fanout.take_deliveries());
+    }
+
+    /// Where a session stands that must be served from pages.
+    pub fn behind(&self, seat: Seat) -> Option<(Epoch, Seq)> {
+        let behind = self.inner.lock().fanout.behind(seat);
+        if behind.is_some() {
+            self.policy.on_behind();
+        }
+        behind
+    }
+
+    /// Bytes that the ring holds for a session, up to an entry.
+    pub fn unsent_bytes(&self, seat: Seat, until: Seq) -> usize {
+        self.inner.lock().fanout.unsent_bytes(seat, until)
+    }
+
+    /// Moves a session's cursor over a page that was read after `from`. What the page leaves out at its beginning is gone
+    /// by retention.
+    pub fn advance(&self, seat: Seat, from: Seq, page: &Page) -> Advance {
+        let to = page.entries.last().map_or(page.prev, |entry| entry.seq);
+        let mut inner = self.inner.lock();
+        if !inner.fanout.note_kept(page.epoch, page.oldest) {
+            return Advance::Gone;
+        }
+        if page.prev > from {
+            inner.fanout.passed(seat, page.epoch, from, page.prev.next());
+        }
+        inner.fanout.advance(seat, page.epoch, from, to, page.fenced)
+    }
+
+    /// Records a client's ack.
+    pub fn acked(&self, seat: Seat, position: Position) {
+        self.inner.lock().fanout.acked(seat, position);
+    }
+
+    /// An event of a node's feed; events of nodes that were left are not listened to.
+    pub(super) fn on_event(self: &Arc<Self>, node: NodeId, event: FeedEvent) {
+        let mut inner = self.inner.lock();
+        if inner.node != Some(node) {
+            return;
+        }
+        self.observe_audience(&mut inner, &event);
+        let Inner {
+            fanout,
+            jobs,
+            effects,
+            ..
+        } = &mut *inner;
+        match event {
+            FeedEvent::Opened {
+                epoch,
+                from,
+                head,
+                fences,
+                ..
+            } => {
+                jobs.opened = true;
+                fanout.on_opened(epoch, from, head, &fences, effects);
+            }
+            FeedEvent::Reset {
+                epoch, head, fences, ..
+            } => {
+                jobs.opened = true;
+                if fanout.is_open() {
+                    fanout.on_reset(epoch, head, &fences, effects);
+                } else {
+                    fanout.on_opened(epoch, head, head, &fences, effects);
+                }
+            }
+            FeedEvent::Batch {
+                epoch,
+                prev,
+                entries,
+                oldest,
+                ..
+            } => {
+                fanout.on_kept(epoch, oldest, effects);
+                fanout.on_batch(epoch, prev, &entries, effects);
+                self.pages.forget_changed(self.info.number, epoch, &entries);
+                let count = u32::try_from(entries.len()).unwrap_or(u32::MAX);
+                let rate = fanout.rate(self.clock.now_ms()).saturating_add(count);
+                self.policy.on_entries(fanout.subscribers(), rate);
+            }
+            FeedEvent::Kept { epoch, oldest, .. } => fanout.on_kept(epoch, oldest, effects),
+            FeedEvent::Fence { after, fence, .. } => {
+                fanout.on_fence(after, fence, effects);
+                let ChannelInfo { app, group, .. } = &self.info;
+                self.directory.forget_grant(app, group, fence.number);
+            }
+            // Handed over by itself, since it may be for several channels.
+            FeedEvent::Signal { .. } | FeedEvent::Audience { .. } => {}
+            FeedEvent::Refused { refusal, .. } => {
+                if let Refusal::NotLeader { leader } = refusal {
+                    jobs.named = leader.filter(|leader| *leader != node);
+                }
+                let unknown = matches!(&refusal, Refusal::Code { code, .. } if *code == Code::ChannelUnknown);
+                if unknown && fanout.is_open() {
+                    fanout.on_gone(effects);
+                } else {
+                    fanout.on_lost(effects);
+                }
+                if unknown {
+                    self.note_unknown();
+                }
+            }
+        }
+        self.settle(&mut inner);
+    }
+
+    /// Tells whoever waits for the log that there is none.
+    fn note_unknown(&self) {
+        self.open.send_if_modified(|open| {
+            let first = *open == Opening::Waits;
+            if first {
+                *open = Opening::Unknown;
+            }
+            first
+        });
+    }
+
+    /// The lane to a node has ended.
+    pub(super) fn on_lost(self: &Arc<Self>, node: NodeId) {
+        let mut inner = self.inner.lock();
+        if inner.node == Some(node) {
+            let Inner { fanout, effects, .. } = &mut *inner;
+            fanout.on_lost(effects);
+            self.settle(&mut inner);
+        }
+    }
+
+    /// A page read for a gap; `None` if reading failed.
+    pub(super) fn on_page(self: &Arc<Self>, page: Option<&Page>) {
+        if let Some(page) = page {
+            self.pages
+                .forget_changed(self.info.number, page.epoch, &page.entries);
+        }
+        let mut inner = self.inner.lock();
+        let held = inner.fanout.position().unwrap_or_default();
+        let Inner { fanout, effects, .. } = &mut *inner;
+        match page.filter(|page| fanout.note_kept(page.epoch, page.oldest)) {
+            Some(page) => fanout.on_page(page.epoch, page.prev, &page.entries, page.fenced, effects),
+            None => fanout.on_page(held.epoch, held.seq, &[], 0, effects),
+        }
+        self.settle(&mut inner);
+    }
+
+    /// The end of the log as a quorum knows it; what the feed has not brought is read.
+    pub(super) fn on_head(self: &Arc<Self>, epoch: Epoch, head: Seq) {
+        let mut inner = self.inner.lock();
+        let Inner { fanout, effects, .. } = &mut *inner;
+        fanout.on_head(epoch, head, effects);
+        self.settle(&mut inner);
+    }
+
+    /// Drops the frames of the hot ring.
+    pub(super) fn clear_ring(&self) {
+        self.inner.lock().fanout.clear_ring();
+    }
+
+    /// The node whose feed counts.
+    pub(super) fn source(&self) -> Option<NodeId> {
+        self.inner.lock().node
+    }
+
+    /// Takes what the feed task has to do.
+    pub(super) fn jobs(&self) -> Jobs {
+        std::mem::take(&mut self.inner.lock().jobs)
+    }
+
+    /// From now on this node's feed counts. Returns the position to follow from, and the version of the fences held in its epoch.
+    pub(super) fn follow_at(&self, node: NodeId) -> (Position, u64) {
+        let mut inner = self.inner.lock();
+        inner.node = Some(node);
+        inner.jobs.opened = false;
+        inner.fanout.on_follow();
+        let position = inner.fanout.position().unwrap_or_default();
+        (position, inner.fanout.fences_held())
+    }
+
+    /// When [`Self::handle_timeout`] has something to do.
+    pub(super) fn poll_timeout(&self) -> Option<u64> {
+        self.inner.lock().fanout.poll_timeout()
+    }
+
+    /// Gives the channel up if nobody used it for long enough.
+    pub(super) fn handle_timeout(self: &Arc<Self>) {
+        let mut inner = self.inner.lock();
+        let now_ms = self.clock.now_ms();
+        let Inner { fanout, effects, .. } = &mut *inner;
+        fanout.handle_timeout(now_ms, effects);
+        self.settle(&mut inner);
+    }
+
+    pub(super) fn figures(&self) -> Figures {
+        let inner = self.inner.lock();
+        Figures {
+            ring_bytes: inner.fanout.ring_bytes(),
+            subscribers: inner.fanout.subscribers(),
+            lag: inner.fanout.lag(),
+            rate: inner.fanout.rate(self.clock.now_ms()),
+            mode: inner.fanout.mode(),
+        }
+    }
+}
+
+impl Channel {
+    /// Carries effects out: tells workers and sessions, and the feed task.
+    fn settle(self: &Arc<Self>, inner: &mut Inner) {
+        self.pace(inner);
+        let Inner {
+            fanout,
+            receivers,
+            jobs,
+            gone,
+            encoded,
+            unwritten,
+            effects,
+            ..
+        } = inner;
+        let mut work = false;
+        for effect in effects.drain(..) {
+            match effect {
+                Effect::News { worker } => {
+                    // Any of its sessions knows the worker.
+                    let of_worker = receivers.get(&worker).and_then(BTreeMap::first_key_value);
+                    if let Some((_, receiver)) = of_worker {
+                        receiver.news(self);
+                    }
+                }
+                Effect::Wake { seat } => {
+                    let of_worker = receivers.get(&seat.worker);
+                    if let Some(receiver) = of_worker.and_then(|of_worker| of_worker.get(&seat.session)) {
+                        receiver.note(self);
+                    }
+                }
+                Effect::Follow { position } => (jobs.follow, work) = (Some(position), true),
+                Effect::Refetch { from } => (jobs.refetch, work) = (Some(from), true),
+                Effect::Unfollow => (jobs.unfollow, *gone, work) = (true, true, true),
+            }
+        }
+        if jobs.opened {
+            work = true;
+            self.open
+                .send_if_modified(|open| std::mem::replace(open, Opening::Open) != Opening::Open);
+        }
+        let told = fanout.told();
+        self.told
+            .send_if_modified(|before| std::mem::replace(before, told) != told);
+        // Entries that wait for a batch count at its release, so that their latency includes the wait.
+        let new = match fanout.holds_back() {
+            true => 0,
+            false => fanout.encoded() - std::mem::replace(encoded, fanout.encoded()),
+        };
+        // Without a session there is no worker that would write.
+        if new > 0 && receivers.values().any(|of_worker| !of_worker.is_empty()) {
+            unwritten.add(fanout.newest(usize::try_from(new).unwrap_or(usize::MAX)));
+        }
+        self.metrics.encodes.inc_by(new);
+        if work {
+            self.signal.notify_one();
+        }
+    }
+}

@@ -1,0 +1,343 @@
+//! Per-session state of list updates: the pending updates and when to send them. It also wakes the session for profile notices
+//! and for the revocation of its token.
+
+mod admission;
+mod frames;
+mod inbox;
+mod notices;
+mod pacing;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use throng_protocol::ids::{ChannelId, GroupId};
+use throng_protocol::message::ChannelName;
+use tokio::sync::{Mutex as AsyncMutex, MutexGuard, Notify};
+use tokio::time::{Duration, Instant, sleep_until};
+
+pub(crate) use admission::ListAttempt;
+use admission::Prompt;
+use frames::Frames;
+use inbox::InboxProgress;
+use notices::Notices;
+pub(super) use pacing::AllTurns;
+
+use super::Cause;
+use crate::limits::{LIST_EXPIRY_WAIT_MAX, LIST_NEWS_SPACING};
+
+/// What a session is to hear of the user's list. There is something only while the client wants it.
+#[derive(Debug)]
+pub(crate) struct Watch {
+    turns: Arc<AllTurns>,
+    state: Mutex<State>,
+    changed: Arc<Notify>,
+    /// Locked while a `List` is being built.
+    listing: AsyncMutex<()>,
+    /// Locked while a request waits for the budget: a session that pipelines requests gets no larger share.
+    admitting: AsyncMutex<()>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// The [salts](Watch::salt) of the followed groups, by their marks.
+    groups: BTreeMap<u64, u64>,
+    inbox: InboxProgress,
+    wanted: bool,
+    /// The client takes personal updates.
+    personal: bool,
+    /// The client has requested titles or levels in a live list.
+    details: bool,
+    /// It overrides all other notifications.
+    revoked: Option<Revocation>,
+    /// When the first notification setting of a list expires.
+    expiry: Option<Instant>,
+    /// When the notice of fired profile watches is due.
+    profiles: Option<Instant>,
+    notices: Notices,
+    prompt: Prompt,
+    news: Frames,
+    /// When the queued frames are due.
+    news_due: Option<Instant>,
+    /// When the last batch of them was sent.
+    news_sent: Option<Instant>,
+}
+
+impl State {
+    /// Takes the notification that is due. Queued frames go before `ListChanged`: the `List` that it triggers must have the last word.
+    fn take_due(&mut self, now: Instant) -> Told {
+        if self.news.is_empty()
+            && let Some(notice) = self.notices.take(now)
+        {
+            self.prompt.notified(notice.cause);
+            return Told::Ask(if self.personal {
+                notice.channels
+            } else {
+                Vec::new()
+            });
+        }
+        (self.news_due, self.news_sent) = (None, Some(now));
+        Told::News(self.news.take())
+    }
+}
+
+/// Added to a salt to invalidate it: far above any version of a group, so that the result is not the salt of a later session.
+const SALT_STEP: u64 = 1 << 40;
+
+/// What a client is told.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Told {
+    /// To request these rows; if there are none, the list.
+    Ask(Vec<ChannelName>),
+    /// These frames.
+    News(VecDeque<Bytes>),
+    /// That watched profiles have changed.
+    Profiles,
+    /// That the token is revoked, and the connection closes.
+    Revoked(Revocation),
+}
+
+/// Why a session's token is no longer valid.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Revocation {
+    Erased,
+    SignedOut,
+}
+
+impl Revocation {
+    /// The error message for the client.
+    pub fn text(self) -> &'static str {
+        match self {
+            Self::Erased => "the user was erased",
+            Self::SignedOut => "the user was signed out after the token was issued; sign in again",
+        }
+    }
+}
+
+impl Watch {
+    pub(super) fn new(turns: Arc<AllTurns>) -> Self {
+        Self {
+            turns,
+            state: Mutex::default(),
+            changed: Arc::default(),
+            listing: AsyncMutex::new(()),
+            admitting: AsyncMutex::new(()),
+        }
+    }
+
+    /// The client wants to hear from now on.
+    pub fn begin(&self, personal: bool) {
+        let mut state = self.state.lock();
+        (state.wanted, state.personal) = (true, personal);
+    }
+
+    /// Whether the client takes personal updates.
+    pub fn is_personal(&self) -> bool {
+        self.state.lock().personal
+    }
+
+    /// Drops the queued frames of a group.
+    pub(super) fn discard(&self, mark: u64) {
+        self.state.lock().news.retain_groups(|group| group != mark);
+    }
+
+    /// Makes the client request its list.
+    pub fn note(&self, cause: Cause) {
+        self.add_notice(cause, None);
+    }
+
+    /// Makes the client request one row, or its list if it takes no personal updates.
+    pub fn note_row(&self, cause: Cause, group: &GroupId, channel: &ChannelId) {
+        let name = || (group.clone(), channel.clone());
+        self.add_notice(cause, self.is_personal().then(name));
+    }
+
+    fn add_notice(&self, cause: Cause, channel: Option<ChannelName>) {
+        let mut state = self.state.lock();
+        if state.wanted && state.notices.add(cause, channel) {
+            drop(state);
+            self.changed.notify_one();
+        }
+    }
+
+    /// Whether the client hears of changes: once it has asked for that, until its connection ends.
+    pub fn is_wanted(&self) -> bool {
+        self.state.lock().wanted
+    }
+
+    /// Holds back notifications, and other lists of the session, while a `List` is being built: nothing newer may overtake it.
+    pub async fn hold(&self) -> MutexGuard<'_, ()> {
+        self.listing.lock().await
+    }
+
+    /// The salt for a followed group's hash in list versions.
+    ///
+    /// A channel that is announced by `ListNews` and then disappears leaves the set of channels as it was, so the set alone cannot show that
+    /// the client holds a stale row. The group's version can, but it also changes with every join. The salt is therefore the version at which
+    /// the session began to follow the group, and changes only with [`Self::invalidate`].
+    pub fn salt(&self, mark: u64) -> Option<u64> {
+        self.state.lock().groups.get(&mark).copied()
+    }
+
+    /// Makes the next `List` carry all rows of a group: its channels have changed.
+    pub(super) fn invalidate(&self, mark: u64) {
+        if let Some(salt) = self.state.lock().groups.get_mut(&mark) {
+            *salt = salt.wrapping_add(SALT_STEP);
+        }
+    }
+
+    /// Ends the session, even if the client follows no list.
+    pub fn revoke(&self, revocation: Revocation) {
+        self.state.lock().revoked = Some(revocation);
+        self.changed.notify_one();
+    }
+
+    /// Waits for a revocation alone. Cancel-safe. Never poll it concurrently with [`Self::next`]: there is one wake-up for both.
+    pub async fn revoked(&self) -> Revocation {
+        loop {
+            let revoked = self.state.lock().revoked;
+            match revoked {
+                Some(revocation) => return revocation,
+                None => self.changed.notified().await,
+            }
+        }
+    }
+
+    /// Notifies the client when a setting of its list expires. An earlier timer stays, because the client may hold other lists.
+    pub fn expires_in(&self, wait: Duration) {
+        let at = Instant::now() + wait.min(LIST_EXPIRY_WAIT_MAX);
+        let mut state = self.state.lock();
+        if state.expiry.is_none_or(|earlier| at < earlier) {
+            state.expiry = Some(at);
+            drop(state);
+            self.changed.notify_one();
+        }
+    }
+
+    /// Profile watches of the session have fired. Notices are paced, because each makes a client read again.
+    pub fn profiles_changed(&self) {
+        let now = Instant::now();
+        self.state.lock().profiles = Some(now + self.turns.profiles.reserve(now));
+        self.changed.notify_one();
+    }
+
+    pub fn want_details(&self) {
+        self.state.lock().details = true;
+    }
+
+    /// A title or a notification default in a followed group may have changed.
+    pub(super) fn details_changed(&self) {
+        let wanted = self.state.lock().details;
+        if wanted {
+            self.note(Cause::Details);
+        }
+    }
+
+    /// Queues a `ListRead`, which is sent at once with all queued frames.
+    pub fn hear_at_once(&self, frame: &Bytes) {
+        let mut state = self.state.lock();
+        if !state.wanted {
+            return;
+        }
+        if !state.news.push(None, frame) {
+            drop(state);
+            return self.note(Cause::User);
+        }
+        state.news_due = Some(Instant::now());
+        drop(state);
+        self.changed.notify_one();
+    }
+
+    /// Queues a `ListNews` of the group with this mark.
+    pub(super) fn hear(&self, mark: u64, frame: &Bytes) {
+        self.queue_news(Some(mark), frame);
+    }
+
+    /// A capped group is not followed, and has no mark.
+    fn queue_news(&self, mark: Option<u64>, frame: &Bytes) {
+        let mut state = self.state.lock();
+        if !state.wanted || mark.is_some_and(|mark| !state.groups.contains_key(&mark)) {
+            return;
+        }
+        if !state.news.push(mark, frame) {
+            // One request replaces them all.
+            state.news.retain_groups(|_| false);
+            drop(state);
+            return self.note(Cause::Resync);
+        }
+        if state.news_due.is_none() {
+            let now = Instant::now();
+            let spaced = state
+                .news_sent
+                .map_or(now, |sent| now.max(sent + LIST_NEWS_SPACING));
+            state.news_due = Some(spaced + self.turns.news.reserve(now));
+            drop(state);
+            self.changed.notify_one();
+        }
+    }
+
+    /// The next thing that the client is to be told, when it is time. Cancel-safe.
+    pub async fn next(&self) -> Told {
+        loop {
+            let changed = self.changed.notified();
+            let now = Instant::now();
+            let due = {
+                let mut state = self.state.lock();
+                if let Some(revocation) = state.revoked {
+                    return Told::Revoked(revocation);
+                }
+                if state.expiry.take_if(|due| *due <= now).is_some() {
+                    drop(state);
+                    self.note(Cause::User);
+                    continue;
+                }
+                if state.profiles.take_if(|due| *due <= now).is_some() {
+                    return Told::Profiles;
+                }
+                let notice = state.notices.poll(now, &self.turns.budget, &self.changed);
+                [notice, state.news_due, state.profiles, state.expiry]
+                    .into_iter()
+                    .flatten()
+                    .min()
+            };
+            // Boxed, because every idle session holds this future.
+            match due {
+                Some(due) if due <= now => tokio::select! {
+                    biased;
+                    _no_list = Box::pin(self.hold()) => return self.state.lock().take_due(Instant::now()),
+                    // A revocation does not wait for a list.
+                    () = changed => {}
+                },
+                Some(due) => tokio::select! {
+                    () = Box::pin(sleep_until(due)) => {}
+                    () = changed => {}
+                },
+                None => changed.await,
+            }
+        }
+    }
+
+    /// The marks of the followed groups, with their salts.
+    pub(super) fn followed(&self) -> BTreeMap<u64, u64> {
+        self.state.lock().groups.clone()
+    }
+
+    /// Follows exactly these groups, given as marks with their versions. Returns the marks of the groups that it no longer follows, whose
+    /// queued frames are dropped.
+    pub(super) fn follow(&self, mut groups: BTreeMap<u64, u64>) -> Vec<u64> {
+        let mut state = self.state.lock();
+        let mut left = Vec::new();
+        for (mark, salt) in std::mem::take(&mut state.groups) {
+            match groups.get_mut(&mark) {
+                Some(kept) => *kept = salt,
+                None => left.push(mark),
+            }
+        }
+        state.news.retain_groups(|mark| groups.contains_key(&mark));
+        state.groups = groups;
+        left
+    }
+}

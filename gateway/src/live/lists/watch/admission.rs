@@ -1,0 +1,82 @@
+//! Admission of a session's list requests to the edge's budget, and their attribution to a cause.
+
+use throng_protocol::ids::ShardId;
+use tokio::time::{Duration, Instant, timeout_at};
+
+use super::Watch;
+use crate::limits::LIST_BLOCKER_TTL;
+use crate::live::lists::Cause;
+use crate::live::lists::budget::Queue;
+
+/// A list request that is about to go to the core.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ListAttempt {
+    /// It names channels.
+    pub is_for_rows: bool,
+    /// The edge repeats it, because the user's rights changed during the last attempt.
+    pub is_retry: bool,
+}
+
+/// What precedes a session's next request.
+#[derive(Debug, Default)]
+pub(super) struct Prompt {
+    /// The cause of the last `ListChanged`, until a request is admitted.
+    cause: Option<Cause>,
+    /// The turn of that `ListChanged`, until a request has tried to use it.
+    turn: Option<Queue>,
+    has_listed: bool,
+    /// The missing shard that has failed a request, and when. Boxed, because few sessions ever have one.
+    blocker: Option<Box<(ShardId, Instant)>>,
+}
+
+impl Prompt {
+    pub fn notified(&mut self, cause: Cause) {
+        (self.cause, self.turn) = (Some(cause), Some(Queue::of(cause)));
+    }
+
+    /// The `cause` label of a request that has been admitted.
+    fn admitted(&mut self) -> &'static str {
+        let has_listed = std::mem::replace(&mut self.has_listed, true);
+        match self.cause.take() {
+            Some(cause) => cause.label(),
+            None if has_listed => "client",
+            None => "connect",
+        }
+    }
+}
+
+impl Watch {
+    /// Records that a complete list needs a shard which is down.
+    pub fn block(&self, shard: ShardId) {
+        self.state.lock().prompt.blocker = Some(Box::new((shard, Instant::now())));
+    }
+
+    /// The shard of a recent [`Self::block`].
+    pub fn blocker(&self) -> Option<ShardId> {
+        let (shard, at) = **self.state.lock().prompt.blocker.as_ref()?;
+        (at.elapsed() < LIST_BLOCKER_TTL).then_some(shard)
+    }
+
+    /// Waits until the budget admits a request. If that has not happened by `until`, returns how long the client should wait.
+    pub async fn admit(&self, attempt: ListAttempt, until: Instant) -> Result<(), Duration> {
+        let budget = &self.turns.budget;
+        let admitted = match timeout_at(until, self.admitting.lock()).await {
+            Ok(_only_request) => {
+                let turn = self.state.lock().prompt.turn.take_if(|_| !attempt.is_retry);
+                budget.admit(turn, until).await
+            }
+            Err(_) => false,
+        };
+        if !admitted {
+            budget.counts.refused.inc();
+            return Err(budget.retry_after());
+        }
+        let cause = match attempt.is_retry {
+            true => "retry",
+            false => self.state.lock().prompt.admitted(),
+        };
+        let scope = if attempt.is_for_rows { "rows" } else { "list" };
+        budget.counts.reads(cause, scope).inc();
+        Ok(())
+    }
+}

@@ -1,0 +1,135 @@
+//! Live updates of capped groups, from the changes of the user's inbox. A session's only state for them is one inbox version.
+//!
+//! Messages without mentions become `ListNews`, so that conversation costs no request. Any other change causes a general `ListChanged`:
+//! unlike a row request, its response also adds and removes rows, and advances the version for `MarkAllRead`.
+
+use throng_protocol::cluster::LastEntry;
+use throng_protocol::cluster::inbox::InboxState;
+use throng_protocol::ids::{Seq, UserNumber};
+use throng_protocol::limits::{LIST_BODY_BYTES_MAX, NEWS_ITEMS_MAX};
+use throng_protocol::listing::{NewsItem, NewsRow};
+use throng_protocol::model::{EntryKind, Hole};
+
+use super::Watch;
+use crate::live::inbox::{ChangedRow, InboxChange};
+use crate::live::lists::Cause;
+use crate::live::lists::frames::Source;
+
+/// How far a session has followed its user's inbox.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) enum InboxProgress {
+    /// It has no live list with `inbox`.
+    #[default]
+    Off,
+    /// Its first list is being read, and this is the newest version announced meanwhile.
+    Reading(u64),
+    /// The client has been notified of all changes up to this version.
+    Following(u64),
+}
+
+impl Watch {
+    /// Follows the inbox from now on. Call it before the inbox is read.
+    pub fn begin_inbox(&self) {
+        let mut state = self.state.lock();
+        if matches!(state.inbox, InboxProgress::Off) {
+            state.inbox = InboxProgress::Reading(0);
+        }
+    }
+
+    /// A list has read the inbox at a version. Only the first one counts, because the client may hold other lists.
+    pub fn inbox_listed(&self, version: u64) {
+        let mut state = self.state.lock();
+        let InboxProgress::Reading(announced) = state.inbox else {
+            return;
+        };
+        state.inbox = InboxProgress::Following(version.max(announced));
+        drop(state);
+        if announced > version {
+            self.note(Cause::Message);
+        }
+    }
+
+    /// Notifies the client of a change of the user's inbox.
+    pub fn inbox_changed(&self, change: &InboxChange<'_>) {
+        let known = match &mut self.state.lock().inbox {
+            InboxProgress::Following(known) if *known < change.version => {
+                std::mem::replace(known, change.version)
+            }
+            InboxProgress::Reading(announced) => {
+                *announced = change.version.max(*announced);
+                return;
+            }
+            _ => return,
+        };
+        if change.after > known {
+            return self.note(Cause::Resync);
+        }
+        // The user's own changes have their own notifications.
+        for row in change.rows.iter().filter(|row| row.reference.is_some()) {
+            let Some(news) = news_row(row, change.user).filter(|_| self.is_personal()) else {
+                return self.note(Cause::Message);
+            };
+            let source = Source {
+                group: &row.channel.group,
+                shard: row.channel.shard,
+                index: change.index(row.channel.shard),
+            };
+            for frame in source.encode([news], true) {
+                self.queue_news(None, &frame);
+            }
+        }
+    }
+}
+
+/// The personal update of a row; `None` unless the entries alone determine it.
+fn news_row(row: &ChangedRow<'_>, user: UserNumber) -> Option<NewsRow> {
+    let reference = row
+        .reference
+        .filter(|reference| reference.state == InboxState::Active)?;
+    if row.is_new || row.is_touched() || !row.is_complete() || reference.prev >= reference.head {
+        return None;
+    }
+    let (mut items, mut last) = (Vec::new(), None);
+    for entry in row.entries() {
+        let options = entry.qualities.as_deref().map(|kept| &kept.said);
+        let is_plain = entry.hole == Hole::None && options.is_none_or(|options| options.mentions.is_empty());
+        match entry.kind {
+            EntryKind::Expand | EntryKind::Quoted => continue,
+            EntryKind::Message if is_plain && items.len() < NEWS_ITEMS_MAX => last = Some((entry, options)),
+            _ => return None,
+        }
+        if entry.sender_number != user && options.is_none_or(|options| !options.uncounted) {
+            items.push(NewsItem {
+                seq: entry.seq,
+                removes: Seq(0),
+                sender: UserNumber(0),
+                mentions_all: false,
+                uncounted: false,
+                named: false,
+                more: 0,
+            });
+        }
+    }
+    let last = last.map(|(entry, options)| LastEntry {
+        seq: entry.seq,
+        ts: entry.ts,
+        sender: entry.sender.clone(),
+        content_type: options
+            .map(|options| options.content_type.clone())
+            .unwrap_or_default(),
+        gone: false,
+        body: (entry.body.len() <= LIST_BODY_BYTES_MAX).then(|| entry.body.clone()),
+    });
+    Some(NewsRow {
+        channel: row.channel.name.clone(),
+        epoch: row.channel.epoch,
+        from: reference.prev,
+        head: reference.head,
+        // A lower bound: clients keep the greater value.
+        oldest: Seq(1),
+        items,
+        last: last.map(Into::into),
+        gone: false,
+        busy: false,
+    })
+}

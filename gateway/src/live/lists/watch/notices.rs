@@ -1,0 +1,108 @@
+//! A session's pending `ListChanged`: the channels that it names, and its turn in the edge's budget.
+
+use std::sync::Arc;
+
+use throng_protocol::limits::LIST_NAMED_MAX;
+use throng_protocol::message::ChannelName;
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+use crate::limits::LIST_NEWS_INTERVAL;
+use crate::live::lists::Cause;
+use crate::live::lists::budget::{Budget, Queue, Ticket};
+
+/// Personal and crowd events wait separately: a mention must not wait for a crowd's turn.
+#[derive(Debug, Default)]
+pub(super) struct Notices {
+    personal: Option<Box<Notice>>,
+    /// `None` while `personal` is general, and so covers it.
+    crowd: Option<Box<Notice>>,
+    /// The earliest time of the next `ListChanged`.
+    not_before: Option<Instant>,
+}
+
+#[derive(Debug)]
+pub(super) struct Notice {
+    /// That of the first event.
+    pub cause: Cause,
+    /// At most [`LIST_NAMED_MAX`]. Empty in a general notice, which covers the whole list.
+    pub channels: Vec<ChannelName>,
+    ticket: Option<Ticket>,
+}
+
+impl Notice {
+    /// Adds a channel, or the whole list.
+    fn cover(&mut self, channel: Option<ChannelName>) {
+        match channel {
+            Some(channel) if self.is_general() || self.channels.contains(&channel) => {}
+            Some(channel) if self.channels.len() < LIST_NAMED_MAX => self.channels.push(channel),
+            _ => self.channels = Vec::new(),
+        }
+    }
+
+    fn is_general(&self) -> bool {
+        self.channels.is_empty()
+    }
+
+    fn has_turn(&self) -> bool {
+        self.ticket.as_ref().is_some_and(Ticket::is_granted)
+    }
+}
+
+impl Notices {
+    /// Records a change of one channel, or of the whole list. Returns whether it needs a new turn.
+    pub fn add(&mut self, cause: Cause, channel: Option<ChannelName>) -> bool {
+        let pending = match cause.is_crowd() {
+            true => &mut self.crowd,
+            false => &mut self.personal,
+        };
+        let is_new = pending.is_none();
+        match pending {
+            Some(notice) => notice.cover(channel),
+            None => {
+                *pending = Some(Box::new(Notice {
+                    cause,
+                    channels: channel.into_iter().collect(),
+                    ticket: None,
+                }));
+            }
+        }
+        if self.personal.as_deref().is_some_and(Notice::is_general) {
+            self.crowd = None;
+        }
+        is_new
+    }
+
+    /// When a notice is due, or may queue for its turn. `None` if there is none, or `wake` will announce the turn.
+    pub fn poll(&mut self, now: Instant, budget: &Arc<Budget>, wake: &Arc<Notify>) -> Option<Instant> {
+        self.personal.as_ref().or(self.crowd.as_ref())?;
+        if let Some(not_before) = self.not_before.filter(|at| *at > now) {
+            return Some(not_before);
+        }
+        for notice in [&mut self.personal, &mut self.crowd].into_iter().flatten() {
+            let queue = Queue::of(notice.cause);
+            notice.ticket.get_or_insert_with(|| budget.enqueue(queue, wake));
+        }
+        self.is_due(now).then_some(now)
+    }
+
+    pub fn is_due(&self, now: Instant) -> bool {
+        let mut pending = self.personal.iter().chain(&self.crowd);
+        self.not_before.is_none_or(|at| at <= now) && pending.any(|notice| notice.has_turn())
+    }
+
+    /// Takes the notice that is due. A crowd's turn also serves the personal one, but not the reverse.
+    pub fn take(&mut self, now: Instant) -> Option<Box<Notice>> {
+        if !self.is_due(now) {
+            return None;
+        }
+        self.not_before = Some(now + LIST_NEWS_INTERVAL);
+        let personal = self.personal.take();
+        let Some(mut crowd) = self.crowd.take_if(|crowd| crowd.has_turn()) else {
+            return personal;
+        };
+        let named = personal.into_iter().flat_map(|notice| notice.channels);
+        named.for_each(|channel| crowd.cover(Some(channel)));
+        Some(crowd)
+    }
+}

@@ -1,0 +1,56 @@
+//! Pacing of the notifications that all sessions of an edge may need at once.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tokio::time::{Duration, Instant};
+
+use crate::limits::{LIST_NEWS_STEP, PROFILE_NOTICE_STEP};
+use crate::live::lists::budget::Budget;
+
+/// The pacers that the sessions of an edge share.
+#[derive(Debug)]
+pub(in crate::live::lists) struct AllTurns {
+    pub budget: Arc<Budget>,
+    pub(super) news: Turns,
+    pub(super) profiles: Turns,
+}
+
+impl AllTurns {
+    pub fn new(budget: Budget) -> Self {
+        let turns = |step| Turns {
+            step,
+            next: Mutex::default(),
+        };
+        Self {
+            budget: Arc::new(budget),
+            news: turns(LIST_NEWS_STEP),
+            profiles: turns(PROFILE_NOTICE_STEP),
+        }
+    }
+}
+
+#[cfg(test)]
+impl Default for AllTurns {
+    fn default() -> Self {
+        let per_second = crate::settings::GatewaySettings::default().list_requests_per_second;
+        Self::new(Budget::new(per_second, crate::metrics::ListCounts::default()))
+    }
+}
+
+/// Spaces sessions by a fixed step.
+#[derive(Debug)]
+pub(super) struct Turns {
+    step: Duration,
+    next: Mutex<Option<Instant>>,
+}
+
+impl Turns {
+    /// Reserves a turn, and returns the wait for it.
+    pub fn reserve(&self, now: Instant) -> Duration {
+        let mut next = self.next.lock();
+        let turn = next.map_or(now, |next| next.max(now));
+        *next = Some(turn + self.step);
+        turn - now
+    }
+}

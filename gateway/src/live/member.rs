@@ -1,0 +1,239 @@
+//! The authenticated user of a session, and the session's subscriptions.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use rustc_hash::FxHashMap;
+use throng_fanout::Seat;
+use throng_protocol::ids::{ChannelNumber, DeviceId, Position, Seq, SessionId};
+use throng_protocol::limits::SUBSCRIPTIONS_MAX;
+use throng_protocol::rate_limit::Limited;
+use throng_transport::Link;
+
+use super::channels::Channel;
+use super::inbox::LiveInbox;
+use super::lists::Watch;
+use crate::cache::directory::Identity;
+use crate::cache::rate_limits::{Allowance, AppLimits, ConnectionSlot, Origin, Reservation};
+use crate::metrics::LimitOutcome;
+use crate::node::state::Shared;
+use crate::node::workers::Worker;
+use crate::requests::admission::Retries;
+use crate::session::Outbox;
+
+/// Whether a subscription fits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Reserved {
+    /// It has a place now.
+    New,
+    /// It had one already.
+    Held,
+    /// The session has as many as allowed.
+    Full,
+}
+
+/// How a session was authenticated.
+#[derive(Debug)]
+pub(crate) struct Login {
+    /// The device in `Authenticate`.
+    pub device: DeviceId,
+    /// The token's `iat`, in Unix milliseconds.
+    pub issued_ms: u64,
+}
+
+impl Login {
+    /// Whether a sign-out at this time revokes the token.
+    pub fn predates(&self, signed_out_ms: u64) -> bool {
+        self.issued_ms <= signed_out_ms
+    }
+}
+
+/// A user at an open session. Dropping it ends its subscriptions.
+#[derive(Debug)]
+pub(crate) struct Member {
+    pub seat: Seat,
+    pub who: Identity,
+    pub login: Login,
+    pub outbox: Arc<Outbox>,
+    /// What the client is to hear of the list.
+    pub watch: Arc<Watch>,
+    pub inbox: LiveInbox,
+    pub retries: Mutex<Retries>,
+    pub shared: Arc<Shared>,
+    slot: ConnectionSlot,
+    subscriptions: Mutex<FxHashMap<ChannelNumber, Subscription>>,
+}
+
+#[derive(Debug)]
+struct Subscription {
+    channel: Arc<Channel>,
+    /// The last entry that counts as history; 0 if the subscription started at the head. Later entries are live, even for a slow
+    /// reader that gets them in pages.
+    history_until: Seq,
+}
+
+impl Subscription {
+    fn new(channel: &Arc<Channel>, history_until: Seq) -> Self {
+        let channel = Arc::clone(channel);
+        Self {
+            channel,
+            history_until,
+        }
+    }
+}
+
+impl Member {
+    pub fn new(
+        shared: Arc<Shared>,
+        worker: Arc<Worker>,
+        link: Arc<dyn Link>,
+        session: SessionId,
+        who: Identity,
+        login: Login,
+        slot: ConnectionSlot,
+    ) -> Arc<Self> {
+        let seat = Seat {
+            worker: worker.number,
+            session,
+        };
+        Arc::new_cyclic(|me| Self {
+            seat,
+            who,
+            login,
+            outbox: Outbox::new(Arc::clone(&shared), worker, link, seat, me.clone()),
+            watch: shared.lists.watch(),
+            inbox: LiveInbox::default(),
+            retries: Mutex::default(),
+            shared,
+            slot,
+            subscriptions: Mutex::default(),
+        })
+    }
+
+    /// The rate limits of the user's app.
+    pub fn limits(&self) -> &Arc<AppLimits> {
+        &self.slot.limits
+    }
+
+    /// The last entry of a subscription that counts as history; 0 if there is none.
+    pub fn history_until(&self, channel: &Channel) -> Seq {
+        let subscriptions = self.subscriptions.lock();
+        let held = subscriptions.get(&channel.info().number);
+        held.map_or(Seq(0), |held| held.history_until)
+    }
+
+    /// Reserves the read of a subscription's page after `from`; `None` if no limit applies to it.
+    pub fn reserve_catch_up(&self, channel: &Channel, from: Seq) -> Result<Option<Reservation>, Limited> {
+        self.limit_catch_up(channel, from, |origin, number| {
+            self.limits().reserve_catch_up(origin, number)
+        })
+    }
+
+    /// Admits the delivery of a subscription's page after `from`; `None` if no limit applies to it.
+    pub fn admit_catch_up(&self, channel: &Channel, from: Seq) -> Result<Option<Allowance>, Limited> {
+        self.limit_catch_up(channel, from, |origin, number| {
+            self.limits().admit_history(origin, Some(number))
+        })
+    }
+
+    /// Admits a subscription's replay of the hot ring; `None` if no limit applies to it.
+    pub fn admit_replay(&self, channel: &Channel) -> Result<Option<Allowance>, Limited> {
+        self.limit_catch_up(channel, Seq(0), |origin, number| {
+            self.limits().admit_replay(origin, number)
+        })
+    }
+
+    /// Calls `admit` if a limit applies to a subscription's entries after `from`, and counts a refusal as a delay.
+    fn limit_catch_up<T>(
+        &self,
+        channel: &Channel,
+        from: Seq,
+        admit: impl FnOnce(Origin<'_>, ChannelNumber) -> Result<T, Limited>,
+    ) -> Result<Option<T>, Limited> {
+        let (limits, info) = (self.limits(), channel.info());
+        if !limits.limits_history() || from >= self.history_until(channel) {
+            return Ok(None);
+        }
+        let origin = Origin {
+            who: &self.who,
+            group: Some(&info.group),
+            channel: Some(&info.channel),
+        };
+        let admitted = admit(origin, info.number).inspect_err(|limited| {
+            limits.count(origin, &limited.subject, limited.kind, LimitOutcome::Delayed)
+        });
+        admitted.map(Some)
+    }
+
+    /// From now on, and as long as it lives, the session hears signals to its user.
+    pub fn appear(&self) {
+        self.shared.presence.enter(&self.who, &self.outbox);
+    }
+
+    /// Makes room for a subscription.
+    pub fn reserve(&self, channel: &Arc<Channel>) -> Reserved {
+        let mut subscriptions = self.subscriptions.lock();
+        let number = channel.info().number;
+        if subscriptions.contains_key(&number) {
+            return Reserved::Held;
+        }
+        if subscriptions.len() >= SUBSCRIPTIONS_MAX {
+            return Reserved::Full;
+        }
+        subscriptions.insert(number, Subscription::new(channel, Seq(0)));
+        Reserved::New
+    }
+
+    /// Holds a subscription that has begun, unless it is over already.
+    pub fn hold(&self, channel: &Arc<Channel>, history_until: Seq) {
+        let mut subscriptions = self.subscriptions.lock();
+        let number = channel.info().number;
+        if channel.is_subscribed(self.seat) {
+            // `insert` would grow a full map even though the reserved key is present.
+            subscriptions
+                .entry(number)
+                .insert_entry(Subscription::new(channel, history_until));
+        } else {
+            subscriptions.remove(&number);
+        }
+    }
+
+    /// A subscription is over; its place is free unless it has begun anew meanwhile.
+    pub fn ended(&self, channel: &Channel) {
+        let mut subscriptions = self.subscriptions.lock();
+        if !channel.is_subscribed(self.seat) {
+            subscriptions.remove(&channel.info().number);
+        }
+    }
+
+    /// Ends a subscription; `false` if there was none.
+    pub fn unsubscribe(&self, channel: ChannelNumber) -> bool {
+        let held = self.subscriptions.lock().remove(&channel);
+        held.is_some_and(|held| held.channel.unsubscribe(self.seat))
+    }
+
+    /// Records an ack; one for a channel that is not subscribed says nothing.
+    pub fn acked(&self, channel: ChannelNumber, position: Position) {
+        let channel = self
+            .subscriptions
+            .lock()
+            .get(&channel)
+            .map(|held| Arc::clone(&held.channel));
+        if let Some(channel) = channel {
+            channel.acked(self.seat, position);
+        }
+    }
+}
+
+impl Drop for Member {
+    fn drop(&mut self) {
+        self.shared.presence.leave(&self.who, &self.outbox);
+        self.shared
+            .lists
+            .leave(&self.who.app, self.seat.session, &self.watch);
+        self.shared.profiles.leave(self.seat.session);
+        for (_, held) in self.subscriptions.get_mut().drain() {
+            held.channel.unsubscribe(self.seat);
+        }
+    }
+}

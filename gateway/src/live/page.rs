@@ -1,0 +1,245 @@
+//! Converts pages from the core to their client form: one frame, or a series of deliveries.
+
+use bytes::Bytes;
+use throng_fanout::client_entry;
+use throng_protocol::cluster::{Direction, Entry, Page};
+use throng_protocol::ids::{ChannelNumber, Seq, UserNumber};
+use throng_protocol::limits::PAGE_BYTES_TARGET;
+use throng_protocol::message::{self, Deliver, Message, RequestId};
+use throng_protocol::model::KeptQualities;
+
+use crate::limits::{ENTRY_OVERHEAD, PAGE_FRAME_BYTES};
+
+/// Bytes an entry takes in a frame for a reader, rounded up. Where a frame ends says nothing of what is for others.
+pub(crate) fn weight(entry: &Entry, reader: UserNumber) -> usize {
+    if !entry.is_for(reader) {
+        return ENTRY_OVERHEAD;
+    }
+    let pairs = entry.expansion.iter().map(|(key, value)| text(key) + text(value));
+    let removed = entry.removed.iter().map(|key| text(key));
+    let texts = pairs.sum::<usize>()
+        + removed.sum::<usize>()
+        + entry.qualities.as_deref().map_or(0, KeptQualities::size);
+    entry.body.len() + entry.sender.as_str().len() + texts + ENTRY_OVERHEAD
+}
+
+/// Bytes of a text: its length, its terminator, its place in a vector, and padding.
+fn text(text: &str) -> usize {
+    text.len() + 16
+}
+
+/// The answer to a sync or history. Entries that do not fit into one frame are left out at the far
+/// end, where the client goes on asking. What is not for the reader is withheld.
+pub(crate) fn answer(
+    request: RequestId,
+    channel: ChannelNumber,
+    page: Page,
+    direction: Direction,
+    reader: UserNumber,
+) -> Message {
+    let Page {
+        epoch,
+        mut prev,
+        mut entries,
+        head,
+        oldest,
+        ..
+    } = page;
+    let mut bytes = 0;
+    let mut fits = |entry: &Entry| {
+        bytes += weight(entry, reader);
+        bytes <= PAGE_FRAME_BYTES
+    };
+    match direction {
+        Direction::After => {
+            let kept = entries.iter().take_while(|entry| fits(entry)).count();
+            entries.truncate(kept.max(1));
+        }
+        Direction::Before => {
+            let kept = entries.iter().rev().take_while(|entry| fits(entry)).count();
+            let left_out = entries.len() - kept.max(1).min(entries.len());
+            if let Some(last) = entries.drain(..left_out).next_back() {
+                prev = last.seq;
+            }
+        }
+    }
+    let entries = entries.iter().map(|entry| client_entry(entry, reader)).collect();
+    message::Page {
+        request,
+        channel,
+        epoch,
+        prev,
+        head,
+        entries,
+        oldest,
+    }
+    .into()
+}
+
+/// A page as deliveries of several entries each, to whoever has everything up to `from`. If entries are gone after it,
+/// the first frame says so.
+pub(crate) fn deliveries(channel: ChannelNumber, from: Seq, page: &Page, reader: UserNumber) -> Vec<Bytes> {
+    let (mut frames, mut prev) = (Vec::new(), from);
+    let mut oldest = if page.prev > from { page.oldest } else { Seq(0) };
+    let mut rest = page.entries.as_slice();
+    while !rest.is_empty() {
+        let mut bytes = 0;
+        let fit = rest.iter().take_while(|entry| {
+            bytes += weight(entry, reader);
+            bytes <= PAGE_BYTES_TARGET
+        });
+        let count = fit.count().max(1);
+        let (now, later) = rest.split_at(count);
+        let entries = now.iter().map(|entry| client_entry(entry, reader)).collect();
+        frames.push(
+            Message::Deliver(Deliver {
+                channel,
+                epoch: page.epoch,
+                prev,
+                entries,
+                oldest: std::mem::take(&mut oldest),
+            })
+            .encode(),
+        );
+        prev = now.last().map_or(prev, |entry| entry.seq);
+        rest = later;
+    }
+    frames
+}
+
+#[cfg(test)]
+mod tests {
+    use throng_protocol::cluster::{EntryKind, Hole};
+    use throng_protocol::frame;
+    use throng_protocol::ids::{ClientMessageId, Epoch, Seq, Ts, UserId};
+    use throng_protocol::limits::{BODY_BYTES_MAX, FRAME_BYTES_MAX, PAGE_ENTRIES_MAX};
+
+    use super::*;
+    use throng_protocol::model::Qualities;
+
+    fn page(bodies: &[usize]) -> Page {
+        let entry = |(place, len): (usize, &usize)| Entry {
+            seq: Seq(place as u64 + 1),
+            ts: Ts(1),
+            kind: EntryKind::Message,
+            sender_number: UserNumber(1),
+            sender: UserId::new(&"u".repeat(64)).unwrap(),
+            client_message_id: ClientMessageId(1),
+            body: Bytes::from(vec![0; *len]),
+            target: Seq(0),
+            version: Seq(0),
+            hole: Hole::None,
+            expansion: Vec::new(),
+            removed: Vec::new(),
+            keys_elsewhere: false,
+            counted: 0,
+            qualities: None,
+        };
+        Page {
+            oldest: Seq(1),
+            epoch: Epoch(1),
+            prev: Seq(0),
+            head: Seq(bodies.len() as u64),
+            fenced: 0,
+            fences: Vec::new(),
+            entries: bodies.iter().enumerate().map(entry).collect(),
+        }
+    }
+
+    fn decoded(bytes: &Bytes) -> Message {
+        let frame = frame::decode(&mut bytes::BytesMut::from(&bytes[..]))
+            .unwrap()
+            .unwrap();
+        assert!(frame.payload.len() <= FRAME_BYTES_MAX);
+        Message::decode(&frame).unwrap().unwrap()
+    }
+
+    fn answered(page: Page, direction: Direction) -> message::Page {
+        match decoded(&answer(1, ChannelNumber(1), page, direction, UserNumber(1)).encode()) {
+            Message::Page(page) => page,
+            other => panic!("not a page: {other:?}"),
+        }
+    }
+
+    #[test]
+    fn a_page_never_outgrows_a_frame_and_keeps_the_near_end() {
+        let large = page(&[BODY_BYTES_MAX; 3]);
+        let after = answered(large.clone(), Direction::After);
+        assert_eq!(
+            (after.prev, after.entries[0].seq, after.entries.len()),
+            (Seq(0), Seq(1), 1)
+        );
+        let before = answered(large, Direction::Before);
+        assert_eq!(
+            (before.prev, before.entries[0].seq, before.entries.len()),
+            (Seq(2), Seq(3), 1)
+        );
+        let small = page(&[1; PAGE_ENTRIES_MAX as usize]);
+        assert_eq!(answered(small.clone(), Direction::After).entries.len(), 300);
+        assert_eq!(answered(small, Direction::Before).entries.len(), 300);
+        let mut mixed = vec![1; PAGE_ENTRIES_MAX as usize];
+        mixed[299] = BODY_BYTES_MAX;
+        assert!(answered(page(&mixed), Direction::After).entries.len() >= 299);
+        assert!(answered(page(&mixed), Direction::Before).entries.len() > 100);
+        for direction in [Direction::After, Direction::Before] {
+            assert_eq!(answered(page(&[]), direction).entries.len(), 0);
+        }
+    }
+
+    #[test]
+    fn what_is_gone_before_a_page_is_said_once() {
+        let mut late = page(&[PAGE_BYTES_TARGET; 2]);
+        late.entries.remove(0);
+        (late.prev, late.oldest) = (Seq(1), Seq(2));
+        late.entries.extend(page(&[PAGE_BYTES_TARGET; 3]).entries.pop());
+        let frames = deliveries(ChannelNumber(1), Seq(0), &late, UserNumber(1));
+        let said: Vec<(Seq, Seq)> = frames
+            .iter()
+            .map(|frame| match decoded(frame) {
+                Message::Deliver(deliver) => (deliver.prev, deliver.oldest),
+                other => panic!("not a delivery: {other:?}"),
+            })
+            .collect();
+        assert_eq!(said, [(Seq(0), Seq(2)), (Seq(2), Seq(0))]);
+    }
+
+    #[test]
+    fn where_a_frame_ends_says_nothing_of_what_is_for_others() {
+        let mut page = page(&[BODY_BYTES_MAX; 6]);
+        for entry in &mut page.entries {
+            let targets = vec![UserId::new("bob").unwrap()];
+            let said = Qualities {
+                targets,
+                ..Qualities::default()
+            };
+            let for_bob = KeptQualities {
+                target_numbers: vec![UserNumber(2)],
+                ..said.into()
+            };
+            entry.qualities = for_bob.boxed();
+        }
+        for (reader, frames) in [(UserNumber(2), 6), (UserNumber(3), 1)] {
+            assert_eq!(deliveries(ChannelNumber(1), Seq(0), &page, reader).len(), frames);
+        }
+    }
+
+    #[test]
+    fn a_page_becomes_connected_deliveries_with_every_entry_once() {
+        let mut bodies = vec![100; 200];
+        bodies[77] = BODY_BYTES_MAX;
+        let frames = deliveries(ChannelNumber(1), Seq(0), &page(&bodies), UserNumber(1));
+        let mut held = Seq(0);
+        for frame in &frames {
+            let Message::Deliver(deliver) = decoded(frame) else {
+                panic!("not a delivery")
+            };
+            assert_eq!(deliver.prev, held);
+            for entry in deliver.entries {
+                assert_eq!(entry.seq, held.next());
+                held = entry.seq;
+            }
+        }
+        assert_eq!(held, Seq(200));
+        assert!((2..10).contains(&frames.len()), "{} frames", frames.len());
+    }
+}

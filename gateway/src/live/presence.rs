@@ -1,0 +1,146 @@
+//! Presence: reports this edge's online and active users to their session shards, and receives the events addressed to
+//! those users.
+//!
+//! Presence is independent of subscriptions, which [`crate::live::channels`] handles.
+
+mod lane;
+mod online;
+mod users;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use throng_protocol::cluster::{DeviceRead, EdgePlace};
+use throng_protocol::ids::{AppId, SessionId, ShardId, UserId, UserNumber};
+use throng_protocol::placement::{META_SHARD, PlacementKey};
+use tokio::runtime::Handle;
+use tokio_util::sync::CancellationToken;
+
+use super::lists::Watch;
+use crate::cache::directory::Identity;
+use crate::clock::Clock;
+use crate::session::Outbox;
+use crate::upstream::Upstream;
+use lane::Lane;
+use online::Online;
+
+/// The users of an edge by their session shards.
+#[derive(Debug)]
+pub(crate) struct Presence {
+    clock: Clock,
+    upstream: Arc<Upstream>,
+    /// Where this edge is.
+    place: Arc<EdgePlace>,
+    /// Where lanes run, whoever asks for them.
+    runtime: Handle,
+    /// Ends all lanes.
+    stop: CancellationToken,
+    /// As many as there are session shards; each has a lane from its first user on.
+    shards: Mutex<BTreeMap<ShardId, Arc<Online>>>,
+}
+
+impl Presence {
+    pub fn new(clock: Clock, upstream: Arc<Upstream>, place: EdgePlace) -> Self {
+        Self {
+            clock,
+            upstream,
+            place: Arc::new(place),
+            runtime: Handle::current(),
+            stop: CancellationToken::new(),
+            shards: Mutex::default(),
+        }
+    }
+
+    /// A session begins.
+    pub fn enter(&self, who: &Identity, session: &Arc<Outbox>) {
+        if let Some(shard) = self.shard_of(&who.app, &who.user) {
+            self.of_shard(shard).enter(who.number, session);
+        }
+    }
+
+    /// A session is over.
+    pub fn leave(&self, who: &Identity, session: &Arc<Outbox>) {
+        if let Some(online) = self.of_user(who) {
+            online.leave(who.number, session);
+        }
+    }
+
+    /// A session has become active or idle.
+    pub fn set_active(&self, who: &Identity, session: SessionId, active: bool) {
+        if let Some(online) = self.of_user(who) {
+            online.set_active(who.number, session, active);
+        }
+    }
+
+    /// Sends the read position that a session reports to the user's devices, before it is stored.
+    pub fn has_read(&self, who: &Identity, session: SessionId, told: DeviceRead) {
+        if let Some(online) = self.of_user(who) {
+            online.has_read(told, session);
+        }
+    }
+
+    /// The time of a user's last sign-out, if this edge knows it. Otherwise the shard reports it once the user is online.
+    pub fn signed_out_ms(&self, who: &Identity) -> Option<u64> {
+        self.of_user(who)?.signed_out_ms(who.number)
+    }
+
+    /// Closes the sessions of erased users.
+    pub fn end_sessions(&self, erased: &BTreeSet<UserNumber>) {
+        self.online()
+            .iter()
+            .for_each(|online| online.end_sessions(erased));
+    }
+
+    /// The watches of all sessions.
+    pub fn watches(&self) -> Vec<Arc<Watch>> {
+        self.online().iter().flat_map(|online| online.watches()).collect()
+    }
+
+    /// The watches of some users' sessions.
+    pub fn watches_of(&self, users: &[UserNumber]) -> Vec<Arc<Watch>> {
+        self.online()
+            .iter()
+            .flat_map(|online| online.watches_of(users))
+            .collect()
+    }
+
+    /// Ends all lanes.
+    pub fn stop(&self) {
+        self.stop.cancel();
+    }
+
+    fn online(&self) -> Vec<Arc<Online>> {
+        self.shards.lock().values().cloned().collect()
+    }
+
+    /// The map is there, since whoever has a session was looked up by it. Shards stay what they are.
+    fn shard_of(&self, app: &AppId, user: &UserId) -> Option<ShardId> {
+        let map = self.upstream.current_map()?;
+        // A cluster without session shards has no presence, but erasure must find its sessions too.
+        let shard = map.shard_of(PlacementKey::Session(app, user));
+        Some(shard.map_or(META_SHARD, |shard| shard.id))
+    }
+
+    /// The users of a user's shard, unless it has never had any.
+    fn of_user(&self, who: &Identity) -> Option<Arc<Online>> {
+        let shard = self.shard_of(&who.app, &who.user)?;
+        self.shards.lock().get(&shard).cloned()
+    }
+
+    fn of_shard(&self, shard: ShardId) -> Arc<Online> {
+        let mut shards = self.shards.lock();
+        let online = shards.entry(shard).or_insert_with(|| {
+            let online = Arc::new(Online::default());
+            if shard == META_SHARD {
+                return online;
+            }
+            let (upstream, place) = (Arc::clone(&self.upstream), Arc::clone(&self.place));
+            let lane = Lane::new(self.clock, upstream, place, shard, Arc::clone(&online));
+            self.runtime
+                .spawn(self.stop.clone().run_until_cancelled_owned(lane.run()));
+            online
+        });
+        Arc::clone(online)
+    }
+}

@@ -1,0 +1,389 @@
+//! The lifecycle of an edge: start, drain and stop.
+
+pub(crate) mod availability;
+mod error;
+mod incarnation;
+mod listener;
+mod monitoring;
+mod reload;
+pub(crate) mod state;
+pub(crate) mod workers;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use throng_protocol::cluster::{Claim, PeerId};
+use throng_protocol::code::Code;
+use throng_transport::clock::now_ms;
+use throng_transport::tcp::TcpTls;
+use throng_transport::web_socket::IpNetwork;
+use throng_transport::{
+    CertificatesInUse, ClusterEndpoint, ClusterTls, ServerEndpoint, ServerPort, ServerTls, WebSocketPort,
+};
+use tokio::net::TcpListener;
+use tokio::sync::watch;
+use tokio::time::{Duration, Instant, timeout, timeout_at};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use self::incarnation::Follower;
+use crate::cache::history::PageStore;
+use crate::clock::{Clock, TimeSource};
+use crate::config::GatewayConfig;
+use crate::limits::FAREWELL;
+use crate::metrics::Metrics;
+use crate::settings::GatewaySettings;
+
+use self::state::{Current, DrainNotice, Shared};
+use self::workers::{Serving, Workers};
+pub use error::GatewayError;
+
+/// A running edge. Dropping it stops it at once; [`Self::drain`] lets clients leave first.
+#[derive(Debug)]
+pub struct Gateway {
+    pub(crate) shared: Current,
+    pub(crate) certificates: CertificatesInUse,
+    pub(crate) workers: Arc<Workers>,
+    pub(crate) cluster: Arc<ClusterEndpoint>,
+    /// Where clients come by WebSocket, if they may.
+    pub(crate) web_socket: Option<Arc<WebSocketPort>>,
+    clients: TaskTracker,
+    stop: CancellationToken,
+    listen: SocketAddr,
+    observe: Option<SocketAddr>,
+    /// Other edges, as clients are told.
+    pub(crate) edges: watch::Sender<Arc<[String]>>,
+}
+
+/// Where an edge listens for clients.
+#[derive(Debug)]
+pub enum ClientSide {
+    /// An endpoint of the runtime that the edge is started in.
+    Endpoint(ServerEndpoint),
+    /// A port, each worker of which gets a thread.
+    Port(ServerPort),
+}
+
+impl ClientSide {
+    fn bind(config: &GatewayConfig, tls: &ServerTls) -> Result<Self, GatewayError> {
+        let (listen, limits) = (config.listen, config.limits.of_endpoint());
+        Ok(match config.workers() {
+            1 => Self::Endpoint(ServerEndpoint::bind(listen, tls, limits)?),
+            workers => Self::Port(ServerPort::bind(listen, tls, limits, workers)?),
+        })
+    }
+
+    fn local_addr(&self) -> std::io::Result<SocketAddr> {
+        match self {
+            Self::Endpoint(endpoint) => endpoint.local_addr(),
+            Self::Port(port) => Ok(port.local_addr()),
+        }
+    }
+
+    fn serve(self, serving: Serving) -> Result<Workers, GatewayError> {
+        match self {
+            Self::Endpoint(endpoint) => Ok(Workers::here(endpoint, serving)),
+            Self::Port(port) => Workers::on_threads(port, &serving),
+        }
+    }
+}
+
+/// What an edge stands on: its clock and its networks.
+#[derive(Debug)]
+pub struct GatewayParts {
+    /// What tells it the time.
+    pub time: TimeSource,
+    /// Where it listens for clients.
+    pub clients: ClientSide,
+    /// Where it connects to core nodes from.
+    pub cluster: ClusterEndpoint,
+    /// Where it serves HTTP, if it does.
+    pub observe: Option<TcpListener>,
+    /// Where it takes clients by WebSocket, if it does.
+    pub web_socket: Option<WebSocketPort>,
+    /// What it keeps of logs, if it keeps anything.
+    pub pages: Option<PageStore>,
+}
+
+impl Gateway {
+    /// Starts an edge. It listens when this returns; the core need not be there yet, requests are
+    /// refused as unavailable until it is. Must be called inside a tokio runtime.
+    pub async fn start(config: GatewayConfig) -> Result<Self, GatewayError> {
+        Self::start_behind(config, Vec::new()).await
+    }
+
+    /// [`Self::start`] behind load balancers, whose PROXY headers are accepted from the first connection on.
+    pub async fn start_behind(
+        config: GatewayConfig,
+        balancers: Vec<IpNetwork>,
+    ) -> Result<Self, GatewayError> {
+        let (settings, time) = (config.settings(), TimeSource::Clock(now_ms));
+        Self::open(config, settings, time, balancers).await
+    }
+
+    /// [`Self::start`] with all settings. They override the fields of `config` that mean the same.
+    pub async fn start_with_settings(
+        config: GatewayConfig,
+        settings: GatewaySettings,
+    ) -> Result<Self, GatewayError> {
+        let balancers = settings.balancers().map_err(GatewayError::Config)?;
+        let config = config.with_settings(&settings);
+        Self::open(config, settings, TimeSource::Clock(now_ms), balancers).await
+    }
+
+    /// [`Self::start`] with another clock than the machine's.
+    pub async fn start_by(config: GatewayConfig, time: TimeSource) -> Result<Self, GatewayError> {
+        let settings = config.settings();
+        Self::open(config, settings, time, Vec::new()).await
+    }
+
+    fn open(
+        config: GatewayConfig,
+        settings: GatewaySettings,
+        time: TimeSource,
+        balancers: Vec<IpNetwork>,
+    ) -> BoxFuture<'static, Result<Self, GatewayError>> {
+        Box::pin(async move {
+            config.check().map_err(GatewayError::Config)?;
+            let files = &config.cluster_tls;
+            let cluster_tls = ClusterTls::load(&files.ca, &files.cert, &files.key, &config.cluster)?;
+            if cluster_tls.me() != PeerId::Edge(config.id) {
+                return Err(GatewayError::OtherIdentity {
+                    expected: config.id.0,
+                    found: cluster_tls.me(),
+                });
+            }
+            let tls = ServerTls::load(&config.tls.cert, &config.tls.key)?;
+            let observe = match config.observe {
+                Some(address) => Some(bind(address).await?),
+                None => None,
+            };
+            let web_socket = match config.web_socket {
+                Some(address) => Some(WebSocketPort::bind(
+                    address,
+                    TcpTls::load(&config.tls.cert, &config.tls.key)?,
+                )?),
+                None => None,
+            };
+            if let Some(port) = &web_socket {
+                port.trust_proxies(balancers);
+            }
+            let parts = GatewayParts {
+                time,
+                clients: ClientSide::bind(&config, &tls)?,
+                cluster: ClusterEndpoint::outgoing(&cluster_tls)?,
+                observe,
+                web_socket,
+                pages: PageStore::open(&config).await,
+            };
+            let gateway = Self::start_on_with_settings(config, settings, parts)?;
+            let in_use = gateway.certificates();
+            in_use.begin(reload::CLIENTS, tls.certificate());
+            reload::begin_cluster(in_use, &cluster_tls);
+            Ok(gateway)
+        })
+    }
+
+    /// [`Self::start`] on parts that are there already; of the settings, those that say where they
+    /// would come from are not read.
+    pub fn start_on(config: GatewayConfig, parts: GatewayParts) -> Result<Self, GatewayError> {
+        let settings = config.settings();
+        Self::start_on_with_settings(config, settings, parts)
+    }
+
+    /// [`Self::start_on`] with all settings. They override the fields of `config` that mean the same.
+    pub fn start_on_with_settings(
+        config: GatewayConfig,
+        settings: GatewaySettings,
+        parts: GatewayParts,
+    ) -> Result<Self, GatewayError> {
+        let mut config = config.with_settings(&settings);
+        let checked = config.check().and_then(|()| settings.check());
+        checked.map_err(GatewayError::Config)?;
+        let balancers = settings.balancers().map_err(GatewayError::Config)?;
+        // An empty list keeps the balancers that the caller has set on the port.
+        if let Some(port) = parts.web_socket.as_ref().filter(|_| !balancers.is_empty()) {
+            port.trust_proxies(balancers);
+        }
+        let cluster = Arc::new(parts.cluster);
+        let listen = parts
+            .clients
+            .local_addr()
+            .map_err(|error| GatewayError::listen(config.listen, &error))?;
+        config.listen = listen;
+        let metrics = Metrics::default();
+        metrics.identify(config.id, config.region.as_ref());
+        let clock = Clock::start(parts.time);
+        cluster.set_claim(Claim::Undecided);
+        let shared = Shared::new(
+            &config,
+            settings,
+            clock,
+            Arc::clone(&cluster),
+            parts.pages,
+            metrics,
+        );
+        let (certificates, shared) = (shared.certificates.clone(), Current::new(shared));
+        let (clients, stop) = (TaskTracker::new(), CancellationToken::new());
+        let web_socket = parts.web_socket.map(Arc::new);
+        let workers = parts.clients.serve(Serving {
+            shared: shared.clone(),
+            clients: clients.clone(),
+            stop: stop.clone(),
+            web_socket: web_socket.clone(),
+        })?;
+        workers.set_origins(&config.web_origins);
+        let mut gateway = Self {
+            shared,
+            certificates,
+            workers: Arc::new(workers),
+            cluster,
+            web_socket,
+            clients,
+            stop,
+            listen,
+            observe: None,
+            edges: watch::Sender::new(config.edges.clone().into()),
+        };
+        gateway.spawn(&config, parts.observe);
+        tracing::info!(
+            version = env!("CARGO_PKG_VERSION"),
+            id = %config.id,
+            cluster = config.cluster,
+            %listen,
+            observe = gateway.observe.map(|address| address.to_string()),
+            workers = gateway.workers.count(),
+            "edge {} starts",
+            config.id
+        );
+        Ok(gateway)
+    }
+
+    fn spawn(&mut self, config: &GatewayConfig, observed: Option<TcpListener>) {
+        if let Some(listener) = observed {
+            self.observe = listener.local_addr().ok();
+            tokio::spawn(monitoring::serve(
+                listener,
+                self.shared.clone(),
+                Arc::clone(&self.workers),
+                self.stop.clone(),
+            ));
+        }
+        let follower = Follower {
+            config: config.clone(),
+            current: self.shared.clone(),
+            endpoint: Arc::clone(&self.cluster),
+            workers: Arc::clone(&self.workers),
+            edges: self.edges.subscribe(),
+            stop: self.stop.clone(),
+        };
+        tokio::spawn(self.stop.clone().run_until_cancelled_owned(follower.run()));
+        let floods = Arc::clone(&self.shared.get().floods);
+        tokio::spawn(
+            self.stop
+                .clone()
+                .run_until_cancelled_owned(async move { floods.keep_watch().await }),
+        );
+    }
+
+    /// Where clients connect to.
+    pub fn listen_addr(&self) -> SocketAddr {
+        self.listen
+    }
+
+    /// Where clients connect to by WebSocket.
+    pub fn web_socket_addr(&self) -> Option<SocketAddr> {
+        self.web_socket.as_ref()?.local_addr().ok()
+    }
+
+    /// Where the HTTP endpoints are.
+    pub fn observe_addr(&self) -> Option<SocketAddr> {
+        self.observe
+    }
+
+    /// Why the edge is not ready for clients, in short; `None` if it is. [`Self::missing`] says more.
+    pub fn unready(&self) -> Option<&'static str> {
+        let draining = self.shared.get().drain.borrow().is_some();
+        self.missing().map(|missing| match draining {
+            true => "the edge is draining",
+            false if missing == monitoring::LOADING => monitoring::LOADING,
+            false if self.shared.get().upstream.missing().is_none() => "the edge's certificate has expired",
+            false => "the edge cannot reach the shard leaders that it needs",
+        })
+    }
+
+    /// What the edge lacks to serve clients, and what to do about it; `None` if nothing. What `/readyz` says.
+    pub fn missing(&self) -> Option<String> {
+        monitoring::missing(&self.shared.get())
+    }
+
+    /// Waits until the edge has the list of erased users, and reaches the leader of every shard, or enough of them if others stay
+    /// out of reach.
+    pub fn ready(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let mut states = self.shared.subscribe();
+            loop {
+                let shared = Arc::clone(&states.borrow_and_update());
+                let serves = async {
+                    shared.revoked_tokens.until_loaded().await;
+                    shared.upstream.reached().await;
+                };
+                tokio::select! {
+                    biased;
+                    Ok(()) = states.changed() => {}
+                    () = serves => return,
+                }
+            }
+        })
+    }
+
+    /// Tells clients to go to other edges, takes nobody new, and waits until all have left or the
+    /// time is over; then closes what is left and stops. Returns how many clients had to be closed.
+    pub fn drain(self, within: Duration) -> BoxFuture<'static, usize> {
+        Box::pin(async move {
+            let until = Instant::now() + within;
+            tracing::info!("stopping: draining {} clients to other edges", self.clients.len());
+            self.workers.refuse_new();
+            let edges = Arc::clone(&self.edges.borrow());
+            let notice = DrainNotice::new(self.clients.len(), within, edges);
+            self.shared.get().drain.send_replace(Some(notice));
+            self.clients.close();
+            let all_left = timeout_at(until, self.clients.wait()).await.is_ok();
+            let left = if all_left { 0 } else { self.clients.len() };
+            if left > 0 {
+                // Sessions end themselves at the deadline and say so to their clients.
+                let _ = timeout(FAREWELL * 2, self.clients.wait()).await;
+            }
+            self.workers
+                .close(u32::from(Code::Draining.number()), "the edge has stopped");
+            let _ = timeout(FAREWELL, self.workers.wait_idle()).await;
+            // Core nodes would go on counting this edge for seconds if the process ended before they have heard of it.
+            self.stop.cancel();
+            self.cluster.close(0, "the edge has stopped");
+            let _ = timeout(FAREWELL, self.cluster.wait_idle()).await;
+            if let Some(store) = self.shared.get().pages.store() {
+                store.close().await;
+            }
+            tracing::info!(closed = left, "stopped");
+            left
+        })
+    }
+}
+
+impl Drop for Gateway {
+    fn drop(&mut self) {
+        self.stop.cancel();
+        let shared = self.shared.get();
+        shared.channels.stop();
+        shared.presence.stop();
+        let draining = u32::from(Code::Draining.number());
+        self.workers.close(draining, "the edge has stopped");
+        self.cluster.close(0, "the edge has stopped");
+    }
+}
+
+async fn bind(address: SocketAddr) -> Result<TcpListener, GatewayError> {
+    let bound = TcpListener::bind(address).await;
+    bound.map_err(|error| GatewayError::listen(address, &error))
+}

@@ -1,0 +1,154 @@
+//! A worker's accept loop. It never waits for a client: each handshake and each connection has its own task.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use throng_transport::server::Handshake;
+use throng_transport::web_socket::{Screened, WebSocketHandshake, WebSocketUpgrade};
+use throng_transport::{HandshakeError, Link, ServerEndpoint, WebSocketPort};
+use tokio::time::{Duration, sleep, timeout};
+use tokio_util::task::TaskTracker;
+
+use super::monitoring;
+use super::state::{Current, Shared};
+use super::workers::Worker;
+use crate::limits::ACCEPT_PAUSE;
+use crate::session;
+
+/// Where clients are taken in, and who serves them.
+#[derive(Debug, Clone)]
+pub(crate) struct Place {
+    pub shared: Current,
+    pub worker: Arc<Worker>,
+    pub endpoint: Arc<ServerEndpoint>,
+    pub clients: TaskTracker,
+}
+
+/// Takes clients in until the endpoint is closed.
+pub(crate) async fn run(place: Place) {
+    while let Some(handshake) = place.endpoint.accept().await {
+        let shared = place.shared.get();
+        let within = shared.settings.borrow().handshake_timeout();
+        let opening = open_quic(shared, Arc::clone(&place.worker), handshake, within);
+        place.clients.spawn(serve(Box::pin(opening)));
+    }
+}
+
+/// A client whose control stream is open.
+type Client = (Open, Box<session::Connection>);
+
+/// The task of a client. The opening is boxed, so that its memory is freed when the session starts.
+async fn serve(opening: BoxFuture<'static, Option<Client>>) {
+    let Some((_open, connection)) = opening.await else {
+        return;
+    };
+    connection.serve().await;
+}
+
+async fn open_quic(
+    shared: Arc<Shared>,
+    worker: Arc<Worker>,
+    handshake: Handshake,
+    timeout: Duration,
+) -> Option<Client> {
+    let from = handshake.remote_address();
+    let link = handshake.finish(timeout).await;
+    open(shared, worker, from, link).await
+}
+
+/// Waits for the control stream of a client whose handshake is over.
+async fn open(
+    shared: Arc<Shared>,
+    worker: Arc<Worker>,
+    from: SocketAddr,
+    link: Result<Arc<dyn Link>, HandshakeError>,
+) -> Option<Client> {
+    let link = link
+        .inspect_err(|error| count_failure(&shared, from, error))
+        .ok()?;
+    let open = Open::new(Arc::clone(&shared), Arc::clone(&worker));
+    Some((open, session::accept(shared, worker, link).await?))
+}
+
+fn count_failure(shared: &Shared, from: SocketAddr, error: &HandshakeError) {
+    shared.metrics.handshakes_failed.inc();
+    tracing::debug!(%from, %error, "handshake failed");
+}
+
+/// Takes clients in that come by WebSocket, for ever.
+pub(crate) async fn run_web_socket(place: Place, port: Arc<WebSocketPort>) {
+    let listener = match port.listen() {
+        Ok(listener) => listener,
+        Err(error) => return tracing::error!(%error, "this worker cannot accept WebSocket connections"),
+    };
+    loop {
+        match listener.accept().await {
+            Ok(handshake) => {
+                // Not among `clients` yet: a health check must not delay a drain.
+                tokio::spawn(screen(place.clone(), handshake));
+            }
+            Err(error) => {
+                // As when the process has too many files open: others close theirs.
+                tracing::warn!(%error, "cannot accept a WebSocket connection");
+                sleep(ACCEPT_PAUSE).await;
+            }
+        }
+    }
+}
+
+/// Answers a health check, or starts the task of a client.
+async fn screen(place: Place, handshake: WebSocketHandshake) {
+    let shared = place.shared.get();
+    let within = shared.settings.borrow().handshake_timeout();
+    let is_ready = || monitoring::missing(&shared).is_none();
+    match handshake.screen(&place.endpoint, within, is_ready).await {
+        Screened::Upgrade(upgrade) => {
+            let opening = open_web_socket(place.clone(), upgrade, within);
+            place.clients.spawn(serve(Box::pin(opening)));
+        }
+        Screened::Failed { from, error } => count_failure(&shared, from, &error),
+        Screened::Closed => {}
+    }
+}
+
+async fn open_web_socket(place: Place, upgrade: WebSocketUpgrade, within: Duration) -> Option<Client> {
+    let from = upgrade.remote_address();
+    let link = timeout(within, upgrade.finish(place.endpoint.origins())).await;
+    let link = link.unwrap_or(Err(HandshakeError::Timeout(within)));
+    open(place.shared.get(), place.worker, from, link).await
+}
+
+/// Counts an open connection while it lives.
+struct Open(Arc<Shared>, Arc<Worker>);
+
+impl Open {
+    fn new(shared: Arc<Shared>, worker: Arc<Worker>) -> Self {
+        shared.metrics.connections.inc();
+        worker.connections.inc();
+        Self(shared, worker)
+    }
+}
+
+impl Drop for Open {
+    fn drop(&mut self) {
+        self.0.metrics.connections.dec();
+        self.1.connections.dec();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn size_of_task<A, F>(_: impl Fn(A) -> F) -> usize {
+        size_of::<F>()
+    }
+
+    /// Every connection has one, idle or not.
+    #[test]
+    fn the_task_of_a_client_stays_small() {
+        let bytes = size_of_task(serve);
+        assert!(bytes <= 1_024, "{bytes} bytes");
+    }
+}

@@ -1,0 +1,135 @@
+//! The HTTP monitoring endpoints of an edge: `/healthz`, `/readyz` and `/metrics`.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::State;
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use prometheus_client::registry::Registry;
+use throng_transport::Lifetime;
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
+
+use super::reload::CLIENTS;
+use super::state::{Current, Shared};
+use super::workers::Workers;
+use crate::metrics;
+
+/// Why an edge that reaches the core cannot admit clients yet.
+pub(crate) const LOADING: &str = "the edge is still reading the list of erased users";
+
+struct Observed {
+    shared: Current,
+    workers: Arc<Workers>,
+    registry: Registry,
+}
+
+/// Serves until `stop`.
+pub(crate) async fn serve(
+    listener: TcpListener,
+    shared: Current,
+    workers: Arc<Workers>,
+    stop: CancellationToken,
+) {
+    let registry = shared.get().metrics.registry();
+    let observed = Arc::new(Observed {
+        shared,
+        workers,
+        registry,
+    });
+    let router = Router::new()
+        .route("/healthz", get(async || "ok\n"))
+        .route("/readyz", get(readyz))
+        .route("/metrics", get(metrics))
+        .with_state(observed);
+    let served = axum::serve(listener, router).with_graceful_shutdown(stop.cancelled_owned());
+    if let Err(error) = served.await {
+        tracing::error!(%error, "the HTTP endpoints have stopped");
+    }
+}
+
+async fn readyz(State(observed): State<Arc<Observed>>) -> Response {
+    match missing(&observed.shared.get()) {
+        None => "ready\n".into_response(),
+        Some(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")).into_response(),
+    }
+}
+
+/// What an edge lacks to serve clients, and what to do about it.
+pub(crate) fn missing(shared: &Shared) -> Option<String> {
+    if shared.drain.borrow().is_some() {
+        return Some("the edge is draining".to_owned());
+    }
+    let expired = || {
+        expired(
+            &shared.certificates.lifetimes(),
+            shared.clock.again().now_ms() / 1_000,
+        )
+    };
+    let explained = |missing| match shared.upstream.conflict() {
+        Some(conflict) => format!("{conflict}. Otherwise: {missing}"),
+        None => missing,
+    };
+    let loading = || (!shared.revoked_tokens.is_loaded()).then(|| LOADING.to_owned());
+    shared
+        .upstream
+        .missing()
+        .map(explained)
+        .or_else(loading)
+        .or_else(expired)
+}
+
+/// No client accepts an expired certificate. One that the edge renews itself expires only by a wrong clock.
+fn expired(certificates: &[Lifetime], now_s: u64) -> Option<String> {
+    let is_expired = |one: &Lifetime| one.purpose == CLIENTS && !one.renews_itself && one.ends_s < now_s;
+    let text = "the certificate for clients has expired: replace its files, and send this edge a SIGHUP";
+    certificates.iter().any(is_expired).then(|| text.to_owned())
+}
+
+async fn metrics(State(observed): State<Arc<Observed>>) -> Response {
+    let shared = observed.shared.get();
+    shared.channels.observe();
+    let counted = &shared.metrics;
+    counted.ready.set(missing(&shared).is_none().into());
+    let unreached = shared.upstream.lack().map_or(0, |lack| lack.shards);
+    counted.unreached_shards.set(metrics::gauge(unreached));
+    counted.observe_certificates(&shared.certificates.lifetimes());
+    counted.observe_core_nodes(&shared.upstream.ways());
+    counted.observe_handshakes(&observed.workers.handshakes());
+    counted.observe_handed(&observed.workers.handed());
+    if let Some(store) = shared.pages.store() {
+        counted.pages.observe(store);
+    }
+    let (frames, bytes) = observed.workers.delivered();
+    counted.observe_delivered(frames, bytes);
+    match metrics::render(&observed.registry) {
+        Ok(text) => {
+            let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+            ([(header::CONTENT_TYPE, kind)], text).into_response()
+        }
+        Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_edge_whose_certificate_for_clients_has_expired_is_not_ready() {
+        let is_reported = |purpose, ends_s, renews_itself| {
+            let certificate = Lifetime {
+                purpose,
+                ends_s,
+                renews_itself,
+            };
+            expired(&[certificate], 100).is_some()
+        };
+        assert!(is_reported(CLIENTS, 99, false));
+        assert!(!is_reported(CLIENTS, 100, false));
+        assert!(!is_reported(CLIENTS, 99, true));
+        assert!(!is_reported("cluster", 99, false));
+    }
+}

@@ -1,0 +1,289 @@
+//! Dispatches a session's requests under its user's grant.
+//!
+//! Membership is checked before the channel, so that errors do not reveal whether a channel exists.
+
+pub(crate) mod admission;
+mod changes;
+mod channel_list;
+mod channels;
+mod counts;
+mod devices;
+mod direct;
+mod groups;
+mod hidden;
+mod history;
+mod inbox;
+mod members;
+mod memberships;
+mod mentions;
+mod notifications;
+mod preferences;
+mod presence;
+mod profiles;
+pub(crate) mod read_batches;
+mod send;
+mod signal;
+mod subscribe;
+mod unread;
+mod versions;
+
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use throng_planted::planted;
+use throng_protocol::cluster::{ChannelInfo, Grant, Page, Reply, Request};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{ChannelId, GroupId};
+use throng_protocol::limits::IDEMPOTENCY_WINDOW_MS;
+use throng_protocol::message::{Done, Message, RequestId};
+use throng_protocol::placement::PlacementKey;
+
+use crate::cache::directory::{Granted, KnownChannel};
+use crate::clock::Clock;
+use crate::limits::{ATTEMPT_AHEAD_MS, ELECTION_WAIT, SOON};
+use crate::live::channels::Channel;
+use crate::live::member::Member;
+use crate::node::state::Shared;
+use crate::refused::Refused;
+use crate::upstream::{Deadline, PageAsk};
+
+/// What a request that succeeded is answered with.
+pub(crate) struct Answer {
+    pub message: Message,
+    /// Deliveries begin once the message is written.
+    pub attach: Option<Arc<Channel>>,
+}
+
+impl From<Message> for Answer {
+    fn from(message: Message) -> Self {
+        Self {
+            message,
+            attach: None,
+        }
+    }
+}
+
+/// What comes of a request.
+type Carried = BoxFuture<'static, Result<Answer, Refused>>;
+
+/// Says which function of [`Requests`] carries a request out.
+macro_rules! carry_out {
+    ($($request:ident by $function:ident,)*) => {
+        $(impl throng_protocol::message::CarryOut<throng_protocol::message::$request, $crate::requests::Carried>
+            for Requests
+        {
+            fn carry_out(self, request: throng_protocol::message::$request) -> $crate::requests::Carried {
+                Box::pin(async move { self.$function(request).await })
+            }
+        })*
+    };
+}
+use carry_out;
+
+/// One session's requests.
+#[derive(Clone)]
+pub(crate) struct Requests {
+    pub shared: Arc<Shared>,
+    pub member: Arc<Member>,
+    /// That of the connection: the client reckons by it.
+    pub clock: Clock,
+}
+
+impl Requests {
+    /// When something was tried first, by the core's clock. A time that the core accepts unchanged was most
+    /// likely reckoned by another edge, and stays.
+    fn first_attempt(&self, unix_ms: u64) -> u64 {
+        let now_ms = self.core_now_ms();
+        let taken = now_ms.saturating_sub(IDEMPOTENCY_WINDOW_MS)..=now_ms.saturating_add(ATTEMPT_AHEAD_MS);
+        match taken.contains(&unix_ms) {
+            true => unix_ms,
+            false => self.by_core(unix_ms),
+        }
+    }
+
+    /// What the core's clock says.
+    fn core_now_ms(&self) -> u64 {
+        let ahead_ms = self.shared.upstream.core_ahead_ms();
+        self.clock.again().now_ms().saturating_add_signed(ahead_ms)
+    }
+
+    /// A moment that the client has reckoned, by the core's clock.
+    fn by_core(&self, unix_ms: u64) -> u64 {
+        self.clock.by_other(self.shared.upstream.core_ahead_ms(), unix_ms)
+    }
+
+    /// Asks a channel's shard by the right of the session's user, which is renewed when it is outdated.
+    async fn ask(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        request: impl Fn(&ChannelInfo, Grant) -> Request,
+    ) -> Result<(Arc<ChannelInfo>, Reply), Refused> {
+        let by = Deadline::start();
+        let (mut granted, info) = self.readable(group, channel, by).await?;
+        loop {
+            let request = request(&info, granted.grant.clone());
+            match self.shared.upstream.call_shard(info.shard, &request, by).await {
+                Ok(reply) => return Ok((info, reply)),
+                // With memory of its own, which a message need not bring with it.
+                Err(refused) => Box::pin(self.confirm(refused, &mut granted, &info, by)).await?,
+            }
+        }
+    }
+
+    /// Executes a request on the user's session shard, for a `feature` of cluster version 3, named by a plural noun.
+    async fn call_session_shard(
+        &self,
+        feature: &str,
+        request: Request,
+        by: Deadline,
+    ) -> Result<Reply, Refused> {
+        let (who, upstream) = (&self.member.who, &self.shared.upstream);
+        let key = PlacementKey::Session(&who.app, &who.user);
+        if !upstream.places(key, by).await? {
+            let text = format!("the cluster has no session shards, which store {feature}");
+            return Err(Refused::new(Code::NotSupported, text));
+        }
+        let result = upstream.call_key(key, &request, by).await;
+        result.map_err(|refused| refused.needing_third_level(feature))
+    }
+
+    /// The channel and the user's right in it: whoever may not know that it exists is not told.
+    async fn readable(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        by: Deadline,
+    ) -> Result<(Granted, Arc<ChannelInfo>), Refused> {
+        let (granted, known) = self.readable_known(group, channel, by).await?;
+        Ok((granted, known.info))
+    }
+
+    /// The same, with what else is known of the channel. Both are asked for at once, and who is no member is answered by that
+    /// alone.
+    async fn readable_known(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        by: Deadline,
+    ) -> Result<(Granted, KnownChannel), Refused> {
+        let directory = &self.shared.directory;
+        let who = &self.member.who;
+        let known = directory.known_channel(&who.app, group, channel, by);
+        let known = async { Ok::<_, Refused>(known.await) };
+        let (granted, known) = tokio::try_join!(directory.grant(who, group, by), known)?;
+        match known {
+            Ok(known) => Ok((granted, known)),
+            Err(refused) => {
+                // Which channels there are not is told to members only, and a grant that is held may be of one who was.
+                if refused.code == Code::ChannelUnknown && !granted.fresh {
+                    Box::pin(directory.fresh_grant(who, group, by)).await?;
+                }
+                Err(refused)
+            }
+        }
+    }
+
+    /// A page that the shard judges by the grant, which is renewed when it is outdated.
+    async fn page(
+        &self,
+        info: &ChannelInfo,
+        ask: PageAsk,
+        granted: &mut Granted,
+        by: Deadline,
+    ) -> Result<Page, Refused> {
+        loop {
+            let ask = PageAsk {
+                grant: Some(granted.grant.clone()),
+                ..ask.clone()
+            };
+            let reader = Some(self.member.who.number);
+            match self.shared.pages.page(info, ask, reader, by).await {
+                Ok(page) => {
+                    self.shared.directory.note_epoch(info.number, page.epoch);
+                    return Ok(page);
+                }
+                Err(refused) => self.confirm(refused, granted, info, by).await?,
+            }
+        }
+    }
+
+    /// Asks a channel's shard whether the user gets in; the version up to which it knew the fences of the group then.
+    async fn let_in(&self, info: &ChannelInfo, granted: &mut Granted, by: Deadline) -> Result<u64, Refused> {
+        let page = self.page(info, PageAsk::newest(), granted, by).await?;
+        Ok(page.fenced)
+    }
+
+    /// What follows from a refusal: one that a grant may be the reason of is confirmed with a fresh
+    /// one; a channel that its shard does not know is on its way there if management still knows it. Returns
+    /// if the request is to be tried again.
+    async fn confirm(
+        &self,
+        refused: Refused,
+        granted: &mut Granted,
+        info: &ChannelInfo,
+        by: Deadline,
+    ) -> Result<(), Refused> {
+        let refused = match self.confirm_grant(refused, granted, &info.group, by).await {
+            Err(refused) if refused.code == Code::ChannelUnknown && !refused.no_access => refused,
+            confirmed => return confirmed,
+        };
+        tracing::debug!(channel = %info.number, %refused, "the channel may not have reached its shard yet");
+        self.shared.directory.confirm_channel(info, by).await?;
+        by.wait(ELECTION_WAIT).await;
+        if by.passed() {
+            return Err(Refused::unavailable("the channel is being created"));
+        }
+        Ok(())
+    }
+
+    /// What follows from a refusal that a grant may be the reason of; any other stands. Returns if the request is to be
+    /// tried again.
+    async fn confirm_grant(
+        &self,
+        refused: Refused,
+        granted: &mut Granted,
+        group: &GroupId,
+        by: Deadline,
+    ) -> Result<(), Refused> {
+        if refused.stale {
+            return self.renew(granted, group, by).await;
+        }
+        let (who, directory) = (&self.member.who, &self.shared.directory);
+        if refused.may_be_exempt() && !granted.fresh && !directory.is_down(&who.app, group) {
+            let permissions = |granted: &Granted| granted.grant.read().ok().map(|claims| claims.permissions);
+            if let Ok(fresh) = directory.fresh_grant(who, group, by.at_most(SOON)).await
+                && permissions(&fresh) != permissions(granted)
+            {
+                *granted = fresh;
+                return Ok(());
+            }
+        }
+        if !refused.is_of_grant() || granted.fresh || planted!("old_grant_is_final") {
+            return Err(refused);
+        }
+        let judged = granted.rights.version;
+        self.renew(granted, group, by).await?;
+        // The same grant again would be refused again; one that others had asked for may be from before this request.
+        let same = granted.fresh && granted.rights.version == judged && refused.code != Code::NotMember;
+        if same { Err(refused) } else { Ok(()) }
+    }
+
+    /// Asks management for the right anew; what it refuses is what the client is told.
+    async fn renew(&self, granted: &mut Granted, group: &GroupId, by: Deadline) -> Result<(), Refused> {
+        if granted.fresh {
+            // It was asked for before the fence, or together with others who asked before it.
+            by.wait(ELECTION_WAIT).await;
+        }
+        if by.passed() {
+            return Err(Refused::unavailable("the user's grant is being renewed"));
+        }
+        let directory = &self.shared.directory;
+        *granted = directory.fresh_grant(&self.member.who, group, by).await?;
+        Ok(())
+    }
+}
+
+fn done(request: RequestId) -> Answer {
+    Message::from(Done { request }).into()
+}

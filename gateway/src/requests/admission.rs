@@ -1,0 +1,241 @@
+//! Applies rate limits to a session's requests: the refusal cache and the history limit before a request starts, and their
+//! updates when it ends.
+
+use std::collections::VecDeque;
+use std::hash::BuildHasher as _;
+use std::sync::Arc;
+
+use rustc_hash::FxBuildHasher;
+use throng_protocol::cluster::Permissions;
+use throng_protocol::ids::{ChannelId, ChannelNumber, GroupId};
+use throng_protocol::message::Message;
+use throng_protocol::model::Change;
+use throng_protocol::rate::Bucket;
+use throng_protocol::rate_limit::{Kind, Limited};
+use throng_protocol::session::server::ServerRequest;
+
+use super::{Answer, Requests};
+use crate::cache::rate_limits::{Attempt, Origin, Reservation};
+use crate::limits::{RETRIES_RATE, RETRY_AGE_MIN_MS, UNSTORED_MAX, UNSTORED_TTL_MS};
+use crate::live::member::Member;
+use crate::metrics::LimitOutcome;
+use crate::refused::Refused;
+
+/// A running request that a rate limit may refuse.
+pub(crate) struct Admitted {
+    member: Arc<Member>,
+    attempt: Attempt,
+    /// The idempotency key of a send or change, or the frame type of a join or creation.
+    key: u64,
+    /// Only for a read.
+    reservation: Option<Reservation>,
+}
+
+/// Lets a session's retries bypass the refusal cache. Only the leader knows whether a request was executed already, and other
+/// sessions can keep the cache filled indefinitely.
+#[derive(Debug, Default)]
+pub(crate) struct Retries {
+    bypasses: Bucket,
+    /// The fingerprints and times of requests that a leader has refused. They were not executed, so they need no bypass.
+    unstored: VecDeque<(u64, u64)>,
+}
+
+impl Retries {
+    fn bypass(&mut self, fingerprint: u64, now_ms: u64) -> bool {
+        let is_recent =
+            |&(refused, at_ms): &(u64, u64)| refused == fingerprint && now_ms < at_ms + UNSTORED_TTL_MS;
+        !self.unstored.iter().any(is_recent) && self.bypasses.take(RETRIES_RATE, now_ms)
+    }
+
+    fn note_unstored(&mut self, fingerprint: u64, now_ms: u64) {
+        self.unstored.retain(|(refused, _)| *refused != fingerprint);
+        if self.unstored.len() >= UNSTORED_MAX {
+            self.unstored.pop_front();
+        }
+        self.unstored.push_back((fingerprint, now_ms));
+    }
+}
+
+impl Requests {
+    /// Refuses a request without any lookup, or admits it. `None` if no limit can apply to it.
+    pub fn admit(&self, request: &ServerRequest) -> Result<Option<Admitted>, Refused> {
+        let limits = self.member.limits();
+        let Some((attempt, key)) = classify(request, limits.limits_history()) else {
+            return Ok(None);
+        };
+        let mut admitted = Admitted {
+            member: Arc::clone(&self.member),
+            attempt,
+            key,
+            reservation: None,
+        };
+        if limits.has_refusals() {
+            self.check_cache(request, &admitted)?;
+        }
+        if admitted.attempt.kinds == [Kind::HistoryBytes] {
+            let reserved = limits.reserve_history(self.member.who.number);
+            admitted.reservation = Some(reserved.map_err(|limited| admitted.refuse_read(limited))?);
+        }
+        Ok(Some(admitted))
+    }
+
+    fn check_cache(&self, request: &ServerRequest, admitted: &Admitted) -> Result<(), Refused> {
+        let (who, limits) = (&self.member.who, self.member.limits());
+        let grant = self.shared.directory.held_grant(who, &admitted.attempt.group);
+        let Some(limited) = limits.cached_refusal(&admitted.attempt, who.number, grant.is_some()) else {
+            return Ok(());
+        };
+        // The edge does not know whose message it is, so every removal by a possible moderator goes to the leader.
+        let may_moderate = moderation(request).is_some_and(|needed| {
+            let claims = grant.and_then(|grant| grant.read().ok());
+            claims.is_none_or(|claims| claims.permissions.has(needed))
+        });
+        let bypass = || (self.member.retries.lock()).bypass(admitted.fingerprint(), limits.now_ms());
+        // The cached grant may predate a promotion.
+        let may_be_exempt = limited.kind == Kind::SlowMode || moderation(request).is_some();
+        if may_moderate || ((may_be_exempt || self.may_be_retry(request)) && bypass()) {
+            return Ok(());
+        }
+        limits.count(
+            admitted.origin(),
+            &limited.subject,
+            limited.kind,
+            LimitOutcome::Cached,
+        );
+        Err(Refused::cached(limited))
+    }
+
+    /// Whether an earlier attempt of a request may have been executed.
+    fn may_be_retry(&self, request: &ServerRequest) -> bool {
+        let is_old =
+            |first_attempt_ms: u64| self.clock.now_ms().abs_diff(first_attempt_ms) >= RETRY_AGE_MIN_MS;
+        match request {
+            ServerRequest::Send(send) => is_old(send.first_attempt_ms),
+            ServerRequest::Change(change) => is_old(change.first_attempt_ms),
+            ServerRequest::Join(_) | ServerRequest::CreateGroup(_) | ServerRequest::CreateChannel(_) => true,
+            _ => false,
+        }
+    }
+}
+
+impl Admitted {
+    /// Charges the response of a read, which it may replace with a refusal, and caches a refusal.
+    pub fn settle(mut self, mut result: Result<Answer, Refused>) -> Result<Answer, Refused> {
+        if let Some(reservation) = self.reservation.take() {
+            reservation.release();
+            result = result.and_then(|answer| self.charge(answer));
+        }
+        let (member, limits) = (&self.member, self.member.limits());
+        if let Err(Refused {
+            limited: Some(limited),
+            ..
+        }) = &result
+        {
+            let Attempt { group, channel, .. } = &self.attempt;
+            let is_public = |channel| member.shared.directory.is_public(&member.who.app, group, channel);
+            let is_public = channel.as_ref().is_some_and(is_public);
+            limits.cache_refusal(&self.attempt, member.who.number, is_public, limited);
+            if !matches!(limited.kind, Kind::Signal | Kind::HistoryBytes) {
+                (member.retries.lock()).note_unstored(self.fingerprint(), limits.now_ms());
+            }
+        }
+        result
+    }
+
+    fn charge(&self, answer: Answer) -> Result<Answer, Refused> {
+        let channel = match &answer.message {
+            // 0 stands for a channel that the user cannot access.
+            Message::Page(page) => (page.channel != ChannelNumber(0)).then_some(page.channel),
+            Message::Expansion(expansion) => Some(expansion.channel),
+            _ => None,
+        };
+        let allowance = self.member.limits().admit_history(self.origin(), channel);
+        let allowance = allowance.map_err(|limited| self.refuse_read(limited))?;
+        allowance.debit(answer.message.encode().len() as u64);
+        Ok(answer)
+    }
+
+    fn refuse_read(&self, limited: Limited) -> Refused {
+        let limits = self.member.limits();
+        limits.count(
+            self.origin(),
+            &limited.subject,
+            limited.kind,
+            LimitOutcome::Refused,
+        );
+        Refused::rate_limited(limited)
+    }
+
+    fn origin(&self) -> Origin<'_> {
+        Origin {
+            who: &self.member.who,
+            group: Some(&self.attempt.group),
+            channel: self.attempt.channel.as_ref(),
+        }
+    }
+
+    /// Equal for the attempts of one request. A collision only costs the session a bypass.
+    fn fingerprint(&self) -> u64 {
+        FxBuildHasher.hash_one((&self.attempt.group, &self.attempt.channel, self.key))
+    }
+}
+
+/// The limits that can refuse a request, and its [`Admitted::key`].
+fn classify(request: &ServerRequest, limits_history: bool) -> Option<(Attempt, u64)> {
+    let attempt = |kinds: &'static [Kind], group: &GroupId, channel: Option<&ChannelId>, key: u64| {
+        let (group, channel) = (group.clone(), channel.cloned());
+        Some((
+            Attempt {
+                kinds,
+                group,
+                channel,
+            },
+            key,
+        ))
+    };
+    let join = |group, channel| attempt(&[Kind::Join], group, channel, request.kind().into());
+    let read = |group, channel| limits_history.then(|| attempt(&[Kind::HistoryBytes], group, channel, 0))?;
+    match request {
+        ServerRequest::Send(m) => {
+            let kinds: &[Kind] = match &m.qualities {
+                Some(options) if options.mentions.is_wide() => {
+                    &[Kind::Message, Kind::SlowMode, Kind::MassMention]
+                }
+                _ => &[Kind::Message, Kind::SlowMode],
+            };
+            attempt(kinds, &m.group, Some(&m.channel), m.client_message_id.0)
+        }
+        ServerRequest::Change(m) => {
+            let kinds: &[Kind] = match &m.change {
+                Change::Modify {
+                    mentions: Some(mentions),
+                    ..
+                } if mentions.is_wide() => &[Kind::Change, Kind::MassMention],
+                _ => &[Kind::Change],
+            };
+            attempt(kinds, &m.group, Some(&m.channel), m.client_message_id.0)
+        }
+        ServerRequest::Signal(m) if !m.is_typing() => {
+            attempt(&[Kind::Signal], &m.group, m.channel.as_ref(), 0)
+        }
+        ServerRequest::Join(m) => join(&m.group, None),
+        ServerRequest::CreateGroup(m) => join(&m.group, None),
+        ServerRequest::CreateChannel(m) => join(&m.group, Some(&m.channel)),
+        ServerRequest::History(m) => read(&m.group, Some(&m.channel)),
+        ServerRequest::Sync(m) => read(&m.group, Some(&m.channel)),
+        ServerRequest::Changes(m) => read(&m.group, Some(&m.channel)),
+        ServerRequest::ReadMessages(m) => read(&m.group, Some(&m.channel)),
+        ServerRequest::ReadExpansion(m) => read(&m.group, Some(&m.channel)),
+        ServerRequest::ReadMentions(m) => read(&m.group, None),
+        _ => None,
+    }
+}
+
+/// The permission with which a request removes the message of another member.
+fn moderation(request: &ServerRequest) -> Option<Permissions> {
+    match request {
+        ServerRequest::Change(m) if m.change == Change::Recall => Some(Permissions::RECALL_OTHERS),
+        ServerRequest::Change(m) if m.change == Change::Delete => Some(Permissions::DELETE),
+        _ => None,
+    }
+}

@@ -1,0 +1,194 @@
+//! Handlers for changes to messages: edits, recalls, deletions and key-value extensions.
+
+use throng_fanout::empty;
+use throng_protocol::cluster::{
+    AppendChange, By, ChannelInfo, ChannelRequest, Direction, Hole, Reply, ShardRequest,
+};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{ChannelNumber, Seq};
+use throng_protocol::message::{
+    Ack, Change, Changes, Expansion, Message, Page, QuerySend, ReadExpansion, ReadMessages, RequestId,
+};
+use throng_protocol::model::{self, Found, KeptChange};
+
+use super::{Answer, Requests, carry_out};
+use crate::live::page;
+use crate::refused::Refused;
+use crate::upstream::Deadline;
+
+carry_out! {
+    Change by change,
+    Changes by changes,
+    QuerySend by query_send,
+    ReadMessages by read_messages,
+    ReadExpansion by read_expansion,
+}
+
+impl Requests {
+    pub(super) async fn change(&self, change: Change) -> Result<Answer, Refused> {
+        let mut found = Found::default();
+        if let model::Change::Modify {
+            mentions: Some(mentions),
+            ..
+        } = &change.change
+        {
+            let by = Deadline::start();
+            self.readable(&change.group, &change.channel, by).await?;
+            found.as_of = self.as_of(&change.group, mentions, by).await?;
+        }
+        let (info, reply) = self
+            .ask(&change.group, &change.channel, |info, grant| {
+                let change = AppendChange {
+                    channel: info.number,
+                    by: By::Member(grant),
+                    client_message_id: change.client_message_id,
+                    first_attempt_ms: self.first_attempt(change.first_attempt_ms),
+                    target: change.target,
+                    change: KeptChange {
+                        said: change.change.clone(),
+                        found: found.clone(),
+                    },
+                };
+                let shard = info.shard;
+                ShardRequest::Change(change).to(shard)
+            })
+            .await?;
+        acked(change.request, &info, &reply)
+    }
+
+    pub(super) async fn changes(&self, changes: Changes) -> Result<Answer, Refused> {
+        let (info, reply) = self
+            .ask(&changes.group, &changes.channel, |info, grant| {
+                ChannelRequest::Changes {
+                    from: changes.from,
+                    to: changes.to,
+                    since: changes.since,
+                    grant,
+                }
+                .of(info.shard, info.number)
+            })
+            .await?;
+        match reply {
+            Reply::Page(found) => Ok(page::answer(
+                changes.request,
+                info.number,
+                found,
+                Direction::After,
+                self.member.who.number,
+            )
+            .into()),
+            other => Err(Refused::unexpected(&other)),
+        }
+    }
+
+    pub(super) async fn query_send(&self, query: QuerySend) -> Result<Answer, Refused> {
+        let (info, reply) = self
+            .ask(&query.group, &query.channel, |info, grant| {
+                ChannelRequest::Sent {
+                    client_message_id: query.client_message_id,
+                    grant,
+                }
+                .of(info.shard, info.number)
+            })
+            .await?;
+        acked(query.request, &info, &reply)
+    }
+
+    pub(super) async fn read_messages(&self, read: ReadMessages) -> Result<Answer, Refused> {
+        let asked = self
+            .ask(&read.group, &read.channel, |info, grant| {
+                ChannelRequest::Messages {
+                    epoch: read.epoch,
+                    seqs: read.seqs.clone(),
+                    grant: Some(grant),
+                }
+                .of(info.shard, info.number)
+            })
+            .await;
+        let (info, reply) = match asked {
+            // Whoever shows a quote names a channel that another member was in.
+            Err(refused) if refused.code == Code::ChannelUnknown => return Ok(not_permitted(read)),
+            asked => asked?,
+        };
+        match reply {
+            Reply::Page(found) => Ok(page::answer(
+                read.request,
+                info.number,
+                found,
+                Direction::After,
+                self.member.who.number,
+            )
+            .into()),
+            other => Err(Refused::unexpected(&other)),
+        }
+    }
+
+    pub(super) async fn read_expansion(&self, read: ReadExpansion) -> Result<Answer, Refused> {
+        let (info, reply) = self
+            .ask(&read.group, &read.channel, |info, grant| {
+                ChannelRequest::Expansion {
+                    target: read.target,
+                    after: read.after.clone(),
+                    grant: Some(grant),
+                }
+                .of(info.shard, info.number)
+            })
+            .await?;
+        match reply {
+            Reply::Expansion {
+                epoch: _,
+                version,
+                expansion,
+                more,
+            } => Ok(Message::from(Expansion {
+                request: read.request,
+                channel: info.number,
+                target: read.target,
+                version,
+                expansion,
+                more,
+            })
+            .into()),
+            other => Err(Refused::unexpected(&other)),
+        }
+    }
+}
+
+/// The messages of a channel that is closed to the user, or of none: the two are told alike.
+fn not_permitted(read: ReadMessages) -> Answer {
+    let entries = read.seqs.iter().map(|seq| empty(*seq, Hole::NoPermission));
+    Message::from(Page {
+        request: read.request,
+        channel: ChannelNumber(0),
+        epoch: read.epoch,
+        prev: Seq(0),
+        head: Seq(0),
+        entries: entries.collect(),
+        oldest: Seq(0),
+    })
+    .into()
+}
+
+/// The ack of what is stored under a key, which may be a change.
+fn acked(request: RequestId, info: &ChannelInfo, reply: &Reply) -> Result<Answer, Refused> {
+    let Reply::Changed {
+        epoch,
+        seq,
+        ts,
+        repeat,
+        before,
+    } = *reply
+    else {
+        return Err(Refused::unexpected(reply));
+    };
+    Ok(Message::from(Ack {
+        request,
+        channel: info.number,
+        epoch,
+        seq,
+        ts,
+        repeat,
+        before,
+    })
+    .into())
+}

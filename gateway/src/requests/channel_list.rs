@@ -1,0 +1,430 @@
+//! A user's channel list (conversation list), in full or as an incremental sync from the client's version.
+//! For super groups, the number of upstream requests does not depend on how much was missed. For capped groups, it does not depend on
+//! how many the user is in.
+
+mod admission;
+mod capped;
+mod levels;
+mod position;
+mod response;
+mod rows;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use throng_protocol::cluster::{
+    ChannelPlace, ChannelRead, Counted, Coverage, GroupDigest, GroupKind, HeldRows, ListOwner, ListVersion,
+    Membership, Memberships, Selection, UserReads, group_asks, group_mark,
+};
+use throng_protocol::ids::{GroupId, ShardId};
+use throng_protocol::limits::{LIST_GROUPS_MAX, LIST_ROWS_MAX};
+use throng_protocol::message::{List, ListGroup, Message, ReadList};
+use throng_protocol::notify::NotifyLevel;
+use throng_protocol::placement::{PlacementKey, Plane};
+use tokio::time::Duration;
+
+use self::levels::GroupLevels;
+use super::counts::{Counts, open_channels};
+use super::memberships::Detail;
+use super::{Answer, Requests, carry_out};
+use crate::live::lists::{Cause, Outage};
+use crate::refused::Refused;
+use crate::upstream::Deadline;
+use capped::CappedPart;
+pub(super) use position::InboxPosition;
+use response::{Page, changed_groups};
+
+carry_out! {
+    ReadList by read_list,
+}
+
+/// The inputs of a list, apart from the counts of the message shards.
+struct ListState {
+    groups: Vec<Membership>,
+    /// Whether a limit omits further groups.
+    is_truncated: bool,
+    /// The read positions in the channels of `groups`.
+    reads: UserReads,
+    /// The levels of each group.
+    levels: Vec<GroupLevels>,
+    app_default: Option<NotifyLevel>,
+    /// Whether the request has `inbox`.
+    uses_inbox: bool,
+    outage: Outage,
+}
+
+/// The changes since the client's version.
+struct Changes {
+    groups: Vec<ListGroup>,
+    /// The rows that the client held of each group of the [`ListState`].
+    entries: Vec<(GroupDigest, HeldRows)>,
+    capped: CappedPart,
+}
+
+impl Requests {
+    pub(super) async fn read_list(&self, read: ReadList) -> Result<Answer, Refused> {
+        let by = Deadline::start();
+        let watch = &self.member.watch;
+        let is_general = read.only.is_empty();
+        if is_general && read.live {
+            // Before anything is read: what changes meanwhile is told.
+            watch.begin(read.personal);
+            if read.inbox {
+                watch.begin_inbox();
+            }
+        }
+        let is_live = watch.is_wanted();
+        if is_general && is_live && (read.titles || read.levels) {
+            watch.want_details();
+        }
+        let _held = match is_live {
+            true => Some(watch.hold().await),
+            false => None,
+        };
+        let by = self.admit_list(&read, by).await?;
+        loop {
+            let list = match is_general {
+                true => self.list(&read, is_live, by).await,
+                false => self.named_rows(&read, by).await,
+            };
+            match list {
+                Ok(list) => return Ok(Message::from(list).into()),
+                Err(refused) => self.after(refused, by).await?,
+            }
+            self.readmit_list(&read, by).await?;
+        }
+    }
+
+    async fn list(&self, read: &ReadList, is_live: bool, by: Deadline) -> Result<List, Refused> {
+        let (known, mut capped) = self.own_version(read);
+        let (member, lists) = (&self.member, &self.shared.lists);
+        let polls = lists.polls();
+        let mut state = self.list_state(read, is_live, by).await?;
+        if read.inbox {
+            Box::pin(self.read_capped(read, &mut state, &mut capped, by)).await?;
+        }
+        let ListState {
+            groups,
+            reads,
+            outage,
+            ..
+        } = &state;
+        let (app, session, watch) = (&member.who.app, member.seat.session, &member.watch);
+        if is_live {
+            lists.recovery.wait_for(&outage.shards, session, watch);
+        }
+        // Without the user's hidden messages no follower can be built, so the session keeps those that it has.
+        let follows = is_live && !outage.lacks_reads;
+        let following = follows.then(|| lists.follow(app, groups, reads, outage, polls, (session, watch)));
+        let digests = self.digests(groups, reads, &state.levels);
+        let mut held = known.held(&digests);
+        for held in &mut held {
+            // Placeholders would add rows to a truncated group.
+            if outage.is_partial() && *held == HeldRows::Truncated {
+                *held = HeldRows::Unknown;
+            }
+        }
+        let same = groups.iter().zip(&held);
+        let same = same.filter(|(_, held)| **held != HeldRows::Unknown);
+        let same: BTreeSet<&GroupId> = same.map(|(found, _)| &found.group).collect();
+        // One that had come further than the shard is of another cluster.
+        let knows = |read: &ChannelRead| read.changed <= known.session && known.session <= reads.index;
+        let known_of = |found: &Membership, place: &ChannelPlace, read: &ChannelRead| {
+            let known = known.shards.get(&place.shard).copied();
+            known
+                .filter(|_| same.contains(&found.group) && knows(read))
+                .unwrap_or(0)
+        };
+        let mut asks = group_asks(groups, reads, Some(&known_of));
+        asks.retain(|(shard, _)| !outage.lacks_rows(*shard));
+        let counts = self.counts(asks, by).await?;
+        if let Some(following) = following {
+            following.confirm(&counts.channels);
+        }
+        if !groups.iter().all(|found| is_whole(found, &counts, outage)) {
+            // The log of a new channel is about to be there.
+            watch.note(Cause::User);
+        }
+        let changes = Changes {
+            groups: changed_groups(&state, &counts, &same),
+            entries: digests.into_iter().zip(held).collect(),
+            capped,
+        };
+        Ok(self.response(read, &known, &state, counts, changes))
+    }
+
+    /// Fits the changed groups into a response, and issues its version.
+    fn response(
+        &self,
+        read: &ReadList,
+        known: &ListVersion,
+        state: &ListState,
+        counts: Counts,
+        changes: Changes,
+    ) -> List {
+        let ListState { groups, outage, .. } = state;
+        let (changed, mut entries, mut capped) = (changes.groups, changes.entries, changes.capped);
+        let time_s = |groups: &[ListGroup]| response::reference_time_s(groups, self.core_now_ms());
+        let now_s = time_s(&changed).max(time_s(&capped.groups));
+        let partial = outage.is_partial();
+        let has_names =
+            partial || !read.version.is_empty() && (known.owner().is_none() || !known.has_all(groups));
+        let mut all: Vec<GroupId> = match has_names {
+            true => groups.iter().map(|found| found.group.clone()).collect(),
+            false => Vec::new(),
+        };
+        let page = Page::new(changed, &all, capped.used, now_s);
+        for (found, (_, held)) in groups.iter().zip(&mut entries) {
+            *held = match !outage.lacks_reads && is_whole(found, &counts, outage) {
+                true => page.held(&found.group, *held),
+                false => HeldRows::Unknown,
+            };
+        }
+        if partial {
+            // Every page would repeat the placeholders, so there is only one, and the groups that do not fit stay stale.
+            all.retain(|group| !outage.lacks_reads && !page.defers(group));
+        }
+        let coverage = match partial {
+            false => Coverage::Complete,
+            true if outage.lacks_groups || all.len() < groups.len() => Coverage::SomeGroups,
+            true => Coverage::SomeShards,
+        };
+        let mut version = ListVersion {
+            session: state.reads.index,
+            // A missing shard has no index, so all its rows are sent when it is back.
+            shards: counts.shards,
+            groups: BTreeMap::new(),
+        };
+        version.record(self.list_owner(), &entries);
+        version.restrict(coverage);
+        let more = page.has_more() && !partial;
+        let mut encoded = capped.position.map_or_else(Vec::new, |mut position| {
+            position.is_paused = more && capped.used.bytes > 0;
+            position.encode()
+        });
+        encoded.extend(version.encode_in(self.shared.upstream.incarnation()));
+        capped.groups.extend(page.groups);
+        List {
+            request: read.request,
+            version: encoded.into(),
+            now_s,
+            others: has_names && coverage != Coverage::SomeGroups,
+            all,
+            more: more || capped.more,
+            truncated: state.is_truncated || entries.iter().any(|(_, held)| *held == HeldRows::Truncated),
+            partial,
+            groups: capped.groups,
+            removed: capped.removed,
+            reset: capped.reset,
+        }
+    }
+
+    /// The owner of the list versions of this session.
+    pub(super) fn list_owner(&self) -> ListOwner {
+        ListOwner::new(&self.member.who.app, self.member.who.number)
+    }
+
+    /// Decodes a version that this cluster has issued to this user. One of an older release may be another user's, so it does not count.
+    fn own_version(&self, read: &ReadList) -> (ListVersion, CappedPart) {
+        let (position, rest) = InboxPosition::split(&read.version);
+        let version = ListVersion::decode_in(rest, self.shared.upstream.incarnation())
+            .filter(|version| version.owner() == Some(self.list_owner()))
+            // Without `inbox`, only the whole list accounts for the capped groups that the client holds.
+            .filter(|_| read.inbox || position.is_none());
+        let capped = CappedPart {
+            reset: version.is_none() && !read.version.is_empty() && (read.inbox || position.is_some()),
+            position: position.filter(|_| version.is_some()),
+            ..CappedPart::default()
+        };
+        (version.unwrap_or_default(), capped)
+    }
+
+    /// Reads the management and session shards, and decides which message shards to leave out.
+    async fn list_state(&self, read: &ReadList, is_live: bool, by: Deadline) -> Result<ListState, Refused> {
+        let (member, upstream, with_levels) = (&self.member, &self.shared.upstream, read.levels);
+        let mut outage = Outage::new(read.partial);
+        let stored = async {
+            let found = match read.only.is_empty() {
+                true => self.all_memberships(read, &mut outage, by).await?,
+                false => {
+                    self.named_memberships(&rows::by_group(read), read.titles, &mut outage, by)
+                        .await?
+                }
+            };
+            let map = upstream.map_by(by).await?;
+            let home = map.shard_of(PlacementKey::Session(&member.who.app, &member.who.user));
+            let needs_inbox = read.inbox && read.only.is_empty();
+            let home = home.filter(|_| needs_inbox || !found.groups.is_empty());
+            let reads = match home.is_some_and(|home| outage.skips(upstream, Plane::Session, home.id)) {
+                true => UserReads::default(),
+                false => {
+                    if let Some(home) = home {
+                        self.require_shard(read, home.id)?;
+                    }
+                    let with_settings = needs_inbox || with_levels && !found.groups.is_empty();
+                    self.reads_with(&found.groups, with_settings, by).await?
+                }
+            };
+            Ok::<_, Refused>((found, reads))
+        };
+        let app_default = async {
+            if !with_levels {
+                return Ok(None);
+            }
+            let follower = is_live.then_some((member.seat.session, &member.watch));
+            Ok(self
+                .shared
+                .lists
+                .app_defaults
+                .level(&member.who.app, follower)
+                .await)
+        };
+        let ((found, reads), app_default) = tokio::try_join!(stored, app_default)?;
+        self.check_message_shards(read, &found.groups, &mut outage)?;
+        let now_ms = self.core_now_ms();
+        if is_live
+            && with_levels
+            && let Some(expiry_ms) = reads.settings.next_expiry(now_ms)
+        {
+            member.watch.expires_in(Duration::from_millis(expiry_ms - now_ms));
+        }
+        Ok(ListState {
+            is_truncated: found.more,
+            ..self.state_of(read, found.groups, reads, app_default, outage)
+        })
+    }
+
+    /// Leaves out the groups' message shards that are down, or fails. A failure after `Lists::follow` would interrupt the session's
+    /// updates from the other shards.
+    fn check_message_shards(
+        &self,
+        read: &ReadList,
+        groups: &[Membership],
+        outage: &mut Outage,
+    ) -> Result<(), Refused> {
+        let shards: BTreeSet<ShardId> = open_channels(groups).map(|place| place.shard).collect();
+        for shard in shards {
+            if !outage.skips(&self.shared.upstream, Plane::Message, shard) {
+                self.require_shard(read, shard)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn state_of(
+        &self,
+        read: &ReadList,
+        groups: Vec<Membership>,
+        reads: UserReads,
+        app_default: Option<NotifyLevel>,
+        outage: Outage,
+    ) -> ListState {
+        let now_ms = self.core_now_ms();
+        let levels = |found| match read.levels && !outage.lacks_reads {
+            true => GroupLevels::new(found, &reads.settings, app_default, now_ms),
+            false => GroupLevels::default(),
+        };
+        ListState {
+            levels: groups.iter().map(levels).collect(),
+            groups,
+            is_truncated: false,
+            reads,
+            app_default,
+            uses_inbox: read.inbox,
+            outage,
+        }
+    }
+
+    /// For each group, a digest of the state on which the client's rows depend. When it changes, the group is sent whole.
+    fn digests(&self, groups: &[Membership], reads: &UserReads, levels: &[GroupLevels]) -> Vec<GroupDigest> {
+        // A `MarkAllRead` that is older on one shard and newer on another moves read positions without flagging their channels as changed.
+        // The indexes only grow, so their sum changes with each of them.
+        let all_read = reads
+            .all
+            .iter()
+            .fold(0_u64, |sum, (_, index)| sum.wrapping_add(*index));
+        let digest = |(found, levels): (&Membership, &GroupLevels)| {
+            let followed = self
+                .member
+                .watch
+                .salt(group_mark(&self.member.who.app, &found.group));
+            let version = || Some(found.open.as_ref()?.grant.read().ok()?.version);
+            let salt = [followed.or_else(version).unwrap_or(0), all_read];
+            let salt: Vec<u64> = salt.into_iter().chain(levels.salt()).collect();
+            GroupDigest::new(found, &salt)
+        };
+        groups.iter().zip(levels).map(digest).collect()
+    }
+
+    /// The groups that a list takes from management, by name; with `more` if a limit omits any.
+    async fn all_memberships(
+        &self,
+        read: &ReadList,
+        outage: &mut Outage,
+        by: Deadline,
+    ) -> Result<Memberships, Refused> {
+        let detail = Detail::of_list(read.titles);
+        let select = if read.inbox {
+            Selection::Super
+        } else {
+            Selection::All
+        };
+        let mut first = self.first_memberships(&select, detail, outage, by).await?;
+        if read.inbox {
+            // A group may have been capped after the shard had read its index.
+            first
+                .groups
+                .retain(|found| found.open.as_ref().is_none_or(|open| !open.kind.is_capped()));
+            return Ok(first);
+        }
+        let is_direct = |found: &Membership| {
+            found
+                .open
+                .as_ref()
+                .is_some_and(|open| open.kind == GroupKind::Direct)
+        };
+        if !first.more || !first.groups.iter().any(is_direct) {
+            return Ok(first);
+        }
+        // Direct chats only fill the room that the other groups leave.
+        let others = self
+            .first_memberships(&Selection::NoDirect, detail, outage, by)
+            .await?;
+        let mut groups = others.groups;
+        let rows = LIST_ROWS_MAX.saturating_sub(open_channels(&groups).count());
+        let room = rows.min(LIST_GROUPS_MAX - groups.len());
+        groups.extend(first.groups.into_iter().filter(is_direct).take(room));
+        groups.sort_unstable_by(|one, other| one.group.cmp(&other.group));
+        Ok(Memberships { groups, more: true })
+    }
+
+    /// The first of the selected groups with their channels, as many as a list has.
+    async fn first_memberships(
+        &self,
+        select: &Selection,
+        detail: Detail,
+        outage: &mut Outage,
+        by: Deadline,
+    ) -> Result<Memberships, Refused> {
+        let mut groups: Vec<Membership> = Vec::new();
+        loop {
+            let after = groups.last().map(|last| last.group.clone());
+            let found = self
+                .available_memberships(select, after, detail, LIST_GROUPS_MAX, outage, by)
+                .await?;
+            groups.extend(found.groups);
+            let is_full = groups.len() >= LIST_GROUPS_MAX || open_channels(&groups).count() >= LIST_ROWS_MAX;
+            if !found.more || is_full {
+                let more = found.more || groups.len() > LIST_GROUPS_MAX;
+                groups.truncate(LIST_GROUPS_MAX);
+                return Ok(Memberships { groups, more });
+            }
+        }
+    }
+}
+
+/// Whether all channels of a group were there when they were counted: the log of a new one may come later.
+fn is_whole(found: &Membership, counts: &Counts, outage: &Outage) -> bool {
+    let places = found.open.iter().flat_map(|open| &open.channels);
+    let mut places = places.filter(|place| !outage.lacks_rows(place.shard));
+    places.all(|place| !matches!(counts.channels.get(&place.number), None | Some(Counted::Closed)))
+}

@@ -1,0 +1,54 @@
+//! Row requests: the rows of named channels, from just their shards. They change neither the client's version nor the followed groups.
+
+use bytes::Bytes;
+use throng_protocol::cluster::{NamedChannels, group_asks};
+use throng_protocol::message::{List, ReadList};
+
+use super::response::{changed_groups, reference_time_s};
+use crate::live::lists::Cause;
+use crate::refused::Refused;
+use crate::requests::Requests;
+use crate::upstream::Deadline;
+
+/// The channels of a row request.
+pub(super) fn by_group(read: &ReadList) -> NamedChannels {
+    let mut named = NamedChannels::new();
+    for (group, channel) in read.only.iter().cloned() {
+        named.entry(group).or_default().insert(channel);
+    }
+    named
+}
+
+impl Requests {
+    pub(super) async fn named_rows(&self, read: &ReadList, by: Deadline) -> Result<List, Refused> {
+        let state = self.list_state(read, false, by).await?;
+        let mut asks = group_asks(&state.groups, &state.reads, Some(&|_, _, _| 0));
+        asks.retain(|(shard, _)| !state.outage.lacks_rows(*shard));
+        let counts = self.counts(asks, by).await?;
+        // No group is whole, and one without rows is omitted.
+        let same = read.only.iter().map(|(group, _)| group).collect();
+        let mut groups = changed_groups(&state, &counts, &same);
+        let partial = state.outage.is_partial();
+        if partial {
+            groups.retain_mut(|group| {
+                group.rows.retain(|row| !row.is_placeholder());
+                !group.rows.is_empty()
+            });
+            // Only a general response can mark the omitted rows as stale.
+            self.member.watch.note(Cause::Resync);
+        }
+        Ok(List {
+            request: read.request,
+            version: Bytes::new(),
+            now_s: reference_time_s(&groups, self.core_now_ms()),
+            others: false,
+            all: Vec::new(),
+            groups,
+            more: false,
+            truncated: false,
+            partial,
+            removed: Vec::new(),
+            reset: false,
+        })
+    }
+}

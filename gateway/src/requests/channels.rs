@@ -1,0 +1,59 @@
+//! Lists the channels of a group that a user can access. Every request goes to the management shard, because
+//! access may change at any time.
+//!
+//! A client usually opens a channel next, so the grant is fetched concurrently and the channels are cached.
+
+use throng_protocol::cluster::{GroupRequest, ListedChannel as Known, Reply};
+use throng_protocol::message::{Channels, ListedChannel, Message, ReadChannels};
+use throng_protocol::placement::PlacementKey;
+
+use super::{Answer, Requests, carry_out};
+use crate::refused::Refused;
+use crate::upstream::Deadline;
+
+carry_out! {
+    ReadChannels by read_channels,
+}
+
+impl Requests {
+    pub(super) async fn read_channels(&self, read: ReadChannels) -> Result<Answer, Refused> {
+        let who = &self.member.who;
+        let request = GroupRequest::MemberChannels {
+            number: who.number,
+            after: read.after,
+        }
+        .of(&who.app, &read.group);
+        let placed = PlacementKey::Group(&who.app, &read.group);
+        let (directory, by) = (&self.shared.directory, Deadline::start());
+        // Without one the list is told all the same: management has judged who asks for it.
+        let granted = async { Ok::<_, Refused>(directory.grant(who, &read.group, by).await) };
+        let told = self.shared.upstream.call_key(placed, &request, by);
+        let (reply, _) = tokio::try_join!(told, granted)?;
+        match reply {
+            Reply::MemberChannels {
+                channels,
+                default_channel,
+                more,
+            } => {
+                directory.hold_channels(&channels);
+                Ok(Message::from(Channels {
+                    request: read.request,
+                    channels: channels.into_iter().map(listed).collect(),
+                    default_channel,
+                    more,
+                })
+                .into())
+            }
+            other => Err(Refused::unexpected(&other)),
+        }
+    }
+}
+
+fn listed(known: Known) -> ListedChannel {
+    ListedChannel {
+        channel: known.info.channel,
+        number: known.info.number,
+        private: known.private,
+        archived: known.archived,
+    }
+}

@@ -1,0 +1,116 @@
+//! Computes unread counts: the user's session shard holds the read positions, and the channels' shards count
+//! the entries after them. Each shard is queried once, regardless of the number of channels.
+
+use std::collections::BTreeMap;
+
+use futures_util::future::try_join_all;
+use throng_protocol::cluster::{
+    ChannelPlace, Counted, GroupAsk, Membership, Reply, Request, ShardRequest, UNREAD_CHANNELS_MAX,
+    UserReads, UserRequest,
+};
+use throng_protocol::ids::{ChannelNumber, ShardId};
+use throng_protocol::placement::PlacementKey;
+
+use super::Requests;
+use crate::limits::ELECTION_WAIT;
+use crate::refused::Refused;
+use crate::upstream::Deadline;
+
+/// What shards have counted.
+#[derive(Debug, Default)]
+pub(super) struct Counts {
+    pub channels: BTreeMap<ChannelNumber, Counted>,
+    /// How far each shard had come.
+    pub shards: BTreeMap<ShardId, u64>,
+}
+
+/// The channels of groups that let their user in, in the order of the groups.
+pub(super) fn open_channels(groups: &[Membership]) -> impl Iterator<Item = &ChannelPlace> {
+    let open = groups.iter().filter_map(|found| found.open.as_ref());
+    open.flat_map(|open| &open.channels)
+}
+
+impl Requests {
+    /// Up to where the user has read the channels of groups, in their order: nowhere in a cluster without session shards.
+    pub(super) async fn reads(&self, groups: &[Membership], by: Deadline) -> Result<UserReads, Refused> {
+        self.reads_with(groups, false, by).await
+    }
+
+    /// The same, optionally with the user's notification settings in these groups, and with `has_inbox`.
+    pub(super) async fn reads_with(
+        &self,
+        groups: &[Membership],
+        with_settings: bool,
+        by: Deadline,
+    ) -> Result<UserReads, Refused> {
+        let channels: Vec<ChannelNumber> = open_channels(groups).map(|place| place.number).collect();
+        let who = &self.member.who;
+        let placed = PlacementKey::Session(&who.app, &who.user);
+        let names = || groups.iter().map(|found| found.group.clone()).collect();
+        let mut settings = with_settings.then(|| (who.number, names()));
+        // A group without channels still has a level.
+        let only_settings = (channels.is_empty() && settings.is_some()).then_some(&channels[..]);
+        if (channels.is_empty() && settings.is_none()) || !self.shared.upstream.places(placed, by).await? {
+            return Ok(UserReads::default());
+        }
+        let ask = |some: &[ChannelNumber]| {
+            let request = Request::User(UserRequest::Reads {
+                app: who.app.clone(),
+                user: who.user.clone(),
+                channels: some.to_vec(),
+                settings: settings.take(),
+            });
+            async move {
+                self.shared.metrics.list_requests.inc();
+                match self.shared.upstream.call_key(placed, &request, by).await? {
+                    Reply::Reads(reads) => Ok(reads),
+                    other => Err(Refused::unexpected(&other)),
+                }
+            }
+        };
+        let asked = try_join_all(channels.chunks(UNREAD_CHANNELS_MAX).chain(only_settings).map(ask)).await?;
+        let join = |mut first: UserReads, next: UserReads| {
+            first.index = first.index.min(next.index);
+            first.channels.extend(next.channels);
+            first
+        };
+        Ok(asked.into_iter().reduce(join).unwrap_or_default())
+    }
+
+    /// Has shards count.
+    pub(super) async fn counts(
+        &self,
+        asks: Vec<(ShardId, Vec<GroupAsk>)>,
+        by: Deadline,
+    ) -> Result<Counts, Refused> {
+        let asking = asks.into_iter().map(|(shard, groups)| async move {
+            let asked = groups.iter().flat_map(|group| &group.channels);
+            let asked: Vec<ChannelNumber> = asked.map(|ask| ask.channel).collect();
+            let request = ShardRequest::Unread { groups }.to(shard);
+            self.shared.metrics.list_requests.inc();
+            match self.shared.upstream.call_shard(shard, &request, by).await? {
+                Reply::Unread { index, counts } => Ok((shard, index, asked, counts)),
+                other => Err(Refused::unexpected(&other)),
+            }
+        });
+        let mut all = Counts::default();
+        for (shard, index, asked, counts) in try_join_all(asking).await? {
+            let known = all.shards.entry(shard).or_insert(index);
+            *known = index.min(*known);
+            all.channels.extend(asked.into_iter().zip(counts));
+        }
+        Ok(all)
+    }
+
+    /// Returns when to try again after a refusal: if something was taken from the user in between.
+    pub(super) async fn after(&self, refused: Refused, by: Deadline) -> Result<(), Refused> {
+        if !refused.stale {
+            return Err(refused);
+        }
+        if by.passed() {
+            return Err(Refused::unavailable("the user's rights are changing"));
+        }
+        by.wait(ELECTION_WAIT).await;
+        Ok(())
+    }
+}

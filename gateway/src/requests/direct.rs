@@ -1,0 +1,102 @@
+//! Direct chats and blocks. The management shard of the pair executes the writes; a read of blocks is a scatter-gather.
+
+use futures_util::future::try_join_all;
+use throng_protocol::cluster::{BlocksQuery, Reply, Request, ShardRequest, UserPair};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{GroupId, UserId, UserNumber};
+use throng_protocol::message::{Blocks, Direct, Message, OpenDirect, ReadBlocks, SetBlock};
+use throng_protocol::placement::{PlacementKey, Plane};
+
+use super::{Answer, Requests, carry_out, done};
+use crate::refused::Refused;
+use crate::upstream::Deadline;
+
+/// The users in a page of blocks. Each management shard may return as many.
+const BLOCKS_PAGE: u32 = 200;
+
+const FEATURE: &str = "direct chats and blocks";
+
+carry_out! {
+    OpenDirect by open_direct,
+    SetBlock by set_block,
+    ReadBlocks by read_blocks,
+}
+
+impl Requests {
+    async fn open_direct(&self, OpenDirect { request, user }: OpenDirect) -> Result<Answer, Refused> {
+        let (who, by) = (&self.member.who, Deadline::fence());
+        let pair = self.pair_with(user, by).await?;
+        match self.call_pair(pair.group(), pair.open(&who.app), by).await? {
+            Reply::Direct { info, .. } => {
+                let (group, channel) = (info.group, info.channel);
+                Ok(Message::from(Direct {
+                    request,
+                    group,
+                    channel,
+                })
+                .into())
+            }
+            other => Err(Refused::unexpected(&other)),
+        }
+    }
+
+    async fn set_block(&self, set: SetBlock) -> Result<Answer, Refused> {
+        let (app, by) = (&self.member.who.app, Deadline::fence());
+        let reply = match self.pair_with(set.user, by).await {
+            Ok(pair) => {
+                self.call_pair(pair.group(), pair.set_block(app, set.blocked), by)
+                    .await
+            }
+            Err(refused) => Err(refused),
+        };
+        match reply {
+            Ok(Reply::Done) => Ok(done(set.request)),
+            Ok(other) => Err(Refused::unexpected(&other)),
+            Err(refused) if refused.code == Code::TargetUnknown && !set.blocked => Ok(done(set.request)),
+            Err(refused) => Err(refused),
+        }
+    }
+
+    async fn read_blocks(&self, ReadBlocks { request, after }: ReadBlocks) -> Result<Answer, Refused> {
+        let (who, upstream, by) = (&self.member.who, &self.shared.upstream, Deadline::start());
+        let query = &BlocksQuery {
+            app: who.app.clone(),
+            number: who.number,
+            after: UserNumber(after),
+            limit: BLOCKS_PAGE,
+        };
+        let read = |shard| async move {
+            let request = ShardRequest::Blocks(query.clone()).to(shard);
+            match upstream.call_shard(shard, &request, by).await {
+                Ok(Reply::Blocks(found)) => Ok(found),
+                Ok(other) => Err(Refused::unexpected(&other)),
+                Err(refused) => Err(refused.needing_third_level(FEATURE)),
+            }
+        };
+        let shards = upstream.shards_of(Plane::Management, by).await?;
+        let (users, next) = query.merge(try_join_all(shards.into_iter().map(read)).await?.concat());
+        let next = next.unwrap_or_default().0;
+        Ok(Message::from(Blocks { request, users, next }).into())
+    }
+
+    /// The session's user with another. It registers no name.
+    async fn pair_with(&self, other: UserId, by: Deadline) -> Result<UserPair, Refused> {
+        let who = &self.member.who;
+        let Some(number) = self.shared.directory.known_user(&who.app, &other, by).await? else {
+            return Err(Refused::new(
+                Code::TargetUnknown,
+                format!("there is no user {other}"),
+            ));
+        };
+        Ok(UserPair {
+            user: (who.user.clone(), who.number),
+            other: (other, number),
+        })
+    }
+
+    async fn call_pair(&self, chat: GroupId, request: Request, by: Deadline) -> Result<Reply, Refused> {
+        let placed = PlacementKey::Group(&self.member.who.app, &chat);
+        let reply = self.shared.upstream.call_key(placed, &request, by).await;
+        reply.map_err(|refused| refused.needing_third_level(FEATURE))
+    }
+}

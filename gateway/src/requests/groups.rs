@@ -1,0 +1,212 @@
+//! Handlers for creating groups and channels, joining, leaving, kicking and muting. The management shard
+//! executes them.
+
+use throng_protocol::cluster::{FenceRequest, GroupRequest, Permissions, Reply, Request};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{GroupId, UserId, UserNumber};
+use throng_protocol::message::{
+    CreateChannel, CreateGroup, Fenced, Join, Kick, Leave, Message, Mute, ReadRights, RequestId, Rights,
+};
+use throng_protocol::placement::PlacementKey;
+
+use super::{Answer, Requests, carry_out, done};
+use crate::cache::directory::Identity;
+use crate::refused::Refused;
+use crate::upstream::Deadline;
+
+carry_out! {
+    CreateGroup by create_group,
+    CreateChannel by create_channel,
+    Join by join,
+    Leave by leave,
+    Kick by kick,
+    Mute by mute,
+    ReadRights by read_rights,
+}
+
+impl Requests {
+    pub(super) async fn create_group(&self, create: CreateGroup) -> Result<Answer, Refused> {
+        let CreateGroup { request: id, group } = create;
+        let Identity { app, user, number } = self.member.who.clone();
+        let request = GroupRequest::CreateGroup { user, number }.of(&app, &group);
+        self.group_command(id, &group, &request).await
+    }
+
+    pub(super) async fn create_channel(&self, create: CreateChannel) -> Result<Answer, Refused> {
+        let who = &self.member.who;
+        let CreateChannel {
+            request: id,
+            group,
+            channel,
+        } = create;
+        let request = GroupRequest::CreateChannel {
+            channel,
+            by: Some(who.number),
+            private: false,
+        }
+        .of(&who.app, &group);
+        self.group_command(id, &group, &request).await
+    }
+
+    pub(super) async fn join(&self, join: Join) -> Result<Answer, Refused> {
+        let Join { request: id, group } = join;
+        let Identity { app, user, number } = self.member.who.clone();
+        let request = GroupRequest::Join { user, number }.of(&app, &group);
+        let joined = self.group_command(id, &group, &request).await;
+        // The grant held, if any, may be of the membership before.
+        let Identity { app, number, .. } = &self.member.who;
+        self.shared.directory.doubt_grant(app, &group, *number);
+        joined
+    }
+
+    pub(super) async fn leave(&self, leave: Leave) -> Result<Answer, Refused> {
+        let Leave { request: id, group } = leave;
+        let who = &self.member.who;
+        let request = GroupRequest::Leave { number: who.number }.of(&who.app, &group);
+        // Its fence ends the subscriptions of all the user's sessions, this one's too: each gets what is before it, and
+        // the end.
+        let left = self.group_command(id, &group, &request).await;
+        self.after_revocation(&group, who.number, &left);
+        left
+    }
+
+    /// Invalidates a cached grant. A failed request must not evict it, or its user could not send until management returns.
+    fn after_revocation<T>(&self, group: &GroupId, user: UserNumber, result: &Result<T, Refused>) {
+        let (app, directory) = (&self.member.who.app, &self.shared.directory);
+        match result {
+            Ok(_) => directory.forget_grant(app, group, user),
+            Err(_) => directory.doubt_grant(app, group, user),
+        }
+    }
+
+    async fn group_command(
+        &self,
+        id: RequestId,
+        group: &GroupId,
+        request: &Request,
+    ) -> Result<Answer, Refused> {
+        let placed = PlacementKey::Group(&self.member.who.app, group);
+        match self
+            .shared
+            .upstream
+            .call_key(placed, request, Deadline::start())
+            .await?
+        {
+            Reply::Done | Reply::Channel { .. } => Ok(done(id)),
+            other => Err(Refused::unexpected(&other)),
+        }
+    }
+
+    pub(super) async fn kick(&self, kick: Kick) -> Result<Answer, Refused> {
+        let Kick { request, group, user } = kick;
+        let by = Deadline::fence();
+        let number = self.target(&group, &user, by).await?;
+        let who = &self.member.who;
+        let asked = FenceRequest::Kick {
+            user,
+            number,
+            by: Some(who.number),
+            since: None,
+        }
+        .of(&who.app, &group);
+        self.fence(request, &group, number, &asked, by).await
+    }
+
+    pub(super) async fn mute(&self, mute: Mute) -> Result<Answer, Refused> {
+        let Mute {
+            request,
+            group,
+            user,
+            until_ms,
+        } = mute;
+        let by = Deadline::fence();
+        let number = self.target(&group, &user, by).await?;
+        let who = &self.member.who;
+        let asked = FenceRequest::Mute {
+            user,
+            number,
+            until_ms: match until_ms {
+                0 => 0,
+                _ => self.by_core(until_ms),
+            },
+            by: Some(who.number),
+        }
+        .of(&who.app, &group);
+        self.fence(request, &group, number, &asked, by).await
+    }
+
+    /// The number of the user a right is taken from. A name that has none stands for nobody, by a number that
+    /// is never issued: management refuses it as anybody who is no member.
+    async fn target(&self, group: &GroupId, user: &UserId, by: Deadline) -> Result<UserNumber, Refused> {
+        let directory = &self.shared.directory;
+        // Who has which name is told to members only.
+        directory.grant(&self.member.who, group, by).await?;
+        let known = directory.known_user(&self.member.who.app, user, by).await?;
+        Ok(known.unwrap_or_default())
+    }
+
+    async fn fence(
+        &self,
+        id: RequestId,
+        group: &GroupId,
+        number: UserNumber,
+        request: &Request,
+        by: Deadline,
+    ) -> Result<Answer, Refused> {
+        let app = &self.member.who.app;
+        let placed = PlacementKey::Group(app, group);
+        let reply = self.shared.upstream.call_key(placed, request, by).await;
+        self.after_revocation(group, number, &reply);
+        match reply? {
+            Reply::Fenced {
+                version,
+                pending,
+                more,
+            } => Ok(Message::from(Fenced {
+                request: id,
+                version,
+                pending,
+                more,
+            })
+            .into()),
+            other => Err(Refused::unexpected(&other)),
+        }
+    }
+
+    /// What management says now: a grant that is held may be from before a change.
+    async fn read_rights(&self, read: ReadRights) -> Result<Answer, Refused> {
+        let directory = &self.shared.directory;
+        let (who, by) = (&self.member.who, Deadline::start());
+        let mut granted = directory.fresh_grant(who, &read.group, by).await?;
+        if !granted.fresh {
+            // Others had asked for it before this question came.
+            granted = directory.fresh_grant(who, &read.group, by).await?;
+        }
+        let claims = granted.grant.read();
+        let claims = claims.map_err(|error| Refused::new(Code::Internal, error.to_string()))?;
+        let is_muted = claims.muted_until > self.core_now_ms();
+        let named = Permissions::NAMES
+            .iter()
+            .filter(|(_, one)| claims.permissions.has(*one));
+        let rights = Rights {
+            request: read.request,
+            permissions: named.map(|(name, _)| (*name).to_owned()).collect(),
+            roles: claims.roles.into_iter().map(|role| role.name).collect(),
+            muted_until_ms: if is_muted {
+                self.by_client(claims.muted_until)
+            } else {
+                0
+            },
+        };
+        Ok(Message::from(rights).into())
+    }
+
+    /// A moment by the core's clock, as the client reckons it.
+    fn by_client(&self, unix_ms: u64) -> u64 {
+        let by_core = self.by_core(unix_ms);
+        match by_core >= unix_ms {
+            true => unix_ms.saturating_sub(by_core - unix_ms),
+            false => unix_ms.saturating_add(unix_ms - by_core),
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! Handlers for hidden messages (delete for me). The channel's shard checks access and the range of the log;
+//! the user's session shard stores the hidden set.
+
+use throng_protocol::cluster::{ChannelInfo, Grant, Page, Reply, Request, UserRequest};
+use throng_protocol::code::Code;
+use throng_protocol::message::{Hidden, Hide, Message, ReadHidden};
+use throng_protocol::placement::PlacementKey;
+
+use super::{Answer, Requests, carry_out, done};
+use crate::cache::directory::Granted;
+use crate::refused::Refused;
+use crate::upstream::{Deadline, PageAsk};
+
+carry_out! {
+    Hide by hide,
+    ReadHidden by read_hidden,
+}
+
+impl Requests {
+    pub(super) async fn hide(&self, hide: Hide) -> Result<Answer, Refused> {
+        let by = Deadline::start();
+        let (mut granted, info) = self.readable(&hide.group, &hide.channel, by).await?;
+        let end = self.page(&info, PageAsk::newest(), &mut granted, by).await?;
+        let Page { epoch, head, .. } = end;
+        if hide.epoch != epoch || hide.seqs.last().is_none_or(|last| *last > head) {
+            let text = format!("the log ends at {head} of epoch {epoch}, and has no such messages");
+            return Err(Refused::new(Code::TargetUnknown, text));
+        }
+        let request = |grant| {
+            Request::User(UserRequest::Hide {
+                grant,
+                channel: info.number,
+                epoch,
+                seqs: hide.seqs.clone(),
+            })
+        };
+        match self
+            .ask_session_shard(&mut granted, &info, request, None, by)
+            .await?
+        {
+            Reply::Done => Ok(done(hide.request)),
+            other => Err(Refused::unexpected(&other)),
+        }
+    }
+
+    pub(super) async fn read_hidden(&self, read: ReadHidden) -> Result<Answer, Refused> {
+        let by = Deadline::start();
+        let (mut granted, info) = self.readable(&read.group, &read.channel, by).await?;
+        let (channel, after) = (info.number, read.after);
+        let request = |grant, epoch| {
+            Request::User(UserRequest::Hidden {
+                grant,
+                channel,
+                epoch,
+                after,
+            })
+        };
+        // Both shards are asked at once. What the second one says is told only if the first lets the user in, and holds if the
+        // log is the one that was asked about.
+        let likely = self.shared.directory.epoch(channel);
+        let early = request(granted.grant.clone(), likely);
+        let early = async { Ok::<_, Refused>(self.ask_own_shard(&early, by).await) };
+        let end = self.page(&info, PageAsk::newest(), &mut granted, by);
+        let (Page { epoch, .. }, early) = tokio::try_join!(end, early)?;
+        let early = Some(early).filter(|_| epoch == likely);
+        let request = |grant| request(grant, epoch);
+        match self
+            .ask_session_shard(&mut granted, &info, request, early, by)
+            .await?
+        {
+            Reply::Hidden { seqs, more } => Ok(Message::from(Hidden {
+                request: read.request,
+                channel,
+                epoch,
+                seqs,
+                more,
+            })
+            .into()),
+            other => Err(Refused::unexpected(&other)),
+        }
+    }
+
+    /// Asks the session shard of the user once.
+    async fn ask_own_shard(&self, request: &Request, by: Deadline) -> Result<Reply, Refused> {
+        let who = &self.member.who;
+        let placed = PlacementKey::Session(&who.app, &who.user);
+        self.shared.upstream.call_key(placed, request, by).await
+    }
+
+    /// Asks the session shard of the user, by a grant that is renewed when it has expired. The answer may be there already.
+    async fn ask_session_shard(
+        &self,
+        granted: &mut Granted,
+        info: &ChannelInfo,
+        request: impl Fn(Grant) -> Request,
+        mut early: Option<Result<Reply, Refused>>,
+        by: Deadline,
+    ) -> Result<Reply, Refused> {
+        let who = &self.member.who;
+        let placed = PlacementKey::Session(&who.app, &who.user);
+        if !self.shared.upstream.places(placed, by).await? {
+            // Not for the moment: a cluster keeps the shards it began with.
+            let text = "the cluster has no session shards, which store hidden messages";
+            return Err(Refused::new(Code::Forbidden, text));
+        }
+        loop {
+            let answer = match early.take() {
+                Some(answer) => answer,
+                None => self.ask_own_shard(&request(granted.grant.clone()), by).await,
+            };
+            match answer {
+                Ok(reply) => return Ok(reply),
+                Err(refused) => self.confirm(refused, granted, info, by).await?,
+            }
+        }
+    }
+}

@@ -1,0 +1,251 @@
+//! `ReadInbox`: the entries of a user's capped groups after a cursor.
+//!
+//! A page takes three round trips, each with one request per shard: the changed rows, fresh grants for their groups, and the entries.
+//! A *pass* reads the rows by ascending version, with the watermarks of its first cursor; its last page moves to the current ones.
+
+use std::collections::BTreeMap;
+
+use futures_util::future::try_join_all;
+use throng_protocol::cluster::inbox::{
+    InboxChannel, InboxPage, InboxRange, InboxReply, InboxRequest, InboxRow, InboxState, MissedEntries,
+    MissedRange, Watermarks,
+};
+use throng_protocol::cluster::{Grant, Refusal, Reply};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{ChannelNumber, ShardId};
+use throng_protocol::message::{Inbox, InboxItem, Message, ReadInbox};
+use throng_protocol::placement::PlacementKey;
+
+use super::{Answer, Requests, carry_out};
+use crate::cache::rate_limits::Origin;
+use crate::limits::{ELECTION_WAIT, INBOX_PAGE_ROWS, INBOX_SHARD_BYTES};
+use crate::live::inbox::cursor::Cursor;
+use crate::live::inbox::room::{self, Room};
+use crate::live::lists::Outage;
+use crate::refused::Refused;
+use crate::upstream::Deadline;
+
+carry_out! {
+    ReadInbox by read_inbox,
+}
+
+/// The entries of the rows that the user may read, by version: a channel that has ended and resumed has several rows.
+type Missed = BTreeMap<u64, MissedEntries>;
+
+impl Requests {
+    async fn read_inbox(&self, read: ReadInbox) -> Result<Answer, Refused> {
+        let (by, user) = (Deadline::start(), self.member.who.number);
+        let given = Cursor::decode(&read.cursor)?;
+        // Before the read, so that each change is in the page or in the news.
+        self.member.inbox.set_live(read.live);
+        let range = InboxRange {
+            after: given.as_ref().map_or(0, |cursor| cursor.version),
+            before: u64::MAX,
+            newest_first: false,
+            limit: if given.is_some() || read.from_start {
+                INBOX_PAGE_ROWS
+            } else {
+                0
+            },
+        };
+        let (page, missed, mut cursor) = loop {
+            let page = self.inbox_page(range, by).await?;
+            let start = Cursor::start(page.origin, user);
+            self.member.inbox.set_start(start.clone());
+            let cursor = given.clone().unwrap_or(start);
+            cursor.check(&page, user)?;
+            // Waits for a pending removal: its news would bring the entries before the fence, after a gap.
+            if let Some(missed) = self.missed_entries(&page.rows, &cursor.watermarks, by).await?
+                && !page.rows.iter().any(|row| is_revoked(row, &missed))
+            {
+                break (page, missed, cursor);
+            }
+            by.wait(ELECTION_WAIT).await;
+            if by.passed() {
+                return Err(Refused::unavailable("the user's rights are changing"));
+            }
+        };
+        let items = self.inbox_items(&page, &missed, &mut cursor);
+        Ok(Message::from(Inbox {
+            request: read.request,
+            cursor: cursor.encode(),
+            version: cursor.version,
+            more: cursor.pass.is_some(),
+            items,
+        })
+        .into())
+    }
+
+    /// Reads rows of the user's inbox.
+    pub(super) async fn inbox_page(&self, range: InboxRange, by: Deadline) -> Result<InboxPage, Refused> {
+        let (who, map) = (&self.member.who, self.shared.upstream.map_by(by).await?);
+        let Some(shard) = map.shard_of(PlacementKey::Session(&who.app, &who.user)) else {
+            let text = "the cluster has no session shards, which store inboxes";
+            return Err(Refused::new(Code::NotSupported, text));
+        };
+        let read = InboxRequest::Read {
+            app: who.app.clone(),
+            user: who.user.clone(),
+            number: who.number,
+            range,
+        };
+        match self.call_inbox(shard.id, read, by).await? {
+            InboxReply::Page(page) => Ok(page),
+            _ => Err(wrong_reply()),
+        }
+    }
+
+    /// The items of the first rows that fit a frame. Moves the cursor past them.
+    fn inbox_items(&self, page: &InboxPage, missed: &Missed, cursor: &mut Cursor) -> Vec<InboxItem> {
+        let pass = *cursor.pass.get_or_insert(page.version);
+        let mut room = Room::new(
+            cursor.user,
+            &page.watermarks,
+            page.rows.iter().map(|row| &row.channel),
+        );
+        let mut items = Vec::new();
+        for row in &page.rows {
+            let mut item = room::item(&row.channel, row.head, row.state);
+            if let Some(missed) = missed.get(&row.version) {
+                let used = room.bytes;
+                (item.prev, item.oldest) = (missed.prev, missed.oldest);
+                item.more = !room.fill(&mut item, &missed.entries) || missed.more;
+                // A further page is cheaper than a `Sync` per row. But busy channels recur, and would prolong the pass for ever.
+                if item.more && !items.is_empty() && row.version <= pass {
+                    return items;
+                }
+                if !self.charge_history(&row.channel, room.bytes - used) {
+                    (item.entries, item.more) = (Vec::new(), true);
+                }
+            }
+            cursor.version = row.version;
+            if item.prev < item.head || item.state != InboxState::Active {
+                items.push(item);
+            }
+        }
+        if !page.more {
+            *cursor = Cursor::end(page, cursor.user);
+        }
+        items
+    }
+
+    /// Whether the limits on history admit these bytes. If not, the client's `Sync` waits for them.
+    fn charge_history(&self, channel: &InboxChannel, bytes: usize) -> bool {
+        let limits = self.member.limits();
+        if bytes == 0 || !limits.limits_history() {
+            return true;
+        }
+        let origin = Origin {
+            who: &self.member.who,
+            group: Some(&channel.group),
+            channel: Some(&channel.name),
+        };
+        let admitted = limits.admit_history(origin, Some(channel.number));
+        admitted.map(|allowance| allowance.debit(bytes as u64)).is_ok()
+    }
+
+    /// The entries of rows after the watermarks; `None` if a grant and its shard's fences disagree for the moment.
+    async fn missed_entries(
+        &self,
+        rows: &[InboxRow],
+        after: &Watermarks,
+        by: Deadline,
+    ) -> Result<Option<Missed>, Refused> {
+        let rows: Vec<&InboxRow> = rows.iter().filter(|row| row.floor < row.head).collect();
+        let grants = self.inbox_grants(&rows, by).await?;
+        let mut shards: BTreeMap<ShardId, Vec<MissedRange>> = BTreeMap::new();
+        for row in rows {
+            if let Some(grant) = grants.get(&row.channel.number).cloned() {
+                shards.entry(row.channel.shard).or_default().push(MissedRange {
+                    grant,
+                    row: row.clone(),
+                    after: after.get(&row.channel.shard).copied().unwrap_or_default(),
+                });
+            }
+        }
+        let read = |(shard, ranges): (ShardId, Vec<MissedRange>)| async move {
+            let versions: Vec<u64> = ranges.iter().map(|range| range.row.version).collect();
+            let request = InboxRequest::Missed {
+                ranges,
+                bytes: INBOX_SHARD_BYTES,
+            };
+            match self.call_inbox(shard, request, by).await? {
+                InboxReply::Missed(results) if results.len() == versions.len() => {
+                    Ok(versions.into_iter().zip(results))
+                }
+                _ => Err(wrong_reply()),
+            }
+        };
+        let mut missed = Missed::new();
+        for (version, result) in try_join_all(shards.into_iter().map(read))
+            .await?
+            .into_iter()
+            .flatten()
+        {
+            match result {
+                Ok(entries) => drop(missed.insert(version, entries)),
+                Err(
+                    Refusal::NoAccess
+                    | Refusal::Code {
+                        code: Code::ChannelUnknown,
+                        ..
+                    },
+                ) => {}
+                Err(refusal) => {
+                    tracing::debug!(?refusal, "the entries of an inbox row were refused");
+                    return Ok(None);
+                }
+            }
+        }
+        Ok(Some(missed))
+    }
+
+    /// A fresh grant for each row whose channel the user may read.
+    async fn inbox_grants(
+        &self,
+        rows: &[&InboxRow],
+        by: Deadline,
+    ) -> Result<BTreeMap<ChannelNumber, Grant>, Refused> {
+        let groups = rows.iter().map(|row| row.channel.group.clone()).collect();
+        let found = self
+            .selected_memberships(groups, false, &mut Outage::default(), by)
+            .await?;
+        let grant = |row: &&InboxRow| {
+            let open = found.get(&row.channel.group)?.open.as_ref()?;
+            let place = open
+                .channels
+                .iter()
+                .find(|place| place.number == row.channel.number)?;
+            Some((place.number, open.grant.clone()))
+        };
+        Ok(rows.iter().filter_map(grant).collect())
+    }
+
+    async fn call_inbox(
+        &self,
+        shard: ShardId,
+        request: InboxRequest,
+        by: Deadline,
+    ) -> Result<InboxReply, Refused> {
+        self.shared.metrics.list_requests.inc();
+        let reply = self
+            .shared
+            .upstream
+            .call_shard(shard, &request.to(shard), by)
+            .await;
+        match reply.map_err(|refused| refused.needing_third_level("inboxes"))? {
+            Reply::Inbox(reply) => Ok(*reply),
+            other => Err(Refused::unexpected(&other)),
+        }
+    }
+}
+
+/// Whether the user has lost access to the entries of a row whose removal has not reached the inbox yet.
+fn is_revoked(row: &InboxRow, missed: &Missed) -> bool {
+    row.state == InboxState::Active && row.floor < row.head && !missed.contains_key(&row.version)
+}
+
+/// Not logged in full, because it may contain messages.
+fn wrong_reply() -> Refused {
+    Refused::new(Code::Internal, "unexpected reply to an inbox request")
+}

@@ -1,0 +1,203 @@
+//! Lists a user's groups by scatter-gather: one query per management shard.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures_util::future::try_join_all;
+use throng_protocol::cluster::{Membership, Memberships, NamedChannels, Reply, Selection, ShardRequest};
+use throng_protocol::ids::{GroupId, ShardId};
+use throng_protocol::limits::{GROUPS_LISTED_MAX, LIST_GROUPS_MAX};
+use throng_protocol::message::{Groups, Message, ReadGroups};
+use throng_protocol::placement::{PlacementKey, Plane};
+
+use super::{Answer, Requests, carry_out};
+use crate::live::lists::Outage;
+use crate::refused::Refused;
+use crate::upstream::Deadline;
+
+carry_out! {
+    ReadGroups by read_groups,
+}
+
+/// How much of each group is fetched.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Detail {
+    Names,
+    /// Also the grant and the accessible channels.
+    Channels,
+    /// Also the titles of the group and of those channels.
+    Titles,
+}
+
+impl Detail {
+    pub fn of_list(titles: bool) -> Self {
+        if titles { Self::Titles } else { Self::Channels }
+    }
+}
+
+/// Which groups are fetched.
+#[derive(Debug, Clone, Copy)]
+enum Filter<'a> {
+    Groups(&'a Selection),
+    Channels(&'a NamedChannels),
+}
+
+impl Requests {
+    pub(super) async fn read_groups(&self, read: ReadGroups) -> Result<Answer, Refused> {
+        let by = Deadline::start();
+        let found = self
+            .memberships(read.after, Detail::Names, GROUPS_LISTED_MAX, by)
+            .await?;
+        Ok(Message::from(Groups {
+            request: read.request,
+            groups: found.groups.into_iter().map(|found| found.group).collect(),
+            more: found.more,
+        })
+        .into())
+    }
+
+    /// The first groups of the user with names after one, at most `limit`.
+    pub(super) async fn memberships(
+        &self,
+        after: Option<GroupId>,
+        detail: Detail,
+        limit: usize,
+        by: Deadline,
+    ) -> Result<Memberships, Refused> {
+        self.available_memberships(&Selection::All, after, detail, limit, &mut Outage::default(), by)
+            .await
+    }
+
+    /// The same for some kinds of groups, and without the shards that `outage` leaves out.
+    pub(super) async fn available_memberships(
+        &self,
+        select: &Selection,
+        after: Option<GroupId>,
+        detail: Detail,
+        limit: usize,
+        outage: &mut Outage,
+        by: Deadline,
+    ) -> Result<Memberships, Refused> {
+        let upstream = &self.shared.upstream;
+        let mut shards = upstream.shards_of(Plane::Management, by).await?;
+        shards.retain(|shard| !outage.skips(upstream, Plane::Management, *shard));
+        let ask =
+            |shard| self.memberships_on(shard, after.clone(), detail, limit, Filter::Groups(select), by);
+        let found = try_join_all(shards.into_iter().map(ask)).await?;
+        Ok(Memberships::join(found, limit))
+    }
+
+    /// The named channels that the user may read, by group. Only the shards of these groups are queried.
+    pub(super) async fn named_memberships(
+        &self,
+        named: &NamedChannels,
+        titles: bool,
+        outage: &mut Outage,
+        by: Deadline,
+    ) -> Result<Memberships, Refused> {
+        let map = self.shared.upstream.map_by(by).await?;
+        let mut shards: BTreeMap<ShardId, NamedChannels> = BTreeMap::new();
+        for (group, channels) in named {
+            if let Some(shard) = map.shard_of(PlacementKey::Group(&self.member.who.app, group)) {
+                let of_shard = shards.entry(shard.id).or_default();
+                of_shard.insert(group.clone(), channels.clone());
+            }
+        }
+        shards.retain(|shard, _| !outage.skips(&self.shared.upstream, Plane::Management, *shard));
+        let detail = Detail::of_list(titles);
+        let ask = |(shard, only): (ShardId, NamedChannels)| async move {
+            let (mut groups, mut after) = (Vec::new(), None);
+            // An older node ignores `only`, and lists all groups in pages.
+            loop {
+                let page = self
+                    .memberships_on(shard, after, detail, LIST_GROUPS_MAX, Filter::Channels(&only), by)
+                    .await?;
+                after = page.groups.last().map(|last| last.group.clone());
+                groups.extend(
+                    page.groups
+                        .into_iter()
+                        .filter_map(|found| found.restricted_to(&only)),
+                );
+                if !page.more || after.is_none() || after.as_ref() >= only.keys().next_back() {
+                    return Ok::<_, Refused>(groups);
+                }
+            }
+        };
+        let groups = try_join_all(shards.into_iter().map(ask)).await?;
+        Ok(Memberships {
+            groups: groups.into_iter().flatten().collect(),
+            more: false,
+        })
+    }
+
+    /// Those of the named groups that the user is in, with all accessible channels. Only the shards of these groups are queried.
+    pub(super) async fn selected_memberships(
+        &self,
+        names: BTreeSet<GroupId>,
+        titles: bool,
+        outage: &mut Outage,
+        by: Deadline,
+    ) -> Result<BTreeMap<GroupId, Membership>, Refused> {
+        let map = self.shared.upstream.map_by(by).await?;
+        let mut shards: BTreeMap<ShardId, BTreeSet<GroupId>> = BTreeMap::new();
+        for group in names {
+            if let Some(shard) = map.shard_of(PlacementKey::Group(&self.member.who.app, &group)) {
+                shards.entry(shard.id).or_default().insert(group);
+            }
+        }
+        shards.retain(|shard, _| !outage.skips(&self.shared.upstream, Plane::Management, *shard));
+        let read = |(shard, names): (ShardId, BTreeSet<GroupId>)| async move {
+            let (select, detail) = (Selection::Named(names), Detail::of_list(titles));
+            let (mut groups, mut after) = (Vec::new(), None);
+            loop {
+                let page = self
+                    .memberships_on(shard, after, detail, LIST_GROUPS_MAX, Filter::Groups(&select), by)
+                    .await?;
+                after = page.groups.last().map(|last| last.group.clone());
+                groups.extend(page.groups);
+                if !page.more || after.is_none() {
+                    return Ok::<_, Refused>(groups);
+                }
+            }
+        };
+        let groups = try_join_all(shards.into_iter().map(read))
+            .await?
+            .into_iter()
+            .flatten();
+        Ok(groups.map(|found| (found.group.clone(), found)).collect())
+    }
+
+    async fn memberships_on(
+        &self,
+        shard: ShardId,
+        after: Option<GroupId>,
+        detail: Detail,
+        limit: usize,
+        filter: Filter<'_>,
+        by: Deadline,
+    ) -> Result<Memberships, Refused> {
+        let who = &self.member.who;
+        let (select, only) = match filter {
+            Filter::Groups(select) => (select.clone(), None),
+            Filter::Channels(only) => (Selection::All, Some(only.clone())),
+        };
+        let request = ShardRequest::Memberships {
+            app: who.app.clone(),
+            number: who.number,
+            after,
+            limit: u32::try_from(limit).unwrap_or(u32::MAX),
+            open: detail != Detail::Names,
+            titles: detail == Detail::Titles,
+            only,
+            select,
+        }
+        .to(shard);
+        self.shared.metrics.list_requests.inc();
+        match self.shared.upstream.call_shard(shard, &request, by).await? {
+            Reply::Memberships(found) => {
+                self.shared.directory.hold_memberships(who, &found.groups);
+                Ok(found)
+            }
+            other => Err(Refused::unexpected(&other)),
+        }
+    }
+}

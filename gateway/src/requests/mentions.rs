@@ -1,0 +1,113 @@
+//! Lists a user's mentions by scatter-gather: one query per relevant shard, merged into one list. A shard
+//! that does not respond is reported as missing and is queried again for the next page.
+
+use std::collections::BTreeSet;
+
+use futures_util::{StreamExt, TryStreamExt, stream};
+use throng_protocol::cluster::{Mention, MentionsPage, Reply, ShardRequest};
+use throng_protocol::code::{Class, Code};
+use throng_protocol::ids::{ChannelId, GroupId, ShardId};
+use throng_protocol::mentions::{Ask, Cursor, Digest, page_limit};
+use throng_protocol::message::{Mentioned, Message, ReadMentions};
+
+use super::{Answer, Requests, carry_out};
+use crate::cache::directory::Granted;
+use crate::limits::MENTION_READS_MAX;
+use crate::refused::Refused;
+use crate::upstream::Deadline;
+
+carry_out! {
+    ReadMentions by read_mentions,
+}
+
+impl Requests {
+    pub(super) async fn read_mentions(&self, read: ReadMentions) -> Result<Answer, Refused> {
+        let by = Deadline::start();
+        let (who, directory) = (&self.member.who, &self.shared.directory);
+        let (version, shards) = directory.extent(who, &read.group, by).await?;
+        // Roles come and go without a fence: only management knows which the user has now.
+        let granted = directory.grant_since(who, &read.group, version, by).await?;
+        // The id of the key that seals grants is the incarnation number.
+        let cursor = Cursor::open_in(granted.grant.key_id, &read.since, &shards, read.newer)
+            .map_err(|error| Refused::new(Code::InvalidField, format!("since: {error}")))?;
+        let limit = page_limit(read.limit);
+        let asking = cursor.asks().into_iter().map(|ask| {
+            let granted = granted.clone();
+            self.mentions_of(ask, limit, granted, &read.group, by)
+        });
+        let answers = stream::iter(asking).buffer_unordered(MENTION_READS_MAX);
+        let Digest {
+            mentions,
+            next,
+            more,
+            missing,
+        } = cursor.merge(answers.try_collect().await?, limit);
+        // Apart from the time that shards had which did not answer.
+        let by = Deadline::start();
+        let mentions = self.open_ones(mentions, &read.group, by).await?;
+        Ok(Message::from(Mentioned {
+            request: read.request,
+            mentions,
+            next,
+            more,
+            missing,
+        })
+        .into())
+    }
+
+    /// Those in channels that are there and let the user in: inboxes know neither, and management does.
+    async fn open_ones(
+        &self,
+        mut mentions: Vec<Mention>,
+        group: &GroupId,
+        by: Deadline,
+    ) -> Result<Vec<Mention>, Refused> {
+        let channels: BTreeSet<&ChannelId> = mentions.iter().map(|mention| &mention.channel).collect();
+        if channels.is_empty() {
+            return Ok(mentions);
+        }
+        let channels = channels.into_iter().cloned().collect();
+        let (who, directory) = (&self.member.who, &self.shared.directory);
+        let open = directory.accessible(who, group, channels, by).await?;
+        // Another channel may have the name since.
+        mentions.retain(|mention| open.iter().any(|info| info.number == mention.number));
+        Ok(mentions)
+    }
+
+    /// What one shard knows; `None` if it does not answer in time.
+    async fn mentions_of(
+        &self,
+        ask: Ask,
+        limit: u32,
+        mut granted: Granted,
+        group: &GroupId,
+        by: Deadline,
+    ) -> Result<(ShardId, Option<MentionsPage>), Refused> {
+        let Ask { shard, after, before } = ask;
+        loop {
+            let request = ShardRequest::Mentions {
+                after,
+                before,
+                limit,
+                grant: granted.grant.clone(),
+            }
+            .to(shard);
+            let refused = match self.shared.upstream.call_shard(shard, &request, by).await {
+                Ok(Reply::Mentions(page)) => return Ok((shard, Some(page))),
+                Ok(other) => return Err(Refused::unexpected(&other)),
+                Err(refused) if refused.stale || refused.is_of_grant() => {
+                    match self.confirm_grant(refused, &mut granted, group, by).await {
+                        Ok(()) => continue,
+                        Err(refused) => refused,
+                    }
+                }
+                Err(refused) => refused,
+            };
+            if refused.code.class() != Class::Retryable {
+                return Err(refused);
+            }
+            tracing::debug!(%shard, %refused, "cannot read mentions from a shard");
+            return Ok((shard, None));
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! Handlers for a user's state in the channel list: pins, hidden channels, drafts, and marking everything as read.
+
+use throng_protocol::cluster::{Coverage, KeepChange, ListVersion, Reply, Request, UserRequest};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{Position, Seq, ShardId};
+use throng_protocol::message::{KeepChannel, KeptDraft, MarkAllRead, Message, ReadDraft};
+use throng_protocol::placement::PlacementKey;
+
+use super::channel_list::InboxPosition;
+use super::{Answer, Requests, carry_out, done};
+use crate::refused::Refused;
+use crate::upstream::{Deadline, PageAsk};
+
+carry_out! {
+    KeepChannel by keep_channel,
+    ReadDraft by read_draft,
+    MarkAllRead by mark_all_read,
+}
+
+impl Requests {
+    pub(super) async fn keep_channel(&self, keep: KeepChannel) -> Result<Answer, Refused> {
+        let by = Deadline::start();
+        let (mut granted, info) = self.readable(&keep.group, &keep.channel, by).await?;
+        let mut change = keep.change;
+        match &mut change {
+            KeepChange::Hide(up_to) if up_to.seq > Seq(0) => {
+                self.is_place(&info, *up_to, &mut granted, by).await?;
+            }
+            // Seq 0 is the end of an empty log, and unhides any other.
+            KeepChange::Hide(up_to) => {
+                let end = self.page(&info, PageAsk::newest(), &mut granted, by).await?;
+                if (end.epoch, end.head) != (up_to.epoch, up_to.seq) {
+                    *up_to = Position::default();
+                }
+            }
+            // A channel that is closed to the user cannot be kept.
+            _ => drop(self.let_in(&info, &mut granted, by).await?),
+        }
+        let request = UserRequest::Keep {
+            grant: granted.grant,
+            channel: info.number,
+            change,
+            name: Some(keep.channel),
+        };
+        match self.ask_session(request, by).await? {
+            Reply::Done => Ok(done(keep.request)),
+            other => Err(Refused::unexpected(&other)),
+        }
+    }
+
+    pub(super) async fn read_draft(&self, read: ReadDraft) -> Result<Answer, Refused> {
+        let by = Deadline::start();
+        let (mut granted, info) = self.readable(&read.group, &read.channel, by).await?;
+        self.let_in(&info, &mut granted, by).await?;
+        let request = UserRequest::Draft {
+            grant: granted.grant,
+            channel: info.number,
+        };
+        match self.ask_session(request, by).await? {
+            Reply::Draft(draft) => {
+                let request = read.request;
+                Ok(Message::from(KeptDraft { request, draft }).into())
+            }
+            other => Err(Refused::unexpected(&other)),
+        }
+    }
+
+    pub(super) async fn mark_all_read(&self, mark: MarkAllRead) -> Result<Answer, Refused> {
+        let by = Deadline::start();
+        let (position, version) = InboxPosition::split(&mark.version);
+        let Some(version) = ListVersion::decode_in(version, self.shared.upstream.incarnation()) else {
+            let text = "invalid list version: use one returned by `List`";
+            return Err(Refused::new(Code::InvalidField, text));
+        };
+        // A version of an older release names no owner.
+        if version.owner().is_some_and(|owner| owner != self.list_owner()) {
+            let text = "the list version belongs to another user: request the list again";
+            return Err(Refused::new(Code::InvalidField, text));
+        }
+        let coverage = version.coverage();
+        if coverage == Coverage::SomeGroups {
+            // Its indexes would also cover messages that the stale groups do not show.
+            return Err(Refused::unavailable(
+                "the list is partial: request it again first",
+            ));
+        }
+        // A version from elsewhere may name places that are yet to come: what comes there is unread.
+        let mut seen = version.shards;
+        for (shard, index) in position.into_iter().flat_map(InboxPosition::counted) {
+            let known = seen.entry(shard).or_default();
+            *known = index.max(*known);
+        }
+        for (shard, index) in mark.news {
+            // An update from a shard that has returned does not make its stale rows current.
+            if coverage == Coverage::Complete || seen.contains_key(&shard) {
+                let known = seen.entry(shard).or_default();
+                *known = index.max(*known);
+            }
+        }
+        let ask = |shard: &ShardId| (*shard, Vec::new());
+        let named: Vec<ShardId> = seen.keys().copied().collect();
+        let map = self.shared.upstream.map_with(&named, by).await?;
+        let known = seen.keys().filter(|shard| map.shard(**shard).is_some());
+        let now = self.counts(known.map(ask).collect(), by).await?;
+        let shards = now.shards.into_iter().map(|(shard, index)| {
+            let seen = seen.get(&shard).copied().unwrap_or(0);
+            (shard, seen.min(index))
+        });
+        let who = &self.member.who;
+        let request = UserRequest::ReadAll {
+            app: who.app.clone(),
+            user: who.user.clone(),
+            number: who.number,
+            shards: shards.collect(),
+        };
+        match self.ask_session(request, by).await? {
+            Reply::Done => Ok(done(mark.request)),
+            other => Err(Refused::unexpected(&other)),
+        }
+    }
+
+    /// Asks the user's session shard.
+    async fn ask_session(&self, request: UserRequest, by: Deadline) -> Result<Reply, Refused> {
+        let who = &self.member.who;
+        let placed = PlacementKey::Session(&who.app, &who.user);
+        if !self.shared.upstream.places(placed, by).await? {
+            let text = "the cluster has no session shards, which store list settings";
+            return Err(Refused::new(Code::Forbidden, text));
+        }
+        let request = Request::User(request);
+        self.shared.upstream.call_key(placed, &request, by).await
+    }
+}

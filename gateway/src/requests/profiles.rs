@@ -1,0 +1,150 @@
+//! A client's reads and writes of profiles.
+//!
+//! A read arms its watches last, with no await before it returns. The connection's task polls the read and also sends the notices, so a
+//! notice never overtakes the response that armed its watch.
+
+use futures_util::future::try_join_all;
+use throng_protocol::cluster::{
+    HeadingUpdate, ProfileReply, ProfileRequest, Reply, Request, UserProfile, UserProfileUpdate,
+};
+use throng_protocol::ids::ShardId;
+use throng_protocol::message::{
+    ChannelProfile, GroupProfile, Message, Profile, Profiles, ReadGroupProfile, ReadProfiles,
+    SetGroupProfile, SetProfile,
+};
+
+use super::{Answer, Requests, carry_out, done};
+use crate::live::profiles::Subject;
+use crate::refused::Refused;
+use crate::upstream::Deadline;
+
+carry_out! {
+    ReadProfiles by read_profiles,
+    SetProfile by set_profile,
+    ReadGroupProfile by read_group_profile,
+    SetGroupProfile by set_group_profile,
+}
+
+impl Requests {
+    async fn read_profiles(&self, read: ReadProfiles) -> Result<Answer, Refused> {
+        let by = Deadline::start();
+        let map = self.shared.upstream.map_by(by).await?;
+        let requests = ProfileRequest::users(&map, &self.member.who.app, read.users);
+        let calls = requests
+            .iter()
+            .map(|request| self.call_profile(request.clone(), by));
+        let replies = try_join_all(calls).await?;
+        let mut found = Vec::new();
+        for (request, (shard, reply)) in requests.into_iter().zip(replies) {
+            let ProfileReply::Users { position, profiles } = reply else {
+                return Err(Refused::unexpected(&Reply::Profile(reply)));
+            };
+            found.extend(profiles);
+            if let (true, ProfileRequest::Users { users, .. }) = (read.watch, request) {
+                self.watch_profiles(shard, position, users.into_iter().map(Subject::User));
+            }
+        }
+        found.retain(|(_, profile)| *profile != UserProfile::default());
+        let profiles = found.into_iter().map(|(user, profile)| Profile {
+            user,
+            display_name: profile.display_name,
+            avatar_url: profile.avatar_url,
+            data: profile.data,
+        });
+        Ok(Message::from(Profiles {
+            request: read.request,
+            profiles: profiles.collect(),
+        })
+        .into())
+    }
+
+    async fn set_profile(&self, set: SetProfile) -> Result<Answer, Refused> {
+        let who = &self.member.who;
+        let request = ProfileRequest::SetUser {
+            app: who.app.clone(),
+            user: who.user.clone(),
+            by: Some(who.number),
+            update: UserProfileUpdate {
+                display_name: set.display_name,
+                avatar_url: set.avatar_url,
+                data: set.data,
+            },
+        };
+        self.call_profile(request, Deadline::start()).await?;
+        Ok(done(set.request))
+    }
+
+    async fn read_group_profile(&self, read: ReadGroupProfile) -> Result<Answer, Refused> {
+        let who = &self.member.who;
+        let request = ProfileRequest::Group {
+            app: who.app.clone(),
+            group: read.group.clone(),
+            by: Some(who.number),
+            channels: read.channels,
+        };
+        let (shard, reply) = self.call_profile(request, Deadline::start()).await?;
+        let ProfileReply::Group {
+            position,
+            heading,
+            channels,
+        } = reply
+        else {
+            return Err(Refused::unexpected(&Reply::Profile(reply)));
+        };
+        if read.watch {
+            self.watch_profiles(shard, position, [Subject::Group(read.group)]);
+        }
+        let channels = channels.into_iter().map(|(channel, heading)| ChannelProfile {
+            channel,
+            title: heading.title,
+            topic: heading.topic,
+        });
+        Ok(Message::from(GroupProfile {
+            request: read.request,
+            title: heading.title,
+            topic: heading.topic,
+            channels: channels.collect(),
+        })
+        .into())
+    }
+
+    async fn set_group_profile(&self, set: SetGroupProfile) -> Result<Answer, Refused> {
+        let who = &self.member.who;
+        let request = ProfileRequest::SetHeading {
+            app: who.app.clone(),
+            group: set.group,
+            channel: set.channel,
+            by: Some(who.number),
+            update: HeadingUpdate {
+                title: set.title,
+                topic: set.topic,
+            },
+        };
+        self.call_profile(request, Deadline::start()).await?;
+        Ok(done(set.request))
+    }
+
+    /// Executes a request at its shard, and returns that shard with the reply.
+    async fn call_profile(
+        &self,
+        request: ProfileRequest,
+        by: Deadline,
+    ) -> Result<(ShardId, ProfileReply), Refused> {
+        let upstream = &self.shared.upstream;
+        let shard = request.shard(&*upstream.map_by(by).await?);
+        let shard = shard.ok_or_else(|| Refused::unavailable("the cluster has no management shard"))?;
+        match upstream.call_shard(shard, &Request::Profile(request), by).await {
+            Ok(Reply::Profile(reply)) => Ok((shard, reply)),
+            Ok(other) => Err(Refused::unexpected(&other)),
+            Err(refused) => Err(refused.needing_third_level("profiles")),
+        }
+    }
+
+    fn watch_profiles(&self, shard: ShardId, position: u64, subjects: impl IntoIterator<Item = Subject>) {
+        let session = (self.member.seat.session, &self.member.watch);
+        let app = &self.member.who.app;
+        self.shared
+            .profiles
+            .arm(session, app, (shard, position), subjects);
+    }
+}

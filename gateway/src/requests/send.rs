@@ -1,0 +1,159 @@
+//! The send handler: resolves the names in a message and forwards it to the channel's shard.
+
+use std::sync::Arc;
+
+use throng_protocol::cluster::{Append, By, ChannelInfo, Mentions, Reply, ShardRequest};
+use throng_protocol::code::{Class, Code};
+use throng_protocol::ids::{ChannelId, GroupId, Seq};
+use throng_protocol::message::{self, Ack, Message};
+use throng_protocol::model::{KeptQualities, Qualities};
+use tokio::time::Instant;
+
+use super::{Answer, Requests, carry_out};
+use crate::cache::directory::{Granted, KnownChannel};
+use crate::limits::SOON;
+use crate::refused::Refused;
+use crate::upstream::Deadline;
+
+carry_out! {
+    Send by send,
+}
+
+impl Requests {
+    async fn send(&self, send: message::Send) -> Result<Answer, Refused> {
+        let came = Instant::now();
+        let (mut qualities, unquotable) = match &send.qualities {
+            // With memory of its own, which a plain message need not bring with it.
+            Some(said) => Box::pin(self.resolved(&send, said)).await?,
+            None => (None, None),
+        };
+        if send.silent || !send.push_text.is_empty() {
+            let options = qualities.get_or_insert_default();
+            (options.push_text, options.silent) = (send.push_text.clone(), send.silent);
+        }
+        let asked = self
+            .ask(&send.group, &send.channel, |info, grant| {
+                let append = Append {
+                    channel: info.number,
+                    by: By::Member(grant),
+                    client_message_id: send.client_message_id,
+                    first_attempt_ms: self.first_attempt(send.first_attempt_ms),
+                    body: send.body.clone(),
+                    qualities: qualities.clone(),
+                    expansion: send.expansion.clone(),
+                };
+                let shard = info.shard;
+                ShardRequest::Append(append).to(shard)
+            })
+            .await;
+        let (info, reply) = match (asked, unquotable) {
+            (Err(refused), Some(unquotable)) if refused.code == Code::TargetUnknown => {
+                return Err(unquotable);
+            }
+            (asked, _) => asked?,
+        };
+        match reply {
+            Reply::Appended {
+                epoch,
+                seq,
+                ts,
+                repeat,
+            } => {
+                self.shared.metrics.ack.observe(came.elapsed());
+                Ok(Message::Ack(Ack {
+                    request: send.request,
+                    channel: info.number,
+                    epoch,
+                    seq,
+                    ts,
+                    repeat,
+                    before: Seq(0),
+                })
+                .into())
+            }
+            other => Err(Refused::unexpected(&other)),
+        }
+    }
+
+    /// What a message is beside its body, with the numbers of what it names. A name that nobody has stands for
+    /// nobody. A quoted channel must exist. But only the shard knows whether the message is stored already, so the send
+    /// goes there even if the channel is unknown; the refusal for that case is returned too.
+    async fn resolved(
+        &self,
+        send: &message::Send,
+        said: &Qualities,
+    ) -> Result<(Option<Box<KeptQualities>>, Option<Refused>), Refused> {
+        let mut qualities = KeptQualities::from(said.clone());
+        let by = Deadline::start();
+        let directory = &self.shared.directory;
+        // Who has which name is told to members only, and nothing is looked up for a channel that is not there.
+        let (mut granted, _) = self.readable(&send.group, &send.channel, by).await?;
+        let app = &self.member.who.app;
+        let mut unquotable = None;
+        if let Some(quote) = &mut qualities.said.quote
+            && let Some(channel) = &quote.channel
+        {
+            match self.quotable(send, channel, &mut granted, by).await {
+                Ok(info) => (quote.number, qualities.quoted) = (info.number, info.shard),
+                Err(refused) if refused.code == Code::ChannelUnknown => unquotable = Some(refused),
+                Err(refused) => return Err(refused),
+            }
+        }
+        qualities.target_numbers = directory.numbers(app, &qualities.said.targets, by).await?;
+        qualities.found.as_of = self.as_of(&send.group, &qualities.said.mentions, by).await?;
+        Ok((Some(Box::new(qualities)), unquotable))
+    }
+
+    /// Who may be meant by the mentions of a message: whoever is there when this is asked, as a version of the group; 0 if that is
+    /// not known. Only for a member of the group.
+    pub(super) async fn as_of(
+        &self,
+        group: &GroupId,
+        mentions: &Mentions,
+        by: Deadline,
+    ) -> Result<u64, Refused> {
+        let directory = &self.shared.directory;
+        if mentions.is_empty() || directory.is_down(&self.member.who.app, group) {
+            return Ok(0);
+        }
+        match directory.version(&self.member.who.app, group, by).await {
+            Ok(version) => Ok(version),
+            // The message is not held up: whoever came a moment ago may then not find it among their mentions.
+            Err(refused) if refused.code == Code::Unavailable => Ok(0),
+            Err(refused) => Err(refused),
+        }
+    }
+
+    /// The channel of a message that a send quotes, if its sender is in it. Management says so, and the channel's shard only
+    /// where that does not answer: one that is away holds no quote up.
+    async fn quotable(
+        &self,
+        send: &message::Send,
+        channel: &ChannelId,
+        granted: &mut Granted,
+        by: Deadline,
+    ) -> Result<Arc<ChannelInfo>, Refused> {
+        let (who, directory) = (&self.member.who, &self.shared.directory);
+        if *channel == send.channel {
+            return directory.channel(&who.app, &send.group, channel, by).await;
+        }
+        let known = directory.channel_now(&who.app, &send.group, channel, by);
+        let KnownChannel { info, private, .. } = known.await?;
+        if !private {
+            return Ok(info);
+        }
+        // Whoever may not read the other channel does not learn by this that it exists.
+        let soon = by.at_most(SOON);
+        match directory
+            .accessible(who, &send.group, vec![channel.clone()], soon)
+            .await
+        {
+            Ok(mut found) => found.pop().map(Arc::new).ok_or_else(Refused::channel_unknown),
+            Err(refused) if refused.code.class() == Class::Retryable => {
+                self.let_in(&info, granted, by).await?;
+                Ok(info)
+            }
+            Err(refused) => Err(refused),
+        }
+    }
+}

@@ -1,0 +1,471 @@
+//! A session's delivery path: ring frames go to live lanes, catch-up pages to the bulk stream.
+//!
+//! Only channels are queued, never messages. Writes that do not block happen in the worker's round. If a
+//! write would block, a dedicated task waits for the client while messages accumulate in the rings. Its next
+//! turn sends them as one batch, or reads pages if the ring has moved on. A stalled lane does not block other
+//! lanes.
+
+mod queue;
+mod signals;
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+
+use bytes::Bytes;
+use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
+use throng_fanout::{Advance, Copies, Frames, Seat, Signal, Take};
+use throng_protocol::code::CLOSE_NORMAL;
+use throng_protocol::ids::{ChannelId, GroupId};
+use throng_protocol::limits::{LIVE_LANES, PAGE_ENTRIES_MAX};
+use throng_protocol::session::{STREAM_BULK, STREAM_LIVE};
+use throng_transport::{FrameWriter, Link, WriteError};
+use tokio::time::sleep;
+
+use crate::limits::{BULK_PRIORITY, PAGE_RETRY, TURN_BYTES};
+use crate::live::channels::{Channel, Receiver};
+use crate::live::inbox::InboxChange;
+use crate::live::lists::{Cause, Revocation, Watch};
+use crate::live::member::Member;
+use crate::live::page;
+use crate::node::state::Shared;
+use crate::node::workers::Worker;
+use crate::refused::Refused;
+use crate::upstream::{Deadline, PageAsk, jittered};
+use queue::Queue;
+use signals::Signals;
+
+/// What a session has to be handed, and the streams it goes to.
+#[derive(Debug)]
+pub(crate) struct Outbox {
+    shared: Arc<Shared>,
+    worker: Arc<Worker>,
+    link: Arc<dyn Link>,
+    seat: Seat,
+    member: Weak<Member>,
+    me: Weak<Self>,
+    /// Channels with something to take.
+    queue: Mutex<Queue>,
+    /// It is on the list of those to be served.
+    listed: AtomicBool,
+    lanes: Mutex<[Lane; LIVE_LANES as usize]>,
+    /// Allocated by the first catch-up.
+    bulk: Mutex<Option<Box<Bulk>>>,
+    signals: Mutex<Option<Box<Signals>>>,
+    /// Nothing is delivered any more.
+    stopped: AtomicBool,
+}
+
+#[derive(Debug, Default)]
+struct Lane {
+    stream: Option<FrameWriter>,
+    /// Its stream is with a task that waits for the client; channels wait here for that task.
+    busy: bool,
+    backlog: Queue,
+}
+
+#[derive(Debug, Default)]
+struct Bulk {
+    stream: Option<FrameWriter>,
+    /// A task reads pages.
+    busy: bool,
+    queue: Queue,
+}
+
+impl Outbox {
+    pub fn new(
+        shared: Arc<Shared>,
+        worker: Arc<Worker>,
+        link: Arc<dyn Link>,
+        seat: Seat,
+        member: Weak<Member>,
+    ) -> Arc<Self> {
+        Arc::new_cyclic(|me| Self {
+            shared,
+            worker,
+            link,
+            seat,
+            member,
+            me: me.clone(),
+            queue: Mutex::default(),
+            listed: AtomicBool::new(false),
+            lanes: Mutex::default(),
+            bulk: Mutex::default(),
+            signals: Mutex::default(),
+            stopped: AtomicBool::new(false),
+        })
+    }
+
+    fn bulk(&self) -> MappedMutexGuard<'_, Bulk> {
+        MutexGuard::map(self.bulk.lock(), |bulk| &mut **bulk.get_or_insert_default())
+    }
+
+    /// The session, and the worker that serves it.
+    pub fn seat(&self) -> Seat {
+        self.seat
+    }
+
+    /// Has the worker of some sessions, which is one for all of them, tell them of a signal.
+    pub fn pass_to(sessions: Vec<Arc<Self>>, signal: &Arc<Signal>) {
+        if let Some(first) = sessions.first().cloned() {
+            let dropped = first.worker.rounds.signal_to(sessions, signal);
+            first.shared.metrics.signals_dropped.inc_by(dropped);
+        }
+    }
+
+    /// Something in the list of the user has changed.
+    pub fn list_changed(&self, cause: Cause) {
+        if let Some(member) = self.member.upgrade() {
+            member.watch.note(cause);
+        }
+    }
+
+    /// The user has changed one row of the list.
+    pub fn row_changed(&self, group: &GroupId, channel: &ChannelId) {
+        if let Some(member) = self.member.upgrade() {
+            member.watch.note_row(Cause::User, group, channel);
+        }
+    }
+
+    /// The user's inbox has changed.
+    pub fn inbox_changed(&self, change: &InboxChange<'_>) {
+        if let Some(member) = self.member.upgrade() {
+            member.inbox.push(change);
+            member.watch.inbox_changed(change);
+        }
+    }
+
+    /// Whether the client takes personal list updates.
+    pub fn has_personal_list(&self) -> bool {
+        self.member
+            .upgrade()
+            .is_some_and(|member| member.watch.is_personal())
+    }
+
+    /// The session's watch, unless the session has ended.
+    pub fn watch(&self) -> Option<Arc<Watch>> {
+        self.member.upgrade().map(|member| Arc::clone(&member.watch))
+    }
+
+    /// The user was erased: the connection must close.
+    pub fn user_erased(&self) {
+        if let Some(member) = self.member.upgrade() {
+            member.watch.revoke(Revocation::Erased);
+        }
+    }
+
+    /// The user was signed out at a time: the connection must close unless its token was issued later.
+    pub fn user_signed_out(&self, at_ms: u64) {
+        if let Some(member) = self.member.upgrade()
+            && member.login.predates(at_ms)
+        {
+            member.watch.revoke(Revocation::SignedOut);
+        }
+    }
+
+    /// A device of the user has read something: an encoded [`ListRead`](throng_protocol::message::ListRead).
+    pub fn list_read(&self, frame: &Bytes) {
+        if let Some(member) = self.member.upgrade() {
+            member.watch.hear_at_once(frame);
+        }
+    }
+
+    /// Delivers nothing any more: the last frames of the control stream come next.
+    pub fn stop(&self) {
+        self.stopped.store(true, Ordering::Release);
+    }
+
+    fn is_stopped(&self) -> bool {
+        self.stopped.load(Ordering::Acquire)
+    }
+
+    /// Hands over what the client takes at once, of all channels that have noted something for it.
+    pub fn deliver(&self) {
+        self.listed.store(false, Ordering::Release);
+        while !self.is_stopped() {
+            let Some(channel) = self.queue.lock().pop() else {
+                return;
+            };
+            if !self.is_ready(&channel) {
+                continue;
+            }
+            if let Some(frame) = channel.take_audience(self.seat) {
+                self.write(&channel, Frames::from_iter([frame]), true);
+            } else {
+                let take = channel.take(self.seat, TURN_BYTES, &mut Copies::shared());
+                self.hand(&channel, take);
+            }
+        }
+    }
+
+    /// Puts frames on a channel's lane; a task waits for the client if it does not take them at once.
+    fn write(&self, channel: &Arc<Channel>, mut frames: Frames, more: bool) {
+        let mut lanes = self.lanes.lock();
+        let Some((number, lane)) = lane_of(&mut *lanes, channel) else {
+            return;
+        };
+        let written = match &mut lane.stream {
+            Some(stream) => stream.try_write(&mut frames),
+            None => Ok(false),
+        };
+        match written {
+            Ok(true) if more => self.note(channel),
+            Ok(true) => {}
+            Ok(false) => {
+                let Some(me) = self.me.upgrade() else { return };
+                lane.busy = true;
+                lane.backlog.push(channel);
+                let stream = lane.stream.take();
+                tokio::spawn(me.wait(number, stream, frames));
+            }
+            Err(error) => self.fail(&error),
+        }
+    }
+
+    /// What is to be written of what a channel had, and whether there is more.
+    fn frames(&self, channel: &Arc<Channel>, take: Take) -> Option<(Frames, bool)> {
+        match take {
+            Take::Nothing => None,
+            Take::Ended(frame) => {
+                if let Some(member) = self.member.upgrade() {
+                    member.ended(channel);
+                }
+                self.shared.metrics.ended.inc();
+                Some((Frames::from_iter([frame]), false))
+            }
+            Take::Behind { .. } => {
+                self.catch_up(channel);
+                None
+            }
+            Take::Chunk(chunk) => {
+                self.worker
+                    .delivered
+                    .add(chunk.frames.len(), total(&chunk.frames));
+                Some((chunk.frames, chunk.more))
+            }
+        }
+    }
+
+    /// Writes to a lane while it has to be waited for its client.
+    async fn wait(self: Arc<Self>, number: usize, mut stream: Option<FrameWriter>, mut frames: Frames) {
+        loop {
+            let written = async {
+                let stream = opened(&mut stream, &*self.link, STREAM_LIVE, 0).await?;
+                stream.write(&mut frames).await
+            };
+            if let Err(error) = written.await {
+                return self.fail(&error);
+            }
+            frames = loop {
+                let next = self.next(number, &mut stream);
+                let Some(channel) = next.filter(|_| !self.is_stopped()) else {
+                    return;
+                };
+                if let Some(frame) = channel.take_audience(self.seat) {
+                    self.again(number, &channel);
+                    break Frames::from_iter([frame]);
+                }
+                let take = channel.take(self.seat, TURN_BYTES, &mut Copies::shared());
+                if let Some((frames, more)) = self.frames(&channel, take) {
+                    if more {
+                        self.again(number, &channel);
+                    }
+                    break frames;
+                }
+            };
+        }
+    }
+
+    /// The channel whose turn it is on a busy lane; gives the stream back when there is none.
+    fn next(&self, number: usize, stream: &mut Option<FrameWriter>) -> Option<Arc<Channel>> {
+        let mut lanes = self.lanes.lock();
+        let lane = lanes.get_mut(number)?;
+        let next = lane.backlog.pop();
+        if next.is_none() {
+            (lane.busy, lane.stream) = (false, stream.take());
+        }
+        next
+    }
+
+    fn again(&self, number: usize, channel: &Arc<Channel>) {
+        if let Some(lane) = self.lanes.lock().get_mut(number) {
+            lane.backlog.push(channel);
+        }
+    }
+
+    /// The link is of no use: a client that stops its lanes cannot be delivered to.
+    fn fail(&self, error: &WriteError) {
+        self.stop();
+        self.link.close(CLOSE_NORMAL, &error.to_string());
+    }
+
+    /// Serves a channel from pages until its ring has what the session lacks.
+    fn catch_up(&self, channel: &Arc<Channel>) {
+        let mut bulk = self.bulk();
+        bulk.queue.push(channel);
+        if !bulk.busy
+            && let Some(me) = self.me.upgrade()
+        {
+            bulk.busy = true;
+            let stream = bulk.stream.take();
+            tokio::spawn(me.pages(stream));
+        }
+    }
+
+    async fn pages(self: Arc<Self>, mut stream: Option<FrameWriter>) {
+        while let Some(channel) = self.next_behind(&mut stream).filter(|_| !self.is_stopped()) {
+            match self.page(&channel).await {
+                Ok(None) => self.note(&channel),
+                Ok(Some(mut frames)) => {
+                    let bytes = total(&frames);
+                    let written = async {
+                        let stream = opened(&mut stream, &*self.link, STREAM_BULK, BULK_PRIORITY).await?;
+                        stream.write(&mut frames).await
+                    };
+                    if let Err(error) = written.await {
+                        return self.fail(&error);
+                    }
+                    self.shared.metrics.catch_up_bytes.inc_by(bytes);
+                    self.bulk().queue.push(&channel);
+                }
+                Err(error) => {
+                    let channel_number = channel.info().number;
+                    tracing::debug!(channel = %channel_number, %error, "cannot read a catch-up page yet");
+                    self.bulk().queue.push(&channel);
+                    sleep(jittered(PAGE_RETRY)).await;
+                }
+            }
+        }
+    }
+
+    fn next_behind(&self, stream: &mut Option<FrameWriter>) -> Option<Arc<Channel>> {
+        let mut bulk = self.bulk();
+        let next = bulk.queue.pop();
+        if next.is_none() {
+            (bulk.busy, bulk.stream) = (false, stream.take());
+        }
+        next
+    }
+
+    /// The next page of a subscription behind the ring; `None` if the ring serves it again.
+    async fn page(&self, channel: &Channel) -> Result<Option<Vec<Bytes>>, Refused> {
+        let Some((epoch, from)) = channel.behind(self.seat) else {
+            return Ok(None);
+        };
+        let Some(reserved) = self
+            .member
+            .upgrade()
+            .map(|member| member.reserve_catch_up(channel, from))
+        else {
+            return Ok(None);
+        };
+        let reservation = reserved.map_err(Refused::rate_limited)?;
+        let info = channel.info();
+        let ask = PageAsk::behind(from, PAGE_ENTRIES_MAX);
+        let page = self.shared.pages.page(info, ask, None, Deadline::start()).await;
+        if let Some(reservation) = reservation {
+            reservation.release();
+        }
+        let page = page?;
+        self.shared.metrics.catch_up_pages.inc();
+        if page.epoch != epoch || (page.entries.is_empty() && page.prev <= from) {
+            // The feed is about to say that the log was rebuilt.
+            return Err(Refused::unavailable("the page is not contiguous with the ring"));
+        }
+        let Some(member) = self.member.upgrade() else {
+            return Ok(None);
+        };
+        // Other sessions may have emptied the buckets during the read.
+        let allowance = member
+            .admit_catch_up(channel, from)
+            .map_err(Refused::rate_limited)?;
+        match channel.advance(self.seat, from, &page) {
+            Advance::Gone => Ok(None),
+            Advance::NotTold => {
+                channel.look();
+                Err(Refused::unavailable(
+                    "the feed has not delivered all fences of the page",
+                ))
+            }
+            Advance::To(last) => {
+                let mut page = page;
+                page.entries.retain(|entry| entry.seq <= last);
+                let frames = page::deliveries(info.number, from, &page, member.who.number);
+                if let Some(allowance) = allowance {
+                    allowance.debit(total(&frames));
+                }
+                // Nothing is left of what the session lacked: the ring goes on, or says that it is over.
+                Ok((!frames.is_empty()).then_some(frames))
+            }
+        }
+    }
+}
+
+impl Receiver for Outbox {
+    fn news(&self, channel: &Arc<Channel>) {
+        self.worker.rounds.begin(channel);
+    }
+
+    fn is_ready(&self, channel: &Arc<Channel>) -> bool {
+        let mut lanes = self.lanes.lock();
+        let Some((_, lane)) = lane_of(&mut *lanes, channel) else {
+            return false;
+        };
+        if lane.busy {
+            lane.backlog.push(channel);
+        }
+        !lane.busy
+    }
+
+    fn hand(&self, channel: &Arc<Channel>, take: Take) {
+        if let Some((frames, more)) = self.frames(channel, take).filter(|_| !self.is_stopped()) {
+            self.write(channel, frames, more);
+        }
+    }
+
+    fn pass(&self, channel: &Arc<Channel>, signal: &Arc<Signal>) {
+        let dropped = self.worker.rounds.signal(channel, signal);
+        self.shared.metrics.signals_dropped.inc_by(dropped);
+    }
+
+    fn hear(&self, signal: &Arc<Signal>) {
+        self.tell(signal);
+    }
+
+    fn note(&self, channel: &Arc<Channel>) {
+        self.queue.lock().push(channel);
+        if !self.listed.swap(true, Ordering::AcqRel)
+            && let Some(me) = self.me.upgrade()
+        {
+            self.worker.rounds.push(me);
+        }
+    }
+}
+
+/// A channel's live deliveries all come on one lane.
+fn lane_of<'a>(lanes: &'a mut [Lane], channel: &Channel) -> Option<(usize, &'a mut Lane)> {
+    let number = usize::try_from(channel.info().number.0 % u64::from(LIVE_LANES)).ok()?;
+    Some((number, lanes.get_mut(number)?))
+}
+
+fn total(frames: &[Bytes]) -> u64 {
+    frames.iter().map(|frame| frame.len() as u64).sum()
+}
+
+/// The stream, opened at its first use: its first byte says what it is for.
+async fn opened<'a>(
+    stream: &'a mut Option<FrameWriter>,
+    link: &dyn Link,
+    kind: u8,
+    priority: i32,
+) -> Result<&'a mut FrameWriter, WriteError> {
+    let writer = match stream.take() {
+        Some(writer) => writer,
+        None => {
+            let mut writer = FrameWriter::new(link.open_uni().await?);
+            writer.set_priority(priority);
+            writer.write_one(Bytes::copy_from_slice(&[kind])).await?;
+            writer
+        }
+    };
+    Ok(stream.insert(writer))
+}

@@ -1,0 +1,673 @@
+//! Readiness of an edge: which shards have a reachable leader.
+//!
+//! The edge is not ready without the meta shard. If other shards or whole planes are unreachable, it serves the
+//! rest: other edges most likely lack the same shards, and only this one has its clients' grants.
+//!
+//! Core nodes are polled twice a second, since an idle edge sends no other requests. A response stays valid
+//! for [`REACH_LAST`], which is longer than an election or an intercontinental round trip.
+//!
+//! Silence from all nodes cannot be caused by an election, so it counts sooner: after [`REACH_SILENT`] plus
+//! two round trips. Any packet is a sign of life, even a bare acknowledgement, which after a partition
+//! arrives a round trip or two before the responses that wait for retransmissions. During silence the nodes
+//! are polled more often, because QUIC's own retransmissions back off.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use parking_lot::Mutex;
+use throng_protocol::cluster::{Answer, MetaRequest, NodeRequest, PeerId, Reply, Request};
+use throng_protocol::ids::{NodeId, ShardId};
+use throng_protocol::placement::{ClusterMap, META_SHARD, Plane};
+use throng_transport::PathStats;
+use tokio::sync::watch;
+use tokio::time::{Duration, Instant, sleep};
+
+use super::{Miss, Upstream};
+use crate::limits::{
+    ELECTION_SPARE, REACH_ANSWER, REACH_INTERVAL, REACH_INTERVAL_DOUBT, REACH_LAST, REACH_SILENT,
+};
+
+/// Nodes and shards named in one line; the rest are counted.
+const NAMED_MAX: usize = 20;
+
+/// Planes for which a starting edge waits, since their leaders may be about to report.
+const AWAITED: [Plane; 2] = [Plane::Management, Plane::Message];
+
+/// What core nodes have said, and when.
+#[derive(Debug, Default)]
+pub(super) struct Reach {
+    told: Mutex<NodeReports>,
+    ready: watch::Sender<bool>,
+    /// Set while the edge can serve nobody.
+    cut_off: watch::Sender<bool>,
+}
+
+/// The last sign of a node.
+#[derive(Debug, Clone, Copy)]
+struct Heard {
+    at: Instant,
+    /// Bytes that had come from it by then.
+    bytes: u64,
+    round_trip: Duration,
+}
+
+#[derive(Debug, Default)]
+struct NodeReports {
+    /// When each node answered last.
+    nodes: BTreeMap<NodeId, Instant>,
+    heard: BTreeMap<NodeId, Heard>,
+    /// When a node last said that it leads a shard.
+    led: BTreeMap<ShardId, Instant>,
+    /// When a node last answered without saying what it leads, as those of an older version do.
+    untold: Option<Instant>,
+    /// Whether there was no sign of any node when this was looked at last.
+    silent: bool,
+    /// When the first sign came after that.
+    back: Option<Instant>,
+    /// Since when the edge has had a map and the meta shard's leader, without interruption.
+    connected: Option<Instant>,
+    /// Whether the start is over: all shards have had leaders, or enough time to report them.
+    started: bool,
+}
+
+/// What is out of an edge's reach.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Lack {
+    /// Whether it can serve clients all the same, though not all of them everything.
+    pub serves: bool,
+    /// Shards without a leader that it reaches, as far as it knows any.
+    pub shards: usize,
+    /// What is missing, and what to do.
+    pub text: String,
+}
+
+impl Lack {
+    fn of_all(text: String) -> Self {
+        Self {
+            serves: false,
+            shards: 0,
+            text,
+        }
+    }
+}
+
+/// How far an edge serves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Service {
+    Whole,
+    Part,
+    None,
+}
+
+impl NodeReports {
+    fn take(&mut self, node: NodeId, answer: &Answer, now: Instant) {
+        self.nodes.insert(node, now);
+        match answer {
+            Ok(Reply::Leads(shards)) => self.led.extend(shards.iter().map(|shard| (*shard, now))),
+            _ => self.untold = Some(now),
+        }
+        // Where nothing measures the way, answers are the only signs.
+        self.heard(node, now).at = now;
+    }
+
+    /// Takes a look at what has come from a node: other than before is a sign of it.
+    fn look(&mut self, node: NodeId, path: PathStats, now: Instant) {
+        let heard = self.heard(node, now);
+        if heard.bytes != path.bytes_received {
+            *heard = Heard {
+                at: now,
+                bytes: path.bytes_received,
+                round_trip: path.round_trip.unwrap_or_default(),
+            };
+        }
+    }
+
+    fn heard(&mut self, node: NodeId, now: Instant) -> &mut Heard {
+        self.heard.entry(node).or_insert(Heard {
+            at: now,
+            bytes: 0,
+            round_trip: Duration::ZERO,
+        })
+    }
+
+    /// Whether none of the nodes has given a sign for so long and two round trips.
+    fn all_silent(&self, nodes: &[NodeId], wait: Duration, now: Instant) -> bool {
+        let is_silent = |node: &NodeId| {
+            let heard = self.heard.get(node);
+            heard.is_none_or(|heard| now.duration_since(heard.at) > wait + heard.round_trip * 2)
+        };
+        nodes.iter().all(is_silent)
+    }
+
+    /// Whether the core has been heard again a moment ago, after it was silent: who leads is about to be told, and what clients
+    /// ask for waits for that.
+    fn is_returning(&mut self, nodes: &[NodeId], now: Instant) -> bool {
+        let silent = self.all_silent(nodes, REACH_SILENT, now);
+        if std::mem::replace(&mut self.silent, silent) != silent {
+            self.back = (!silent).then_some(now);
+        }
+        self.back(now).is_some()
+    }
+
+    /// Since when it is, as it was seen last.
+    fn back(&self, now: Instant) -> Option<Instant> {
+        self.back.filter(|back| now.duration_since(*back) <= REACH_LAST)
+    }
+
+    /// Whether the core is lost, and not only leaders that an election may replace yet.
+    fn is_lost(&self, map: Option<&ClusterMap>, seeds: &[NodeId], now: Instant) -> bool {
+        let serves = |at| self.lack(map, seeds, at).is_none_or(|lack| lack.serves);
+        let nodes: Vec<NodeId> = self.heard.keys().copied().collect();
+        let earlier = now.checked_sub(ELECTION_SPARE).unwrap_or(now);
+        !serves(now) && (self.all_silent(&nodes, REACH_SILENT, now) || !serves(earlier))
+    }
+
+    /// The shards that no node has recently reported leading.
+    fn leaderless(&self, map: &ClusterMap, now: Instant) -> Vec<ShardId> {
+        let fresh = |at: Option<&Instant>| at.is_some_and(|at| now.duration_since(*at) <= REACH_LAST);
+        if fresh(self.untold.as_ref()) {
+            return Vec::new();
+        }
+        let shards = map.shards.iter().map(|shard| shard.id);
+        shards.filter(|shard| !fresh(self.led.get(shard))).collect()
+    }
+
+    /// Updates `connected` and `started`, and returns the leaderless shards.
+    fn observe(&mut self, map: &ClusterMap, now: Instant) -> Vec<ShardId> {
+        let leaderless = self.leaderless(map, now);
+        self.connected = (!leaderless.contains(&META_SHARD)).then(|| self.connected.unwrap_or(now));
+        self.started |= leaderless.is_empty() || self.is_steady(now);
+        leaderless
+    }
+
+    fn is_steady(&self, now: Instant) -> bool {
+        self.connected
+            .is_some_and(|since| now.duration_since(since) > REACH_LAST)
+    }
+
+    /// What is out of reach; `None` if nothing is.
+    fn lack(&self, map: Option<&ClusterMap>, seeds: &[NodeId], now: Instant) -> Option<Lack> {
+        let fresh = |at: Option<&Instant>| at.is_some_and(|at| now.duration_since(*at) <= REACH_LAST);
+        let nodes = match map {
+            Some(map) => map.nodes.iter().map(|node| node.id).collect(),
+            None => seeds.to_vec(),
+        };
+        let silent: Vec<NodeId> = nodes
+            .iter()
+            .copied()
+            .filter(|node| !fresh(self.nodes.get(node)))
+            .collect();
+        if silent.len() == nodes.len() || self.all_silent(&nodes, REACH_SILENT, now) {
+            return Some(Lack::of_all(format!(
+                "no core node answers this edge ({}): check that they run, and the network between them and this edge",
+                list(&nodes)
+            )));
+        }
+        let Some(map) = map else {
+            return Some(Lack::of_all(
+                "no core node has sent the cluster map yet".to_owned(),
+            ));
+        };
+        let unled = self.leaderless(map, now);
+        if unled.is_empty() {
+            return None;
+        }
+        let which = format!(
+            "{} of {} shards have no leader that this edge reaches",
+            unled.len(),
+            map.shards.len()
+        );
+        let lost = |plane: &Plane| {
+            let mut shards = map.shards.iter().filter(|shard| shard.plane == *plane).peekable();
+            shards.peek().is_some() && shards.all(|shard| unled.contains(&shard.id))
+        };
+        let text = match silent.is_empty() {
+            true => format!("{which} ({}): see the logs of the core nodes", list(&unled)),
+            false => format!(
+                "{which}; core nodes that do not answer: {}. Start them, or fix the network to them",
+                list(&silent)
+            ),
+        };
+        Some(Lack {
+            serves: !lost(&Plane::Meta) && (self.started || !AWAITED.iter().any(lost)),
+            shards: unled.len(),
+            text,
+        })
+    }
+}
+
+fn list<T: std::fmt::Display>(items: &[T]) -> String {
+    let named: Vec<String> = items.iter().take(NAMED_MAX).map(ToString::to_string).collect();
+    match items.len().saturating_sub(NAMED_MAX) {
+        0 => named.join(", "),
+        more => format!("{} and {more} more", named.join(", ")),
+    }
+}
+
+impl Upstream {
+    /// What is missing to serve any client, and what to do; `None` if nothing is.
+    pub fn missing(&self) -> Option<String> {
+        self.lack().filter(|lack| !lack.serves).map(|lack| lack.text)
+    }
+
+    /// What is out of reach, though the edge may serve clients; `None` if nothing is.
+    pub fn lack(&self) -> Option<Lack> {
+        let map = self.current_map();
+        let seeds = self.places.configured();
+        let told = self.reach.told.lock();
+        told.lack(map.as_deref(), &seeds, Instant::now())
+    }
+
+    fn is_lost(&self) -> bool {
+        let (map, seeds) = (self.current_map(), self.places.configured());
+        let told = self.reach.told.lock();
+        told.is_lost(map.as_deref(), &seeds, Instant::now())
+    }
+
+    /// Waits until nothing is out of reach, or the edge serves all the same when that has lasted.
+    pub async fn reached(&self) {
+        let mut ready = self.reach.ready.subscribe();
+        // Fails only if the upstream is gone, which `self` rules out.
+        let _ = ready.wait_for(|ready| *ready).await;
+    }
+
+    /// Set while the edge can serve nobody. Until an edge that starts has looked for long enough, it is not.
+    pub fn cut_off(&self) -> watch::Receiver<bool> {
+        self.reach.cut_off.subscribe()
+    }
+
+    /// Asks the core nodes what they lead, for ever, and writes down when the edge can serve and when not.
+    pub async fn keep_reach(&self) {
+        let mut asked = FuturesUnordered::new();
+        let mut waited_for = BTreeSet::new();
+        let began = Instant::now();
+        let (mut said, mut ask_at) = (None, began);
+        loop {
+            let (nodes, now) = (self.all_nodes(), Instant::now());
+            let overdue = self.look(&nodes);
+            if now >= ask_at || overdue || !*self.reach.ready.borrow() {
+                ask_at = now + REACH_INTERVAL;
+                for node in nodes {
+                    // An answer that is overdue may be lost. A question ends by itself, so that few are open at once.
+                    if waited_for.insert(node) || overdue {
+                        asked.push(async move { (node, self.leads_of(node).await) });
+                    }
+                }
+            }
+            let pause = sleep(REACH_INTERVAL_DOUBT);
+            tokio::pin!(pause);
+            loop {
+                tokio::select! {
+                    () = &mut pause => break,
+                    Some((node, answer)) = asked.next() => {
+                        waited_for.remove(&node);
+                        if let Some(answer) = answer {
+                            self.reach.told.lock().take(node, &answer, Instant::now());
+                            // What has come with it is no later sign.
+                            self.look(&[node]);
+                        }
+                    }
+                }
+                self.judge(began, &mut said);
+            }
+            self.judge(began, &mut said);
+        }
+    }
+
+    /// Takes a look at what has come from the nodes, and says whether something is overdue: there were signs, and now there
+    /// are none of any node.
+    fn look(&self, nodes: &[NodeId]) -> bool {
+        let now = Instant::now();
+        let mut told = self.reach.told.lock();
+        for node in nodes {
+            if let Some(path) = self.pool.path(PeerId::Core(*node)) {
+                told.look(*node, path, now);
+            }
+        }
+        !told.heard.is_empty() && told.all_silent(nodes, REACH_INTERVAL, now)
+    }
+
+    /// Tells whoever waits, and the log, how far the edge can serve, if that is new.
+    fn judge(&self, began: Instant, said: &mut Option<Service>) {
+        self.update_outages();
+        let lack = self.lack();
+        let service = match &lack {
+            None => Service::Whole,
+            Some(lack) if lack.serves => Service::Part,
+            Some(_) => Service::None,
+        };
+        // An edge that starts has asked nobody yet.
+        let starting = said.is_none() && began.elapsed() < REACH_LAST;
+        let ready = match service {
+            Service::Whole => true,
+            Service::Part => !starting,
+            Service::None => false,
+        };
+        let returning = self
+            .reach
+            .told
+            .lock()
+            .is_returning(&self.all_nodes(), Instant::now());
+        let cut_off = !starting && !returning && self.is_lost();
+        for (tell, now) in [(&self.reach.ready, ready), (&self.reach.cut_off, cut_off)] {
+            tell.send_if_modified(|known| std::mem::replace(known, now) != now);
+        }
+        if *said == Some(service) || (!ready && starting) {
+            return;
+        }
+        *said = Some(service);
+        match lack {
+            None => tracing::info!("ready: every shard has a leader that this edge reaches"),
+            Some(Lack {
+                serves: true, text, ..
+            }) => tracing::warn!("ready, but degraded: {text}"),
+            Some(Lack { text, .. }) => tracing::warn!("not ready: {text}"),
+        }
+    }
+
+    fn update_outages(&self) {
+        let Some(map) = self.current_map() else { return };
+        let now = Instant::now();
+        let mut told = self.reach.told.lock();
+        let mut leaderless = told.observe(&map, now);
+        if !told.started {
+            return;
+        }
+        drop(told);
+        // Replies to requests count too: a poll may be stuck behind them on a congested lane.
+        let replies = |shard| {
+            self.leader(shard)
+                .is_some_and(|node| self.led_by(shard, node, REACH_LAST))
+        };
+        leaderless.retain(|shard| !replies(*shard));
+        self.outages.update(&leaderless, now);
+    }
+
+    /// Whether the edge has reached the core for long enough to have heard from all leaders.
+    pub(super) fn is_steady(&self) -> bool {
+        self.reach.told.lock().is_steady(Instant::now())
+    }
+
+    /// When the core was heard again after all of it was silent, if that is a moment ago.
+    pub(super) fn back(&self) -> Option<Instant> {
+        self.reach.told.lock().back(Instant::now())
+    }
+
+    /// Whether a node has answered lately.
+    pub(super) fn is_reached(&self, node: NodeId) -> bool {
+        let told = self.reach.told.lock();
+        told.nodes.get(&node).is_some_and(|at| at.elapsed() <= REACH_LAST)
+    }
+
+    /// The core nodes of the map, or those of the configuration while there is none.
+    pub(super) fn all_nodes(&self) -> Vec<NodeId> {
+        match self.current_map() {
+            Some(map) => map.nodes.iter().map(|node| node.id).collect(),
+            None => self.places.configured(),
+        }
+    }
+
+    pub(super) async fn leads_of(&self, node: NodeId) -> Option<Answer> {
+        let until = Instant::now() + REACH_ANSWER;
+        let asked = match self.ask(node, &Request::Node(NodeRequest::Leads), until).await {
+            // It cannot say what it leads, but that it is there.
+            Err(Miss::Older) => self.ask(node, &Request::Meta(MetaRequest::Map), until).await,
+            asked => asked,
+        };
+        match asked {
+            Ok(reply) => {
+                if let Reply::Leads(shards) = &reply {
+                    self.leads_these(node, shards);
+                    // The probes of an unresponsive node see its recovery first.
+                    let led = shards.iter().map(|shard| (*shard, Instant::now()));
+                    self.reach.told.lock().led.extend(led);
+                }
+                Some(Ok(reply))
+            }
+            Err(Miss::Refused(refusal)) => Some(Err(refusal)),
+            Err(Miss::Silent { .. } | Miss::Older) => None,
+        }
+    }
+}
+
+#[cfg(test)]
+impl Upstream {
+    /// As if the core had been heard again now, after all of it was silent.
+    pub(super) fn come_back(&self) {
+        self.reach.told.lock().back = Some(Instant::now());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::UdpSocket;
+    use std::sync::Arc;
+
+    use throng_protocol::cluster::Refusal;
+    use throng_protocol::ids::EdgeId;
+    use throng_protocol::placement::NodeInfo;
+    use throng_transport::dev_ca::DevCa;
+    use throng_transport::{ClusterEndpoint, ClusterPool, ClusterTls};
+    use tokio::time::{Duration, timeout};
+
+    use super::*;
+    use crate::config::CoreAddress;
+    use crate::metrics::Metrics;
+    use crate::upstream::addresses::Source;
+
+    fn map() -> ClusterMap {
+        let node = |id| NodeInfo {
+            id: NodeId(id),
+            address: String::new(),
+        };
+        ClusterMap::initial((1..=3).map(node).collect(), (1, 2, 0), 3)
+    }
+
+    /// What a node says, by the places of shards in the map.
+    fn leads(map: &ClusterMap, places: &[usize]) -> Answer {
+        let shards = places.iter().map(|place| map.shards[*place].id);
+        Ok(Reply::Leads(shards.collect()))
+    }
+
+    #[test]
+    fn an_edge_serves_while_it_reaches_the_leader_of_every_shard() {
+        let (map, start) = (map(), Instant::now());
+        let at = |ms| start + Duration::from_millis(ms);
+        let limit = u64::try_from(REACH_LAST.as_millis()).unwrap();
+        let seeds = [1, 2, 3].map(NodeId);
+        let mut told = NodeReports::default();
+        let text = |lack: Option<Lack>| lack.unwrap().text;
+        let none = text(told.lack(None, &seeds, at(0)));
+        assert!(
+            none.starts_with("no core node answers this edge (1, 2, 3)"),
+            "{none}"
+        );
+        for (node, places) in [(1, &[0, 3][..]), (2, &[1]), (3, &[2])] {
+            told.take(NodeId(node), &leads(&map, places), at(0));
+        }
+        let mapless = text(told.lack(None, &seeds, at(0)));
+        assert!(mapless.contains("map"), "{mapless}");
+        // Signs of nodes that say nothing of leaders.
+        let signs = |bytes_received| PathStats {
+            bytes_received,
+            ..PathStats::default()
+        };
+        told.look(NodeId(1), signs(1), at(limit));
+        assert_eq!(told.lack(Some(&map), &seeds, at(limit)), None, "an election");
+        // Node 2 is gone, which the others have not noticed or cannot mend.
+        for (node, places) in [(1, &[0, 3][..]), (3, &[2])] {
+            told.take(NodeId(node), &leads(&map, places), at(limit));
+        }
+        let gone = text(told.lack(Some(&map), &seeds, at(limit + 1)));
+        assert!(
+            gone.starts_with("1 of 4 shards have no leader") && gone.contains("answer: 2."),
+            "{gone}"
+        );
+        told.take(NodeId(3), &leads(&map, &[1, 2]), at(limit + 2));
+        assert_eq!(
+            told.lack(Some(&map), &seeds, at(limit + 3)),
+            None,
+            "another leads"
+        );
+        // All answer, and nobody leads.
+        for node in 1..=3 {
+            told.take(NodeId(node), &leads(&map, &[]), at(limit * 3));
+        }
+        let unled = text(told.lack(Some(&map), &seeds, at(limit * 3)));
+        assert!(
+            unled.starts_with("4 of 4 shards") && unled.contains("logs"),
+            "{unled}"
+        );
+    }
+
+    #[test]
+    fn two_seconds_and_two_round_trips_without_a_sign_of_any_node_are_the_loss_of_the_core() {
+        let (map, start) = (map(), Instant::now());
+        let at = |ms| start + Duration::from_millis(ms);
+        let mut told = NodeReports::default();
+        let far = |bytes_received| PathStats {
+            round_trip: Some(Duration::from_millis(250)),
+            bytes_received,
+            ..PathStats::default()
+        };
+        for node in 1..=3 {
+            told.take(NodeId(node), &leads(&map, &[0, 1, 2, 3]), at(0));
+            told.look(NodeId(node), far(100), at(0));
+        }
+        assert_eq!(told.lack(Some(&map), &[], at(2_500)), None);
+        let lost = told.lack(Some(&map), &[], at(2_501)).unwrap();
+        assert!(!lost.serves && lost.text.starts_with("no core node answers this edge (1, 2, 3)"));
+        // One of them acknowledges something, and has not answered yet.
+        told.look(NodeId(1), far(100), at(2_600));
+        assert!(told.lack(Some(&map), &[], at(2_600)).is_some(), "nothing new");
+        told.look(NodeId(2), far(130), at(2_600));
+        assert_eq!(told.lack(Some(&map), &[], at(2_600)), None);
+    }
+
+    #[test]
+    fn clients_are_not_sent_away_while_a_slow_election_runs() {
+        let (map, start) = (map(), Instant::now());
+        let at = |ms| start + Duration::from_millis(ms);
+        let mut told = NodeReports::default();
+        for node in 1..=3 {
+            told.take(NodeId(node), &leads(&map, &[0, 1, 2, 3]), at(0));
+        }
+        let mut after = |ms| {
+            for node in 1..=3 {
+                told.take(NodeId(node), &leads(&map, &[]), at(ms));
+            }
+            let serves = told.lack(Some(&map), &[], at(ms)).is_none_or(|lack| lack.serves);
+            (serves, told.is_lost(Some(&map), &[], at(ms)))
+        };
+        assert_eq!(after(2_900), (true, false));
+        // The votes, the next question, and an answer from another continent.
+        assert_eq!(after(2_900 + 500 + 300), (false, false));
+        assert_eq!(after(4_600), (false, true));
+    }
+
+    #[test]
+    fn a_starting_edge_waits_for_management_and_messages() {
+        // The meta shard, one of groups and two of channels.
+        let (map, now) = (map(), Instant::now());
+        let lack = |places: &[usize]| {
+            let mut told = NodeReports::default();
+            told.take(NodeId(1), &leads(&map, places), now);
+            told.lack(Some(&map), &[], now)
+                .map(|lack| (lack.serves, lack.shards))
+        };
+        assert_eq!(lack(&[0, 1, 2, 3]), None);
+        assert_eq!(lack(&[0, 1, 2]), Some((true, 1)));
+        assert_eq!(lack(&[0, 1]), Some((false, 2)), "no channel");
+        assert_eq!(lack(&[0, 2, 3]), Some((false, 1)), "no group");
+        assert_eq!(lack(&[1, 2, 3]), Some((false, 1)), "no app");
+    }
+
+    #[test]
+    fn after_its_start_an_edge_needs_only_the_meta_shard() {
+        let (map, start) = (map(), Instant::now());
+        let mut told = NodeReports::default();
+        let mut after = |seconds, places: &[usize]| {
+            let now = start + Duration::from_secs(seconds);
+            told.take(NodeId(1), &leads(&map, places), now);
+            told.observe(&map, now);
+            (
+                told.lack(Some(&map), &[], now).unwrap().serves,
+                told.is_steady(now),
+            )
+        };
+        assert_eq!(after(0, &[0]), (false, false));
+        assert_eq!(after(4, &[0]), (true, true));
+        assert_eq!(after(8, &[1, 2, 3]), (false, false));
+        assert_eq!(after(12, &[0]), (true, false));
+    }
+
+    #[test]
+    fn a_core_that_is_heard_again_is_trusted_until_it_can_have_said_who_leads() {
+        let (nodes, start) = ([1, 2].map(NodeId), Instant::now());
+        let at = |ms| start + Duration::from_millis(ms);
+        let path = |bytes_received| PathStats {
+            bytes_received,
+            ..PathStats::default()
+        };
+        let mut told = NodeReports::default();
+        told.look(NodeId(1), path(10), at(0));
+        assert!(!told.is_returning(&nodes, at(0)), "it was not away");
+        assert!(!told.is_returning(&nodes, at(60_000)), "it is away");
+        told.look(NodeId(1), path(11), at(60_000));
+        assert!(told.is_returning(&nodes, at(60_000)));
+        for second in 61..70 {
+            told.look(NodeId(1), path(second), at(second * 1_000));
+            assert_eq!(told.is_returning(&nodes, at(second * 1_000)), second <= 63);
+        }
+    }
+
+    #[test]
+    fn nodes_of_an_older_version_say_nothing_and_are_trusted() {
+        let (map, now) = (map(), Instant::now());
+        let mut told = NodeReports::default();
+        told.take(NodeId(1), &Err(Refusal::NoAccess), now);
+        assert_eq!(told.lack(Some(&map), &[], now), None);
+        assert!(told.lack(Some(&map), &[], now + REACH_LAST * 2).is_some());
+    }
+
+    #[tokio::test]
+    async fn an_idle_edge_looks_for_a_node_where_the_map_has_it_when_it_is_not_where_it_was() {
+        let folder = tempfile::tempdir().unwrap();
+        let ca = DevCa::open(folder.path()).unwrap();
+        let files = ca.node(PeerId::Edge(EdgeId(1)), "test").unwrap();
+        let tls = ClusterTls::load(&files.ca, &files.cert, &files.key, "test").unwrap();
+        let endpoint = ClusterEndpoint::bind(([127, 0, 0, 1], 0).into(), &tls).unwrap();
+        let nobody = UdpSocket::bind(("127.0.0.1", 0)).unwrap();
+        let seed = CoreAddress {
+            id: NodeId(1),
+            address: nobody.local_addr().unwrap().to_string(),
+        };
+        let files = ca.node(PeerId::Core(NodeId(1)), "test").unwrap();
+        let tls = ClusterTls::load(&files.ca, &files.cert, &files.key, "test").unwrap();
+        let moved = ClusterEndpoint::bind(([127, 0, 0, 1], 0).into(), &tls).unwrap();
+        let mut map = map();
+        map.nodes[0].address = moved.local_addr().unwrap().to_string();
+        tokio::spawn(async move {
+            while let Some(handshake) = moved.accept().await {
+                let connection = handshake.finish(Duration::from_secs(20)).await.unwrap();
+                tokio::spawn(async move { connection.closed().await });
+            }
+        });
+        let pool = ClusterPool::new(Arc::new(endpoint));
+        let upstream = Upstream::new(pool, vec![seed], Metrics::default());
+        upstream.map.send_replace(Some(Arc::new(map.clone())));
+        let source = || {
+            upstream
+                .places
+                .of(NodeId(1), Some(&map))
+                .map(|(_, source)| source)
+        };
+        assert_eq!(source(), Some(Source::Configuration));
+        let found = async {
+            while source() != Some(Source::Map) {
+                assert_eq!(upstream.leads_of(NodeId(1)).await, None);
+            }
+        };
+        timeout(Duration::from_secs(20), found).await.unwrap();
+    }
+}
