@@ -1,9 +1,48 @@
-//! Caches of the core's state: history, the directory, and the token keys and rate limits of apps.
+//! Caches of the core's state: history, the directory, and the token keys, revoked tokens and rate limits of apps.
 
 pub(crate) mod auth;
 mod bounded;
 pub(crate) mod directory;
 pub(crate) mod history;
 pub(crate) mod rate_limits;
+mod revoked_tokens;
 
+use std::sync::Arc;
+
+use crate::clock::Clock;
+use crate::metrics::Metrics;
+use crate::upstream::Upstream;
+use auth::Auth;
 pub(crate) use bounded::{Cache, Coalesce};
+use directory::Directory;
+use history::{HistoryCache, PageStore};
+use rate_limits::RateLimits;
+use revoked_tokens::RevokedTokens;
+
+/// The caches of one incarnation of the cluster.
+#[derive(Debug)]
+pub(crate) struct Caches {
+    pub directory: Arc<Directory>,
+    pub history: Arc<HistoryCache>,
+    pub auth: Auth,
+    pub rate_limits: RateLimits,
+    pub revoked_tokens: RevokedTokens,
+}
+
+impl Caches {
+    pub fn new(
+        clock: Clock,
+        upstream: &Arc<Upstream>,
+        store: Option<PageStore>,
+        connections_max: usize,
+        metrics: &Metrics,
+    ) -> Self {
+        Self {
+            directory: Arc::new(Directory::new(Arc::clone(upstream), connections_max)),
+            history: Arc::new(HistoryCache::new(Arc::clone(upstream), store, metrics.clone())),
+            auth: Auth::new(Arc::clone(upstream)),
+            rate_limits: RateLimits::new(clock, Arc::clone(upstream), metrics.clone()),
+            revoked_tokens: RevokedTokens::default(),
+        }
+    }
+}

@@ -13,6 +13,8 @@
 //! requests to shard leaders. It has only soft state: clients own their positions, and the core owns logs and
 //! memberships. It is independent of the core's storage and replication. It retries a request only for about
 //! the duration of an election; further retries belong to the SDK.
+//!
+//! The layers are `node`, `session`, `requests`, `live`, `cache` and `upstream`. Each imports only those after it.
 
 mod cache;
 mod clock;

@@ -1,10 +1,74 @@
-//! Live state: the feeds, lanes and polls that follow the core, and the sessions that they notify.
+//! Live state: the feeds, lanes and polls that follow the core, and the [members](member) that they notify.
 
 pub(crate) mod channels;
 pub(crate) mod erasures;
+pub(crate) mod grants;
 pub(crate) mod inbox;
 pub(crate) mod lists;
 pub(crate) mod member;
 pub(crate) mod page;
-pub(crate) mod presence;
+mod presence;
 pub(crate) mod profiles;
+
+use std::sync::Arc;
+
+use throng_protocol::cluster::EdgePlace;
+
+use crate::cache::Caches;
+use crate::cache::directory::Directory;
+use crate::clock::Clock;
+use crate::config::GatewayConfig;
+use crate::metrics::Metrics;
+use crate::upstream::Upstream;
+use channels::Channels;
+use lists::{Budget, Lists};
+use presence::Presence;
+use profiles::ProfileWatches;
+
+/// The live state of one incarnation of the cluster.
+#[derive(Debug)]
+pub(crate) struct Live {
+    directory: Arc<Directory>,
+    pub channels: Arc<Channels>,
+    pub lists: Lists,
+    pub presence: Presence,
+    pub profiles: ProfileWatches,
+}
+
+impl Live {
+    pub fn new(
+        config: &GatewayConfig,
+        clock: Clock,
+        upstream: &Arc<Upstream>,
+        caches: &Caches,
+        list_requests_per_second: u32,
+        metrics: &Metrics,
+    ) -> Self {
+        let channels = Channels::new(
+            clock,
+            config.limits.ring(),
+            Arc::clone(upstream),
+            Arc::clone(&caches.directory),
+            Arc::clone(&caches.history),
+            metrics.clone(),
+        );
+        let list_budget = Budget::new(list_requests_per_second, metrics.lists.clone());
+        let place = EdgePlace {
+            region: config.region.clone(),
+            address: config.address(),
+        };
+        Self {
+            directory: Arc::clone(&caches.directory),
+            channels: Arc::new(channels),
+            lists: Lists::new(Arc::clone(upstream), list_budget),
+            presence: Presence::new(clock, Arc::clone(upstream), place),
+            profiles: ProfileWatches::new(Arc::clone(upstream)),
+        }
+    }
+
+    /// Ends all feeds and presence lanes.
+    pub fn stop(&self) {
+        self.channels.stop();
+        self.presence.stop();
+    }
+}

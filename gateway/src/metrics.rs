@@ -24,14 +24,14 @@ use throng_protocol::ids::{EdgeId, Region};
 use throng_transport::{HandedCounts, HandshakeCounts, Lifetime};
 
 use crate::refused::Refused;
-use crate::upstream::Way;
 use certificates::Certificates;
 use core_nodes::CoreNodes;
-use history::PageCounts;
 use latency::Durations;
 use modes::ModeCounts;
 use rate_limits::RateLimitCounts;
 
+pub(crate) use core_nodes::LinkStats;
+pub(crate) use history::PageCounts;
 use inbox::InboxCounts;
 pub(crate) use lists::ListCounts;
 pub(crate) use modes::BusyChannel;
@@ -162,7 +162,7 @@ impl Metrics {
     }
 
     /// Takes over how the ways to the core nodes are now.
-    pub fn observe_core_nodes(&self, ways: &[Way]) {
+    pub fn observe_core_nodes(&self, ways: &[LinkStats]) {
         self.core_nodes.observe(ways);
     }
 

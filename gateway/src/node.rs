@@ -1,13 +1,14 @@
-//! The lifecycle of an edge: start, drain and stop.
+//! The lifecycle of an edge: start, drain and stop. This is the only layer that sees all others.
 
-pub(crate) mod availability;
+mod availability;
 mod error;
 mod incarnation;
 mod listener;
 mod monitoring;
 mod reload;
-pub(crate) mod state;
-pub(crate) mod workers;
+mod state;
+mod tasks;
+mod workers;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -27,33 +28,32 @@ use tokio::time::{Duration, Instant, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use self::incarnation::Follower;
 use crate::cache::history::PageStore;
 use crate::clock::{Clock, TimeSource};
 use crate::config::GatewayConfig;
 use crate::limits::FAREWELL;
 use crate::metrics::Metrics;
+use crate::session::DrainNotice;
 use crate::settings::GatewaySettings;
 
-use self::state::{Current, DrainNotice, Shared};
+use self::state::{Current, Process, State};
 use self::workers::{Serving, Workers};
 pub use error::GatewayError;
 
 /// A running edge. Dropping it stops it at once; [`Self::drain`] lets clients leave first.
 #[derive(Debug)]
 pub struct Gateway {
-    pub(crate) shared: Current,
-    pub(crate) certificates: CertificatesInUse,
-    pub(crate) workers: Arc<Workers>,
-    pub(crate) cluster: Arc<ClusterEndpoint>,
+    process: Arc<Process>,
+    current: Current,
+    workers: Arc<Workers>,
     /// Where clients come by WebSocket, if they may.
-    pub(crate) web_socket: Option<Arc<WebSocketPort>>,
+    web_socket: Option<Arc<WebSocketPort>>,
     clients: TaskTracker,
     stop: CancellationToken,
     listen: SocketAddr,
     observe: Option<SocketAddr>,
     /// Other edges, as clients are told.
-    pub(crate) edges: watch::Sender<Arc<[String]>>,
+    edges: watch::Sender<Arc<[String]>>,
 }
 
 /// Where an edge listens for clients.
@@ -206,7 +206,6 @@ impl Gateway {
         if let Some(port) = parts.web_socket.as_ref().filter(|_| !balancers.is_empty()) {
             port.trust_proxies(balancers);
         }
-        let cluster = Arc::new(parts.cluster);
         let listen = parts
             .clients
             .local_addr()
@@ -215,38 +214,39 @@ impl Gateway {
         let metrics = Metrics::default();
         metrics.identify(config.id, config.region.as_ref());
         let clock = Clock::start(parts.time);
-        cluster.set_claim(Claim::Undecided);
-        let shared = Shared::new(
-            &config,
-            settings,
+        parts.cluster.set_claim(Claim::Undecided);
+        let process = Arc::new(Process {
+            settings: watch::Sender::new(settings),
             clock,
-            Arc::clone(&cluster),
-            parts.pages,
+            endpoint: Arc::new(parts.cluster),
+            store: parts.pages,
             metrics,
-        );
-        let (certificates, shared) = (shared.certificates.clone(), Current::new(shared));
+            floods: Arc::default(),
+            certificates: CertificatesInUse::default(),
+        });
+        let current = Current::new(State::new(&config, Arc::clone(&process)));
         let (clients, stop) = (TaskTracker::new(), CancellationToken::new());
         let web_socket = parts.web_socket.map(Arc::new);
         let workers = parts.clients.serve(Serving {
-            shared: shared.clone(),
+            current: current.clone(),
             clients: clients.clone(),
             stop: stop.clone(),
             web_socket: web_socket.clone(),
         })?;
         workers.set_origins(&config.web_origins);
-        let mut gateway = Self {
-            shared,
-            certificates,
+        let observe = parts.observe.as_ref();
+        let gateway = Self {
+            process,
+            current,
             workers: Arc::new(workers),
-            cluster,
             web_socket,
             clients,
             stop,
             listen,
-            observe: None,
+            observe: observe.and_then(|listener| listener.local_addr().ok()),
             edges: watch::Sender::new(config.edges.clone().into()),
         };
-        gateway.spawn(&config, parts.observe);
+        tasks::start_for_process(&gateway, &config, parts.observe);
         tracing::info!(
             version = env!("CARGO_PKG_VERSION"),
             id = %config.id,
@@ -258,33 +258,6 @@ impl Gateway {
             config.id
         );
         Ok(gateway)
-    }
-
-    fn spawn(&mut self, config: &GatewayConfig, observed: Option<TcpListener>) {
-        if let Some(listener) = observed {
-            self.observe = listener.local_addr().ok();
-            tokio::spawn(monitoring::serve(
-                listener,
-                self.shared.clone(),
-                Arc::clone(&self.workers),
-                self.stop.clone(),
-            ));
-        }
-        let follower = Follower {
-            config: config.clone(),
-            current: self.shared.clone(),
-            endpoint: Arc::clone(&self.cluster),
-            workers: Arc::clone(&self.workers),
-            edges: self.edges.subscribe(),
-            stop: self.stop.clone(),
-        };
-        tokio::spawn(self.stop.clone().run_until_cancelled_owned(follower.run()));
-        let floods = Arc::clone(&self.shared.get().floods);
-        tokio::spawn(
-            self.stop
-                .clone()
-                .run_until_cancelled_owned(async move { floods.keep_watch().await }),
-        );
     }
 
     /// Where clients connect to.
@@ -304,30 +277,30 @@ impl Gateway {
 
     /// Why the edge is not ready for clients, in short; `None` if it is. [`Self::missing`] says more.
     pub fn unready(&self) -> Option<&'static str> {
-        let draining = self.shared.get().drain.borrow().is_some();
+        let draining = self.current.get().is_draining();
         self.missing().map(|missing| match draining {
             true => "the edge is draining",
             false if missing == monitoring::LOADING => monitoring::LOADING,
-            false if self.shared.get().upstream.missing().is_none() => "the edge's certificate has expired",
+            false if self.current.get().upstream.missing().is_none() => "the edge's certificate has expired",
             false => "the edge cannot reach the shard leaders that it needs",
         })
     }
 
     /// What the edge lacks to serve clients, and what to do about it; `None` if nothing. What `/readyz` says.
     pub fn missing(&self) -> Option<String> {
-        monitoring::missing(&self.shared.get())
+        monitoring::missing(&self.current.get())
     }
 
     /// Waits until the edge has the list of erased users, and reaches the leader of every shard, or enough of them if others stay
     /// out of reach.
     pub fn ready(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            let mut states = self.shared.subscribe();
+            let mut states = self.current.subscribe();
             loop {
-                let shared = Arc::clone(&states.borrow_and_update());
+                let state = Arc::clone(&states.borrow_and_update());
                 let serves = async {
-                    shared.revoked_tokens.until_loaded().await;
-                    shared.upstream.reached().await;
+                    state.caches.revoked_tokens.until_loaded().await;
+                    state.upstream.reached().await;
                 };
                 tokio::select! {
                     biased;
@@ -347,7 +320,7 @@ impl Gateway {
             self.workers.refuse_new();
             let edges = Arc::clone(&self.edges.borrow());
             let notice = DrainNotice::new(self.clients.len(), within, edges);
-            self.shared.get().drain.send_replace(Some(notice));
+            self.current.get().sessions.drain.send_replace(Some(notice));
             self.clients.close();
             let all_left = timeout_at(until, self.clients.wait()).await.is_ok();
             let left = if all_left { 0 } else { self.clients.len() };
@@ -360,9 +333,9 @@ impl Gateway {
             let _ = timeout(FAREWELL, self.workers.wait_idle()).await;
             // Core nodes would go on counting this edge for seconds if the process ended before they have heard of it.
             self.stop.cancel();
-            self.cluster.close(0, "the edge has stopped");
-            let _ = timeout(FAREWELL, self.cluster.wait_idle()).await;
-            if let Some(store) = self.shared.get().pages.store() {
+            self.process.endpoint.close(0, "the edge has stopped");
+            let _ = timeout(FAREWELL, self.process.endpoint.wait_idle()).await;
+            if let Some(store) = &self.process.store {
                 store.close().await;
             }
             tracing::info!(closed = left, "stopped");
@@ -374,12 +347,10 @@ impl Gateway {
 impl Drop for Gateway {
     fn drop(&mut self) {
         self.stop.cancel();
-        let shared = self.shared.get();
-        shared.channels.stop();
-        shared.presence.stop();
+        self.current.get().live.stop();
         let draining = u32::from(Code::Draining.number());
         self.workers.close(draining, "the edge has stopped");
-        self.cluster.close(0, "the edge has stopped");
+        self.process.endpoint.close(0, "the edge has stopped");
     }
 }
 

@@ -1,8 +1,8 @@
-//! Dispatches a session's requests under its user's grant.
+//! The handlers of client requests, one file per subject. This file executes calls under the user's grant.
 //!
 //! Membership is checked before the channel, so that errors do not reveal whether a channel exists.
 
-pub(crate) mod admission;
+mod admission;
 mod changes;
 mod channel_list;
 mod channels;
@@ -20,7 +20,7 @@ mod notifications;
 mod preferences;
 mod presence;
 mod profiles;
-pub(crate) mod read_batches;
+mod read_batches;
 mod send;
 mod signal;
 mod subscribe;
@@ -38,14 +38,42 @@ use throng_protocol::limits::IDEMPOTENCY_WINDOW_MS;
 use throng_protocol::message::{Done, Message, RequestId};
 use throng_protocol::placement::PlacementKey;
 
-use crate::cache::directory::{Granted, KnownChannel};
+use crate::cache::Caches;
+use crate::cache::directory::{Directory, Granted, KnownChannel};
+use crate::cache::history::HistoryCache;
 use crate::clock::Clock;
 use crate::limits::{ATTEMPT_AHEAD_MS, ELECTION_WAIT, SOON};
+use crate::live::Live;
 use crate::live::channels::Channel;
 use crate::live::member::Member;
-use crate::node::state::Shared;
+use crate::metrics::Metrics;
 use crate::refused::Refused;
-use crate::upstream::{Deadline, PageAsk};
+use crate::upstream::{Deadline, PageAsk, Upstream};
+use read_batches::Reads;
+
+/// The dependencies of the handlers, shared by all sessions.
+#[derive(Debug)]
+pub(crate) struct Context {
+    upstream: Arc<Upstream>,
+    directory: Arc<Directory>,
+    history: Arc<HistoryCache>,
+    live: Arc<Live>,
+    reads: Arc<Reads>,
+    metrics: Metrics,
+}
+
+impl Context {
+    pub fn new(upstream: &Arc<Upstream>, caches: &Caches, live: &Arc<Live>, metrics: &Metrics) -> Self {
+        Self {
+            upstream: Arc::clone(upstream),
+            directory: Arc::clone(&caches.directory),
+            history: Arc::clone(&caches.history),
+            live: Arc::clone(live),
+            reads: Arc::new(Reads::new(Arc::clone(upstream))),
+            metrics: metrics.clone(),
+        }
+    }
+}
 
 /// What a request that succeeded is answered with.
 pub(crate) struct Answer {
@@ -83,7 +111,7 @@ use carry_out;
 /// One session's requests.
 #[derive(Clone)]
 pub(crate) struct Requests {
-    pub shared: Arc<Shared>,
+    pub context: Arc<Context>,
     pub member: Arc<Member>,
     /// That of the connection: the client reckons by it.
     pub clock: Clock,
@@ -103,13 +131,14 @@ impl Requests {
 
     /// What the core's clock says.
     fn core_now_ms(&self) -> u64 {
-        let ahead_ms = self.shared.upstream.core_ahead_ms();
+        let ahead_ms = self.context.upstream.core_ahead_ms();
         self.clock.again().now_ms().saturating_add_signed(ahead_ms)
     }
 
     /// A moment that the client has reckoned, by the core's clock.
     fn by_core(&self, unix_ms: u64) -> u64 {
-        self.clock.by_other(self.shared.upstream.core_ahead_ms(), unix_ms)
+        self.clock
+            .by_other(self.context.upstream.core_ahead_ms(), unix_ms)
     }
 
     /// Asks a channel's shard by the right of the session's user, which is renewed when it is outdated.
@@ -123,7 +152,7 @@ impl Requests {
         let (mut granted, info) = self.readable(group, channel, by).await?;
         loop {
             let request = request(&info, granted.grant.clone());
-            match self.shared.upstream.call_shard(info.shard, &request, by).await {
+            match self.context.upstream.call_shard(info.shard, &request, by).await {
                 Ok(reply) => return Ok((info, reply)),
                 // With memory of its own, which a message need not bring with it.
                 Err(refused) => Box::pin(self.confirm(refused, &mut granted, &info, by)).await?,
@@ -138,7 +167,7 @@ impl Requests {
         request: Request,
         by: Deadline,
     ) -> Result<Reply, Refused> {
-        let (who, upstream) = (&self.member.who, &self.shared.upstream);
+        let (who, upstream) = (&self.member.who, &self.context.upstream);
         let key = PlacementKey::Session(&who.app, &who.user);
         if !upstream.places(key, by).await? {
             let text = format!("the cluster has no session shards, which store {feature}");
@@ -167,7 +196,7 @@ impl Requests {
         channel: &ChannelId,
         by: Deadline,
     ) -> Result<(Granted, KnownChannel), Refused> {
-        let directory = &self.shared.directory;
+        let directory = &self.context.directory;
         let who = &self.member.who;
         let known = directory.known_channel(&who.app, group, channel, by);
         let known = async { Ok::<_, Refused>(known.await) };
@@ -198,9 +227,9 @@ impl Requests {
                 ..ask.clone()
             };
             let reader = Some(self.member.who.number);
-            match self.shared.pages.page(info, ask, reader, by).await {
+            match self.context.history.page(info, ask, reader, by).await {
                 Ok(page) => {
-                    self.shared.directory.note_epoch(info.number, page.epoch);
+                    self.context.directory.note_epoch(info.number, page.epoch);
                     return Ok(page);
                 }
                 Err(refused) => self.confirm(refused, granted, info, by).await?,
@@ -229,7 +258,7 @@ impl Requests {
             confirmed => return confirmed,
         };
         tracing::debug!(channel = %info.number, %refused, "the channel may not have reached its shard yet");
-        self.shared.directory.confirm_channel(info, by).await?;
+        self.context.directory.confirm_channel(info, by).await?;
         by.wait(ELECTION_WAIT).await;
         if by.passed() {
             return Err(Refused::unavailable("the channel is being created"));
@@ -249,7 +278,7 @@ impl Requests {
         if refused.stale {
             return self.renew(granted, group, by).await;
         }
-        let (who, directory) = (&self.member.who, &self.shared.directory);
+        let (who, directory) = (&self.member.who, &self.context.directory);
         if refused.may_be_exempt() && !granted.fresh && !directory.is_down(&who.app, group) {
             let permissions = |granted: &Granted| granted.grant.read().ok().map(|claims| claims.permissions);
             if let Ok(fresh) = directory.fresh_grant(who, group, by.at_most(SOON)).await
@@ -278,7 +307,7 @@ impl Requests {
         if by.passed() {
             return Err(Refused::unavailable("the user's grant is being renewed"));
         }
-        let directory = &self.shared.directory;
+        let directory = &self.context.directory;
         *granted = directory.fresh_grant(&self.member.who, group, by).await?;
         Ok(())
     }

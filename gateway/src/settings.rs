@@ -1,7 +1,7 @@
 //! The settings of an edge, each declared once with its default, its description and whether it reloads.
 //!
 //! The doc comments of the fields are operator documentation: `throng config gateway` and docs/operate/settings.md are generated
-//! from them. Code reads the current values from `Shared::settings`.
+//! from them. Code reads the current values from a watch channel.
 
 use std::path::PathBuf;
 use std::time::Duration;

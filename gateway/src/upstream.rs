@@ -52,7 +52,6 @@ use crate::upstream::queues::{LaneQueues, cost_of, flow_of};
 use crate::upstream::readiness::Reach;
 
 pub(crate) use crate::upstream::identity::Choice;
-pub(crate) use crate::upstream::link_stats::Way;
 
 /// When a request must be answered, and how long a node may work on it.
 #[derive(Debug, Clone, Copy)]

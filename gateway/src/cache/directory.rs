@@ -29,7 +29,6 @@ use crate::upstream::{Deadline, Upstream};
 use generations::Generations;
 use grants::HeldGrant;
 pub(crate) use prefetch::Opens;
-pub(crate) use upkeep::keep_grants;
 
 /// The epoch of a channel's log unless it was made anew, or another channel had its name.
 const FIRST_EPOCH: Epoch = Epoch(1);

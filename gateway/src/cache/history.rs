@@ -35,15 +35,15 @@ use crate::limits::{
 use crate::metrics::Metrics;
 use crate::refused::Refused;
 use crate::upstream::{Deadline, PageAsk, Upstream};
-use revalidation::{Asked, Questions};
+use revalidation::{Asked, Revalidator};
 
-/// The pages of an edge.
+/// Serves pages of logs, from the cache where possible.
 #[derive(Debug)]
-pub(crate) struct Pages {
+pub(crate) struct HistoryCache {
     upstream: Arc<Upstream>,
     /// `None` if nothing is kept.
     store: Option<PageStore>,
-    questions: Arc<Questions>,
+    revalidator: Arc<Revalidator>,
     /// What is being read from core nodes.
     reading: Coalesce<Unit, Result<Arc<Kept>, Refused>>,
     /// Places that somebody has asked for lately.
@@ -82,10 +82,10 @@ enum Made {
     Nothing,
 }
 
-impl Pages {
+impl HistoryCache {
     pub fn new(upstream: Arc<Upstream>, store: Option<PageStore>, metrics: Metrics) -> Self {
         Self {
-            questions: Arc::new(Questions::new(Arc::clone(&upstream), metrics.clone())),
+            revalidator: Arc::new(Revalidator::new(Arc::clone(&upstream), metrics.clone())),
             upstream,
             store,
             reading: Coalesce::default(),
@@ -98,11 +98,6 @@ impl Pages {
             older_core: Mutex::default(),
             metrics,
         }
-    }
-
-    /// What is kept, if anything is.
-    pub fn store(&self) -> Option<&PageStore> {
-        self.store.as_ref()
     }
 
     /// A page of a channel's log for a reader, or for a subscriber who catches up and whom the edge judges.
@@ -207,7 +202,7 @@ impl Pages {
                 return Ok(None);
             }
             let grant = ask.grant.as_ref();
-            let place = self.questions.place(info, &asked, grant, by).await?;
+            let place = self.revalidator.place(info, &asked, grant, by).await?;
             self.ends.insert(info.number, (place.epoch, place.head));
             let page = self.make(store, info, ask.direction, &place, reader, round > 0);
             match timeout_at(until, page).await {

@@ -5,6 +5,7 @@
 
 mod history;
 mod refusals;
+mod retries;
 mod usage;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,6 +35,7 @@ use crate::upstream::{Deadline, Upstream};
 
 pub(crate) use history::{Allowance, Reservation};
 pub(crate) use refusals::Attempt;
+pub(crate) use retries::Retries;
 pub(crate) use usage::Origin;
 
 /// The limits of all apps in use.

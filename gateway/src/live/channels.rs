@@ -25,7 +25,7 @@ pub(crate) use receiver::Receiver;
 pub(crate) use typing::Typing;
 
 use crate::cache::directory::Directory;
-use crate::cache::history::Pages;
+use crate::cache::history::HistoryCache;
 use crate::clock::Clock;
 use crate::limits::{BUSIEST_CHANNELS_MAX, HEAD_READS_MAX, POLICY_READS_MAX};
 use crate::metrics::{BusyChannel, Metrics, gauge};
@@ -40,7 +40,7 @@ pub(crate) struct Channels {
     limits: RingLimits,
     upstream: Arc<Upstream>,
     directory: Arc<Directory>,
-    pages: Arc<Pages>,
+    history: Arc<HistoryCache>,
     lanes: Lanes,
     metrics: Metrics,
     overload: Arc<Overload>,
@@ -61,7 +61,7 @@ impl Channels {
         limits: RingLimits,
         upstream: Arc<Upstream>,
         directory: Arc<Directory>,
-        pages: Arc<Pages>,
+        history: Arc<HistoryCache>,
         metrics: Metrics,
     ) -> Self {
         Self {
@@ -70,7 +70,7 @@ impl Channels {
             lanes: Lanes::new(Arc::clone(&upstream)),
             upstream,
             directory,
-            pages,
+            history,
             metrics,
             overload: Arc::default(),
             heads: Semaphore::new(HEAD_READS_MAX),
@@ -79,11 +79,6 @@ impl Channels {
             runtime: Handle::current(),
             followed: Mutex::new(HashMap::new()),
         }
-    }
-
-    /// The pages of their logs.
-    pub fn pages(&self) -> &Arc<Pages> {
-        &self.pages
     }
 
     /// The channel, followed from now on if it was not.
@@ -97,7 +92,7 @@ impl Channels {
             info.clone(),
             self.limits,
             Arc::clone(&self.directory),
-            Arc::clone(&self.pages),
+            Arc::clone(&self.history),
             self.metrics.clone(),
             Arc::clone(&self.overload),
         ));

@@ -1,25 +1,31 @@
 //! The authenticated user of a session, and the session's subscriptions.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
-use throng_fanout::Seat;
-use throng_protocol::ids::{ChannelNumber, DeviceId, Position, Seq, SessionId};
+use throng_fanout::{Seat, Signal};
+use throng_protocol::ids::{ChannelId, ChannelNumber, DeviceId, GroupId, Position, Seq};
 use throng_protocol::limits::SUBSCRIPTIONS_MAX;
 use throng_protocol::rate_limit::Limited;
-use throng_transport::Link;
 
-use super::channels::Channel;
+use super::Live;
+use super::channels::{Channel, Receiver};
 use super::inbox::LiveInbox;
-use super::lists::Watch;
+use super::lists::{Revocation, Watch};
 use crate::cache::directory::Identity;
-use crate::cache::rate_limits::{Allowance, AppLimits, ConnectionSlot, Origin, Reservation};
+use crate::cache::rate_limits::{Allowance, AppLimits, ConnectionSlot, Origin, Reservation, Retries};
 use crate::metrics::LimitOutcome;
-use crate::node::state::Shared;
-use crate::node::workers::Worker;
-use crate::requests::admission::Retries;
-use crate::session::Outbox;
+
+/// A member's path to its client, which the session layer implements.
+pub(crate) trait Sink: Receiver {
+    /// Queues a signal for `sessions`, which must all belong to this session's worker.
+    fn pass_to(&self, sessions: Vec<Arc<dyn Sink>>, signal: &Arc<Signal>);
+    /// Records a signal that this session sends, so that it is not echoed to it.
+    fn own_signal(&self, id: u64);
+    /// Ends all deliveries, before the last frames of the control stream.
+    fn stop(&self);
+}
 
 /// Whether a subscription fits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,12 +60,12 @@ pub(crate) struct Member {
     pub seat: Seat,
     pub who: Identity,
     pub login: Login,
-    pub outbox: Arc<Outbox>,
+    pub egress: Arc<dyn Sink>,
     /// What the client is to hear of the list.
     pub watch: Arc<Watch>,
     pub inbox: LiveInbox,
     pub retries: Mutex<Retries>,
-    pub shared: Arc<Shared>,
+    live: Arc<Live>,
     slot: ConnectionSlot,
     subscriptions: Mutex<FxHashMap<ChannelNumber, Subscription>>,
 }
@@ -84,27 +90,22 @@ impl Subscription {
 
 impl Member {
     pub fn new(
-        shared: Arc<Shared>,
-        worker: Arc<Worker>,
-        link: Arc<dyn Link>,
-        session: SessionId,
+        live: Arc<Live>,
+        seat: Seat,
         who: Identity,
         login: Login,
         slot: ConnectionSlot,
+        egress: impl FnOnce(Weak<Self>) -> Arc<dyn Sink>,
     ) -> Arc<Self> {
-        let seat = Seat {
-            worker: worker.number,
-            session,
-        };
         Arc::new_cyclic(|me| Self {
             seat,
             who,
             login,
-            outbox: Outbox::new(Arc::clone(&shared), worker, link, seat, me.clone()),
-            watch: shared.lists.watch(),
+            egress: egress(me.clone()),
+            watch: live.lists.watch(),
             inbox: LiveInbox::default(),
             retries: Mutex::default(),
-            shared,
+            live,
             slot,
             subscriptions: Mutex::default(),
         })
@@ -113,6 +114,11 @@ impl Member {
     /// The rate limits of the user's app.
     pub fn limits(&self) -> &Arc<AppLimits> {
         &self.slot.limits
+    }
+
+    /// Whether a channel of the user's app is cached as public.
+    pub fn is_public(&self, group: &GroupId, channel: &ChannelId) -> bool {
+        self.live.directory.is_public(&self.who.app, group, channel)
     }
 
     /// The last entry of a subscription that counts as history; 0 if there is none.
@@ -166,8 +172,15 @@ impl Member {
     }
 
     /// From now on, and as long as it lives, the session hears signals to its user.
-    pub fn appear(&self) {
-        self.shared.presence.enter(&self.who, &self.outbox);
+    pub fn appear(self: &Arc<Self>) {
+        self.live.presence.enter(self);
+    }
+
+    /// Closes the connection unless its token was issued after this sign-out.
+    pub fn signed_out(&self, at_ms: u64) {
+        if self.login.predates(at_ms) {
+            self.watch.revoke(Revocation::SignedOut);
+        }
     }
 
     /// Makes room for a subscription.
@@ -227,11 +240,11 @@ impl Member {
 
 impl Drop for Member {
     fn drop(&mut self) {
-        self.shared.presence.leave(&self.who, &self.outbox);
-        self.shared
+        self.live.presence.leave(&self.who, self.seat.session);
+        self.live
             .lists
             .leave(&self.who.app, self.seat.session, &self.watch);
-        self.shared.profiles.leave(self.seat.session);
+        self.live.profiles.leave(self.seat.session);
         for (_, held) in self.subscriptions.get_mut().drain() {
             held.channel.unsubscribe(self.seat);
         }

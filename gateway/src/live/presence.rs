@@ -7,7 +7,7 @@ mod lane;
 mod online;
 mod users;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -18,9 +18,9 @@ use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
 use super::lists::Watch;
+use super::member::Member;
 use crate::cache::directory::Identity;
 use crate::clock::Clock;
-use crate::session::Outbox;
 use crate::upstream::Upstream;
 use lane::Lane;
 use online::Online;
@@ -53,14 +53,14 @@ impl Presence {
     }
 
     /// A session begins.
-    pub fn enter(&self, who: &Identity, session: &Arc<Outbox>) {
-        if let Some(shard) = self.shard_of(&who.app, &who.user) {
-            self.of_shard(shard).enter(who.number, session);
+    pub fn enter(&self, member: &Arc<Member>) {
+        if let Some(shard) = self.shard_of(&member.who.app, &member.who.user) {
+            self.of_shard(shard).enter(member);
         }
     }
 
     /// A session is over.
-    pub fn leave(&self, who: &Identity, session: &Arc<Outbox>) {
+    pub fn leave(&self, who: &Identity, session: SessionId) {
         if let Some(online) = self.of_user(who) {
             online.leave(who.number, session);
         }
@@ -86,7 +86,7 @@ impl Presence {
     }
 
     /// Closes the sessions of erased users.
-    pub fn end_sessions(&self, erased: &BTreeSet<UserNumber>) {
+    pub fn end_sessions(&self, erased: &[UserNumber]) {
         self.online()
             .iter()
             .for_each(|online| online.end_sessions(erased));

@@ -8,9 +8,20 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
+use throng_protocol::ids::NodeId;
+use throng_transport::PathStats;
 
 use super::Labels;
-use crate::upstream::Way;
+
+/// The state of the link to a core node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct LinkStats {
+    pub node: NodeId,
+    /// Whether the node has answered lately.
+    pub reached: bool,
+    /// Of all connections to it together.
+    pub path: PathStats,
+}
 
 /// Figures by core node: there are as many as the cluster's map has.
 #[derive(Debug, Clone, Default)]
@@ -26,9 +37,9 @@ pub(super) struct CoreNodes {
 
 impl CoreNodes {
     /// Updates the series of these nodes, and removes those of nodes that have left the cluster.
-    pub fn observe(&self, ways: &[Way]) {
-        let labels_of = |way: &Way| vec![("core".to_owned(), format!("core-{}", way.node))];
-        let current: Vec<Labels> = ways.iter().map(labels_of).collect();
+    pub fn observe(&self, links: &[LinkStats]) {
+        let labels_of = |link: &LinkStats| vec![("core".to_owned(), format!("core-{}", link.node))];
+        let current: Vec<Labels> = links.iter().map(labels_of).collect();
         let mut exported = self.exported.lock();
         for labels in exported.iter().filter(|labels| !current.contains(labels)) {
             self.reached.remove(labels);
@@ -37,10 +48,10 @@ impl CoreNodes {
             self.received.remove(labels);
         }
         *exported = current;
-        for way in ways {
-            let labels = labels_of(way);
-            self.reached.get_or_create(&labels).set(way.reached.into());
-            match way.path.round_trip.filter(|_| way.reached) {
+        for link in links {
+            let labels = labels_of(link);
+            self.reached.get_or_create(&labels).set(link.reached.into());
+            match link.path.round_trip.filter(|_| link.reached) {
                 Some(round_trip) => {
                     let gauge = self.round_trip.get_or_create(&labels);
                     gauge.set(round_trip.as_secs_f64());
@@ -50,8 +61,8 @@ impl CoreNodes {
                 }
             }
             for (family, bytes) in [
-                (&self.sent, way.path.bytes_sent),
-                (&self.received, way.path.bytes_received),
+                (&self.sent, link.path.bytes_sent),
+                (&self.received, link.path.bytes_received),
             ] {
                 family
                     .get_or_create(&labels)
@@ -87,8 +98,6 @@ impl CoreNodes {
 
 #[cfg(test)]
 mod tests {
-    use throng_protocol::ids::NodeId;
-    use throng_transport::PathStats;
     use tokio::time::Duration;
 
     use super::*;
@@ -98,7 +107,7 @@ mod tests {
     fn a_node_that_is_lost_keeps_its_bytes_and_has_no_round_trip() {
         let metrics = Metrics::default();
         let registry = metrics.registry();
-        let mut way = Way {
+        let mut link = LinkStats {
             node: NodeId(3),
             reached: true,
             path: PathStats {
@@ -107,7 +116,7 @@ mod tests {
                 bytes_received: 900,
             },
         };
-        metrics.observe_core_nodes(&[way]);
+        metrics.observe_core_nodes(&[link]);
         let text = render(&registry).unwrap();
         for line in [
             "throng_gateway_core_reached{core=\"core-3\"} 1\n",
@@ -117,8 +126,8 @@ mod tests {
         ] {
             assert!(text.contains(line), "{line}{text}");
         }
-        way.reached = false;
-        metrics.observe_core_nodes(&[way]);
+        link.reached = false;
+        metrics.observe_core_nodes(&[link]);
         let text = render(&registry).unwrap();
         assert!(text.contains("core_reached{core=\"core-3\"} 0\n"), "{text}");
         assert!(
@@ -127,8 +136,8 @@ mod tests {
         );
         assert!(!text.contains("core_round_trip_seconds{"), "{text}");
 
-        way.node = NodeId(4);
-        metrics.observe_core_nodes(&[way]);
+        link.node = NodeId(4);
+        metrics.observe_core_nodes(&[link]);
         let text = render(&registry).unwrap();
         assert!(
             text.contains("core-4") && !text.contains("core-3"),

@@ -1,14 +1,9 @@
 //! Metrics of history reads and the history cache.
 
-use std::sync::atomic::Ordering;
-
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use throng_protocol::cluster::{Entry, Page};
-
-use super::gauge;
-use crate::cache::history::PageStore;
 
 /// Pages: how many were handed to readers, and what had to be read for that.
 #[derive(Debug, Clone, Default)]
@@ -17,12 +12,12 @@ pub(crate) struct PageCounts {
     served_bytes: Counter,
     core_reads: Counter,
     core_bytes: Counter,
-    disk_reads: Counter,
-    disk_bytes: Counter,
+    pub disk_reads: Counter,
+    pub disk_bytes: Counter,
     /// Questions to shards about pages that are kept.
     pub questions: Counter,
-    evictions: Counter,
-    memory_bytes: Gauge,
+    pub evictions: Counter,
+    pub memory_bytes: Gauge,
 }
 
 impl PageCounts {
@@ -36,19 +31,6 @@ impl PageCounts {
     pub fn read_from_core(&self, entries: &[Entry]) {
         self.core_reads.inc();
         self.core_bytes.inc_by(bytes(entries));
-    }
-
-    /// Takes over what the store has counted.
-    pub fn observe(&self, store: &PageStore) {
-        let counts = store.counts();
-        for (from, to) in [
-            (&counts.evicted, &self.evictions),
-            (&counts.disk_reads, &self.disk_reads),
-            (&counts.disk_bytes, &self.disk_bytes),
-        ] {
-            to.inner().store(from.load(Ordering::Relaxed), Ordering::Relaxed);
-        }
-        self.memory_bytes.set(gauge(store.memory_bytes()));
     }
 
     pub fn register(&self, r: &mut Registry) {

@@ -6,37 +6,20 @@
 //! several edges connects to a healthy one.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use throng_protocol::message::Service;
 use tokio::sync::watch;
 
-use super::state::Shared;
+use super::state::State;
 use super::workers::Workers;
-use crate::limits::{SERVICE_SPREAD, SERVICE_SPREAD_SESSIONS};
-
-/// What clients take for granted until they are told otherwise.
-pub(crate) fn given() -> Service {
-    Service {
-        serves: true,
-        reason: String::new(),
-        edges: Vec::new(),
-    }
-}
-
-/// How long it takes to tell so many sessions, one after the other.
-pub(crate) fn spread_over(sessions: i64) -> Duration {
-    let sessions = u32::try_from(sessions).unwrap_or(0).min(SERVICE_SPREAD_SESSIONS);
-    SERVICE_SPREAD * sessions / SERVICE_SPREAD_SESSIONS
-}
 
 /// Follows whether the edge can serve anybody, for as long as there is a way to the core.
-pub(crate) async fn keep(
-    shared: Arc<Shared>,
+pub(super) async fn keep(
+    state: Arc<State>,
     workers: Arc<Workers>,
     mut others: watch::Receiver<Arc<[String]>>,
 ) {
-    let mut cut_off = shared.upstream.cut_off();
+    let mut cut_off = state.upstream.cut_off();
     cut_off.mark_changed();
     loop {
         tokio::select! {
@@ -53,7 +36,7 @@ pub(crate) async fn keep(
             true => "",
             false => "the edge cannot reach the core",
         };
-        shared.service.send_replace(Service {
+        state.sessions.service.send_replace(Service {
             serves,
             reason: reason.to_owned(),
             edges: edges.to_vec(),

@@ -11,26 +11,25 @@ use tokio::time::{Duration, sleep, timeout};
 use tokio_util::task::TaskTracker;
 
 use super::monitoring;
-use super::state::{Current, Shared};
-use super::workers::Worker;
+use super::state::Current;
 use crate::limits::ACCEPT_PAUSE;
-use crate::session;
+use crate::session::{self, Context, Worker};
 
 /// Where clients are taken in, and who serves them.
 #[derive(Debug, Clone)]
-pub(crate) struct Place {
-    pub shared: Current,
+pub(super) struct Place {
+    pub current: Current,
     pub worker: Arc<Worker>,
     pub endpoint: Arc<ServerEndpoint>,
     pub clients: TaskTracker,
 }
 
 /// Takes clients in until the endpoint is closed.
-pub(crate) async fn run(place: Place) {
+pub(super) async fn run(place: Place) {
     while let Some(handshake) = place.endpoint.accept().await {
-        let shared = place.shared.get();
-        let within = shared.settings.borrow().handshake_timeout();
-        let opening = open_quic(shared, Arc::clone(&place.worker), handshake, within);
+        let context = Arc::clone(&place.current.get().sessions);
+        let within = context.settings.borrow().handshake_timeout();
+        let opening = open_quic(context, Arc::clone(&place.worker), handshake, within);
         place.clients.spawn(serve(Box::pin(opening)));
     }
 }
@@ -47,37 +46,37 @@ async fn serve(opening: BoxFuture<'static, Option<Client>>) {
 }
 
 async fn open_quic(
-    shared: Arc<Shared>,
+    context: Arc<Context>,
     worker: Arc<Worker>,
     handshake: Handshake,
     timeout: Duration,
 ) -> Option<Client> {
     let from = handshake.remote_address();
     let link = handshake.finish(timeout).await;
-    open(shared, worker, from, link).await
+    open(context, worker, from, link).await
 }
 
 /// Waits for the control stream of a client whose handshake is over.
 async fn open(
-    shared: Arc<Shared>,
+    context: Arc<Context>,
     worker: Arc<Worker>,
     from: SocketAddr,
     link: Result<Arc<dyn Link>, HandshakeError>,
 ) -> Option<Client> {
     let link = link
-        .inspect_err(|error| count_failure(&shared, from, error))
+        .inspect_err(|error| count_failure(&context, from, error))
         .ok()?;
-    let open = Open::new(Arc::clone(&shared), Arc::clone(&worker));
-    Some((open, session::accept(shared, worker, link).await?))
+    let open = Open::new(Arc::clone(&context), Arc::clone(&worker));
+    Some((open, session::accept(context, worker, link).await?))
 }
 
-fn count_failure(shared: &Shared, from: SocketAddr, error: &HandshakeError) {
-    shared.metrics.handshakes_failed.inc();
+fn count_failure(context: &Context, from: SocketAddr, error: &HandshakeError) {
+    context.metrics.handshakes_failed.inc();
     tracing::debug!(%from, %error, "handshake failed");
 }
 
 /// Takes clients in that come by WebSocket, for ever.
-pub(crate) async fn run_web_socket(place: Place, port: Arc<WebSocketPort>) {
+pub(super) async fn run_web_socket(place: Place, port: Arc<WebSocketPort>) {
     let listener = match port.listen() {
         Ok(listener) => listener,
         Err(error) => return tracing::error!(%error, "this worker cannot accept WebSocket connections"),
@@ -99,15 +98,15 @@ pub(crate) async fn run_web_socket(place: Place, port: Arc<WebSocketPort>) {
 
 /// Answers a health check, or starts the task of a client.
 async fn screen(place: Place, handshake: WebSocketHandshake) {
-    let shared = place.shared.get();
-    let within = shared.settings.borrow().handshake_timeout();
-    let is_ready = || monitoring::missing(&shared).is_none();
+    let state = place.current.get();
+    let within = state.process.settings.borrow().handshake_timeout();
+    let is_ready = || monitoring::missing(&state).is_none();
     match handshake.screen(&place.endpoint, within, is_ready).await {
         Screened::Upgrade(upgrade) => {
             let opening = open_web_socket(place.clone(), upgrade, within);
             place.clients.spawn(serve(Box::pin(opening)));
         }
-        Screened::Failed { from, error } => count_failure(&shared, from, &error),
+        Screened::Failed { from, error } => count_failure(&state.sessions, from, &error),
         Screened::Closed => {}
     }
 }
@@ -116,17 +115,18 @@ async fn open_web_socket(place: Place, upgrade: WebSocketUpgrade, within: Durati
     let from = upgrade.remote_address();
     let link = timeout(within, upgrade.finish(place.endpoint.origins())).await;
     let link = link.unwrap_or(Err(HandshakeError::Timeout(within)));
-    open(place.shared.get(), place.worker, from, link).await
+    let context = Arc::clone(&place.current.get().sessions);
+    open(context, place.worker, from, link).await
 }
 
 /// Counts an open connection while it lives.
-struct Open(Arc<Shared>, Arc<Worker>);
+struct Open(Arc<Context>, Arc<Worker>);
 
 impl Open {
-    fn new(shared: Arc<Shared>, worker: Arc<Worker>) -> Self {
-        shared.metrics.connections.inc();
+    fn new(context: Arc<Context>, worker: Arc<Worker>) -> Self {
+        context.metrics.connections.inc();
         worker.connections.inc();
-        Self(shared, worker)
+        Self(context, worker)
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::Router;
-use axum::extract::State;
+use axum::extract;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
@@ -13,29 +13,29 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use super::reload::CLIENTS;
-use super::state::{Current, Shared};
+use super::state::{Current, State};
 use super::workers::Workers;
 use crate::metrics;
 
 /// Why an edge that reaches the core cannot admit clients yet.
-pub(crate) const LOADING: &str = "the edge is still reading the list of erased users";
+pub(super) const LOADING: &str = "the edge is still reading the list of erased users";
 
 struct Observed {
-    shared: Current,
+    current: Current,
     workers: Arc<Workers>,
     registry: Registry,
 }
 
 /// Serves until `stop`.
-pub(crate) async fn serve(
+pub(super) async fn serve(
     listener: TcpListener,
-    shared: Current,
+    current: Current,
     workers: Arc<Workers>,
     stop: CancellationToken,
 ) {
-    let registry = shared.get().metrics.registry();
+    let registry = current.get().process.metrics.registry();
     let observed = Arc::new(Observed {
-        shared,
+        current,
         workers,
         registry,
     });
@@ -50,30 +50,30 @@ pub(crate) async fn serve(
     }
 }
 
-async fn readyz(State(observed): State<Arc<Observed>>) -> Response {
-    match missing(&observed.shared.get()) {
+async fn readyz(observed: extract::State<Arc<Observed>>) -> Response {
+    match missing(&observed.current.get()) {
         None => "ready\n".into_response(),
         Some(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")).into_response(),
     }
 }
 
 /// What an edge lacks to serve clients, and what to do about it.
-pub(crate) fn missing(shared: &Shared) -> Option<String> {
-    if shared.drain.borrow().is_some() {
+pub(super) fn missing(state: &State) -> Option<String> {
+    if state.is_draining() {
         return Some("the edge is draining".to_owned());
     }
     let expired = || {
         expired(
-            &shared.certificates.lifetimes(),
-            shared.clock.again().now_ms() / 1_000,
+            &state.process.certificates.lifetimes(),
+            state.process.clock.again().now_ms() / 1_000,
         )
     };
-    let explained = |missing| match shared.upstream.conflict() {
+    let explained = |missing| match state.upstream.conflict() {
         Some(conflict) => format!("{conflict}. Otherwise: {missing}"),
         None => missing,
     };
-    let loading = || (!shared.revoked_tokens.is_loaded()).then(|| LOADING.to_owned());
-    shared
+    let loading = || (!state.caches.revoked_tokens.is_loaded()).then(|| LOADING.to_owned());
+    state
         .upstream
         .missing()
         .map(explained)
@@ -88,19 +88,19 @@ fn expired(certificates: &[Lifetime], now_s: u64) -> Option<String> {
     certificates.iter().any(is_expired).then(|| text.to_owned())
 }
 
-async fn metrics(State(observed): State<Arc<Observed>>) -> Response {
-    let shared = observed.shared.get();
-    shared.channels.observe();
-    let counted = &shared.metrics;
-    counted.ready.set(missing(&shared).is_none().into());
-    let unreached = shared.upstream.lack().map_or(0, |lack| lack.shards);
+async fn metrics(observed: extract::State<Arc<Observed>>) -> Response {
+    let state = observed.current.get();
+    state.live.channels.observe();
+    let counted = &state.process.metrics;
+    counted.ready.set(missing(&state).is_none().into());
+    let unreached = state.upstream.lack().map_or(0, |lack| lack.shards);
     counted.unreached_shards.set(metrics::gauge(unreached));
-    counted.observe_certificates(&shared.certificates.lifetimes());
-    counted.observe_core_nodes(&shared.upstream.ways());
+    counted.observe_certificates(&state.process.certificates.lifetimes());
+    counted.observe_core_nodes(&state.upstream.link_stats());
     counted.observe_handshakes(&observed.workers.handshakes());
     counted.observe_handed(&observed.workers.handed());
-    if let Some(store) = shared.pages.store() {
-        counted.pages.observe(store);
+    if let Some(store) = &state.process.store {
+        store.observe(&counted.pages);
     }
     let (frames, bytes) = observed.workers.delivered();
     counted.observe_delivered(frames, bytes);

@@ -14,12 +14,12 @@ use crate::config::{ClientTlsFiles, ClusterTlsFiles, CoreAddress, GatewayLimits,
 use crate::settings::GatewaySettings;
 
 /// Names of the certificates in use: the one presented to clients, the edge's cluster certificate and the cluster CA.
-pub(crate) const CLIENTS: &str = "clients";
+pub(super) const CLIENTS: &str = "clients";
 const CLUSTER: &str = "cluster";
 const CLUSTER_CA: &str = "cluster_ca";
 
 /// Records the cluster certificate and CA as in use. Returns whether either has changed.
-pub(crate) fn begin_cluster(in_use: &CertificatesInUse, tls: &ClusterTls) -> bool {
+pub(super) fn begin_cluster(in_use: &CertificatesInUse, tls: &ClusterTls) -> bool {
     // No short circuit: both must be recorded.
     in_use.begin(CLUSTER, tls.certificate()) | in_use.begin(CLUSTER_CA, tls.ca())
 }
@@ -27,7 +27,7 @@ pub(crate) fn begin_cluster(in_use: &CertificatesInUse, tls: &ClusterTls) -> boo
 impl Gateway {
     /// The certificates in use, by purpose: `clients`, `cluster` and `cluster_ca`.
     pub fn certificates(&self) -> &CertificatesInUse {
-        &self.certificates
+        &self.process.certificates
     }
 
     /// Reloads the certificate presented to clients, and returns whether it has changed. On an error the old one stays in use.
@@ -46,7 +46,7 @@ impl Gateway {
 
     /// Reloads the cluster certificate and CA, and returns whether either has changed. On an error the old ones stay in use.
     pub fn renew_cluster_certificate(&self, files: &ClusterTlsFiles) -> Result<bool, GatewayError> {
-        let (cluster, me) = (&self.cluster, self.cluster.me());
+        let (cluster, me) = (&self.process.endpoint, self.process.endpoint.me());
         let tls = ClusterTls::load_anew(&files.ca, &files.cert, &files.key, cluster.cluster())?;
         if let PeerId::Edge(id) = me
             && tls.me() != me
@@ -97,7 +97,7 @@ impl Gateway {
             connections_max: limits.connections_max,
             handshakes: limits.handshakes,
             web_origins: web_origins.to_vec(),
-            ..self.shared.get().settings.borrow().clone()
+            ..self.process.settings.borrow().clone()
         };
         self.apply(&settings, cores, edges)
     }
@@ -110,17 +110,17 @@ impl Gateway {
     ) -> Result<(), GatewayError> {
         let checked = settings.check().and_then(|()| check_cores(&cores));
         checked.map_err(GatewayError::Config)?;
-        let shared = self.shared.get();
-        shared
+        let state = self.current.get();
+        self.process
             .settings
             .send_modify(|current| current.reload(settings, true));
-        shared.auth.restrict(settings);
+        state.caches.auth.restrict(settings);
         // The transport keeps its own copy of these.
         let limits = GatewayLimits::default().with_settings(settings);
         self.workers.set_limits(limits.of_endpoint());
         self.workers.set_origins(&settings.web_origins);
-        shared.directory.resize(settings.connections_max);
-        shared.upstream.configure(cores);
+        state.caches.directory.resize(settings.connections_max);
+        state.upstream.configure(cores);
         self.edges.send_replace(edges.into());
         Ok(())
     }

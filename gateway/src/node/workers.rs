@@ -11,10 +11,9 @@
 //! the worker serves its own sessions, with cursors that no other worker writes and with its own copies of
 //! the frames. This module manages threads and knows nothing of messages.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, mpsc};
 
-use prometheus_client::metrics::gauge::Gauge;
 use throng_fanout::WorkerNumber;
 use throng_transport::{
     HandedCounts, HandshakeCounts, Limits, PortWorker, ServerEndpoint, ServerPort, ServerTls, WebSocketPort,
@@ -28,40 +27,12 @@ use super::error::GatewayError;
 use super::listener;
 use super::state::Current;
 use crate::limits::FAREWELL;
-use crate::session::Rounds;
-
-/// What the clients of a worker share.
-#[derive(Debug)]
-pub(crate) struct Worker {
-    /// Which one of the edge's.
-    pub number: WorkerNumber,
-    /// Serves what is delivered to them.
-    pub rounds: Rounds,
-    /// How many they are.
-    pub connections: Gauge,
-    /// What they were sent.
-    pub delivered: Delivered,
-}
-
-/// What a worker has written to live lanes. Counted by each for itself, and added up when somebody asks:
-/// a delivery touches nothing that other threads write to as often.
-#[derive(Debug, Default)]
-pub(crate) struct Delivered {
-    frames: AtomicU64,
-    bytes: AtomicU64,
-}
-
-impl Delivered {
-    pub fn add(&self, frames: usize, bytes: u64) {
-        self.frames.fetch_add(frames as u64, Ordering::Relaxed);
-        self.bytes.fetch_add(bytes, Ordering::Relaxed);
-    }
-}
+use crate::session::Worker;
 
 /// What a worker serves clients with.
 #[derive(Debug, Clone)]
-pub(crate) struct Serving {
-    pub shared: Current,
+pub(super) struct Serving {
+    pub current: Current,
     /// The tasks of all clients.
     pub clients: TaskTracker,
     pub stop: CancellationToken,
@@ -71,12 +42,8 @@ pub(crate) struct Serving {
 
 impl Serving {
     fn worker(&self, number: WorkerNumber, of: usize) -> Arc<Worker> {
-        Arc::new(Worker {
-            number,
-            rounds: Rounds::new(number, of == 1),
-            connections: self.shared.get().metrics.connections_of(number.0),
-            delivered: Delivered::default(),
-        })
+        let connections = self.current.get().process.metrics.connections_of(number.0);
+        Arc::new(Worker::new(number, of, connections))
     }
 
     /// Serves an endpoint until it is closed; deliveries end with `stop`.
@@ -85,7 +52,7 @@ impl Serving {
         let stop = self.stop.clone();
         tokio::spawn(stop.run_until_cancelled_owned(async move { delivering.rounds.run().await }));
         let place = listener::Place {
-            shared: self.shared,
+            current: self.current,
             worker,
             endpoint,
             clients: self.clients,
@@ -100,7 +67,7 @@ impl Serving {
 
 /// The workers of an edge.
 #[derive(Debug)]
-pub(crate) struct Workers {
+pub(super) struct Workers {
     endpoints: Vec<Arc<ServerEndpoint>>,
     workers: Vec<Arc<Worker>>,
 }

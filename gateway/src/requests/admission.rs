@@ -1,7 +1,6 @@
 //! Applies rate limits to a session's requests: the refusal cache and the history limit before a request starts, and their
 //! updates when it ends.
 
-use std::collections::VecDeque;
 use std::hash::BuildHasher as _;
 use std::sync::Arc;
 
@@ -10,13 +9,12 @@ use throng_protocol::cluster::Permissions;
 use throng_protocol::ids::{ChannelId, ChannelNumber, GroupId};
 use throng_protocol::message::Message;
 use throng_protocol::model::Change;
-use throng_protocol::rate::Bucket;
 use throng_protocol::rate_limit::{Kind, Limited};
 use throng_protocol::session::server::ServerRequest;
 
 use super::{Answer, Requests};
 use crate::cache::rate_limits::{Attempt, Origin, Reservation};
-use crate::limits::{RETRIES_RATE, RETRY_AGE_MIN_MS, UNSTORED_MAX, UNSTORED_TTL_MS};
+use crate::limits::RETRY_AGE_MIN_MS;
 use crate::live::member::Member;
 use crate::metrics::LimitOutcome;
 use crate::refused::Refused;
@@ -29,31 +27,6 @@ pub(crate) struct Admitted {
     key: u64,
     /// Only for a read.
     reservation: Option<Reservation>,
-}
-
-/// Lets a session's retries bypass the refusal cache. Only the leader knows whether a request was executed already, and other
-/// sessions can keep the cache filled indefinitely.
-#[derive(Debug, Default)]
-pub(crate) struct Retries {
-    bypasses: Bucket,
-    /// The fingerprints and times of requests that a leader has refused. They were not executed, so they need no bypass.
-    unstored: VecDeque<(u64, u64)>,
-}
-
-impl Retries {
-    fn bypass(&mut self, fingerprint: u64, now_ms: u64) -> bool {
-        let is_recent =
-            |&(refused, at_ms): &(u64, u64)| refused == fingerprint && now_ms < at_ms + UNSTORED_TTL_MS;
-        !self.unstored.iter().any(is_recent) && self.bypasses.take(RETRIES_RATE, now_ms)
-    }
-
-    fn note_unstored(&mut self, fingerprint: u64, now_ms: u64) {
-        self.unstored.retain(|(refused, _)| *refused != fingerprint);
-        if self.unstored.len() >= UNSTORED_MAX {
-            self.unstored.pop_front();
-        }
-        self.unstored.push_back((fingerprint, now_ms));
-    }
 }
 
 impl Requests {
@@ -81,7 +54,7 @@ impl Requests {
 
     fn check_cache(&self, request: &ServerRequest, admitted: &Admitted) -> Result<(), Refused> {
         let (who, limits) = (&self.member.who, self.member.limits());
-        let grant = self.shared.directory.held_grant(who, &admitted.attempt.group);
+        let grant = self.context.directory.held_grant(who, &admitted.attempt.group);
         let Some(limited) = limits.cached_refusal(&admitted.attempt, who.number, grant.is_some()) else {
             return Ok(());
         };
@@ -132,7 +105,7 @@ impl Admitted {
         }) = &result
         {
             let Attempt { group, channel, .. } = &self.attempt;
-            let is_public = |channel| member.shared.directory.is_public(&member.who.app, group, channel);
+            let is_public = |channel| member.is_public(group, channel);
             let is_public = channel.as_ref().is_some_and(is_public);
             limits.cache_refusal(&self.attempt, member.who.number, is_public, limited);
             if !matches!(limited.kind, Kind::Signal | Kind::HistoryBytes) {

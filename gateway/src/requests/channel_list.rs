@@ -96,7 +96,7 @@ impl Requests {
 
     async fn list(&self, read: &ReadList, is_live: bool, by: Deadline) -> Result<List, Refused> {
         let (known, mut capped) = self.own_version(read);
-        let (member, lists) = (&self.member, &self.shared.lists);
+        let (member, lists) = (&self.member, &self.context.live.lists);
         let polls = lists.polls();
         let mut state = self.list_state(read, is_live, by).await?;
         if read.inbox {
@@ -201,7 +201,7 @@ impl Requests {
             position.is_paused = more && capped.used.bytes > 0;
             position.encode()
         });
-        encoded.extend(version.encode_in(self.shared.upstream.incarnation()));
+        encoded.extend(version.encode_in(self.context.upstream.incarnation()));
         capped.groups.extend(page.groups);
         List {
             request: read.request,
@@ -226,7 +226,7 @@ impl Requests {
     /// Decodes a version that this cluster has issued to this user. One of an older release may be another user's, so it does not count.
     fn own_version(&self, read: &ReadList) -> (ListVersion, CappedPart) {
         let (position, rest) = InboxPosition::split(&read.version);
-        let version = ListVersion::decode_in(rest, self.shared.upstream.incarnation())
+        let version = ListVersion::decode_in(rest, self.context.upstream.incarnation())
             .filter(|version| version.owner() == Some(self.list_owner()))
             // Without `inbox`, only the whole list accounts for the capped groups that the client holds.
             .filter(|_| read.inbox || position.is_none());
@@ -240,7 +240,7 @@ impl Requests {
 
     /// Reads the management and session shards, and decides which message shards to leave out.
     async fn list_state(&self, read: &ReadList, is_live: bool, by: Deadline) -> Result<ListState, Refused> {
-        let (member, upstream, with_levels) = (&self.member, &self.shared.upstream, read.levels);
+        let (member, upstream, with_levels) = (&self.member, &self.context.upstream, read.levels);
         let mut outage = Outage::new(read.partial);
         let stored = async {
             let found = match read.only.is_empty() {
@@ -272,7 +272,8 @@ impl Requests {
             }
             let follower = is_live.then_some((member.seat.session, &member.watch));
             Ok(self
-                .shared
+                .context
+                .live
                 .lists
                 .app_defaults
                 .level(&member.who.app, follower)
@@ -303,7 +304,7 @@ impl Requests {
     ) -> Result<(), Refused> {
         let shards: BTreeSet<ShardId> = open_channels(groups).map(|place| place.shard).collect();
         for shard in shards {
-            if !outage.skips(&self.shared.upstream, Plane::Message, shard) {
+            if !outage.skips(&self.context.upstream, Plane::Message, shard) {
                 self.require_shard(read, shard)?;
             }
         }

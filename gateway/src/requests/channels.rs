@@ -24,10 +24,10 @@ impl Requests {
         }
         .of(&who.app, &read.group);
         let placed = PlacementKey::Group(&who.app, &read.group);
-        let (directory, by) = (&self.shared.directory, Deadline::start());
+        let (directory, by) = (&self.context.directory, Deadline::start());
         // Without one the list is told all the same: management has judged who asks for it.
         let granted = async { Ok::<_, Refused>(directory.grant(who, &read.group, by).await) };
-        let told = self.shared.upstream.call_key(placed, &request, by);
+        let told = self.context.upstream.call_key(placed, &request, by);
         let (reply, _) = tokio::try_join!(told, granted)?;
         match reply {
             Reply::MemberChannels {

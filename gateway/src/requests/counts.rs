@@ -50,7 +50,7 @@ impl Requests {
         let mut settings = with_settings.then(|| (who.number, names()));
         // A group without channels still has a level.
         let only_settings = (channels.is_empty() && settings.is_some()).then_some(&channels[..]);
-        if (channels.is_empty() && settings.is_none()) || !self.shared.upstream.places(placed, by).await? {
+        if (channels.is_empty() && settings.is_none()) || !self.context.upstream.places(placed, by).await? {
             return Ok(UserReads::default());
         }
         let ask = |some: &[ChannelNumber]| {
@@ -61,8 +61,8 @@ impl Requests {
                 settings: settings.take(),
             });
             async move {
-                self.shared.metrics.list_requests.inc();
-                match self.shared.upstream.call_key(placed, &request, by).await? {
+                self.context.metrics.list_requests.inc();
+                match self.context.upstream.call_key(placed, &request, by).await? {
                     Reply::Reads(reads) => Ok(reads),
                     other => Err(Refused::unexpected(&other)),
                 }
@@ -87,8 +87,8 @@ impl Requests {
             let asked = groups.iter().flat_map(|group| &group.channels);
             let asked: Vec<ChannelNumber> = asked.map(|ask| ask.channel).collect();
             let request = ShardRequest::Unread { groups }.to(shard);
-            self.shared.metrics.list_requests.inc();
-            match self.shared.upstream.call_shard(shard, &request, by).await? {
+            self.context.metrics.list_requests.inc();
+            match self.context.upstream.call_shard(shard, &request, by).await? {
                 Reply::Unread { index, counts } => Ok((shard, index, asked, counts)),
                 other => Err(Refused::unexpected(&other)),
             }

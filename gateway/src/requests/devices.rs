@@ -55,7 +55,8 @@ impl Requests {
     /// It must not await: requests start in arrival order, so the last report wins.
     async fn set_activity(&self, set: SetActivity) -> Result<Answer, Refused> {
         let member = &self.member;
-        self.shared
+        self.context
+            .live
             .presence
             .set_active(&member.who, member.seat.session, set.active);
         Ok(done(set.request))

@@ -58,7 +58,7 @@ impl Requests {
     }
 
     async fn read_blocks(&self, ReadBlocks { request, after }: ReadBlocks) -> Result<Answer, Refused> {
-        let (who, upstream, by) = (&self.member.who, &self.shared.upstream, Deadline::start());
+        let (who, upstream, by) = (&self.member.who, &self.context.upstream, Deadline::start());
         let query = &BlocksQuery {
             app: who.app.clone(),
             number: who.number,
@@ -82,7 +82,7 @@ impl Requests {
     /// The session's user with another. It registers no name.
     async fn pair_with(&self, other: UserId, by: Deadline) -> Result<UserPair, Refused> {
         let who = &self.member.who;
-        let Some(number) = self.shared.directory.known_user(&who.app, &other, by).await? else {
+        let Some(number) = self.context.directory.known_user(&who.app, &other, by).await? else {
             return Err(Refused::new(
                 Code::TargetUnknown,
                 format!("there is no user {other}"),
@@ -96,7 +96,7 @@ impl Requests {
 
     async fn call_pair(&self, chat: GroupId, request: Request, by: Deadline) -> Result<Reply, Refused> {
         let placed = PlacementKey::Group(&self.member.who.app, &chat);
-        let reply = self.shared.upstream.call_key(placed, &request, by).await;
+        let reply = self.context.upstream.call_key(placed, &request, by).await;
         reply.map_err(|refused| refused.needing_third_level(FEATURE))
     }
 }

@@ -55,7 +55,7 @@ impl Requests {
         let joined = self.group_command(id, &group, &request).await;
         // The grant held, if any, may be of the membership before.
         let Identity { app, number, .. } = &self.member.who;
-        self.shared.directory.doubt_grant(app, &group, *number);
+        self.context.directory.doubt_grant(app, &group, *number);
         joined
     }
 
@@ -72,7 +72,7 @@ impl Requests {
 
     /// Invalidates a cached grant. A failed request must not evict it, or its user could not send until management returns.
     fn after_revocation<T>(&self, group: &GroupId, user: UserNumber, result: &Result<T, Refused>) {
-        let (app, directory) = (&self.member.who.app, &self.shared.directory);
+        let (app, directory) = (&self.member.who.app, &self.context.directory);
         match result {
             Ok(_) => directory.forget_grant(app, group, user),
             Err(_) => directory.doubt_grant(app, group, user),
@@ -87,7 +87,7 @@ impl Requests {
     ) -> Result<Answer, Refused> {
         let placed = PlacementKey::Group(&self.member.who.app, group);
         match self
-            .shared
+            .context
             .upstream
             .call_key(placed, request, Deadline::start())
             .await?
@@ -138,7 +138,7 @@ impl Requests {
     /// The number of the user a right is taken from. A name that has none stands for nobody, by a number that
     /// is never issued: management refuses it as anybody who is no member.
     async fn target(&self, group: &GroupId, user: &UserId, by: Deadline) -> Result<UserNumber, Refused> {
-        let directory = &self.shared.directory;
+        let directory = &self.context.directory;
         // Who has which name is told to members only.
         directory.grant(&self.member.who, group, by).await?;
         let known = directory.known_user(&self.member.who.app, user, by).await?;
@@ -155,7 +155,7 @@ impl Requests {
     ) -> Result<Answer, Refused> {
         let app = &self.member.who.app;
         let placed = PlacementKey::Group(app, group);
-        let reply = self.shared.upstream.call_key(placed, request, by).await;
+        let reply = self.context.upstream.call_key(placed, request, by).await;
         self.after_revocation(group, number, &reply);
         match reply? {
             Reply::Fenced {
@@ -175,7 +175,7 @@ impl Requests {
 
     /// What management says now: a grant that is held may be from before a change.
     async fn read_rights(&self, read: ReadRights) -> Result<Answer, Refused> {
-        let directory = &self.shared.directory;
+        let directory = &self.context.directory;
         let (who, by) = (&self.member.who, Deadline::start());
         let mut granted = directory.fresh_grant(who, &read.group, by).await?;
         if !granted.fresh {

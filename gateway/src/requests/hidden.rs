@@ -57,7 +57,7 @@ impl Requests {
         };
         // Both shards are asked at once. What the second one says is told only if the first lets the user in, and holds if the
         // log is the one that was asked about.
-        let likely = self.shared.directory.epoch(channel);
+        let likely = self.context.directory.epoch(channel);
         let early = request(granted.grant.clone(), likely);
         let early = async { Ok::<_, Refused>(self.ask_own_shard(&early, by).await) };
         let end = self.page(&info, PageAsk::newest(), &mut granted, by);
@@ -84,7 +84,7 @@ impl Requests {
     async fn ask_own_shard(&self, request: &Request, by: Deadline) -> Result<Reply, Refused> {
         let who = &self.member.who;
         let placed = PlacementKey::Session(&who.app, &who.user);
-        self.shared.upstream.call_key(placed, request, by).await
+        self.context.upstream.call_key(placed, request, by).await
     }
 
     /// Asks the session shard of the user, by a grant that is renewed when it has expired. The answer may be there already.
@@ -98,7 +98,7 @@ impl Requests {
     ) -> Result<Reply, Refused> {
         let who = &self.member.who;
         let placed = PlacementKey::Session(&who.app, &who.user);
-        if !self.shared.upstream.places(placed, by).await? {
+        if !self.context.upstream.places(placed, by).await? {
             // Not for the moment: a cluster keeps the shards it began with.
             let text = "the cluster has no session shards, which store hidden messages";
             return Err(Refused::new(Code::Forbidden, text));

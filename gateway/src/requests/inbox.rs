@@ -78,7 +78,7 @@ impl Requests {
 
     /// Reads rows of the user's inbox.
     pub(super) async fn inbox_page(&self, range: InboxRange, by: Deadline) -> Result<InboxPage, Refused> {
-        let (who, map) = (&self.member.who, self.shared.upstream.map_by(by).await?);
+        let (who, map) = (&self.member.who, self.context.upstream.map_by(by).await?);
         let Some(shard) = map.shard_of(PlacementKey::Session(&who.app, &who.user)) else {
             let text = "the cluster has no session shards, which store inboxes";
             return Err(Refused::new(Code::NotSupported, text));
@@ -227,9 +227,9 @@ impl Requests {
         request: InboxRequest,
         by: Deadline,
     ) -> Result<InboxReply, Refused> {
-        self.shared.metrics.list_requests.inc();
+        self.context.metrics.list_requests.inc();
         let reply = self
-            .shared
+            .context
             .upstream
             .call_shard(shard, &request.to(shard), by)
             .await;

@@ -29,7 +29,7 @@ impl Requests {
     async fn find_members(&self, find: FindMembers) -> Result<Answer, Refused> {
         let (app, by) = (&self.member.who.app, Deadline::start());
         // Registers nobody: an unknown name resolves to a number that is no member's.
-        let numbers = self.shared.directory.numbers(app, &find.users, by).await?;
+        let numbers = self.context.directory.numbers(app, &find.users, by).await?;
         self.members(find.request, &find.group, MemberQuery::Find(numbers), by)
             .await
     }
@@ -48,7 +48,7 @@ impl Requests {
         }
         .of(&who.app, group);
         let placed = PlacementKey::Group(&who.app, group);
-        let page = match self.shared.upstream.call_key(placed, &list, by).await {
+        let page = match self.context.upstream.call_key(placed, &list, by).await {
             Ok(Reply::MemberPage(page)) => page,
             Ok(other) => return Err(Refused::unexpected(&other)),
             Err(refused) if refused.older => {

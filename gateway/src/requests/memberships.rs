@@ -77,7 +77,7 @@ impl Requests {
         outage: &mut Outage,
         by: Deadline,
     ) -> Result<Memberships, Refused> {
-        let upstream = &self.shared.upstream;
+        let upstream = &self.context.upstream;
         let mut shards = upstream.shards_of(Plane::Management, by).await?;
         shards.retain(|shard| !outage.skips(upstream, Plane::Management, *shard));
         let ask =
@@ -94,7 +94,7 @@ impl Requests {
         outage: &mut Outage,
         by: Deadline,
     ) -> Result<Memberships, Refused> {
-        let map = self.shared.upstream.map_by(by).await?;
+        let map = self.context.upstream.map_by(by).await?;
         let mut shards: BTreeMap<ShardId, NamedChannels> = BTreeMap::new();
         for (group, channels) in named {
             if let Some(shard) = map.shard_of(PlacementKey::Group(&self.member.who.app, group)) {
@@ -102,7 +102,7 @@ impl Requests {
                 of_shard.insert(group.clone(), channels.clone());
             }
         }
-        shards.retain(|shard, _| !outage.skips(&self.shared.upstream, Plane::Management, *shard));
+        shards.retain(|shard, _| !outage.skips(&self.context.upstream, Plane::Management, *shard));
         let detail = Detail::of_list(titles);
         let ask = |(shard, only): (ShardId, NamedChannels)| async move {
             let (mut groups, mut after) = (Vec::new(), None);
@@ -137,14 +137,14 @@ impl Requests {
         outage: &mut Outage,
         by: Deadline,
     ) -> Result<BTreeMap<GroupId, Membership>, Refused> {
-        let map = self.shared.upstream.map_by(by).await?;
+        let map = self.context.upstream.map_by(by).await?;
         let mut shards: BTreeMap<ShardId, BTreeSet<GroupId>> = BTreeMap::new();
         for group in names {
             if let Some(shard) = map.shard_of(PlacementKey::Group(&self.member.who.app, &group)) {
                 shards.entry(shard.id).or_default().insert(group);
             }
         }
-        shards.retain(|shard, _| !outage.skips(&self.shared.upstream, Plane::Management, *shard));
+        shards.retain(|shard, _| !outage.skips(&self.context.upstream, Plane::Management, *shard));
         let read = |(shard, names): (ShardId, BTreeSet<GroupId>)| async move {
             let (select, detail) = (Selection::Named(names), Detail::of_list(titles));
             let (mut groups, mut after) = (Vec::new(), None);
@@ -191,10 +191,10 @@ impl Requests {
             select,
         }
         .to(shard);
-        self.shared.metrics.list_requests.inc();
-        match self.shared.upstream.call_shard(shard, &request, by).await? {
+        self.context.metrics.list_requests.inc();
+        match self.context.upstream.call_shard(shard, &request, by).await? {
             Reply::Memberships(found) => {
-                self.shared.directory.hold_memberships(who, &found.groups);
+                self.context.directory.hold_memberships(who, &found.groups);
                 Ok(found)
             }
             other => Err(Refused::unexpected(&other)),

@@ -23,7 +23,7 @@ carry_out! {
 impl Requests {
     pub(super) async fn read_mentions(&self, read: ReadMentions) -> Result<Answer, Refused> {
         let by = Deadline::start();
-        let (who, directory) = (&self.member.who, &self.shared.directory);
+        let (who, directory) = (&self.member.who, &self.context.directory);
         let (version, shards) = directory.extent(who, &read.group, by).await?;
         // Roles come and go without a fence: only management knows which the user has now.
         let granted = directory.grant_since(who, &read.group, version, by).await?;
@@ -67,7 +67,7 @@ impl Requests {
             return Ok(mentions);
         }
         let channels = channels.into_iter().cloned().collect();
-        let (who, directory) = (&self.member.who, &self.shared.directory);
+        let (who, directory) = (&self.member.who, &self.context.directory);
         let open = directory.accessible(who, group, channels, by).await?;
         // Another channel may have the name since.
         mentions.retain(|mention| open.iter().any(|info| info.number == mention.number));
@@ -92,7 +92,7 @@ impl Requests {
                 grant: granted.grant.clone(),
             }
             .to(shard);
-            let refused = match self.shared.upstream.call_shard(shard, &request, by).await {
+            let refused = match self.context.upstream.call_shard(shard, &request, by).await {
                 Ok(Reply::Mentions(page)) => return Ok((shard, Some(page))),
                 Ok(other) => return Err(Refused::unexpected(&other)),
                 Err(refused) if refused.stale || refused.is_of_grant() => {

@@ -33,7 +33,7 @@ impl Requests {
                 None => Ok(None),
             }
         };
-        let app_defaults = &self.shared.lists.app_defaults;
+        let app_defaults = &self.context.live.lists.app_defaults;
         let app = async { Ok::<_, Refused>(app_defaults.level(&self.member.who.app, None).await) };
         let own = self.settings(read.group.clone(), now_ms, by);
         let (scope, (settings, local), app) = tokio::try_join!(scope, own, app)?;
@@ -116,7 +116,7 @@ impl Requests {
             PlacementKey::Group(&self.member.who.app, group),
             Request::Notify(request),
         );
-        let result = self.shared.upstream.call_key(key, &request, by).await;
+        let result = self.context.upstream.call_key(key, &request, by).await;
         match notify_reply(result.map_err(|refused| refused.needing_third_level(FEATURE))?)? {
             NotifyReply::Defaults { defaults, channel } => Ok((defaults, channel)),
             other => Err(Refused::unexpected(&Reply::Notify(other.into()))),

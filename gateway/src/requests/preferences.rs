@@ -68,7 +68,7 @@ impl Requests {
     pub(super) async fn mark_all_read(&self, mark: MarkAllRead) -> Result<Answer, Refused> {
         let by = Deadline::start();
         let (position, version) = InboxPosition::split(&mark.version);
-        let Some(version) = ListVersion::decode_in(version, self.shared.upstream.incarnation()) else {
+        let Some(version) = ListVersion::decode_in(version, self.context.upstream.incarnation()) else {
             let text = "invalid list version: use one returned by `List`";
             return Err(Refused::new(Code::InvalidField, text));
         };
@@ -99,7 +99,7 @@ impl Requests {
         }
         let ask = |shard: &ShardId| (*shard, Vec::new());
         let named: Vec<ShardId> = seen.keys().copied().collect();
-        let map = self.shared.upstream.map_with(&named, by).await?;
+        let map = self.context.upstream.map_with(&named, by).await?;
         let known = seen.keys().filter(|shard| map.shard(**shard).is_some());
         let now = self.counts(known.map(ask).collect(), by).await?;
         let shards = now.shards.into_iter().map(|(shard, index)| {
@@ -123,11 +123,11 @@ impl Requests {
     async fn ask_session(&self, request: UserRequest, by: Deadline) -> Result<Reply, Refused> {
         let who = &self.member.who;
         let placed = PlacementKey::Session(&who.app, &who.user);
-        if !self.shared.upstream.places(placed, by).await? {
+        if !self.context.upstream.places(placed, by).await? {
             let text = "the cluster has no session shards, which store list settings";
             return Err(Refused::new(Code::Forbidden, text));
         }
         let request = Request::User(request);
-        self.shared.upstream.call_key(placed, &request, by).await
+        self.context.upstream.call_key(placed, &request, by).await
     }
 }

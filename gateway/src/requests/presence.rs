@@ -24,7 +24,7 @@ impl Requests {
         let numbers = self.visible_members(&read, by).await?;
         let named = read.users.iter().zip(numbers.iter().copied());
         let members = named.filter(|(_, number)| *number != UserNumber::default());
-        let map = self.shared.upstream.map_by(by).await?;
+        let map = self.context.upstream.map_by(by).await?;
         let shards = map.session_shards(&self.member.who.app, members);
         let queries = shards
             .into_iter()
@@ -45,14 +45,14 @@ impl Requests {
     /// The users' numbers, with 0 in place of non-members and unknown names. Registers nobody.
     async fn visible_members(&self, read: &ReadOnline, by: Deadline) -> Result<Vec<UserNumber>, Refused> {
         let who = &self.member.who;
-        let users = self.shared.directory.numbers(&who.app, &read.users, by).await?;
+        let users = self.context.directory.numbers(&who.app, &read.users, by).await?;
         let request = GroupRequest::VisibleMembers {
             by: who.number,
             users,
         }
         .of(&who.app, &read.group);
         let placed = PlacementKey::Group(&who.app, &read.group);
-        match self.shared.upstream.call_key(placed, &request, by).await {
+        match self.context.upstream.call_key(placed, &request, by).await {
             Ok(Reply::MembersAmong { members, .. }) => Ok(members),
             Ok(other) => Err(Refused::unexpected(&other)),
             Err(refused) if refused.older => Err(Refused::new(Code::NotSupported, PRESENCE_UNSUPPORTED)),
@@ -68,7 +68,7 @@ impl Requests {
         by: Deadline,
     ) -> Vec<(UserNumber, bool)> {
         let request = ShardRequest::Presence { users }.to(shard);
-        match self.shared.upstream.call_shard(shard, &request, by).await {
+        match self.context.upstream.call_shard(shard, &request, by).await {
             Ok(Reply::Presence(states)) => states,
             answer => {
                 tracing::debug!(%shard, ?answer, "cannot query presence");

@@ -28,7 +28,7 @@ carry_out! {
 impl Requests {
     async fn read_profiles(&self, read: ReadProfiles) -> Result<Answer, Refused> {
         let by = Deadline::start();
-        let map = self.shared.upstream.map_by(by).await?;
+        let map = self.context.upstream.map_by(by).await?;
         let requests = ProfileRequest::users(&map, &self.member.who.app, read.users);
         let calls = requests
             .iter()
@@ -130,7 +130,7 @@ impl Requests {
         request: ProfileRequest,
         by: Deadline,
     ) -> Result<(ShardId, ProfileReply), Refused> {
-        let upstream = &self.shared.upstream;
+        let upstream = &self.context.upstream;
         let shard = request.shard(&*upstream.map_by(by).await?);
         let shard = shard.ok_or_else(|| Refused::unavailable("the cluster has no management shard"))?;
         match upstream.call_shard(shard, &Request::Profile(request), by).await {
@@ -143,7 +143,8 @@ impl Requests {
     fn watch_profiles(&self, shard: ShardId, position: u64, subjects: impl IntoIterator<Item = Subject>) {
         let session = (self.member.seat.session, &self.member.watch);
         let app = &self.member.who.app;
-        self.shared
+        self.context
+            .live
             .profiles
             .arm(session, app, (shard, position), subjects);
     }

@@ -59,7 +59,7 @@ impl Requests {
                 ts,
                 repeat,
             } => {
-                self.shared.metrics.ack.observe(came.elapsed());
+                self.context.metrics.ack.observe(came.elapsed());
                 Ok(Message::Ack(Ack {
                     request: send.request,
                     channel: info.number,
@@ -85,7 +85,7 @@ impl Requests {
     ) -> Result<(Option<Box<KeptQualities>>, Option<Refused>), Refused> {
         let mut qualities = KeptQualities::from(said.clone());
         let by = Deadline::start();
-        let directory = &self.shared.directory;
+        let directory = &self.context.directory;
         // Who has which name is told to members only, and nothing is looked up for a channel that is not there.
         let (mut granted, _) = self.readable(&send.group, &send.channel, by).await?;
         let app = &self.member.who.app;
@@ -112,7 +112,7 @@ impl Requests {
         mentions: &Mentions,
         by: Deadline,
     ) -> Result<u64, Refused> {
-        let directory = &self.shared.directory;
+        let directory = &self.context.directory;
         if mentions.is_empty() || directory.is_down(&self.member.who.app, group) {
             return Ok(0);
         }
@@ -133,7 +133,7 @@ impl Requests {
         granted: &mut Granted,
         by: Deadline,
     ) -> Result<Arc<ChannelInfo>, Refused> {
-        let (who, directory) = (&self.member.who, &self.shared.directory);
+        let (who, directory) = (&self.member.who, &self.context.directory);
         if *channel == send.channel {
             return directory.channel(&who.app, &send.group, channel, by).await;
         }

@@ -39,7 +39,7 @@ impl Requests {
             low,
             body,
         } = signal;
-        let directory = &self.shared.directory;
+        let directory = &self.context.directory;
         let who = &self.member.who;
         // Who has which name, and which channels there are, is told to members only.
         let (mut granted, info) = match &channel {
@@ -62,7 +62,7 @@ impl Requests {
             }
         };
         let id = rand::random();
-        self.member.outbox.own_signal(id);
+        self.member.egress.own_signal(id);
         let pass = |index: usize, is_copy: bool| {
             let (shard, users) = places[index].clone();
             let signal = Signal {
@@ -94,10 +94,10 @@ impl Requests {
 
     /// Adds a typing signal to the channel's next report. If that is impossible, or the grant needs renewal, it is sent by itself.
     async fn typing(&self, group: &GroupId, channel: &ChannelId) -> Result<(), Refused> {
-        self.shared.metrics.audience.typing_signals.inc();
+        self.context.metrics.audience.typing_signals.inc();
         let (mut granted, info) = self.readable(group, channel, Deadline::start()).await?;
         let id = rand::random();
-        self.member.outbox.own_signal(id);
+        self.member.egress.own_signal(id);
         let may_send = granted.grant.read().is_ok_and(|claims| {
             claims.permissions.has(Permissions::SEND) && claims.muted_until <= self.core_now_ms()
         });
@@ -108,7 +108,12 @@ impl Requests {
             grant: granted.grant.clone(),
             may_send,
         };
-        let verdict = self.shared.channels.report_typing(info.number, typing).await;
+        let verdict = self
+            .context
+            .live
+            .channels
+            .report_typing(info.number, typing)
+            .await;
         let by = Deadline::start();
         match verdict {
             Some(Ok(())) => return Ok(()),
@@ -128,7 +133,7 @@ impl Requests {
 
     /// All message shards, since any may hold channels of a group. Those that are down are left out, unless all are.
     async fn message_shards(&self, users: &[UserNumber], by: Deadline) -> Result<Vec<Recipients>, Refused> {
-        let upstream = &self.shared.upstream;
+        let upstream = &self.context.upstream;
         let all = upstream.shards_of(Plane::Message, by).await?;
         let (down, up): (Vec<_>, Vec<_>) = all.into_iter().partition(|shard| upstream.is_down(*shard));
         let shards = if up.is_empty() { down } else { up };
@@ -143,7 +148,7 @@ impl Requests {
         numbers: &[UserNumber],
         by: Deadline,
     ) -> Result<Vec<Recipients>, Refused> {
-        let map = self.shared.upstream.map_by(by).await?;
+        let map = self.context.upstream.map_by(by).await?;
         let named = users.iter().zip(numbers.iter().copied());
         let shards = map.session_shards(&self.member.who.app, named);
         if shards.is_empty() {
@@ -165,7 +170,7 @@ impl Requests {
         loop {
             signal.by = By::Member(granted.grant.clone());
             let request = ShardRequest::Signal(signal.clone()).to(shard);
-            match self.shared.upstream.call_shard(shard, &request, by).await {
+            match self.context.upstream.call_shard(shard, &request, by).await {
                 Ok(Reply::Done) => return Ok(()),
                 Ok(other) => return Err(Refused::unexpected(&other)),
                 Err(refused) => match channel {

@@ -100,11 +100,11 @@ impl Requests {
         let (mut located, mut log, mut judged) = (None, None, None);
         if private {
             // Its feed opens while its shard says whether the user gets in.
-            self.shared.channels.follow(&info);
+            self.context.live.channels.follow(&info);
             judged = Some(self.let_in(&info, &mut granted, by).await?);
         }
         loop {
-            let channel = self.shared.channels.follow(&info);
+            let channel = self.context.live.channels.follow(&info);
             if options.allow_skip {
                 channel.policy.before_skipping(by).await;
             }
@@ -171,7 +171,7 @@ impl Requests {
         match channel.opened(by).await {
             Some(Opening::Open) => return Ok(true),
             Some(Opening::Unknown) => {
-                let directory = &self.shared.directory;
+                let directory = &self.context.directory;
                 directory.confirm_channel(channel.info(), by).await?;
                 by.wait(ELECTION_WAIT).await;
             }

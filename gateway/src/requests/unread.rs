@@ -33,10 +33,10 @@ impl Requests {
         let (mut granted, info) = self.readable(&mark.group, &mark.channel, by).await?;
         self.is_place(&info, mark.read.position, &mut granted, by).await?;
         let who = &self.member.who;
-        if mark.back && !self.shared.directory.is_down(&who.app, &mark.group) {
+        if mark.back && !self.context.directory.is_down(&who.app, &mark.group) {
             Box::pin(self.refuse_history_mark(&mark, by)).await?;
         }
-        let map = self.shared.upstream.map_by(by).await?;
+        let map = self.context.upstream.map_by(by).await?;
         let Some(shard) = map.shard_of(PlacementKey::Session(&who.app, &who.user)) else {
             let text = "the cluster has no session shards, which store read positions";
             return Err(Refused::new(Code::Forbidden, text));
@@ -58,9 +58,12 @@ impl Requests {
                 channel: mark.channel.clone(),
                 read: mark.read,
             };
-            self.shared.presence.has_read(who, self.member.seat.session, told);
+            self.context
+                .live
+                .presence
+                .has_read(who, self.member.seat.session, told);
         }
-        let stored = self.shared.reads.report(shard.id, read, by).await;
+        let stored = self.context.reads.report(shard.id, read, by).await;
         let watch = &self.member.watch;
         if stored.is_err() && watch.is_personal() {
             // The client has applied the position that was not stored.
@@ -173,7 +176,7 @@ impl Requests {
         let number = who.number;
         let request = GroupRequest::Membership { number, after }.of(&who.app, group);
         let placed = PlacementKey::Group(&who.app, group);
-        match self.shared.upstream.call_key(placed, &request, by).await? {
+        match self.context.upstream.call_key(placed, &request, by).await? {
             Reply::Memberships(mut found) => match found.groups.pop() {
                 Some(membership) => Ok((membership, found.more)),
                 None => Err(Refused::unavailable("the management shard returned no group")),

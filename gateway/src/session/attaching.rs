@@ -52,8 +52,8 @@ impl Attaching {
         for channel in self.ready.drain(..) {
             match charge_replay(member, &channel) {
                 Ok(()) => {
-                    let outbox: Arc<dyn Receiver> = member.outbox.clone();
-                    channel.attach(member.seat, outbox);
+                    let egress: Arc<dyn Receiver> = member.egress.clone();
+                    channel.attach(member.seat, egress);
                 }
                 Err(limited) => {
                     let wait_ms = limited.cached_retry_after_ms(rand::random());

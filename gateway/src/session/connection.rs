@@ -9,6 +9,7 @@ use std::task::Poll;
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
+use throng_fanout::Seat;
 use throng_protocol::code::{CLOSE_NORMAL, Code};
 use throng_protocol::ids::DeviceId;
 use throng_protocol::limits::{
@@ -23,36 +24,36 @@ use tokio::time::{Duration, Instant, sleep_until, timeout};
 
 use super::attaching::Attaching;
 use super::budget::Budget;
+use super::egress::Egress;
 use super::floods::FloodGuard;
 use super::in_flight::{Outcome, Part, Work};
 use super::login::{self, Arrived};
+use super::notices::{DrainNotice, spread_over};
+use super::{Context, Worker};
 use crate::cache::auth::{KeyWatch, check_served};
 use crate::cache::directory::Opens;
 use crate::clock::Clock;
 use crate::limits::{CONTROL_PRIORITY, FAREWELL, TURN_STEPS_MAX};
 use crate::live::lists::{Revocation, Told, Watch};
 use crate::live::member::Member;
-use crate::node::availability::spread_over;
-use crate::node::state::{DrainNotice, Shared};
-use crate::node::workers::Worker;
 use crate::refused::Refused;
 use crate::requests::{Answer, Requests};
 
 /// Waits for a client's control stream; `None` if the client leaves or is late.
 pub(crate) async fn accept(
-    shared: Arc<Shared>,
+    context: Arc<Context>,
     worker: Arc<Worker>,
     link: Arc<dyn Link>,
 ) -> Option<Box<Connection>> {
     // Times count from the handshake: the control stream must not come late either.
-    let clock = shared.clock.again();
+    let clock = context.clock.again();
     let opened_ms = clock.now_ms();
     let opening = link.accept_bi();
     let (send, recv) = match timeout(Duration::from_millis(AUTHENTICATE_TIMEOUT_MS), opening).await {
         Ok(Ok(stream)) => stream,
         Ok(Err(_)) => return None,
         Err(_) => {
-            shared.metrics.refused(Code::Timeout);
+            context.metrics.refused(Code::Timeout);
             close(&*link, Code::Timeout, "no control stream");
             return None;
         }
@@ -61,13 +62,13 @@ pub(crate) async fn accept(
     writer.set_priority(CONTROL_PRIORITY);
     // On the heap: a future that takes it by value holds it twice.
     Some(Box::new(Connection {
-        session: ServerSession::new(opened_ms, shared.name.clone()),
-        flood: shared.floods.watch(&link),
+        session: ServerSession::new(opened_ms, context.name.clone()),
+        flood: context.floods.watch(&link),
         budget: Budget::default(),
         pause: None,
-        drain: shared.drain.subscribe(),
+        drain: context.drain.subscribe(),
         tell_drain: None,
-        service: shared.service.subscribe(),
+        service: context.service.subscribe(),
         tell_service: None,
         link,
         reader: FrameReader::new(recv),
@@ -80,7 +81,7 @@ pub(crate) async fn accept(
         appears: false,
         worker,
         clock,
-        shared,
+        context,
     }))
 }
 
@@ -100,7 +101,7 @@ enum End {
 
 /// A client with a control stream.
 pub(crate) struct Connection {
-    shared: Arc<Shared>,
+    context: Arc<Context>,
     /// The session's own: right when it began, and not set since.
     clock: Clock,
     link: Arc<dyn Link>,
@@ -146,13 +147,13 @@ impl Connection {
             }
         };
         if self.requests.is_some() {
-            self.shared.metrics.sessions.dec();
+            self.context.metrics.sessions.dec();
         }
         match end {
             End::Gone => {}
             End::Finished => self.link.close(CLOSE_NORMAL, ""),
             End::Close { code, reason } => {
-                self.shared.metrics.refused(code);
+                self.context.metrics.refused(code);
                 Box::pin(self.farewell()).await;
                 close(&*self.link, code, &reason);
             }
@@ -192,7 +193,7 @@ impl Connection {
             Ok(()) = self.drain.changed() => self.draining(),
             // All clients at once would answer, or leave, at once.
             Ok(()) = self.service.changed() => {
-                let sessions = self.shared.metrics.sessions.get();
+                let sessions = self.context.metrics.sessions.get();
                 let spread = spread_over(sessions).mul_f64(rand::random());
                 self.tell_service = Some(Instant::now() + spread);
             }
@@ -277,7 +278,7 @@ impl Connection {
     /// Reads nothing for a time.
     fn hold_back(&mut self, wait_ms: u64) {
         if wait_ms > 0 {
-            self.shared.metrics.held_back.inc();
+            self.context.metrics.held_back.inc();
             let until = Instant::now() + Duration::from_millis(wait_ms);
             self.pause = Some(self.pause.map_or(until, |pause| pause.max(until)));
         }
@@ -288,13 +289,13 @@ impl Connection {
             .requests
             .as_ref()
             .map(|requests| requests.member.seat.session);
-        if let Some(notice) = session.and_then(|session| self.shared.profiles.take_notice(session)) {
+        if let Some(notice) = session.and_then(|session| self.context.live.profiles.take_notice(session)) {
             self.session.profiles_changed(notice);
         }
     }
 
     fn inbox_changed(&mut self, news: InboxNews) {
-        let metrics = &self.shared.metrics.inbox;
+        let metrics = &self.context.metrics.inbox;
         match news.after == news.version {
             true => metrics.hints.inc(),
             false => metrics.news.inc(),
@@ -312,7 +313,7 @@ impl Connection {
     fn key_removed(&mut self) {
         self.key = None;
         if let Some(requests) = &self.requests
-            && let Err(refused) = check_served(&self.shared.settings.borrow(), &requests.member.who.app)
+            && let Err(refused) = check_served(&self.context.settings.borrow(), &requests.member.who.app)
         {
             return self.session.close(refused.code, refused.text);
         }
@@ -335,7 +336,7 @@ impl Connection {
                     self.authenticate(token, device, opens.collect());
                 }
                 ServerEvent::Request(request) => {
-                    self.shared.metrics.requested(request.name());
+                    self.context.metrics.requested(request.name());
                     let wait_ms = self.budget.request(self.clock.now_ms(), &request);
                     self.hold_back(wait_ms);
                     if self.is_over_rate(&request) {
@@ -417,9 +418,9 @@ impl Connection {
     }
 
     fn authenticate(&mut self, token: String, device: DeviceId, opens: Opens) {
-        let (shared, now_ms) = (Arc::clone(&self.shared), self.clock.now_ms());
+        let (context, now_ms) = (Arc::clone(&self.context), self.clock.now_ms());
         self.work.get_or_insert_default().run(Box::pin(async move {
-            Outcome::Authenticated(login::arrive(&shared, &token, device, opens, now_ms).await)
+            Outcome::Authenticated(login::arrive(&context, &token, device, opens, now_ms).await)
         }));
     }
 
@@ -449,7 +450,7 @@ impl Connection {
     }
 
     fn refuse(&mut self, request: u64, refused: Refused) {
-        self.shared.metrics.refused(refused.code);
+        self.context.metrics.refused(refused.code);
         self.session.reject(refused.into_error(request));
     }
 
@@ -462,7 +463,7 @@ impl Connection {
             return false;
         };
         let text = "the session exceeded its signal rate limit";
-        self.shared.metrics.refused(Code::Overloaded);
+        self.context.metrics.refused(Code::Overloaded);
         self.session
             .error(signal.request, Code::Overloaded, text, wait_ms);
         true
@@ -487,7 +488,7 @@ impl Connection {
         } = arrived;
         self.key = Some(key);
         let now_ms = self.clock.now_ms();
-        let session = self.shared.next_session();
+        let session = self.context.new_session_id();
         let number = |limit: usize| u32::try_from(limit).unwrap_or(u32::MAX);
         let welcome = Welcome {
             session,
@@ -502,18 +503,16 @@ impl Connection {
             subscriptions_max: number(SUBSCRIPTIONS_MAX),
         };
         tracing::debug!(%session, app = %who.app, number = %who.number, "session opened");
-        self.shared.metrics.sessions.inc();
+        self.context.metrics.sessions.inc();
+        let (context, worker) = (&self.context, self.worker.number);
+        let seat = Seat { worker, session };
+        let member = Member::new(Arc::clone(&context.live), seat, who, login, slot, |member| {
+            let (worker, link) = (Arc::clone(&self.worker), Arc::clone(&self.link));
+            Egress::new(Arc::clone(context), worker, link, seat, member)
+        });
         self.requests = Some(Requests {
-            shared: Arc::clone(&self.shared),
-            member: Member::new(
-                Arc::clone(&self.shared),
-                Arc::clone(&self.worker),
-                Arc::clone(&self.link),
-                session,
-                who,
-                login,
-                slot,
-            ),
+            context: Arc::clone(&context.requests),
+            member,
             clock: self.clock,
         });
         self.appears = true;
@@ -559,7 +558,7 @@ impl Connection {
         let mut frames = std::mem::take(&mut self.unwritten);
         frames.extend(std::iter::from_fn(|| self.session.poll_transmit()));
         if let Some(requests) = &self.requests {
-            requests.member.outbox.stop();
+            requests.member.egress.stop();
         }
         let last = async {
             if self.writer.write(&mut frames).await.is_ok() {
@@ -590,8 +589,8 @@ async fn news(watch: Option<Arc<Watch>>) -> Told {
 
 /// Waits for a change of the user's inbox; never returns unless the client has requested them.
 fn inbox_news(requests: Option<&Requests>) -> impl Future<Output = InboxNews> {
-    std::future::poll_fn(move |context| {
-        requests.map_or(Poll::Pending, |requests| requests.member.inbox.poll_next(context))
+    std::future::poll_fn(move |task| {
+        requests.map_or(Poll::Pending, |requests| requests.member.inbox.poll_next(task))
     })
 }
 

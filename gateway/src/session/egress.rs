@@ -15,20 +15,16 @@ use bytes::Bytes;
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use throng_fanout::{Advance, Copies, Frames, Seat, Signal, Take};
 use throng_protocol::code::CLOSE_NORMAL;
-use throng_protocol::ids::{ChannelId, GroupId};
 use throng_protocol::limits::{LIVE_LANES, PAGE_ENTRIES_MAX};
 use throng_protocol::session::{STREAM_BULK, STREAM_LIVE};
 use throng_transport::{FrameWriter, Link, WriteError};
 use tokio::time::sleep;
 
+use super::{Context, Worker};
 use crate::limits::{BULK_PRIORITY, PAGE_RETRY, TURN_BYTES};
 use crate::live::channels::{Channel, Receiver};
-use crate::live::inbox::InboxChange;
-use crate::live::lists::{Cause, Revocation, Watch};
-use crate::live::member::Member;
+use crate::live::member::{Member, Sink};
 use crate::live::page;
-use crate::node::state::Shared;
-use crate::node::workers::Worker;
 use crate::refused::Refused;
 use crate::upstream::{Deadline, PageAsk, jittered};
 use queue::Queue;
@@ -36,8 +32,8 @@ use signals::Signals;
 
 /// What a session has to be handed, and the streams it goes to.
 #[derive(Debug)]
-pub(crate) struct Outbox {
-    shared: Arc<Shared>,
+pub(crate) struct Egress {
+    context: Arc<Context>,
     worker: Arc<Worker>,
     link: Arc<dyn Link>,
     seat: Seat,
@@ -71,16 +67,16 @@ struct Bulk {
     queue: Queue,
 }
 
-impl Outbox {
+impl Egress {
     pub fn new(
-        shared: Arc<Shared>,
+        context: Arc<Context>,
         worker: Arc<Worker>,
         link: Arc<dyn Link>,
         seat: Seat,
         member: Weak<Member>,
     ) -> Arc<Self> {
         Arc::new_cyclic(|me| Self {
-            shared,
+            context,
             worker,
             link,
             seat,
@@ -97,81 +93,6 @@ impl Outbox {
 
     fn bulk(&self) -> MappedMutexGuard<'_, Bulk> {
         MutexGuard::map(self.bulk.lock(), |bulk| &mut **bulk.get_or_insert_default())
-    }
-
-    /// The session, and the worker that serves it.
-    pub fn seat(&self) -> Seat {
-        self.seat
-    }
-
-    /// Has the worker of some sessions, which is one for all of them, tell them of a signal.
-    pub fn pass_to(sessions: Vec<Arc<Self>>, signal: &Arc<Signal>) {
-        if let Some(first) = sessions.first().cloned() {
-            let dropped = first.worker.rounds.signal_to(sessions, signal);
-            first.shared.metrics.signals_dropped.inc_by(dropped);
-        }
-    }
-
-    /// Something in the list of the user has changed.
-    pub fn list_changed(&self, cause: Cause) {
-        if let Some(member) = self.member.upgrade() {
-            member.watch.note(cause);
-        }
-    }
-
-    /// The user has changed one row of the list.
-    pub fn row_changed(&self, group: &GroupId, channel: &ChannelId) {
-        if let Some(member) = self.member.upgrade() {
-            member.watch.note_row(Cause::User, group, channel);
-        }
-    }
-
-    /// The user's inbox has changed.
-    pub fn inbox_changed(&self, change: &InboxChange<'_>) {
-        if let Some(member) = self.member.upgrade() {
-            member.inbox.push(change);
-            member.watch.inbox_changed(change);
-        }
-    }
-
-    /// Whether the client takes personal list updates.
-    pub fn has_personal_list(&self) -> bool {
-        self.member
-            .upgrade()
-            .is_some_and(|member| member.watch.is_personal())
-    }
-
-    /// The session's watch, unless the session has ended.
-    pub fn watch(&self) -> Option<Arc<Watch>> {
-        self.member.upgrade().map(|member| Arc::clone(&member.watch))
-    }
-
-    /// The user was erased: the connection must close.
-    pub fn user_erased(&self) {
-        if let Some(member) = self.member.upgrade() {
-            member.watch.revoke(Revocation::Erased);
-        }
-    }
-
-    /// The user was signed out at a time: the connection must close unless its token was issued later.
-    pub fn user_signed_out(&self, at_ms: u64) {
-        if let Some(member) = self.member.upgrade()
-            && member.login.predates(at_ms)
-        {
-            member.watch.revoke(Revocation::SignedOut);
-        }
-    }
-
-    /// A device of the user has read something: an encoded [`ListRead`](throng_protocol::message::ListRead).
-    pub fn list_read(&self, frame: &Bytes) {
-        if let Some(member) = self.member.upgrade() {
-            member.watch.hear_at_once(frame);
-        }
-    }
-
-    /// Delivers nothing any more: the last frames of the control stream come next.
-    pub fn stop(&self) {
-        self.stopped.store(true, Ordering::Release);
     }
 
     fn is_stopped(&self) -> bool {
@@ -229,7 +150,7 @@ impl Outbox {
                 if let Some(member) = self.member.upgrade() {
                     member.ended(channel);
                 }
-                self.shared.metrics.ended.inc();
+                self.context.metrics.ended.inc();
                 Some((Frames::from_iter([frame]), false))
             }
             Take::Behind { .. } => {
@@ -324,7 +245,7 @@ impl Outbox {
                     if let Err(error) = written.await {
                         return self.fail(&error);
                     }
-                    self.shared.metrics.catch_up_bytes.inc_by(bytes);
+                    self.context.metrics.catch_up_bytes.inc_by(bytes);
                     self.bulk().queue.push(&channel);
                 }
                 Err(error) => {
@@ -361,12 +282,17 @@ impl Outbox {
         let reservation = reserved.map_err(Refused::rate_limited)?;
         let info = channel.info();
         let ask = PageAsk::behind(from, PAGE_ENTRIES_MAX);
-        let page = self.shared.pages.page(info, ask, None, Deadline::start()).await;
+        let page = self
+            .context
+            .caches
+            .history
+            .page(info, ask, None, Deadline::start())
+            .await;
         if let Some(reservation) = reservation {
             reservation.release();
         }
         let page = page?;
-        self.shared.metrics.catch_up_pages.inc();
+        self.context.metrics.catch_up_pages.inc();
         if page.epoch != epoch || (page.entries.is_empty() && page.prev <= from) {
             // The feed is about to say that the log was rebuilt.
             return Err(Refused::unavailable("the page is not contiguous with the ring"));
@@ -400,7 +326,7 @@ impl Outbox {
     }
 }
 
-impl Receiver for Outbox {
+impl Receiver for Egress {
     fn news(&self, channel: &Arc<Channel>) {
         self.worker.rounds.begin(channel);
     }
@@ -424,7 +350,7 @@ impl Receiver for Outbox {
 
     fn pass(&self, channel: &Arc<Channel>, signal: &Arc<Signal>) {
         let dropped = self.worker.rounds.signal(channel, signal);
-        self.shared.metrics.signals_dropped.inc_by(dropped);
+        self.context.metrics.signals_dropped.inc_by(dropped);
     }
 
     fn hear(&self, signal: &Arc<Signal>) {
@@ -438,6 +364,21 @@ impl Receiver for Outbox {
         {
             self.worker.rounds.push(me);
         }
+    }
+}
+
+impl Sink for Egress {
+    fn pass_to(&self, sessions: Vec<Arc<dyn Sink>>, signal: &Arc<Signal>) {
+        let dropped = self.worker.rounds.signal_to(sessions, signal);
+        self.context.metrics.signals_dropped.inc_by(dropped);
+    }
+
+    fn own_signal(&self, id: u64) {
+        self.suppress_signal(id);
+    }
+
+    fn stop(&self) {
+        self.stopped.store(true, Ordering::Release);
     }
 }
 

@@ -4,12 +4,12 @@
 use throng_protocol::code::Code;
 use throng_protocol::ids::DeviceId;
 
+use super::Context;
 use crate::cache::auth::{KeyWatch, check_served};
 use crate::cache::directory::{Identity, Opens};
 use crate::cache::rate_limits::ConnectionSlot;
 use crate::live::lists::Revocation;
 use crate::live::member::Login;
-use crate::node::state::Shared;
 use crate::refused::Refused;
 use crate::token::{Token, Verified};
 use crate::upstream::Deadline;
@@ -25,33 +25,33 @@ pub(super) struct Arrived {
 
 /// Verifies a token, resolves its user and applies the cap on connections. It never waits for a session shard.
 pub(super) async fn arrive(
-    shared: &Shared,
+    context: &Context,
     token: &str,
     device: DeviceId,
     opens: Opens,
     now_ms: u64,
 ) -> Result<Box<Arrived>, Refused> {
-    let by = Deadline::start();
+    let (caches, by) = (&context.caches, Deadline::start());
     let parsed = Token::read(token)?;
-    check_served(&shared.settings.borrow(), &parsed.app)?;
-    let claimed = shared.auth.claimed_without_keys(&parsed);
+    check_served(&context.settings.borrow(), &parsed.app)?;
+    let claimed = caches.auth.claimed_without_keys(&parsed);
     // Where the keys have to be asked for, the user and the rate limits are read meanwhile.
     let early = async {
         Ok::<_, Refused>(match claimed {
             Some((app, user)) => {
-                let number = shared.directory.look_up_early(&app, &user, &opens, by);
-                let (number, limits) = tokio::join!(number, shared.rate_limits.of_app(&app, by));
+                let number = caches.directory.look_up_early(&app, &user, &opens, by);
+                let (number, limits) = tokio::join!(number, caches.rate_limits.of_app(&app, by));
                 (number, limits.ok())
             }
             None => (None, None),
         })
     };
-    let verified = shared.auth.verify(parsed, now_ms, by);
+    let verified = caches.auth.verify(parsed, now_ms, by);
     // Holding the limits keeps them cached until the app is known to be in use.
     let ((verified, issued_ms, key), (early, _limits)) = tokio::try_join!(verified, early)?;
     // A reload may have come before the key was watched.
-    check_served(&shared.settings.borrow(), &verified.app)?;
-    shared.revoked_tokens.check(token, by).await?;
+    check_served(&context.settings.borrow(), &verified.app)?;
+    caches.revoked_tokens.check(token, by).await?;
     let Verified {
         app,
         user,
@@ -60,13 +60,14 @@ pub(super) async fn arrive(
     let number = async {
         match early {
             Some(number) => Ok(number),
-            None => shared.directory.arrive(&app, &user, opens, by).await,
+            None => caches.directory.arrive(&app, &user, opens, by).await,
         }
     };
-    let (number, limits) = tokio::try_join!(number, shared.rate_limits.of_app(&app, by))?;
+    let (number, limits) = tokio::try_join!(number, caches.rate_limits.of_app(&app, by))?;
     let who = Identity { app, user, number };
     let login = Login { device, issued_ms };
-    if shared
+    if context
+        .live
         .presence
         .signed_out_ms(&who)
         .is_some_and(|at_ms| login.predates(at_ms))

@@ -18,9 +18,10 @@ use tokio::sync::Notify;
 use tokio::task::yield_now;
 use tokio::time::Instant;
 
-use super::egress::Outbox;
+use super::egress::Egress;
 use crate::limits::TURN_BYTES;
-use crate::live::channels::{Channel, Due, Receiver};
+use crate::live::channels::{Channel, Due};
+use crate::live::member::Sink;
 use lateness::Lateness;
 use signals::{Passing, Signals};
 
@@ -33,7 +34,7 @@ const STEP: usize = 32;
 #[derive(Debug, Default)]
 struct Waiting {
     channels: VecDeque<(Arc<Channel>, Lateness)>,
-    sessions: VecDeque<Arc<Outbox>>,
+    sessions: VecDeque<Arc<Egress>>,
     signals: Signals<Hearers>,
 }
 
@@ -43,7 +44,7 @@ enum Hearers {
     /// Subscribers of a channel, from a session on.
     Of(Arc<Channel>, SessionId),
     /// These sessions.
-    These(Vec<Arc<Outbox>>),
+    These(Vec<Arc<dyn Sink>>),
 }
 
 impl Hearers {
@@ -106,8 +107,8 @@ impl Rounds {
     }
 
     /// Adds a session that is not on the list.
-    pub(super) fn push(&self, outbox: Arc<Outbox>) {
-        self.add(|waiting| waiting.sessions.push_back(outbox));
+    pub(super) fn push(&self, egress: Arc<Egress>) {
+        self.add(|waiting| waiting.sessions.push_back(egress));
     }
 
     /// Begins to tell a signal of a channel. Returns how many were dropped for it.
@@ -116,7 +117,7 @@ impl Rounds {
     }
 
     /// Begins to tell some sessions of a signal. Returns how many were dropped for it.
-    pub(super) fn signal_to(&self, sessions: Vec<Arc<Outbox>>, signal: &Arc<Signal>) -> u64 {
+    pub(super) fn signal_to(&self, sessions: Vec<Arc<dyn Sink>>, signal: &Arc<Signal>) -> u64 {
         self.pass(Hearers::These(sessions), signal)
     }
 
@@ -153,8 +154,8 @@ impl Rounds {
             {
                 rounds.push_back(round);
             }
-            for outbox in sessions.drain(..sessions.len().min(STEP)) {
-                outbox.deliver();
+            for egress in sessions.drain(..sessions.len().min(STEP)) {
+                egress.deliver();
             }
             if let Some(left) = signal.and_then(|signal| step.tell(self.worker, signal)) {
                 self.waiting.lock().signals.put_back(left);
@@ -167,7 +168,7 @@ impl Rounds {
     fn gather(
         &self,
         rounds: &mut VecDeque<Round>,
-        sessions: &mut VecDeque<Arc<Outbox>>,
+        sessions: &mut VecDeque<Arc<Egress>>,
     ) -> Option<Passing<Hearers>> {
         let mut waiting = self.waiting.lock();
         rounds.extend(waiting.channels.drain(..).map(|(channel, lateness)| Round {

@@ -1,29 +1,18 @@
 //! Link statistics per core node, for monitoring.
 
 use throng_protocol::cluster::PeerId;
-use throng_protocol::ids::NodeId;
-use throng_transport::PathStats;
 
 use super::Upstream;
-
-/// The way to a core node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Way {
-    pub node: NodeId,
-    /// Whether the node has answered lately.
-    pub reached: bool,
-    /// Of all connections to it together.
-    pub path: PathStats,
-}
+use crate::metrics::LinkStats;
 
 impl Upstream {
-    /// The ways to all core nodes.
-    pub fn ways(&self) -> Vec<Way> {
-        let way = |node| Way {
+    /// The links to all core nodes.
+    pub fn link_stats(&self) -> Vec<LinkStats> {
+        let stats = |node| LinkStats {
             node,
             reached: self.is_reached(node),
             path: self.pool.path(PeerId::Core(node)).unwrap_or_default(),
         };
-        self.all_nodes().into_iter().map(way).collect()
+        self.all_nodes().into_iter().map(stats).collect()
     }
 }

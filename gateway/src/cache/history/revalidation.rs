@@ -122,15 +122,15 @@ impl Queue {
     }
 }
 
-/// The questions of an edge.
+/// The pending revalidations of an edge, by shard.
 #[derive(Debug)]
-pub(super) struct Questions {
+pub(super) struct Revalidator {
     upstream: Arc<Upstream>,
     shards: Mutex<BTreeMap<ShardId, Queue>>,
     metrics: Metrics,
 }
 
-impl Questions {
+impl Revalidator {
     pub fn new(upstream: Arc<Upstream>, metrics: Metrics) -> Self {
         Self {
             upstream,
@@ -205,9 +205,9 @@ impl Questions {
                 (asked, !queue.is_gathering)
             };
             if !asked.is_empty() {
-                let questions = Arc::clone(&self);
+                let revalidator = Arc::clone(&self);
                 tokio::spawn(async move {
-                    questions.send(shard, asked).await;
+                    revalidator.send(shard, asked).await;
                     drop(turn);
                 });
             }

@@ -21,6 +21,7 @@ use super::disk::Folder;
 use crate::cache::Coalesce;
 use crate::config::GatewayConfig;
 use crate::limits::{PAGE_DISK_ANSWER, PAGE_DISK_OPENING, PAGE_DISK_PAUSE};
+use crate::metrics::{PageCounts, gauge};
 
 /// Most shards of the memory, each with a lock of its own; smaller budgets have fewer, so that each holds many pieces.
 const SHARDS_MAX: usize = 16;
@@ -301,9 +302,16 @@ impl PageStore {
         }
     }
 
-    /// What has become of pieces.
-    pub(crate) fn counts(&self) -> &Counts {
-        &self.counts
+    /// Copies the store's counters into the metrics.
+    pub(crate) fn observe(&self, metrics: &PageCounts) {
+        for (from, to) in [
+            (&self.counts.evicted, &metrics.evictions),
+            (&self.counts.disk_reads, &metrics.disk_reads),
+            (&self.counts.disk_bytes, &metrics.disk_bytes),
+        ] {
+            to.inner().store(from.load(Ordering::Relaxed), Ordering::Relaxed);
+        }
+        metrics.memory_bytes.set(gauge(self.memory_bytes()));
     }
 
     /// Writes to the disk what still waits for that.
@@ -476,7 +484,7 @@ mod tests {
         begin(&folder, &ca).await;
         let store = open(&folder, &ca).await.unwrap();
         assert_eq!(store.look(&unit(1)).await, Some(kept(unit(1), "a secret")));
-        assert_eq!(store.counts().disk_reads.load(Ordering::Relaxed), 1);
+        assert_eq!(store.counts.disk_reads.load(Ordering::Relaxed), 1);
         assert_eq!(store.look(&unit(2)).await, None);
     }
 
@@ -546,7 +554,7 @@ mod tests {
             store.insert(unit(channel), kept(unit(channel), &long), true);
         }
         assert!(store.memory_bytes() <= 64 * 1024, "{}", store.memory_bytes());
-        assert!(store.counts().evicted.load(Ordering::Relaxed) > 80);
+        assert!(store.counts.evicted.load(Ordering::Relaxed) > 80);
         assert!(PageStore::in_memory(0).is_none());
     }
 }

@@ -26,7 +26,7 @@ use super::overload::Overload;
 use super::policy::PolicyPoll;
 use super::typing::PendingReport;
 use crate::cache::directory::Directory;
-use crate::cache::history::Pages;
+use crate::cache::history::HistoryCache;
 use crate::clock::Clock;
 use crate::metrics::Metrics;
 use crate::upstream::Deadline;
@@ -121,7 +121,7 @@ pub(crate) struct Channel {
     info: ChannelInfo,
     clock: Clock,
     directory: Arc<Directory>,
-    pages: Arc<Pages>,
+    history: Arc<HistoryCache>,
     metrics: Metrics,
     overload: Arc<Overload>,
     /// Wakes the timer of the delivery policy.
@@ -145,7 +145,7 @@ impl Channel {
         info: ChannelInfo,
         limits: RingLimits,
         directory: Arc<Directory>,
-        pages: Arc<Pages>,
+        history: Arc<HistoryCache>,
         metrics: Metrics,
         overload: Arc<Overload>,
     ) -> Self {
@@ -171,7 +171,7 @@ impl Channel {
             info,
             clock,
             directory,
-            pages,
+            history,
             metrics,
             overload,
             timer: Notify::new(),
@@ -424,7 +424,7 @@ impl Channel {
             } => {
                 fanout.on_kept(epoch, oldest, effects);
                 fanout.on_batch(epoch, prev, &entries, effects);
-                self.pages.forget_changed(self.info.number, epoch, &entries);
+                self.history.forget_changed(self.info.number, epoch, &entries);
                 let count = u32::try_from(entries.len()).unwrap_or(u32::MAX);
                 let rate = fanout.rate(self.clock.now_ms()).saturating_add(count);
                 self.policy.on_entries(fanout.subscribers(), rate);
@@ -479,7 +479,7 @@ impl Channel {
     /// A page read for a gap; `None` if reading failed.
     pub(super) fn on_page(self: &Arc<Self>, page: Option<&Page>) {
         if let Some(page) = page {
-            self.pages
+            self.history
                 .forget_changed(self.info.number, page.epoch, &page.entries);
         }
         let mut inner = self.inner.lock();

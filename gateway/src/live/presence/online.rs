@@ -1,7 +1,7 @@
 //! This edge's online users on one session shard, and the delivery of that shard's events to their sessions.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use throng_fanout::{Signal, WorkerNumber};
@@ -15,13 +15,13 @@ use super::users::{Untold, Users};
 use crate::cache::Cache;
 use crate::limits::SIGN_OUTS_CACHED_MAX;
 use crate::live::inbox::InboxChange;
-use crate::live::lists::{Cause, Watch};
-use crate::session::Outbox;
+use crate::live::lists::{Cause, Revocation, Watch};
+use crate::live::member::{Member, Sink};
 
 /// The users of one session shard.
 #[derive(Debug)]
 pub(super) struct Online {
-    users: Mutex<Users<Arc<Outbox>>>,
+    users: Mutex<Users<Weak<Member>>>,
     /// What users have read here and devices at other edges were not told.
     reads: Mutex<DeviceReads>,
     /// The times of recent sign-outs, also of users who have left.
@@ -41,9 +41,9 @@ impl Default for Online {
 }
 
 impl Online {
-    pub fn enter(&self, user: UserNumber, session: &Arc<Outbox>) {
-        let mut users = self.users.lock();
-        let is_news = users.enter(user, session.seat().session, Arc::clone(session));
+    pub fn enter(&self, member: &Arc<Member>) {
+        let (user, mut users) = (member.who.number, self.users.lock());
+        let is_news = users.enter(user, member.seat.session, Arc::downgrade(member));
         // The shard repeats a sign-out only for a user's first session here.
         let signed_out_ms = users.signed_out_ms(user);
         drop(users);
@@ -51,7 +51,7 @@ impl Online {
             self.changed.notify_one();
         }
         if let Some(at_ms) = signed_out_ms {
-            session.user_signed_out(at_ms);
+            member.signed_out(at_ms);
         }
     }
 
@@ -73,14 +73,14 @@ impl Online {
             self.sign_outs.insert(user, at_ms);
             let mut users = self.users.lock();
             users.sign_out(user, at_ms);
-            let sessions: Vec<Arc<Outbox>> = users.of(user).cloned().collect();
+            let members = upgrade(users.of(user));
             drop(users);
-            sessions.iter().for_each(|session| session.user_signed_out(at_ms));
+            members.iter().for_each(|member| member.signed_out(at_ms));
         }
     }
 
-    pub fn leave(&self, user: UserNumber, session: &Outbox) {
-        if self.users.lock().leave(user, session.seat().session) {
+    pub fn leave(&self, user: UserNumber, session: SessionId) {
+        if self.users.lock().leave(user, session) {
             self.changed.notify_one();
         }
     }
@@ -120,9 +120,9 @@ impl Online {
 
     /// Sends a read position that is not stored yet to the user's sessions. The `reporter` gets it only with personal updates.
     pub fn tell_read(&self, told: &DeviceRead, reporter: Option<SessionId>) {
-        let mut sessions: Vec<Arc<Outbox>> = self.users.lock().of(told.user).cloned().collect();
-        sessions.retain(|session| Some(session.seat().session) != reporter || session.has_personal_list());
-        if sessions.is_empty() {
+        let mut members = self.members_of(&[told.user]);
+        members.retain(|member| Some(member.seat.session) != reporter || member.watch.is_personal());
+        if members.is_empty() {
             return;
         }
         let read = ListRead {
@@ -132,12 +132,13 @@ impl Online {
             stored: false,
         };
         let frame = Message::from(read).encode();
-        sessions.iter().for_each(|session| session.list_read(&frame));
+        for member in members {
+            member.watch.hear_at_once(&frame);
+        }
     }
 
     /// Notifies the sessions of a user of a committed change in one row.
     pub fn row_changed(&self, change: &RowChange) {
-        let sessions: Vec<Arc<Outbox>> = self.users.lock().of(change.user).cloned().collect();
         let (group, channel) = &change.channel;
         let frame = change.read.map(|read| {
             let read = ListRead {
@@ -148,10 +149,10 @@ impl Online {
             };
             Message::from(read).encode()
         });
-        for session in sessions {
+        for member in self.members_of(&[change.user]) {
             match &frame {
-                Some(frame) if session.has_personal_list() => session.list_read(frame),
-                _ => session.row_changed(group, channel),
+                Some(frame) if member.watch.is_personal() => member.watch.hear_at_once(frame),
+                _ => member.watch.note_row(Cause::User, group, channel),
             }
         }
     }
@@ -160,66 +161,69 @@ impl Online {
     pub fn inboxes_changed(&self, update: &InboxUpdate) {
         for user in &update.users {
             let change = InboxChange::of(update, user);
-            let sessions: Vec<Arc<Outbox>> = self.users.lock().of(user.user).cloned().collect();
-            sessions.iter().for_each(|session| session.inbox_changed(&change));
+            for member in self.members_of(&[user.user]) {
+                member.inbox.push(&change);
+                member.watch.inbox_changed(&change);
+            }
         }
     }
 
-    /// Tells the sessions of users that something in their lists has changed.
+    /// Notifies the sessions of users that their lists have changed.
     pub fn listed(&self, listed: &[UserNumber]) {
-        let users = self.users.lock();
-        let sessions = listed.iter().flat_map(|user| users.of(*user));
-        let sessions: Vec<Arc<Outbox>> = sessions.cloned().collect();
-        // A session may end by being told, and leaves then.
-        drop(users);
-        sessions
-            .iter()
-            .for_each(|session| session.list_changed(Cause::User));
+        for member in self.members_of(listed) {
+            member.watch.note(Cause::User);
+        }
+    }
+
+    /// The same for all users, because notifications are lost while there is no lane.
+    pub fn all_listed(&self) {
+        self.watches().iter().for_each(|watch| watch.note(Cause::Resync));
     }
 
     /// Closes the sessions of erased users.
-    pub fn end_sessions(&self, erased: &BTreeSet<UserNumber>) {
-        let users = self.users.lock();
-        let sessions: Vec<Arc<Outbox>> = erased.iter().flat_map(|user| users.of(*user)).cloned().collect();
-        drop(users);
-        sessions.iter().for_each(|session| session.user_erased());
-    }
-
-    /// The same of all users: the shard may have told of changes while there was no lane.
-    pub fn all_listed(&self) {
-        let sessions: Vec<Arc<Outbox>> = self.users.lock().all().cloned().collect();
-        sessions
-            .iter()
-            .for_each(|session| session.list_changed(Cause::Resync));
+    pub fn end_sessions(&self, erased: &[UserNumber]) {
+        for member in self.members_of(erased) {
+            member.watch.revoke(Revocation::Erased);
+        }
     }
 
     /// The watches of all sessions.
     pub fn watches(&self) -> Vec<Arc<Watch>> {
-        let sessions: Vec<Arc<Outbox>> = self.users.lock().all().cloned().collect();
-        sessions.iter().filter_map(|session| session.watch()).collect()
+        let members = upgrade(self.users.lock().all());
+        watches(&members)
     }
 
     /// The watches of some users' sessions.
-    pub fn watches_of(&self, wanted: &[UserNumber]) -> Vec<Arc<Watch>> {
-        let users = self.users.lock();
-        let sessions: Vec<Arc<Outbox>> = wanted.iter().flat_map(|user| users.of(*user)).cloned().collect();
-        // A session that ends meanwhile takes the lock to leave.
-        drop(users);
-        sessions.iter().filter_map(|session| session.watch()).collect()
+    pub fn watches_of(&self, users: &[UserNumber]) -> Vec<Arc<Watch>> {
+        watches(&self.members_of(users))
     }
 
     /// Hands a signal to the sessions of some users, by way of their workers.
     pub fn signal(&self, named: &[UserNumber], signal: &Arc<Signal>) {
-        let mut workers: BTreeMap<WorkerNumber, Vec<Arc<Outbox>>> = BTreeMap::new();
-        {
-            let users = self.users.lock();
-            for session in users.named(named) {
-                let of_worker = workers.entry(session.seat().worker).or_default();
-                of_worker.push(Arc::clone(session));
-            }
+        let members = upgrade(self.users.lock().named(named));
+        let mut workers: BTreeMap<WorkerNumber, Vec<Arc<dyn Sink>>> = BTreeMap::new();
+        for member in members {
+            let of_worker = workers.entry(member.seat.worker).or_default();
+            of_worker.push(Arc::clone(&member.egress));
         }
         for sessions in workers.into_values() {
-            Outbox::pass_to(sessions, signal);
+            if let Some(first) = sessions.first().cloned() {
+                first.pass_to(sessions, signal);
+            }
         }
     }
+
+    fn members_of(&self, wanted: &[UserNumber]) -> Vec<Arc<Member>> {
+        let users = self.users.lock();
+        upgrade(wanted.iter().flat_map(|user| users.of(*user)))
+    }
+}
+
+/// The members that have not ended. Drop them only after unlocking [`Online::users`]: the last reference takes that lock to leave.
+fn upgrade<'a>(members: impl Iterator<Item = &'a Weak<Member>>) -> Vec<Arc<Member>> {
+    members.filter_map(Weak::upgrade).collect()
+}
+
+fn watches(members: &[Arc<Member>]) -> Vec<Arc<Watch>> {
+    members.iter().map(|member| Arc::clone(&member.watch)).collect()
 }

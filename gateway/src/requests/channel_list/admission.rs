@@ -15,7 +15,7 @@ impl Requests {
     pub(super) async fn admit_list(&self, read: &ReadList, by: Deadline) -> Result<Deadline, Refused> {
         if needs_all_shards(read)
             && let Some(shard) = self.member.watch.blocker()
-            && self.shared.upstream.has_outage(shard)
+            && self.context.upstream.has_outage(shard)
         {
             return Err(down(shard));
         }
@@ -26,7 +26,7 @@ impl Requests {
 
     /// Fails a request that needs a shard which is down. The client's retries then cost neither budget nor the other shards anything.
     pub(super) fn require_shard(&self, read: &ReadList, shard: ShardId) -> Result<(), Refused> {
-        if !self.shared.upstream.has_outage(shard) {
+        if !self.context.upstream.has_outage(shard) {
             return Ok(());
         }
         if needs_all_shards(read) {

@@ -91,7 +91,7 @@ impl Requests {
         part: &mut CappedPart,
         by: Deadline,
     ) -> Result<(), Refused> {
-        let (upstream, watch) = (&self.shared.upstream, &self.member.watch);
+        let (upstream, watch) = (&self.context.upstream, &self.member.watch);
         if !state.reads.has_inbox {
             part.reset |= part.position.take_if(|_| !state.outage.lacks_reads).is_some();
             watch.inbox_listed(0);
@@ -117,7 +117,7 @@ impl Requests {
             return Ok(());
         }
         // Raising the cluster version changes the levels of direct chats.
-        let is_raised = read.levels && self.shared.upstream.level().notifies_direct_chats();
+        let is_raised = read.levels && self.context.upstream.level().notifies_direct_chats();
         let basis = Basis {
             revision: state.reads.all_changed | u64::from(is_raised) << 63,
             titles: read.titles,

@@ -11,7 +11,7 @@ use throng_protocol::session::STREAM_VOLATILE;
 use throng_transport::link::DatagramError;
 use throng_transport::{FrameWriter, WriteError};
 
-use super::{Outbox, opened};
+use super::{Egress, opened};
 use crate::limits::{VOLATILE_PRIORITY, VOLATILE_QUEUE_MAX};
 
 /// What a session has heard, and what waits for its client. There is none before the first signal.
@@ -48,10 +48,10 @@ impl Lane {
     }
 }
 
-impl Outbox {
+impl Egress {
     /// The session sends this signal itself, and is not told of it.
-    pub fn own_signal(&self, id: u64) {
-        let now_ms = self.shared.clock.now_ms();
+    pub(super) fn suppress_signal(&self, id: u64) {
+        let now_ms = self.context.clock.now_ms();
         let mut signals = self.signals.lock();
         signals.get_or_insert_default().hearing.own(now_ms, id);
     }
@@ -61,8 +61,8 @@ impl Outbox {
         if self.is_stopped() {
             return;
         }
-        let metrics = &self.shared.metrics;
-        let now_ms = self.shared.clock.now_ms();
+        let metrics = &self.context.metrics;
+        let now_ms = self.context.clock.now_ms();
         let mut signals = self.signals.lock();
         let signals = signals.get_or_insert_default();
         match signals.hearing.hear(now_ms, signal) {
@@ -109,7 +109,7 @@ impl Outbox {
             };
             match written.await {
                 Ok(()) => {
-                    self.shared.metrics.signals_told.inc();
+                    self.context.metrics.signals_told.inc();
                 }
                 Err(error) => return self.end_signals(&error),
             }
@@ -118,14 +118,14 @@ impl Outbox {
 
     /// The next signal that is not late.
     fn next_signal(&self, stream: &mut Option<FrameWriter>) -> Option<Arc<Signal>> {
-        let now_ms = self.shared.clock.now_ms();
+        let now_ms = self.context.clock.now_ms();
         let mut signals = self.signals.lock();
         let lane = &mut signals.as_mut()?.lane;
         while let Some(signal) = lane.waiting.pop_front() {
             if !signal.is_late(now_ms) {
                 return Some(signal);
             }
-            self.shared.metrics.signals_late.inc();
+            self.context.metrics.signals_late.inc();
         }
         (lane.busy, lane.stream) = (false, stream.take());
         None
@@ -139,7 +139,7 @@ impl Outbox {
             (lane.busy, lane.stopped) = (false, true);
             // With the one that was being written.
             let dropped = lane.waiting.drain(..).count() as u64 + 1;
-            self.shared.metrics.signals_dropped.inc_by(dropped);
+            self.context.metrics.signals_dropped.inc_by(dropped);
         }
     }
 }

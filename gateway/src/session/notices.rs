@@ -1,0 +1,67 @@
+//! The notices that all sessions of an edge receive: a drain, and a change of availability. Both are spread over time.
+
+use std::sync::Arc;
+
+use throng_protocol::message::Service;
+use tokio::time::{Duration, Instant};
+
+use crate::limits::{LEAVING_PER_SECOND, SERVICE_SPREAD, SERVICE_SPREAD_SESSIONS};
+
+/// What clients are told when the edge drains.
+#[derive(Debug, Clone)]
+pub(crate) struct DrainNotice {
+    pub until: Instant,
+    /// How long it takes until all of them are told.
+    pub spread: Duration,
+    pub reason: String,
+    pub edges: Arc<[String]>,
+}
+
+impl DrainNotice {
+    /// For so many clients of an edge that stops within a time. The last to be told have half of it left.
+    pub fn new(clients: usize, within: Duration, edges: Arc<[String]>) -> Self {
+        let clients = u32::try_from(clients).unwrap_or(u32::MAX);
+        let in_turn = Duration::from_secs(1).mul_f64(f64::from(clients) / f64::from(LEAVING_PER_SECOND));
+        Self {
+            until: Instant::now() + within,
+            spread: in_turn.min(within / 2),
+            reason: "the edge is stopping".to_owned(),
+            edges,
+        }
+    }
+}
+
+/// What clients take for granted until they are told otherwise.
+pub(crate) fn initial_service() -> Service {
+    Service {
+        serves: true,
+        reason: String::new(),
+        edges: Vec::new(),
+    }
+}
+
+/// How long it takes to tell so many sessions, one after the other.
+pub(super) fn spread_over(sessions: i64) -> Duration {
+    let sessions = u32::try_from(sessions).unwrap_or(0).min(SERVICE_SPREAD_SESSIONS);
+    SERVICE_SPREAD * sessions / SERVICE_SPREAD_SESSIONS
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clients_of_an_edge_that_stops_do_not_come_to_the_others_all_at_once() {
+        let spread = |clients, seconds| {
+            let within = Duration::from_secs(seconds);
+            DrainNotice::new(clients, within, Arc::default()).spread
+        };
+        assert_eq!(spread(100_000, 60), Duration::from_secs(5));
+        assert_eq!(
+            spread(100_000, 8),
+            Duration::from_secs(4),
+            "they need time to leave"
+        );
+        assert!(spread(10, 8) < Duration::from_millis(1), "few are told at once");
+    }
+}
