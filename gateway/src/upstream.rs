@@ -23,7 +23,7 @@ pub(crate) use leaders::tests::upstream as test_upstream;
 use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::pin::pin;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU16, AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use rand::Rng;
@@ -125,6 +125,8 @@ pub(crate) struct Upstream {
     queues: LaneQueues,
     reach: Reach,
     outages: Outages,
+    /// The cluster version; 0 until a core node has reported it.
+    level: AtomicU16,
     grant_lifetime_s: AtomicU32,
     turn: AtomicUsize,
     core_ahead_ms: AtomicI64,
@@ -201,6 +203,7 @@ impl Upstream {
             queues: LaneQueues::default(),
             reach: Reach::default(),
             outages: Outages::default(),
+            level: AtomicU16::new(0),
             grant_lifetime_s: AtomicU32::new(GRANT_LIFETIME_DEFAULT_S),
             turn: AtomicUsize::new(0),
             core_ahead_ms: AtomicI64::new(0),

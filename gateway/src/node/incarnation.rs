@@ -99,7 +99,7 @@ impl Follower {
         old.process.metrics.channels.set(0);
         bind_history_cache(old, identity).await;
         let new = Arc::new(State::new(&self.config, Arc::clone(&old.process)));
-        new.upstream.configure(old.upstream.seeds());
+        new.upstream.inherit(&old.upstream);
         new.upstream.bind(identity);
         let members = claims
             .iter()

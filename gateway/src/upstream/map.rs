@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use throng_protocol::cluster::{MetaRequest, NodeRequest, Reply, Request, UpgradeReply, UpgradeRequest};
 use throng_protocol::ids::{NodeId, ShardId};
@@ -117,13 +118,20 @@ impl Upstream {
             Err(refused) if refused.older => Level::FIRST.number(),
             _ => return,
         };
+        self.level.store(level, Ordering::Relaxed);
         self.metrics.level.set(level.into());
     }
 
     /// The cluster version as of the last refresh of the map.
     pub fn level(&self) -> Level {
-        let number = u16::try_from(self.metrics.level.get()).ok();
-        number.and_then(Level::new).unwrap_or(Level::FIRST)
+        Level::new(self.level.load(Ordering::Relaxed)).unwrap_or(Level::FIRST)
+    }
+
+    /// Takes over the configured addresses and the cluster version from the client of the previous incarnation.
+    pub fn inherit(&self, old: &Self) {
+        self.configure(old.seeds());
+        self.level
+            .store(old.level.load(Ordering::Relaxed), Ordering::Relaxed);
     }
 
     pub(super) fn take_map(&self, map: ClusterMap) {
