@@ -18,6 +18,13 @@ pub const LAYERS: &[(&str, &[&str])] = &[
     ),
     ("protocol/src/", &["util", "model", "frames", "client", "cluster"]),
     (
+        "gateway/src/",
+        &[
+            "clock", "limits", "refused", "settings", "config", "metrics", "token", "upstream", "cache",
+            "live", "requests", "session", "node",
+        ],
+    ),
+    (
         "raft-store/src/",
         &[
             "store", "wal", "lmdb", "sim_disk", "raft", "log", "state", "snapshot", "replica", "backup",
