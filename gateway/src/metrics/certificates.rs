@@ -2,14 +2,17 @@
 
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
 use throng_transport::Lifetime;
 
-use super::Labels;
+use super::{Labels, metrics};
 
-/// Unix seconds by what a certificate is for, of which there are a few, and by who renews it.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Certificates(Family<Labels, Gauge>);
+metrics! {
+    #[derive(Debug, Clone, Default)]
+    pub(super) struct Certificates {
+        /// Expiry time of a certificate in use, in Unix seconds, by purpose and by whether the process renews it itself.
+        ends: Family<Labels, Gauge> = "certificate_end_timestamp_seconds",
+    }
+}
 
 impl Certificates {
     /// Takes over which are in use now.
@@ -25,17 +28,9 @@ impl Certificates {
                 true => ("itself", "by hand"),
                 false => ("by hand", "itself"),
             };
-            self.0.remove(&labels(was));
+            self.ends.remove(&labels(was));
             let ends = i64::try_from(lifetime.ends_s).unwrap_or(i64::MAX);
-            self.0.get_or_create(&labels(is)).set(ends);
+            self.ends.get_or_create(&labels(is)).set(ends);
         }
-    }
-
-    pub fn register(&self, r: &mut Registry) {
-        r.register(
-            "certificate_end_timestamp_seconds",
-            "Expiry time of a certificate in use, in Unix seconds, by purpose and by whether the process renews it itself",
-            self.0.clone(),
-        );
     }
 }

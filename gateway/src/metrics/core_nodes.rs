@@ -7,11 +7,10 @@ use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
 use throng_protocol::ids::NodeId;
 use throng_transport::PathStats;
 
-use super::Labels;
+use super::{Labels, metrics};
 
 /// The state of the link to a core node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,16 +22,21 @@ pub(crate) struct LinkStats {
     pub path: PathStats,
 }
 
-/// Figures by core node: there are as many as the cluster's map has.
-#[derive(Debug, Clone, Default)]
-pub(super) struct CoreNodes {
-    reached: Family<Labels, Gauge>,
-    /// Of nodes that are reached.
-    round_trip: Family<Labels, Gauge<f64, AtomicU64>>,
-    sent: Family<Labels, Counter>,
-    received: Family<Labels, Counter>,
-    /// The labels of the nodes that have series.
-    exported: Arc<Mutex<Vec<Labels>>>,
+metrics! {
+    /// Figures by core node: there are as many as the cluster's map has.
+    #[derive(Debug, Clone, Default)]
+    pub(super) struct CoreNodes {
+        /// Whether a core node is reachable from this edge: 1 or 0.
+        reached: Family<Labels, Gauge> = "core_reached",
+        /// Round-trip time to a reachable core node.
+        round_trip: Family<Labels, Gauge<f64, AtomicU64>> = "core_round_trip_seconds",
+        /// Bytes of datagrams sent to a core node.
+        sent: Family<Labels, Counter> = "core_sent_bytes",
+        /// Bytes of datagrams received from a core node.
+        received: Family<Labels, Counter> = "core_received_bytes",
+        /// The labels of the nodes that have series.
+        exported: Arc<Mutex<Vec<Labels>>>,
+    }
 }
 
 impl CoreNodes {
@@ -70,29 +74,6 @@ impl CoreNodes {
                     .store(bytes, Ordering::Relaxed);
             }
         }
-    }
-
-    pub fn register(&self, r: &mut Registry) {
-        r.register(
-            "core_reached",
-            "Whether a core node is reachable from this edge: 1 or 0",
-            self.reached.clone(),
-        );
-        r.register(
-            "core_round_trip_seconds",
-            "Round-trip time to a reachable core node",
-            self.round_trip.clone(),
-        );
-        r.register(
-            "core_sent_bytes",
-            "Bytes of datagrams sent to a core node",
-            self.sent.clone(),
-        );
-        r.register(
-            "core_received_bytes",
-            "Bytes of datagrams received from a core node",
-            self.received.clone(),
-        );
     }
 }
 

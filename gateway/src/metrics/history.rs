@@ -2,22 +2,33 @@
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
 use throng_protocol::cluster::{Entry, Page};
 
-/// Pages: how many were handed to readers, and what had to be read for that.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct PageCounts {
-    served: Counter,
-    served_bytes: Counter,
-    core_reads: Counter,
-    core_bytes: Counter,
-    pub disk_reads: Counter,
-    pub disk_bytes: Counter,
-    /// Questions to shards about pages that are kept.
-    pub questions: Counter,
-    pub evictions: Counter,
-    pub memory_bytes: Gauge,
+use super::metrics;
+
+metrics! {
+    /// Pages: how many were handed to readers, and what had to be read for that.
+    #[derive(Debug, Clone, Default)]
+    pub(crate) struct PageCounts {
+        /// History pages served.
+        served: Counter = "pages",
+        /// Bytes of entries in served pages.
+        served_bytes: Counter = "page_bytes",
+        /// Pages and cache entries fetched from core nodes.
+        core_reads: Counter = "page_core_reads",
+        /// Bytes of entries read from core nodes for pages.
+        core_bytes: Counter = "page_core_bytes",
+        /// Cache entries read from this edge's disk.
+        pub disk_reads: Counter = "page_disk_reads",
+        /// Bytes of entries read from this edge's disk.
+        pub disk_bytes: Counter = "page_disk_bytes",
+        /// Revalidation requests to shards for cached pages.
+        pub questions: Counter = "page_questions",
+        /// Cache entries evicted from memory.
+        pub evictions: Counter = "page_evictions",
+        /// Bytes of history cached in memory.
+        pub memory_bytes: Gauge = "page_memory_bytes",
+    }
 }
 
 impl PageCounts {
@@ -31,55 +42,6 @@ impl PageCounts {
     pub fn read_from_core(&self, entries: &[Entry]) {
         self.core_reads.inc();
         self.core_bytes.inc_by(bytes(entries));
-    }
-
-    pub fn register(&self, r: &mut Registry) {
-        let m = self;
-        r.register("pages", "History pages served", m.served.clone());
-        r.register(
-            "page_bytes",
-            "Bytes of entries in served pages",
-            m.served_bytes.clone(),
-        );
-        for (name, help, counter) in [
-            (
-                "page_core_reads",
-                "Pages and cache entries fetched from core nodes",
-                &m.core_reads,
-            ),
-            (
-                "page_core_bytes",
-                "Bytes of entries read from core nodes for pages",
-                &m.core_bytes,
-            ),
-            (
-                "page_disk_reads",
-                "Cache entries read from this edge's disk",
-                &m.disk_reads,
-            ),
-            (
-                "page_disk_bytes",
-                "Bytes of entries read from this edge's disk",
-                &m.disk_bytes,
-            ),
-            (
-                "page_questions",
-                "Revalidation requests to shards for cached pages",
-                &m.questions,
-            ),
-            (
-                "page_evictions",
-                "Cache entries evicted from memory",
-                &m.evictions,
-            ),
-        ] {
-            r.register(name, help, counter.clone());
-        }
-        r.register(
-            "page_memory_bytes",
-            "Bytes of history cached in memory",
-            m.memory_bytes.clone(),
-        );
     }
 }
 

@@ -1,25 +1,15 @@
 //! Metrics of message-driven delivery.
 
 use prometheus_client::metrics::counter::Counter;
-use prometheus_client::registry::Registry;
 
-#[derive(Debug, Clone, Default)]
-pub(crate) struct InboxCounts {
-    pub news: Counter,
-    pub hints: Counter,
-}
+use super::metrics;
 
-impl InboxCounts {
-    pub(super) fn register(&self, r: &mut Registry) {
-        r.register(
-            "inbox_news",
-            "Inbox changes sent to clients with their entries",
-            self.news.clone(),
-        );
-        r.register(
-            "inbox_hints",
-            "Hints that make clients read their inbox: after a connect, a leader change, a burst or a full queue",
-            self.hints.clone(),
-        );
+metrics! {
+    #[derive(Debug, Clone, Default)]
+    pub(crate) struct InboxCounts {
+        /// Inbox changes sent to clients with their entries.
+        pub news: Counter = "inbox_news",
+        /// Hints that make clients read their inbox: after a connect, a leader change, a burst or a full queue.
+        pub hints: Counter = "inbox_hints",
     }
 }

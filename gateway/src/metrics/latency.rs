@@ -1,5 +1,7 @@
 //! Latency histograms.
 
+use prometheus_client::encoding::{EncodeMetric, MetricEncoder};
+use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::histogram::Histogram;
 use tokio::time::Duration;
 
@@ -23,8 +25,14 @@ impl Durations {
     pub fn observe(&self, duration: Duration) {
         self.0.observe(duration.as_secs_f64());
     }
+}
 
-    pub(super) fn histogram(&self) -> Histogram {
-        self.0.clone()
+impl EncodeMetric for Durations {
+    fn encode(&self, encoder: MetricEncoder<'_>) -> std::fmt::Result {
+        self.0.encode(encoder)
+    }
+
+    fn metric_type(&self) -> MetricType {
+        self.0.metric_type()
     }
 }

@@ -3,15 +3,21 @@
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
+
+use super::metrics;
 
 type Labels<const COUNT: usize> = [(&'static str, &'static str); COUNT];
 
-#[derive(Debug, Clone, Default)]
-pub(crate) struct ListCounts {
-    reads: Family<Labels<2>, Counter>,
-    pub refused: Counter,
-    backlog: Family<Labels<1>, Gauge>,
+metrics! {
+    #[derive(Debug, Clone, Default)]
+    pub(crate) struct ListCounts {
+        /// List requests of clients that were forwarded to the core, by cause and scope (list or rows).
+        reads: Family<Labels<2>, Counter> = "list_reads",
+        /// List requests refused because they exceeded list_requests_per_second.
+        pub refused: Counter = "list_reads_refused",
+        /// Sessions waiting for the budget of list requests, by queue: personal or crowd (for a notification), or requests.
+        backlog: Family<Labels<1>, Gauge> = "list_backlog",
+    }
 }
 
 impl ListCounts {
@@ -22,23 +28,5 @@ impl ListCounts {
 
     pub fn backlog(&self, queue: &'static str) -> Gauge {
         self.backlog.get_or_create(&[("queue", queue)]).clone()
-    }
-
-    pub(super) fn register(&self, r: &mut Registry) {
-        r.register(
-            "list_reads",
-            "List requests of clients that were forwarded to the core, by cause and scope (list or rows)",
-            self.reads.clone(),
-        );
-        r.register(
-            "list_reads_refused",
-            "List requests refused because they exceeded list_requests_per_second",
-            self.refused.clone(),
-        );
-        r.register(
-            "list_backlog",
-            "Sessions waiting for the budget of list requests, by queue: personal or crowd (for a notification), or requests",
-            self.backlog.clone(),
-        );
     }
 }

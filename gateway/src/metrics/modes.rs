@@ -3,10 +3,11 @@
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
 use throng_fanout::{Deliveries, Mode};
 use throng_protocol::cluster::ChannelInfo;
 use throng_protocol::message::SkipReason;
+
+use super::{gauge, metrics};
 
 type Counters = Family<[(&'static str, &'static str); 1], Counter>;
 type ChannelGauges = Family<[(&'static str, String); 4], Gauge>;
@@ -20,17 +21,25 @@ pub(crate) struct BusyChannel<'a> {
     pub mode: Mode,
 }
 
-#[derive(Debug, Clone)]
-pub(crate) struct ModeCounts {
-    by_mode: Counters,
-    by_reason: Counters,
-    /// The series of both families, resolved once because workers update them in every step.
-    modes: [Counter; 4],
-    reasons: [Counter; 3],
-    skipped_entries: Counter,
-    pub overloaded: Gauge,
-    busy_rate: ChannelGauges,
-    busy_subscribers: ChannelGauges,
+metrics! {
+    #[derive(Debug, Clone)]
+    pub(crate) struct ModeCounts {
+        /// Writes to one subscriber, by delivery mode: direct, coalesced, notice or pull.
+        by_mode: Counters = "deliveries_by_mode",
+        /// Skipped frames sent to subscribers, by reason: busy, slow or overload.
+        by_reason: Counters = "skips",
+        /// Entries in skipped ranges, summed over subscribers.
+        skipped_entries: Counter = "skipped_entries",
+        /// 1 while the fan-out is a second late and the allowed rates are halved.
+        pub overloaded: Gauge = "overloaded",
+        /// Entries in the last second, for the busiest channels.
+        busy_rate: ChannelGauges = "busy_channel_rate",
+        /// Subscribers at this edge, for the busiest channels.
+        busy_subscribers: ChannelGauges = "busy_channel_subscribers",
+        /// The series of both families, resolved once because workers update them in every step.
+        modes: [Counter; 4],
+        reasons: [Counter; 3],
+    }
 }
 
 impl Default for ModeCounts {
@@ -85,40 +94,7 @@ impl ModeCounts {
             self.busy_rate.get_or_create(&labels).set(channel.rate.into());
             self.busy_subscribers
                 .get_or_create(&labels)
-                .set(super::gauge(channel.subscribers));
+                .set(gauge(channel.subscribers));
         }
-    }
-
-    pub(super) fn register(&self, r: &mut Registry) {
-        r.register(
-            "deliveries_by_mode",
-            "Writes to one subscriber, by delivery mode: direct, coalesced, notice or pull",
-            self.by_mode.clone(),
-        );
-        r.register(
-            "skips",
-            "Skipped frames sent to subscribers, by reason: busy, slow or overload",
-            self.by_reason.clone(),
-        );
-        r.register(
-            "skipped_entries",
-            "Entries in skipped ranges, summed over subscribers",
-            self.skipped_entries.clone(),
-        );
-        r.register(
-            "overloaded",
-            "1 while the fan-out is a second late and the allowed rates are halved",
-            self.overloaded.clone(),
-        );
-        r.register(
-            "busy_channel_rate",
-            "Entries in the last second, for the busiest channels",
-            self.busy_rate.clone(),
-        );
-        r.register(
-            "busy_channel_subscribers",
-            "Subscribers at this edge, for the busiest channels",
-            self.busy_subscribers.clone(),
-        );
     }
 }

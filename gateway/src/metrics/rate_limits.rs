@@ -8,11 +8,10 @@ use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
 use throng_protocol::ids::AppId;
 use throng_protocol::rate_limit::{Kind, Limiter, Scope};
 
-use super::gauge;
+use super::{gauge, metrics};
 
 /// Apps with a label of their own. Later ones share [`OTHER_APPS`].
 const LABELLED_APPS_MAX: usize = 100;
@@ -34,16 +33,25 @@ pub(crate) enum LimitOutcome {
     Excess,
 }
 
-#[derive(Debug, Clone, Default)]
-pub(crate) struct RateLimitCounts {
-    labelled: Arc<Mutex<BTreeSet<AppId>>>,
-    admitted: Counters<2>,
-    refused: Counters<3>,
-    cached: Counters<3>,
-    delayed: Counters<3>,
-    excess: Counters<3>,
-    buckets: Gauge,
-    evictions: Counter,
+metrics! {
+    #[derive(Debug, Clone, Default)]
+    pub(crate) struct RateLimitCounts {
+        /// Bytes of history sent to the clients of apps that have a history limit, by app and kind.
+        admitted: Counters<2> = "rate_limit_admitted",
+        /// Reads and connections refused by this edge's limits, by app, kind and scope.
+        refused: Counters<3> = "rate_limit_refused",
+        /// Requests refused from the refusal cache, by app, kind and scope.
+        cached: Counters<3> = "rate_limit_cached",
+        /// Times a catch-up was postponed by a history limit, by app, kind and scope.
+        delayed: Counters<3> = "rate_limit_delayed",
+        /// Reads and connections admitted above a count-only limit, by app, kind and scope.
+        excess: Counters<3> = "rate_limit_excess",
+        /// Token buckets in memory.
+        buckets: Gauge = "rate_limit_buckets",
+        /// Token buckets dropped for lack of room before they were full.
+        evictions: Counter = "rate_limit_evictions",
+        labelled: Arc<Mutex<BTreeSet<AppId>>>,
+    }
 }
 
 impl RateLimitCounts {
@@ -70,48 +78,6 @@ impl RateLimitCounts {
     pub fn observe(&self, limiter: &Limiter) {
         self.buckets.set(gauge(limiter.buckets()));
         self.evictions.inner().store(limiter.evicted(), Ordering::Relaxed);
-    }
-
-    pub(super) fn register(&self, r: &mut Registry) {
-        r.register(
-            "rate_limit_admitted",
-            "Bytes of history sent to the clients of apps that have a history limit, by app and kind",
-            self.admitted.clone(),
-        );
-        for (name, help, counters) in [
-            (
-                "rate_limit_refused",
-                "Reads and connections refused by this edge's limits, by app, kind and scope",
-                &self.refused,
-            ),
-            (
-                "rate_limit_cached",
-                "Requests refused from the refusal cache, by app, kind and scope",
-                &self.cached,
-            ),
-            (
-                "rate_limit_delayed",
-                "Times a catch-up was postponed by a history limit, by app, kind and scope",
-                &self.delayed,
-            ),
-            (
-                "rate_limit_excess",
-                "Reads and connections admitted above a count-only limit, by app, kind and scope",
-                &self.excess,
-            ),
-        ] {
-            r.register(name, help, counters.clone());
-        }
-        r.register(
-            "rate_limit_buckets",
-            "Token buckets in memory",
-            self.buckets.clone(),
-        );
-        r.register(
-            "rate_limit_evictions",
-            "Token buckets dropped for lack of room before they were full",
-            self.evictions.clone(),
-        );
     }
 
     fn label(&self, app: &AppId) -> String {
