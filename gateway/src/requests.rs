@@ -31,9 +31,9 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use throng_planted::planted;
-use throng_protocol::cluster::{ChannelInfo, Grant, Page, Reply, Request};
+use throng_protocol::cluster::{ChannelInfo, Direction, Grant, Page, Reply, Request};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{ChannelId, GroupId};
+use throng_protocol::ids::{ChannelId, ChannelNumber, GroupId};
 use throng_protocol::limits::IDEMPOTENCY_WINDOW_MS;
 use throng_protocol::message::{Done, Message, RequestId};
 use throng_protocol::placement::PlacementKey;
@@ -43,9 +43,9 @@ use crate::cache::directory::{Directory, Granted, KnownChannel};
 use crate::cache::history::HistoryCache;
 use crate::clock::Clock;
 use crate::limits::{ATTEMPT_AHEAD_MS, ELECTION_WAIT, SOON};
-use crate::live::Live;
 use crate::live::channels::Channel;
 use crate::live::member::Member;
+use crate::live::{Live, page};
 use crate::metrics::Metrics;
 use crate::refused::Refused;
 use crate::upstream::{Deadline, PageAsk, Upstream};
@@ -160,6 +160,33 @@ impl Requests {
         }
     }
 
+    /// Executes a request on the management shard of a group of the user's app.
+    fn call_group<'a>(
+        &'a self,
+        group: &'a GroupId,
+        request: &'a Request,
+        by: Deadline,
+    ) -> impl Future<Output = Result<Reply, Refused>> + 'a {
+        let key = PlacementKey::Group(&self.member.who.app, group);
+        self.context.upstream.call_key(key, request, by)
+    }
+
+    /// The placement key of the user's session shard.
+    fn session_key(&self) -> PlacementKey<'_> {
+        PlacementKey::Session(&self.member.who.app, &self.member.who.user)
+    }
+
+    /// The response with a page of a channel's log, as the user may see it.
+    fn page_answer(
+        &self,
+        request: RequestId,
+        channel: ChannelNumber,
+        page: Page,
+        direction: Direction,
+    ) -> Answer {
+        page::answer(request, channel, page, direction, self.member.who.number).into()
+    }
+
     /// Executes a request on the user's session shard, for a `feature` of cluster version 3, named by a plural noun.
     async fn call_session_shard(
         &self,
@@ -167,8 +194,7 @@ impl Requests {
         request: Request,
         by: Deadline,
     ) -> Result<Reply, Refused> {
-        let (who, upstream) = (&self.member.who, &self.context.upstream);
-        let key = PlacementKey::Session(&who.app, &who.user);
+        let (key, upstream) = (self.session_key(), &self.context.upstream);
         if !upstream.places(key, by).await? {
             let text = format!("the cluster has no session shards, which store {feature}");
             return Err(Refused::new(Code::NotSupported, text));

@@ -12,7 +12,6 @@ use throng_protocol::message::{
 use throng_protocol::model::{self, Found, KeptChange};
 
 use super::{Answer, Requests, carry_out};
-use crate::live::page;
 use crate::refused::Refused;
 use crate::upstream::Deadline;
 
@@ -69,14 +68,7 @@ impl Requests {
             })
             .await?;
         match reply {
-            Reply::Page(found) => Ok(page::answer(
-                changes.request,
-                info.number,
-                found,
-                Direction::After,
-                self.member.who.number,
-            )
-            .into()),
+            Reply::Page(found) => Ok(self.page_answer(changes.request, info.number, found, Direction::After)),
             other => Err(Refused::unexpected(&other)),
         }
     }
@@ -111,14 +103,7 @@ impl Requests {
             asked => asked?,
         };
         match reply {
-            Reply::Page(found) => Ok(page::answer(
-                read.request,
-                info.number,
-                found,
-                Direction::After,
-                self.member.who.number,
-            )
-            .into()),
+            Reply::Page(found) => Ok(self.page_answer(read.request, info.number, found, Direction::After)),
             other => Err(Refused::unexpected(&other)),
         }
     }

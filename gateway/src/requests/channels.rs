@@ -5,7 +5,6 @@
 
 use throng_protocol::cluster::{GroupRequest, ListedChannel as Known, Reply};
 use throng_protocol::message::{Channels, ListedChannel, Message, ReadChannels};
-use throng_protocol::placement::PlacementKey;
 
 use super::{Answer, Requests, carry_out};
 use crate::refused::Refused;
@@ -23,11 +22,10 @@ impl Requests {
             after: read.after,
         }
         .of(&who.app, &read.group);
-        let placed = PlacementKey::Group(&who.app, &read.group);
         let (directory, by) = (&self.context.directory, Deadline::start());
         // Without one the list is told all the same: management has judged who asks for it.
         let granted = async { Ok::<_, Refused>(directory.grant(who, &read.group, by).await) };
-        let told = self.context.upstream.call_key(placed, &request, by);
+        let told = self.call_group(&read.group, &request, by);
         let (reply, _) = tokio::try_join!(told, granted)?;
         match reply {
             Reply::MemberChannels {

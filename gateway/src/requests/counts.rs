@@ -9,7 +9,6 @@ use throng_protocol::cluster::{
     UserReads, UserRequest,
 };
 use throng_protocol::ids::{ChannelNumber, ShardId};
-use throng_protocol::placement::PlacementKey;
 
 use super::Requests;
 use crate::limits::ELECTION_WAIT;
@@ -45,7 +44,7 @@ impl Requests {
     ) -> Result<UserReads, Refused> {
         let channels: Vec<ChannelNumber> = open_channels(groups).map(|place| place.number).collect();
         let who = &self.member.who;
-        let placed = PlacementKey::Session(&who.app, &who.user);
+        let placed = self.session_key();
         let names = || groups.iter().map(|found| found.group.clone()).collect();
         let mut settings = with_settings.then(|| (who.number, names()));
         // A group without channels still has a level.

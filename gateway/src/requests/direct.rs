@@ -5,7 +5,7 @@ use throng_protocol::cluster::{BlocksQuery, Reply, Request, ShardRequest, UserPa
 use throng_protocol::code::Code;
 use throng_protocol::ids::{GroupId, UserId, UserNumber};
 use throng_protocol::message::{Blocks, Direct, Message, OpenDirect, ReadBlocks, SetBlock};
-use throng_protocol::placement::{PlacementKey, Plane};
+use throng_protocol::placement::Plane;
 
 use super::{Answer, Requests, carry_out, done};
 use crate::refused::Refused;
@@ -95,8 +95,7 @@ impl Requests {
     }
 
     async fn call_pair(&self, chat: GroupId, request: Request, by: Deadline) -> Result<Reply, Refused> {
-        let placed = PlacementKey::Group(&self.member.who.app, &chat);
-        let reply = self.context.upstream.call_key(placed, &request, by).await;
+        let reply = self.call_group(&chat, &request, by).await;
         reply.map_err(|refused| refused.needing_third_level(FEATURE))
     }
 }

@@ -7,7 +7,6 @@ use throng_protocol::ids::{GroupId, UserId, UserNumber};
 use throng_protocol::message::{
     CreateChannel, CreateGroup, Fenced, Join, Kick, Leave, Message, Mute, ReadRights, RequestId, Rights,
 };
-use throng_protocol::placement::PlacementKey;
 
 use super::{Answer, Requests, carry_out, done};
 use crate::cache::directory::Identity;
@@ -85,13 +84,7 @@ impl Requests {
         group: &GroupId,
         request: &Request,
     ) -> Result<Answer, Refused> {
-        let placed = PlacementKey::Group(&self.member.who.app, group);
-        match self
-            .context
-            .upstream
-            .call_key(placed, request, Deadline::start())
-            .await?
-        {
+        match self.call_group(group, request, Deadline::start()).await? {
             Reply::Done | Reply::Channel { .. } => Ok(done(id)),
             other => Err(Refused::unexpected(&other)),
         }
@@ -153,9 +146,7 @@ impl Requests {
         request: &Request,
         by: Deadline,
     ) -> Result<Answer, Refused> {
-        let app = &self.member.who.app;
-        let placed = PlacementKey::Group(app, group);
-        let reply = self.context.upstream.call_key(placed, request, by).await;
+        let reply = self.call_group(group, request, by).await;
         self.after_revocation(group, number, &reply);
         match reply? {
             Reply::Fenced {

@@ -4,7 +4,6 @@
 use throng_protocol::cluster::{ChannelInfo, Grant, Page, Reply, Request, UserRequest};
 use throng_protocol::code::Code;
 use throng_protocol::message::{Hidden, Hide, Message, ReadHidden};
-use throng_protocol::placement::PlacementKey;
 
 use super::{Answer, Requests, carry_out, done};
 use crate::cache::directory::Granted;
@@ -82,9 +81,10 @@ impl Requests {
 
     /// Asks the session shard of the user once.
     async fn ask_own_shard(&self, request: &Request, by: Deadline) -> Result<Reply, Refused> {
-        let who = &self.member.who;
-        let placed = PlacementKey::Session(&who.app, &who.user);
-        self.context.upstream.call_key(placed, request, by).await
+        self.context
+            .upstream
+            .call_key(self.session_key(), request, by)
+            .await
     }
 
     /// Asks the session shard of the user, by a grant that is renewed when it has expired. The answer may be there already.
@@ -96,9 +96,7 @@ impl Requests {
         mut early: Option<Result<Reply, Refused>>,
         by: Deadline,
     ) -> Result<Reply, Refused> {
-        let who = &self.member.who;
-        let placed = PlacementKey::Session(&who.app, &who.user);
-        if !self.context.upstream.places(placed, by).await? {
+        if !self.context.upstream.places(self.session_key(), by).await? {
             // Not for the moment: a cluster keeps the shards it began with.
             let text = "the cluster has no session shards, which store hidden messages";
             return Err(Refused::new(Code::Forbidden, text));

@@ -6,7 +6,6 @@ use throng_protocol::limits::PAGE_ENTRIES_DEFAULT;
 use throng_protocol::message::{History, Sync};
 
 use super::{Answer, Requests, carry_out};
-use crate::live::page;
 use crate::refused::Refused;
 use crate::upstream::{Deadline, PageAsk};
 
@@ -24,14 +23,7 @@ impl Requests {
         let (channel, page) = self
             .read(&sync.group, &sync.channel, anchor, Direction::After, sync.limit)
             .await?;
-        Ok(page::answer(
-            sync.request,
-            channel,
-            page,
-            Direction::After,
-            self.member.who.number,
-        )
-        .into())
+        Ok(self.page_answer(sync.request, channel, page, Direction::After))
     }
 
     async fn history(&self, history: History) -> Result<Answer, Refused> {
@@ -44,7 +36,7 @@ impl Requests {
         let (channel, page) = self
             .read(&history.group, &history.channel, anchor, direction, history.limit)
             .await?;
-        Ok(page::answer(history.request, channel, page, direction, self.member.who.number).into())
+        Ok(self.page_answer(history.request, channel, page, direction))
     }
 
     /// A page of a channel, by the right of the session's user.

@@ -14,7 +14,6 @@ use throng_protocol::cluster::{Grant, Refusal, Reply};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, ShardId};
 use throng_protocol::message::{Inbox, InboxItem, Message, ReadInbox};
-use throng_protocol::placement::PlacementKey;
 
 use super::{Answer, Requests, carry_out};
 use crate::cache::rate_limits::Origin;
@@ -79,7 +78,7 @@ impl Requests {
     /// Reads rows of the user's inbox.
     pub(super) async fn inbox_page(&self, range: InboxRange, by: Deadline) -> Result<InboxPage, Refused> {
         let (who, map) = (&self.member.who, self.context.upstream.map_by(by).await?);
-        let Some(shard) = map.shard_of(PlacementKey::Session(&who.app, &who.user)) else {
+        let Some(shard) = map.shard_of(self.session_key()) else {
             let text = "the cluster has no session shards, which store inboxes";
             return Err(Refused::new(Code::NotSupported, text));
         };

@@ -4,7 +4,6 @@ use throng_protocol::cluster::{GroupRequest, MEMBERS_UNSUPPORTED, MemberQuery, R
 use throng_protocol::code::Code;
 use throng_protocol::ids::GroupId;
 use throng_protocol::message::{FindMembers, Member, Members, Message, ReadMembers, RequestId};
-use throng_protocol::placement::PlacementKey;
 
 use super::{Answer, Requests, carry_out};
 use crate::refused::Refused;
@@ -47,8 +46,7 @@ impl Requests {
             query,
         }
         .of(&who.app, group);
-        let placed = PlacementKey::Group(&who.app, group);
-        let page = match self.context.upstream.call_key(placed, &list, by).await {
+        let page = match self.call_group(group, &list, by).await {
             Ok(Reply::MemberPage(page)) => page,
             Ok(other) => return Err(Refused::unexpected(&other)),
             Err(refused) if refused.older => {

@@ -4,7 +4,6 @@ use throng_protocol::cluster::{NotifyChange, NotifyReply, NotifyRequest, Reply, 
 use throng_protocol::ids::{ChannelId, ChannelNumber, GroupId};
 use throng_protocol::message::{Message, Notifications, ReadNotifications, SetNotifications, SetQuietHours};
 use throng_protocol::notify::{GroupDefaults, LocalTime, UserSettings};
-use throng_protocol::placement::PlacementKey;
 
 use super::{Answer, Requests, carry_out, done};
 use crate::refused::Refused;
@@ -112,11 +111,7 @@ impl Requests {
         request: NotifyRequest,
         by: Deadline,
     ) -> Result<Resolved, Refused> {
-        let (key, request) = (
-            PlacementKey::Group(&self.member.who.app, group),
-            Request::Notify(request),
-        );
-        let result = self.context.upstream.call_key(key, &request, by).await;
+        let result = self.call_group(group, &Request::Notify(request), by).await;
         match notify_reply(result.map_err(|refused| refused.needing_third_level(FEATURE))?)? {
             NotifyReply::Defaults { defaults, channel } => Ok((defaults, channel)),
             other => Err(Refused::unexpected(&Reply::Notify(other.into()))),

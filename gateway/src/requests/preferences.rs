@@ -4,7 +4,6 @@ use throng_protocol::cluster::{Coverage, KeepChange, ListVersion, Reply, Request
 use throng_protocol::code::Code;
 use throng_protocol::ids::{Position, Seq, ShardId};
 use throng_protocol::message::{KeepChannel, KeptDraft, MarkAllRead, Message, ReadDraft};
-use throng_protocol::placement::PlacementKey;
 
 use super::channel_list::InboxPosition;
 use super::{Answer, Requests, carry_out, done};
@@ -121,8 +120,7 @@ impl Requests {
 
     /// Asks the user's session shard.
     async fn ask_session(&self, request: UserRequest, by: Deadline) -> Result<Reply, Refused> {
-        let who = &self.member.who;
-        let placed = PlacementKey::Session(&who.app, &who.user);
+        let placed = self.session_key();
         if !self.context.upstream.places(placed, by).await? {
             let text = "the cluster has no session shards, which store list settings";
             return Err(Refused::new(Code::Forbidden, text));

@@ -8,7 +8,6 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{ShardId, UserNumber};
 use throng_protocol::message::{Message, Online, ReadOnline};
 use throng_protocol::model::OnlineState;
-use throng_protocol::placement::PlacementKey;
 
 use super::{Answer, Requests, carry_out};
 use crate::refused::Refused;
@@ -51,8 +50,7 @@ impl Requests {
             users,
         }
         .of(&who.app, &read.group);
-        let placed = PlacementKey::Group(&who.app, &read.group);
-        match self.context.upstream.call_key(placed, &request, by).await {
+        match self.call_group(&read.group, &request, by).await {
             Ok(Reply::MembersAmong { members, .. }) => Ok(members),
             Ok(other) => Err(Refused::unexpected(&other)),
             Err(refused) if refused.older => Err(Refused::new(Code::NotSupported, PRESENCE_UNSUPPORTED)),

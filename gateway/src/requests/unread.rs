@@ -10,7 +10,6 @@ use throng_protocol::limits::GROUPS_LISTED_MAX;
 use throng_protocol::message::{
     GroupTotal, MarkRead, Message, ReadTotals, ReadUnread, ReadUpTo, Totals, Unread, UnreadChannel,
 };
-use throng_protocol::placement::PlacementKey;
 
 use super::counts::open_channels;
 use super::memberships::Detail;
@@ -37,7 +36,7 @@ impl Requests {
             Box::pin(self.refuse_history_mark(&mark, by)).await?;
         }
         let map = self.context.upstream.map_by(by).await?;
-        let Some(shard) = map.shard_of(PlacementKey::Session(&who.app, &who.user)) else {
+        let Some(shard) = map.shard_of(self.session_key()) else {
             let text = "the cluster has no session shards, which store read positions";
             return Err(Refused::new(Code::Forbidden, text));
         };
@@ -175,8 +174,7 @@ impl Requests {
         let who = &self.member.who;
         let number = who.number;
         let request = GroupRequest::Membership { number, after }.of(&who.app, group);
-        let placed = PlacementKey::Group(&who.app, group);
-        match self.context.upstream.call_key(placed, &request, by).await? {
+        match self.call_group(group, &request, by).await? {
             Reply::Memberships(mut found) => match found.groups.pop() {
                 Some(membership) => Ok((membership, found.more)),
                 None => Err(Refused::unavailable("the management shard returned no group")),
