@@ -11,6 +11,9 @@
 #[path = "../edge/client.rs"]
 mod client;
 #[expect(dead_code, reason = "the edge's other tests use more of it")]
+#[path = "../edge/frames.rs"]
+mod frames;
+#[expect(dead_code, reason = "the edge's other tests use more of it")]
 #[path = "../edge/held.rs"]
 mod held;
 #[path = "../edge/online.rs"]

@@ -2,31 +2,17 @@
 
 use std::sync::atomic::Ordering;
 
-use bytes::Bytes;
-use throng_protocol::cluster::{Change as Becomes, FenceKind, Qualities, Quote};
+use throng_protocol::cluster::{Change as Becomes, Qualities, Quote};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{ChannelNumber, ClientMessageId, Position, Seq, Ts, UserId};
+use throng_protocol::ids::{ChannelNumber, ClientMessageId, Seq};
 use throng_protocol::message::{
-    self, Change, Changes, Direction, Error, Hide, History, Message, Place, QuerySend, ReadExpansion,
-    ReadHidden, ReadMessages, ReadVersions, Resume, Signal, Subscribe, Sync,
+    self, Change, Changes, Direction, Error, Hide, Message, QuerySend, ReadExpansion, ReadHidden,
+    ReadMessages, ReadVersions,
 };
-use tokio::sync::oneshot;
 
-use crate::client::{Client, PATIENCE, in_time};
-use crate::stand_in::{EPOCH, Edge, channel, group};
-
-fn append(edge: &Edge, number: u64, range: std::ops::RangeInclusive<u64>) {
-    for key in range {
-        edge.core.append(number, key, Bytes::from_static(b"x"));
-    }
-}
-
-fn at(seq: u64) -> Position {
-    Position {
-        epoch: EPOCH,
-        seq: Seq(seq),
-    }
-}
+use crate::client::{Client, PATIENCE};
+use crate::frames::{self, expect_frame};
+use crate::stand_in::{EPOCH, Edge, at, channel, group, user};
 
 /// Every request that names a channel.
 fn requests(client: &mut Client, number: u64) -> Vec<Message> {
@@ -49,16 +35,8 @@ fn send(client: &mut Client, number: u64, quoted: Option<u64>) -> message::Send 
         ..Qualities::default()
     };
     message::Send {
-        request: client.next_request(),
-        group: group(),
-        channel: channel(number),
-        client_message_id: ClientMessageId(1),
-        first_attempt_ms: 1,
-        body: Bytes::from_static(b"x"),
         qualities: qualities.boxed(),
-        expansion: Vec::new(),
-        push_text: String::new(),
-        silent: false,
+        ..frames::send(client.next_request(), number, 1)
     }
 }
 
@@ -77,53 +55,21 @@ fn writes(client: &mut Client, number: u64) -> Vec<Message> {
 }
 
 fn subscribe(client: &mut Client, number: u64) -> Message {
-    let subscribe = Subscribe {
-        request: client.next_request(),
-        group: group(),
-        channel: channel(number),
-        position: at(0),
-        ts: Ts(0),
-        options: Default::default(),
-    };
-    subscribe.into()
+    frames::subscribe(client.next_request(), number, at(0)).into()
 }
 
 fn subscriptions(client: &mut Client, number: u64) -> Vec<Message> {
-    let place = Place {
-        group: group(),
-        channel: channel(number),
-        position: at(1),
-        ts: Ts(0),
-    };
+    let place = frames::place(number, at(1));
     let subscribe = subscribe(client, number);
-    let resume = Resume {
-        request: client.next_request(),
-        places: vec![place],
-        options: Default::default(),
-    };
+    let resume = frames::resume(client.next_request(), vec![place]);
     vec![subscribe, resume.into()]
 }
 
 fn reads(client: &mut Client, number: u64) -> Vec<Message> {
     let mut next = || client.next_request();
     let (group, channel) = (group(), channel(number));
-    let sync = Sync {
-        request: next(),
-        group: group.clone(),
-        channel: channel.clone(),
-        position: at(0),
-        ts: Ts(0),
-        limit: 10,
-    };
-    let history = History {
-        request: next(),
-        group: group.clone(),
-        channel: channel.clone(),
-        anchor: Seq(0),
-        ts: Ts(0),
-        direction: Direction::Before,
-        limit: 10,
-    };
+    let sync = frames::sync(next(), number, at(0), 10);
+    let history = frames::history(next(), number, 0, Direction::Before, 10);
     let changes = Changes {
         request: next(),
         group: group.clone(),
@@ -160,15 +106,7 @@ fn reads(client: &mut Client, number: u64) -> Vec<Message> {
 fn others(client: &mut Client, number: u64) -> Vec<Message> {
     let mut next = || client.next_request();
     let (group, channel) = (group(), channel(number));
-    let signal = Signal {
-        request: next(),
-        group: group.clone(),
-        channel: Some(channel.clone()),
-        users: Vec::new(),
-        content_type: String::new(),
-        low: false,
-        body: Bytes::new(),
-    };
+    let signal = frames::signal(next(), number, "");
     let query = QuerySend {
         request: next(),
         group: group.clone(),
@@ -206,7 +144,7 @@ async fn refusal(client: &mut Client, request: Message) -> Error {
 #[tokio::test]
 async fn who_is_not_on_the_list_is_told_in_every_request_what_is_told_of_a_channel_that_is_not_there() {
     let edge = Edge::start().await;
-    append(&edge, 1, 1..=3);
+    edge.core.fill(1, 1..=3);
     edge.core.close(1, &["ann"]);
     edge.core.delete(2);
     let mut bob = Client::open(&edge, "bob").await;
@@ -228,7 +166,7 @@ async fn who_is_not_on_the_list_is_told_in_every_request_what_is_told_of_a_chann
 #[tokio::test]
 async fn messages_of_a_channel_one_is_not_in_are_holes_that_say_so() {
     let edge = Edge::start().await;
-    append(&edge, 1, 1..=3);
+    edge.core.fill(1, 1..=3);
     edge.core.close(1, &["ann"]);
     edge.core.delete(2);
     let mut bob = Client::open(&edge, "bob").await;
@@ -242,10 +180,7 @@ async fn messages_of_a_channel_one_is_not_in_are_holes_that_say_so() {
             epoch: EPOCH,
             seqs: vec![Seq(1), Seq(3)],
         };
-        bob.say(read).await;
-        let Message::Page(page) = bob.hear().await else {
-            panic!("it is answered with a page");
-        };
+        let page = expect_frame!(Page, bob.ask(read).await);
         assert_eq!(page.request, request);
         let holes: Vec<_> = page.entries.iter().map(|entry| (entry.seq, entry.hole)).collect();
         assert_eq!(holes, [(Seq(1), 4), (Seq(3), 4)]);
@@ -266,30 +201,27 @@ async fn whoever_was_put_out_of_the_group_elsewhere_is_not_told_which_channels_t
         let request = requests(&mut bob, 2).swap_remove(place);
         // This edge follows no channel of the group, and holds a grant.
         assert!(matches!(bob.send(1, 1, "x").await, Message::Ack(_)));
-        edge.core.fence(&UserId::new("bob").unwrap(), FenceKind::Kick);
+        edge.core.kick("bob");
         let refused = refusal(&mut bob, request.clone()).await;
         assert_eq!(refused.code, Code::NotMember.number(), "{request:?}");
-        edge.core.readmit(&UserId::new("bob").unwrap());
+        edge.core.readmit(&user("bob"));
     }
 }
 
 #[tokio::test]
 async fn a_quote_is_judged_by_who_gets_into_its_channel_now_and_not_when_others_asked() {
     let edge = Edge::start().await;
-    append(&edge, 2, 1..=1);
+    edge.core.fill(2, 1..=1);
     let mut ann = Client::open(&edge, "ann").await;
     let mut bob = Client::open(&edge, "bob").await;
     for client in [&mut ann, &mut bob] {
         let quoting = send(client, 1, Some(2));
-        client.say(quoting).await;
-        assert!(matches!(client.hear().await, Message::Ack(_)));
+        assert!(matches!(client.ask(quoting).await, Message::Ack(_)));
     }
-    let (made, was_made) = oneshot::channel();
-    let (go, may_go) = oneshot::channel();
-    *edge.core.hold_channel.lock() = Some((made, may_go));
+    let mut held = edge.core.hold_channel.arm();
     let quoting = send(&mut ann, 1, Some(2));
     ann.say(quoting).await;
-    in_time("the held request", was_made).await.unwrap();
+    held.reached().await;
     edge.core.close(2, &["ann"]);
     let quoting = message::Send {
         client_message_id: ClientMessageId(77),
@@ -298,7 +230,7 @@ async fn a_quote_is_judged_by_who_gets_into_its_channel_now_and_not_when_others_
     bob.say(quoting).await;
     // It waits for the answer that is under way.
     bob.ping().await;
-    go.send(()).unwrap();
+    held.release();
     bob.expect_refusal(Code::ChannelUnknown.number()).await;
     assert!(matches!(ann.hear().await, Message::Ack(_)));
 }
@@ -306,14 +238,11 @@ async fn a_quote_is_judged_by_who_gets_into_its_channel_now_and_not_when_others_
 #[tokio::test]
 async fn a_retry_whose_quote_cannot_be_resolved_any_more_is_answered_by_its_shard() {
     let edge = Edge::start().await;
-    append(&edge, 2, 1..=1);
+    edge.core.fill(2, 1..=1);
     edge.core.close(2, &["ann", "bob"]);
     let mut bob = Client::open(&edge, "bob").await;
     let quoting = send(&mut bob, 1, Some(2));
-    bob.say(quoting.clone()).await;
-    let Message::Ack(stored) = bob.hear().await else {
-        panic!("it is stored");
-    };
+    let stored = expect_frame!(Ack, bob.ask(quoting.clone()).await);
     edge.core.close(2, &["ann"]);
     for gone in [false, true] {
         if gone {
@@ -325,9 +254,7 @@ async fn a_retry_whose_quote_cannot_be_resolved_any_more_is_answered_by_its_shar
             ..quoting.clone()
         })
         .await;
-        let Message::Ack(again) = bob.hear().await else {
-            panic!("the retry is answered as the first attempt was");
-        };
+        let again = expect_frame!(Ack, bob.hear().await);
         assert_eq!((again.seq, again.repeat), (stored.seq, true));
         let new = message::Send {
             request: bob.next_request(),
@@ -367,9 +294,9 @@ async fn a_channel_that_becomes_private_ends_at_one_place_for_all_and_goes_on_fo
     for client in [&mut ann, &mut bob] {
         client.subscribe(1, None).await;
     }
-    append(&edge, 1, 1..=20);
+    edge.core.fill(1, 1..=20);
     edge.core.close(1, &["ann"]);
-    append(&edge, 1, 21..=40);
+    edge.core.fill(1, 21..=40);
     for client in [&mut ann, &mut bob] {
         let (ended, seqs) = client.take_to_end().await;
         assert_eq!(ended.position, at(20));
@@ -382,7 +309,7 @@ async fn a_channel_that_becomes_private_ends_at_one_place_for_all_and_goes_on_fo
     assert_eq!(refusal(&mut bob, again).await.code, 301);
     // One more loss: of a single user, whose edge had judged the right before.
     edge.core.put_out(1, "ann");
-    append(&edge, 1, 41..=50);
+    edge.core.fill(1, 41..=50);
     let (ended, seqs) = ann.take_to_end().await;
     assert_eq!((ended.position, seqs), (at(40), vec![]));
     let again = subscribe(&mut ann, 1);
@@ -394,7 +321,7 @@ async fn a_deleted_channel_ends_and_is_unknown_from_then_on() {
     let edge = Edge::start().await;
     let mut ann = Client::open(&edge, "ann").await;
     ann.subscribe(1, None).await;
-    append(&edge, 1, 1..=3);
+    edge.core.fill(1, 1..=3);
     ann.take(1, 0, 3).await;
     edge.core.delete(1);
     let ended = tokio::time::timeout(PATIENCE, ann.take_to_end()).await;

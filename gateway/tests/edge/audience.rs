@@ -1,22 +1,18 @@
 //! Typing and viewers at an edge: its reports to the core, `Audience` frames, and signals for subscriptions without them.
 
-use bytes::Bytes;
 use futures_util::future::join_all;
-use throng_protocol::cluster::{AudienceState, FedSignal, FenceKind, NamedTypist, SignalContent};
+use throng_protocol::cluster::{AudienceState, FedSignal, NamedTypist, SignalContent};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{ChannelNumber, Position, Ts, UserId, UserNumber};
-use throng_protocol::message::{Message, Signal, Subscribe, SubscribeOptions};
+use throng_protocol::ids::{ChannelNumber, Position, UserNumber};
+use throng_protocol::message::{Message, SubscribeOptions};
 use tokio::time::{Duration, Instant};
 
 use crate::client::{Client, in_time};
+use crate::frames;
 use crate::notifications::OLDER_WIRE;
-use crate::stand_in::{Edge, channel, group};
+use crate::stand_in::{Edge, user};
 
 const HALL: u64 = 7;
-
-fn user(name: &str) -> UserId {
-    UserId::new(name).unwrap()
-}
 
 async fn subscriber(edge: &Edge, name: &str, audience: bool) -> Client {
     let mut client = Client::open(edge, name).await;
@@ -24,29 +20,12 @@ async fn subscriber(edge: &Edge, name: &str, audience: bool) -> Client {
         allow_skip: false,
         audience,
     };
-    let subscribe = Subscribe {
-        request: client.next_request(),
-        group: group(),
-        channel: channel(HALL),
-        position: Position::default(),
-        ts: Ts(0),
-        options,
-    };
-    client.say(subscribe).await;
-    assert!(matches!(client.hear().await, Message::Subscribed(_)));
+    client.subscribe_with(HALL, Position::default(), options).await;
     client
 }
 
 async fn say_typing(client: &mut Client) {
-    let signal = Signal {
-        request: client.next_request(),
-        group: group(),
-        channel: Some(channel(HALL)),
-        users: Vec::new(),
-        content_type: "typing".to_owned(),
-        low: false,
-        body: Bytes::new(),
-    };
+    let signal = frames::signal(client.next_request(), HALL, "typing");
     client.say(signal).await;
 }
 
@@ -102,7 +81,7 @@ async fn typists_share_one_report_a_second_and_a_muted_or_kicked_one_is_refused(
     edge.core.mute(&user("muted"), u64::MAX);
     let start = Instant::now();
     assert_eq!(types(&mut clients[0]).await, None);
-    edge.core.fence(&user("kicked"), FenceKind::Kick);
+    edge.core.kick("kicked");
     let verdicts = join_all(clients.iter_mut().map(types)).await;
     let refused = [Code::Muted, Code::NotMember].map(|code| Some(code.number()));
     assert_eq!(verdicts, [None, None, refused[0], refused[1]]);
@@ -147,7 +126,7 @@ async fn audience_frames_are_paced_and_end_at_a_fence() {
         first,
         "a new subscriber gets the current state"
     );
-    let fenced = edge.core.fence(&user("eve"), FenceKind::Kick);
+    let fenced = edge.core.kick("eve");
     (2..=9).for_each(|typing| edge.core.publish_audience(HALL, state(typing, fenced)));
     assert_eq!(bob.audience().await.typing, 9);
     assert!(start.elapsed() >= Duration::from_secs(2));

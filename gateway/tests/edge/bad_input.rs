@@ -6,11 +6,12 @@ use throng_protocol::cluster::PeerId;
 use throng_protocol::frame;
 use throng_protocol::ids::EdgeId;
 use throng_protocol::limits::FRAME_BYTES_MAX;
-use throng_protocol::message::{Join, Message, Ping, Welcome};
+use throng_protocol::message::{Message, Ping, Welcome};
 use throng_transport::{ClusterEndpoint, ClusterTls};
 
 use crate::client::{Client, frame_of};
-use crate::stand_in::{CLUSTER, Edge, group};
+use crate::frames::{self, expect_frame};
+use crate::stand_in::{CLUSTER, Edge};
 
 /// Sends bytes on a fresh session while another one looks on.
 async fn closes_only_its_own(bytes: Bytes, code: u16) {
@@ -73,12 +74,7 @@ async fn a_frame_before_hello_or_before_welcome_closes_with_102() {
     client.say(Ping { nonce: 1 }).await;
     client.expect_close(102).await;
     let mut client = Client::greet(&edge).await;
-    client
-        .say(Join {
-            request: 1,
-            group: group(),
-        })
-        .await;
+    client.say(frames::join(1)).await;
     client.expect_close(102).await;
 }
 
@@ -99,13 +95,7 @@ async fn versions_of_which_none_is_spoken_close_with_104() {
 async fn a_field_out_of_range_is_refused_and_the_session_goes_on() {
     let edge = Edge::start().await;
     let mut client = Client::open(&edge, "ann").await;
-    client
-        .say(Join {
-            request: 0,
-            group: group(),
-        })
-        .await;
-    let heard = client.hear().await;
+    let heard = client.ask(frames::join(0)).await;
     assert!(matches!(heard, Message::Error(error) if error.code == 105 && error.request == 0));
     client.ping().await;
 }
@@ -140,9 +130,7 @@ async fn the_same_frame_cut_anywhere_means_the_same() {
 async fn welcome_said_by_a_client_closes_with_102() {
     let edge = Edge::start().await;
     let mut client = Client::greet(&edge).await;
-    let Message::Welcome(welcome) = client.authenticate(crate::client::token("ann")).await else {
-        panic!("not welcome");
-    };
+    let welcome = expect_frame!(Welcome, client.authenticate(crate::client::token("ann")).await);
     let again: Welcome = welcome;
     let frame = frame_of(again);
     client.bytes(frame::encode(frame.kind, &frame.payload)).await;

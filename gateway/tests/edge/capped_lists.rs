@@ -49,13 +49,7 @@ impl Seller {
     }
 
     async fn ask(&mut self, request: impl Into<Message>) -> Message {
-        self.client.say(request).await;
-        loop {
-            match self.client.hear().await {
-                Message::ListChanged(_) => {}
-                response => return response,
-            }
-        }
+        self.client.ask_past_list_changes(request.into()).await
     }
 
     async fn page(&mut self) -> List {
@@ -115,14 +109,7 @@ impl Seller {
             ..self.list.mark_all_read()
         };
         assert!(matches!(self.ask(mark).await, Message::Done(_)));
-        self.edge
-            .core
-            .lists
-            .lock()
-            .read_all
-            .iter()
-            .map(|(shard, _)| *shard)
-            .collect()
+        self.edge.core.read_all_shards()
     }
 
     fn leave(&self, at: usize) {

@@ -5,15 +5,16 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use throng_gateway::{GatewayLimits, HandshakeLimits};
-use throng_protocol::ids::{Position, Seq, Ts};
+use throng_protocol::ids::{Position, Seq};
 use throng_protocol::limits::RESUME_POSITIONS_MAX;
-use throng_protocol::message::{Message, Ping, Place, Resume};
+use throng_protocol::message::{Message, Ping};
 use throng_transport::{ClientEndpoint, ConnectError, LinkClosed, Trust};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, timeout};
 
 use crate::client::{Client, PATIENCE};
-use crate::stand_in::{Edge, channel, group};
+use crate::frames;
+use crate::metrics::figure;
+use crate::stand_in::Edge;
 
 /// Longer than an honest client waits for a pong while somebody else floods the edge.
 const PROMPT: Duration = Duration::from_secs(2);
@@ -26,22 +27,6 @@ async fn served(bystander: &mut Client) {
     for _ in 0..20 {
         timeout(PROMPT, bystander.ping()).await.expect("served meanwhile");
     }
-}
-
-/// What the edge says of itself under a name; 0 if nothing.
-async fn metric(edge: &Edge, name: &str) -> u64 {
-    let addr = edge
-        .gateway
-        .as_ref()
-        .and_then(|gateway| gateway.observe_addr())
-        .unwrap();
-    let mut stream = tokio::net::TcpStream::connect(addr).await.unwrap();
-    let request = "GET /metrics HTTP/1.1\r\nhost: edge\r\nconnection: close\r\n\r\n";
-    stream.write_all(request.as_bytes()).await.unwrap();
-    let mut text = String::new();
-    stream.read_to_string(&mut text).await.unwrap();
-    let line = text.lines().find_map(|line| line.strip_prefix(name));
-    line.map_or(0, |value| value.trim().parse().unwrap())
 }
 
 #[tokio::test]
@@ -173,7 +158,7 @@ async fn a_flood_of_pings_is_answered_at_a_bounded_rate() {
         "{count} pongs in {:?}",
         begun.elapsed()
     );
-    assert!(metric(&edge, "throng_gateway_sessions_held_back_total").await > 0);
+    assert!(figure(&edge.metrics().await, "throng_gateway_sessions_held_back_total") > 0.0);
 }
 
 #[tokio::test]
@@ -181,22 +166,13 @@ async fn a_client_that_subscribes_without_end_is_held_back() {
     let edge = Edge::start().await;
     let mut bystander = Client::open(&edge, "bob").await;
     let mut client = Client::open(&edge, "ann").await;
-    let place = Place {
-        group: group(),
-        channel: channel(1),
-        position: Position::default(),
-        ts: Ts(0),
-    };
+    let place = frames::place(1, Position::default());
     let begun = Instant::now();
     let resumes = 9;
     for _ in 0..resumes {
         let request = client.next_request();
         client
-            .say(Resume {
-                request,
-                places: vec![place.clone(); RESUME_POSITIONS_MAX],
-                options: Default::default(),
-            })
+            .say(frames::resume(request, vec![place.clone(); RESUME_POSITIONS_MAX]))
             .await;
         while !matches!(client.hear().await, Message::Done(_)) {}
     }
@@ -207,7 +183,10 @@ async fn a_client_that_subscribes_without_end_is_held_back() {
         "{:?}",
         begun.elapsed()
     );
-    assert_eq!(metric(&edge, "throng_gateway_sessions_held_back_total").await, 1);
+    assert_eq!(
+        figure(&edge.metrics().await, "throng_gateway_sessions_held_back_total"),
+        1.0
+    );
 }
 
 #[tokio::test]
@@ -236,7 +215,7 @@ async fn a_network_above_its_rate_of_handshakes_is_refused_and_counted() {
     })
     .await;
     let mut early = Client::open(&edge, "bob").await;
-    let client = ClientEndpoint::new(&Trust::ca_file(&edge.ca).unwrap()).unwrap();
+    let client = edge.client_endpoint();
     let refused = loop {
         if let Err(error) = client.connect(edge.addr, "localhost").await {
             break error;
@@ -247,14 +226,11 @@ async fn a_network_above_its_rate_of_handshakes_is_refused_and_counted() {
     };
     assert_eq!(reason, LinkClosed::Refused);
     served(&mut early).await;
-    let refused = metric(
-        &edge,
-        "throng_gateway_first_packets_total{done=\"refused_network\"}",
-    )
-    .await;
-    let retried = metric(&edge, "throng_gateway_first_packets_total{done=\"retried\"}").await;
+    let metrics = edge.metrics().await;
+    let series = |done| format!("throng_gateway_first_packets_total{{done=\"{done}\"}}");
+    let [refused, retried] = ["refused_network", "retried"].map(|done| figure(&metrics, &series(done)));
     assert!(
-        refused >= 1 && retried >= 1,
+        refused >= 1.0 && retried >= 1.0,
         "{refused} refused, {retried} retried"
     );
 }

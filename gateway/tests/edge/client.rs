@@ -9,16 +9,17 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::{Bytes, BytesMut};
 use ring::hmac;
 use throng_protocol::frame::{self, Frame};
-use throng_protocol::ids::{ClientMessageId, DeviceId, Epoch, Position, Seq, Ts};
+use throng_protocol::ids::{DeviceId, Position};
 use throng_protocol::message::{
     self, Audience, Authenticate, Deliver, Ended, Hello, Intent, Message, Service, Signalled, Subscribe,
-    Subscribed, Welcome,
+    SubscribeOptions, Subscribed, Welcome,
 };
 use throng_protocol::session::STREAM_LIVE;
-use throng_transport::{ClientEndpoint, FrameReader, FrameWriter, Link, LinkClosed, RecvHalf, Trust};
+use throng_transport::{ClientEndpoint, FrameReader, FrameWriter, Link, LinkClosed, RecvHalf};
 use tokio::sync::mpsc;
 
-use crate::stand_in::{EPOCH, Edge, SECRET, channel, group};
+use crate::frames::{self, expect_frame};
+use crate::stand_in::{EPOCH, Edge, SECRET, at};
 use crate::virtual_time;
 
 /// Longer than anything here takes, so that a test that hangs fails instead.
@@ -82,7 +83,7 @@ pub struct Client {
 
 impl Client {
     pub async fn connect(edge: &Edge) -> Self {
-        let endpoint = ClientEndpoint::new(&Trust::ca_file(&edge.ca).unwrap()).unwrap();
+        let endpoint = edge.client_endpoint();
         Self::connect_from(endpoint, edge).await
     }
 
@@ -139,10 +140,7 @@ impl Client {
     }
 
     async fn log_in(&mut self, user: &str) {
-        let welcome = match self.authenticate(token(user)).await {
-            Message::Welcome(welcome) => welcome,
-            other => panic!("{user} is not welcome: {other:?}"),
-        };
+        let welcome = expect_frame!(Welcome, self.authenticate(token(user)).await);
         assert_eq!(welcome.user.as_str(), user);
         let Welcome {
             idempotency_window_ms,
@@ -164,12 +162,44 @@ impl Client {
             opens,
             capabilities: false,
         };
-        self.say(authenticate).await;
+        self.ask(authenticate).await
+    }
+
+    pub fn say(&mut self, message: impl Into<Message>) -> impl Future<Output = ()> {
+        self.bytes(message.into().encode())
+    }
+
+    /// Sends a frame, and returns the next one.
+    pub fn ask(&mut self, message: impl Into<Message>) -> impl Future<Output = Message> {
+        self.exchange(message.into())
+    }
+
+    async fn exchange(&mut self, message: Message) -> Message {
+        self.bytes(message.encode()).await;
         self.hear().await
     }
 
-    pub async fn say(&mut self, message: impl Into<Message>) {
-        self.bytes(message.into().encode()).await;
+    /// [`Self::ask`], but skips `ListChanged`: the list that follows is newer.
+    pub async fn ask_past_list_changes(&mut self, message: Message) -> Message {
+        let mut response = self.ask(message).await;
+        while matches!(response, Message::ListChanged(_)) {
+            response = self.hear().await;
+        }
+        response
+    }
+
+    /// Subscribes with options.
+    pub async fn subscribe_with(
+        &mut self,
+        number: u64,
+        position: Position,
+        options: SubscribeOptions,
+    ) -> Subscribed {
+        let subscribe = Subscribe {
+            options,
+            ..frames::subscribe(self.next_request(), number, position)
+        };
+        expect_frame!(Subscribed, self.ask(subscribe).await)
     }
 
     pub async fn bytes(&mut self, bytes: Bytes) {
@@ -198,10 +228,7 @@ impl Client {
         if let Some(service) = self.services.pop_front() {
             return service;
         }
-        match self.next().await {
-            Message::Service(service) => service,
-            other => panic!("not about service: {other:?}"),
-        }
+        expect_frame!(Service, self.next().await)
     }
 
     /// Whether nothing was said of that yet.
@@ -228,46 +255,17 @@ impl Client {
         first_attempt_ms: u64,
     ) -> Message {
         let send = message::Send {
-            expansion: Vec::new(),
-            qualities: None,
-            request: self.next_request(),
-            group: group(),
-            channel: channel(number),
-            client_message_id: ClientMessageId(key),
             first_attempt_ms,
             body: body.into(),
-            push_text: String::new(),
-            silent: false,
+            ..frames::send(self.next_request(), number, key)
         };
-        self.say(send).await;
-        self.hear().await
+        self.ask(send).await
     }
 
     pub async fn subscribe(&mut self, number: u64, from: Option<u64>) -> Subscribed {
-        let position = match from {
-            Some(seq) => Position {
-                epoch: EPOCH,
-                seq: Seq(seq),
-            },
-            None => Position {
-                epoch: Epoch(0),
-                seq: Seq(0),
-            },
-        };
-        let request = self.next_request();
-        self.say(Subscribe {
-            request,
-            group: group(),
-            channel: channel(number),
-            position,
-            ts: Ts(0),
-            options: Default::default(),
-        })
-        .await;
-        match self.hear().await {
-            Message::Subscribed(subscribed) => subscribed,
-            other => panic!("not subscribed: {other:?}"),
-        }
+        let position = from.map(at).unwrap_or_default();
+        self.subscribe_with(number, position, SubscribeOptions::default())
+            .await
     }
 
     pub fn listen(&mut self) {
@@ -321,10 +319,7 @@ impl Client {
         let datagram = tokio::time::timeout(patience(), self.link.recv_datagram()).await;
         let datagram = datagram.expect("a datagram in time").unwrap();
         let frame = frame::decode(&mut BytesMut::from(&datagram[..])).unwrap();
-        match decoded(&frame.expect("a whole frame")) {
-            Message::Signalled(signal) => signal,
-            other => panic!("no signal: {other:?}"),
-        }
+        expect_frame!(Signalled, decoded(&frame.expect("a whole frame")))
     }
 
     /// Takes deliveries until a subscription ends. Returns its end and all entries, sorted; checks that
@@ -422,8 +417,8 @@ impl Client {
     }
 
     pub async fn ping(&mut self) {
-        self.say(message::Ping { nonce: 77 }).await;
-        assert!(matches!(self.hear().await, Message::Pong(pong) if pong.nonce == 77));
+        let pong = expect_frame!(Pong, self.ask(message::Ping { nonce: 77 }).await);
+        assert_eq!(pong.nonce, 77);
     }
 }
 

@@ -4,25 +4,17 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use throng_gateway::GatewayLimits;
-use throng_protocol::ids::{Epoch, Position, Seq, Ts};
+use throng_protocol::ids::{Epoch, Position, Seq};
 use throng_protocol::limits::LIVE_LANES;
-use throng_protocol::message::{
-    ClientAck, History, Message, Place, Resume, Start, Subscribe, Sync, Unsubscribe,
-};
+use throng_protocol::message::{ClientAck, Direction, Message, Place, Start, Unsubscribe};
 use throng_protocol::session::{STREAM_BULK, STREAM_LIVE};
 
 use crate::client::Client;
-use crate::stand_in::{EPOCH, Edge, channel, group};
+use crate::frames::{self, expect_frame};
+use crate::stand_in::{Edge, at, ring_of};
 
 fn body(len: usize) -> Bytes {
     Bytes::from(vec![b'x'; len])
-}
-
-fn at(seq: u64) -> Position {
-    Position {
-        epoch: EPOCH,
-        seq: Seq(seq),
-    }
 }
 
 #[tokio::test]
@@ -58,11 +50,7 @@ async fn channels_of_all_lanes_are_delivered() {
 
 #[tokio::test]
 async fn a_subscriber_far_behind_catches_up_by_pages_and_goes_on_live() {
-    let edge = Edge::threaded_with(GatewayLimits {
-        ring_frames_max: 16,
-        ..GatewayLimits::default()
-    })
-    .await;
+    let edge = Edge::threaded_with(ring_of(16)).await;
     for key in 1..=1_000 {
         edge.core.append(1, key, body(100));
     }
@@ -85,9 +73,7 @@ async fn a_subscriber_far_behind_catches_up_by_pages_and_goes_on_live() {
 #[tokio::test]
 async fn a_position_beyond_the_log_or_of_another_epoch_begins_at_the_head() {
     let edge = Edge::start().await;
-    for key in 1..=3 {
-        edge.core.append(1, key, body(1));
-    }
+    edge.core.fill(1, 1..=3);
     let mut client = Client::open(&edge, "ann").await;
     let ahead = client.subscribe(1, Some(9)).await;
     assert_eq!((ahead.position, ahead.start), (at(3), Start::FullAhead));
@@ -96,19 +82,10 @@ async fn a_position_beyond_the_log_or_of_another_epoch_begins_at_the_head() {
         epoch: Epoch(5),
         seq: Seq(1),
     };
-    client
-        .say(Subscribe {
-            request,
-            group: group(),
-            channel: channel(1),
-            position,
-            ts: Ts(0),
-            options: Default::default(),
-        })
-        .await;
-    let Message::Subscribed(foreign) = client.hear().await else {
-        panic!("not subscribed")
-    };
+    let foreign = expect_frame!(
+        Subscribed,
+        client.ask(frames::subscribe(request, 1, position)).await
+    );
     assert_eq!((foreign.position, foreign.start), (at(3), Start::FullEpoch));
 }
 
@@ -190,23 +167,10 @@ async fn a_resume_answers_every_place_and_then_is_done() {
         edge.core.append(number, 1, body(1));
     }
     let mut client = Client::open(&edge, "ann").await;
-    let mut places: Vec<Place> = (1..=40)
-        .map(|number| Place {
-            group: group(),
-            channel: channel(number),
-            position: at(0),
-            ts: Ts(0),
-        })
-        .collect();
+    let mut places: Vec<Place> = (1..=40).map(|number| frames::place(number, at(0))).collect();
     places[9].channel = throng_protocol::ids::ChannelId::new("nothing").unwrap();
     let request = client.next_request();
-    client
-        .say(Resume {
-            request,
-            places,
-            options: Default::default(),
-        })
-        .await;
+    client.say(frames::resume(request, places)).await;
     let (mut subscribed, mut refused) = (0, 0);
     loop {
         match client.hear().await {
@@ -227,45 +191,20 @@ async fn a_resume_answers_every_place_and_then_is_done() {
 #[tokio::test]
 async fn sync_and_history_read_pages_in_both_directions() {
     let edge = Edge::start().await;
-    for key in 1..=10 {
-        edge.core.append(1, key, body(1));
-    }
+    edge.core.fill(1, 1..=10);
     let mut client = Client::open(&edge, "ann").await;
     let request = client.next_request();
-    client
-        .say(Sync {
-            request,
-            group: group(),
-            channel: channel(1),
-            position: at(7),
-            limit: 0,
-            ts: Ts(0),
-        })
-        .await;
-    let Message::Page(page) = client.hear().await else {
-        panic!("not a page")
-    };
+    let page = expect_frame!(Page, client.ask(frames::sync(request, 1, at(7), 0)).await);
     assert_eq!((page.prev, page.head, page.entries.len()), (Seq(7), Seq(10), 3));
-    let history = |request, anchor, direction| History {
-        request,
-        group: group(),
-        channel: channel(1),
-        anchor: Seq(anchor),
-        direction,
-        limit: 2,
-        ts: Ts(0),
-    };
+    let history = |request, anchor, direction| frames::history(request, 1, anchor, direction, 2);
     let mut seqs = Vec::new();
     for (anchor, direction) in [
-        (0, throng_protocol::message::Direction::Before),
-        (9, throng_protocol::message::Direction::Before),
-        (0, throng_protocol::message::Direction::After),
+        (0, Direction::Before),
+        (9, Direction::Before),
+        (0, Direction::After),
     ] {
         let request = client.next_request();
-        client.say(history(request, anchor, direction)).await;
-        let Message::Page(page) = client.hear().await else {
-            panic!("not a page")
-        };
+        let page = expect_frame!(Page, client.ask(history(request, anchor, direction)).await);
         seqs.push(page.entries.iter().map(|entry| entry.seq.0).collect::<Vec<_>>());
     }
     assert_eq!(seqs, vec![vec![9, 10], vec![7, 8], vec![1, 2]]);

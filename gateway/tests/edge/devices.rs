@@ -8,6 +8,7 @@ use throng_protocol::message::{Message, SetActivity};
 use tokio::time::timeout;
 
 use crate::client::{Algorithm, Client, PATIENCE, claims, sign};
+use crate::frames::expect_frame;
 use crate::notifications::OLDER_WIRE;
 use crate::presence::{expect_online, numbers};
 use crate::stand_in::{Edge, SECRET};
@@ -35,10 +36,8 @@ async fn open(edge: &Edge, user: &str, issued_s: u64) -> Client {
 }
 
 async fn expect_refused(edge: &Edge, user: &str, issued_s: u64) {
-    match log_in(edge, user, issued_s).await.1 {
-        Message::Error(error) => assert_eq!(error.code, Code::TokenInvalid.number(), "{}", error.message),
-        other => panic!("expected a refusal, heard {other:?}"),
-    }
+    let error = expect_frame!(Error, log_in(edge, user, issued_s).await.1);
+    assert_eq!(error.code, Code::TokenInvalid.number(), "{}", error.message);
 }
 
 fn sign_out(edge: &Edge, user: &str, at_s: u64) {
@@ -64,8 +63,7 @@ async fn expect_active(edge: &Edge, names: &[&str]) {
 impl Client {
     async fn set_active(&mut self, active: bool) {
         let request = self.next_request();
-        self.say(SetActivity { request, active }).await;
-        assert!(matches!(self.hear().await, Message::Done(_)));
+        expect_frame!(Done, self.ask(SetActivity { request, active }).await);
     }
 }
 

@@ -58,7 +58,7 @@ async fn signal_until_heard(from: &mut Client, user: &str, to: &Client) {
 /// Expects that sends, deliveries and signals to users go on at once after the link was away for so long.
 async fn everything_goes_on_after(away: Duration) {
     let link = Arc::new(Link::default());
-    let edge = Edge::over(|core| link.front(core)).await;
+    let edge = Edge::over(&|core| link.front(core)).await;
     let mut ann = Client::open(&edge, "ann").await;
     let mut bob = Client::open(&edge, "bob").await;
     bob.subscribe(1, None).await;

@@ -3,42 +3,20 @@
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use throng_gateway::GatewayLimits;
-use throng_protocol::cluster::FenceKind;
 use throng_protocol::code::Code;
-use throng_protocol::ids::{Position, Seq, Ts, UserId};
-use throng_protocol::message::{
-    Direction, History, Join, Kick, Leave, Message, Mute, Start, Subscribe, Sync, Unsubscribe,
-};
-use tokio::sync::oneshot;
+use throng_protocol::ids::Position;
+use throng_protocol::message::{Direction, Kick, Leave, Message, Mute, Start, Unsubscribe};
 
 use crate::client::{Client, in_time, patience};
-use crate::stand_in::{EPOCH, Edge, channel, group};
+use crate::frames::{self, expect_frame};
+use crate::stand_in::{Edge, at, channel, group, ring_of, user};
 
 const DONE: u64 = u64::MAX;
-
-fn user(name: &str) -> UserId {
-    UserId::new(name).unwrap()
-}
-
-fn append(edge: &Edge, number: u64, range: std::ops::RangeInclusive<u64>) {
-    for key in range {
-        edge.core.append(number, key, Bytes::from_static(b"x"));
-    }
-}
-
-fn at(seq: u64) -> Position {
-    Position {
-        epoch: EPOCH,
-        seq: Seq(seq),
-    }
-}
 
 async fn kick(client: &mut Client, name: &str) -> Message {
     let request = client.next_request();
     let (group, user) = (group(), user(name));
-    client.say(Kick { request, group, user }).await;
-    client.hear().await
+    client.ask(Kick { request, group, user }).await
 }
 
 async fn mute(client: &mut Client, name: &str, until_ms: u64) -> Message {
@@ -48,33 +26,18 @@ async fn mute(client: &mut Client, name: &str, until_ms: u64) -> Message {
         user: user(name),
         until_ms,
     };
-    client.say(mute).await;
-    client.hear().await
+    client.ask(mute).await
 }
 
 async fn join(client: &mut Client) {
     let request = client.next_request();
-    client
-        .say(Join {
-            request,
-            group: group(),
-        })
-        .await;
-    assert!(matches!(client.hear().await, Message::Done(_)));
+    expect_frame!(Done, client.ask(frames::join(request)).await);
 }
 
 /// Asks for a subscription and returns whatever is answered.
 async fn ask(client: &mut Client, number: u64, position: Position) -> Message {
-    let subscribe = Subscribe {
-        request: client.next_request(),
-        group: group(),
-        channel: channel(number),
-        position,
-        ts: Ts(0),
-        options: Default::default(),
-    };
-    client.say(subscribe).await;
-    client.hear().await
+    let subscribe = frames::subscribe(client.next_request(), number, position);
+    client.ask(subscribe).await
 }
 
 fn code(message: &Message) -> u16 {
@@ -101,12 +64,12 @@ async fn a_reopened_feed_names_the_fences_held_and_brings_a_kick_that_the_edge_m
     let edge = Edge::start().await;
     let mut bob = Client::open(&edge, "bob").await;
     bob.subscribe(7, None).await;
-    let held = edge.core.fence(&user("cat"), FenceKind::Kick);
-    append(&edge, 7, 1..=2);
+    let held = edge.core.kick("cat");
+    edge.core.fill(7, 1..=2);
     bob.take(7, 0, 2).await;
     edge.core.hush.send_replace(true);
-    edge.core.fence(&user("bob"), FenceKind::Kick);
-    append(&edge, 7, 3..=4);
+    edge.core.kick("bob");
+    edge.core.fill(7, 3..=4);
     let mut follows = edge.core.fences_held.subscribe();
     edge.core.cut_feeds.send_modify(|cuts| *cuts += 1);
     in_time("a follow", follows.changed()).await.unwrap();
@@ -123,12 +86,10 @@ async fn a_kicked_user_gets_everything_before_the_fence_then_the_end_and_nothing
     let mut bob = Client::open(&edge, "bob").await;
     let subscribed = bob.subscribe(7, None).await;
     ann.subscribe(7, None).await;
-    append(&edge, 7, 1..=20);
-    let Message::Fenced(fenced) = kick(&mut ann, "bob").await else {
-        panic!("not fenced")
-    };
+    edge.core.fill(7, 1..=20);
+    let fenced = expect_frame!(Fenced, kick(&mut ann, "bob").await);
     assert_eq!((fenced.pending.len(), fenced.more), (0, 0));
-    append(&edge, 7, 21..=40);
+    edge.core.fill(7, 21..=40);
     let (ended, seqs) = bob.take_to_end().await;
     assert_eq!((ended.position, ended.code), (at(20), Code::NotMember.number()));
     assert_eq!(ended.request, subscribed.request);
@@ -142,8 +103,7 @@ async fn a_kicked_user_gets_everything_before_the_fence_then_the_end_and_nothing
         request: bob.next_request(),
         channel: subscribed.channel,
     };
-    bob.say(unsubscribe).await;
-    assert_eq!(code(&bob.hear().await), 306);
+    assert_eq!(code(&bob.ask(unsubscribe).await), 306);
 }
 
 #[tokio::test]
@@ -165,7 +125,7 @@ async fn a_fence_in_the_middle_of_a_stream_of_messages_cuts_it_for_one_user_only
     });
     let place = ann.take(1, 0, 50).await.len();
     assert!(place > 0);
-    edge.core.fence(&user("bob"), FenceKind::Kick);
+    edge.core.kick("bob");
     let (ended, seqs) = bob.take_to_end().await;
     let last = ended.position.seq.0;
     assert_eq!(
@@ -180,12 +140,8 @@ async fn a_fence_in_the_middle_of_a_stream_of_messages_cuts_it_for_one_user_only
 
 #[tokio::test]
 async fn catching_up_by_pages_stops_at_the_fence_also_when_the_page_knows_more_than_the_feed() {
-    let edge = Edge::threaded_with(GatewayLimits {
-        ring_frames_max: 16,
-        ..GatewayLimits::default()
-    })
-    .await;
-    append(&edge, 1, 1..=400);
+    let edge = Edge::threaded_with(ring_of(16)).await;
+    edge.core.fill(1, 1..=400);
     let mut ann = Client::open(&edge, "ann").await;
     ann.subscribe(1, None).await;
     let mut bob = Client::open(&edge, "bob").await;
@@ -193,12 +149,9 @@ async fn catching_up_by_pages_stops_at_the_fence_also_when_the_page_knows_more_t
     assert!(matches!(bob.send(9, 1, "x").await, Message::Ack(_)));
     // From now on pages bring what the feed has not told the fence of.
     edge.core.hush.send_replace(true);
-    edge.core.fence(&user("bob"), FenceKind::Kick);
-    append(&edge, 1, 401..=800);
-    let subscribed = match ask(&mut bob, 1, at(0)).await {
-        Message::Subscribed(subscribed) => subscribed,
-        other => panic!("the edge cannot know yet: {other:?}"),
-    };
+    edge.core.kick("bob");
+    edge.core.fill(1, 401..=800);
+    let subscribed = expect_frame!(Subscribed, ask(&mut bob, 1, at(0)).await);
     assert_eq!(subscribed.position, at(0));
     // Pages that are kept are asked about.
     let read = || {
@@ -229,8 +182,8 @@ async fn an_edge_that_first_hears_of_the_channel_after_the_kick_judges_by_the_ta
     let mut bob = Client::open(&edge, "bob").await;
     // The grant is held from now on.
     assert!(matches!(bob.send(1, 1, "x").await, Message::Ack(_)));
-    append(&edge, 5, 1..=10);
-    edge.core.fence(&user("bob"), FenceKind::Kick);
+    edge.core.fill(5, 1..=10);
+    edge.core.kick("bob");
     let grants = edge.core.grants.load(Ordering::SeqCst);
     assert_eq!(code(&ask(&mut bob, 5, at(0)).await), 302);
     assert_eq!(
@@ -246,9 +199,9 @@ async fn whoever_joins_again_begins_behind_the_fence_and_is_told_so() {
     let edge = Edge::threaded().await;
     let mut bob = Client::open(&edge, "bob").await;
     bob.subscribe(1, None).await;
-    append(&edge, 1, 1..=5);
-    edge.core.fence(&user("bob"), FenceKind::Kick);
-    append(&edge, 1, 6..=9);
+    edge.core.fill(1, 1..=5);
+    edge.core.kick("bob");
+    edge.core.fill(1, 6..=9);
     assert_eq!(bob.take_to_end().await.0.position, at(5));
     join(&mut bob).await;
     let cases = [
@@ -257,9 +210,7 @@ async fn whoever_joins_again_begins_behind_the_fence_and_is_told_so() {
         (7, 7, Start::Resumed),
     ];
     for (from, begins, start) in cases {
-        let Message::Subscribed(subscribed) = ask(&mut bob, 1, at(from)).await else {
-            panic!("not subscribed")
-        };
+        let subscribed = expect_frame!(Subscribed, ask(&mut bob, 1, at(from)).await);
         assert_eq!(
             (subscribed.position, subscribed.start),
             (at(begins), start),
@@ -267,7 +218,7 @@ async fn whoever_joins_again_begins_behind_the_fence_and_is_told_so() {
         );
         bob.take(1, begins, 9).await;
     }
-    append(&edge, 1, 10..=12);
+    edge.core.fill(1, 10..=12);
     bob.take(1, 9, 12).await;
 }
 
@@ -276,10 +227,10 @@ async fn whoever_joins_again_waits_for_a_feed_that_has_not_told_the_fence() {
     let edge = Edge::threaded().await;
     let mut bob = Client::open(&edge, "bob").await;
     bob.subscribe(1, None).await;
-    append(&edge, 1, 1..=3);
+    edge.core.fill(1, 1..=3);
     bob.take(1, 0, 3).await;
     edge.core.hush.send_replace(true);
-    edge.core.fence(&user("bob"), FenceKind::Kick);
+    edge.core.kick("bob");
     edge.core.readmit(&user("bob"));
     let mut again = Client::open(&edge, "bob").await;
     // The cached grant is of the first membership; joining has it forgotten.
@@ -290,23 +241,21 @@ async fn whoever_joins_again_waits_for_a_feed_that_has_not_told_the_fence() {
         "not before the fence is told"
     );
     edge.core.hush.send_replace(false);
-    let Message::Subscribed(subscribed) = ask(&mut again, 1, at(3)).await else {
-        panic!("not subscribed")
-    };
+    let subscribed = expect_frame!(Subscribed, ask(&mut again, 1, at(3)).await);
     assert_eq!(subscribed.position, at(3));
     assert_eq!(bob.take_to_end().await.0.position, at(3), "the old one is over");
-    append(&edge, 1, 4..=4);
+    edge.core.fill(1, 4..=4);
     again.take(1, 3, 4).await;
 }
 
 #[tokio::test]
 async fn pages_are_refused_to_whoever_was_kicked_and_open_to_whoever_is_back() {
     let edge = Edge::start().await;
-    append(&edge, 1, 1..=4);
+    edge.core.fill(1, 1..=4);
     let mut bob = Client::open(&edge, "bob").await;
     bob.expect_page(1, &[1, 2, 3, 4]).await;
-    edge.core.fence(&user("bob"), FenceKind::Kick);
-    append(&edge, 1, 5..=6);
+    edge.core.kick("bob");
+    edge.core.fill(1, 5..=6);
     // The edge follows no channel of the group: its held grant is judged by the shard.
     bob.expect_refused_pages(1, 302).await;
     join(&mut bob).await;
@@ -338,16 +287,14 @@ async fn a_fence_of_another_user_leaves_the_grant_that_is_being_asked_for_to_be_
     let mut eve = Client::open(&edge, "eve").await;
     eve.subscribe(1, None).await;
     let mut bob = Client::open(&edge, "bob").await;
-    let (made, was_made) = oneshot::channel();
-    let (go, may_go) = oneshot::channel();
-    *edge.core.hold_grant.lock() = Some((made, may_go));
+    let mut held = edge.core.hold_grant.arm();
     let sent = bob.send(1, 1, "x");
     let fenced = async {
-        in_time("the held request", was_made).await.unwrap();
-        edge.core.fence(&user("eve"), FenceKind::Kick);
+        held.reached().await;
+        edge.core.kick("eve");
         // The edge knows of the fence once the subscription it ends is over.
         assert_eq!(eve.take_to_end().await.0.position, at(0));
-        go.send(()).unwrap();
+        held.release();
     };
     let (sent, ()) = tokio::join!(sent, fenced);
     assert!(matches!(sent, Message::Ack(_)));
@@ -364,7 +311,7 @@ async fn who_may_not_kick_or_mute_is_told_and_nothing_changes() {
     ann.subscribe(1, None).await;
     assert_eq!(code(&kick(&mut bob, "ann").await), 303);
     assert_eq!(code(&mute(&mut bob, "ann", DONE).await), 303);
-    edge.core.fence(&user("eve"), FenceKind::Kick);
+    edge.core.kick("eve");
     assert_eq!(code(&kick(&mut ann, "eve").await), 302, "no member");
     assert!(matches!(ann.send(1, 1, "x").await, Message::Ack(_)));
     ann.take(1, 0, 1).await;
@@ -376,9 +323,7 @@ async fn channels_in_which_a_kick_does_not_hold_yet_are_named() {
     let mut ann = Client::open(&edge, "ann").await;
     let _bob = Client::open(&edge, "bob").await;
     edge.core.pending.lock().extend([channel(3), channel(4)]);
-    let Message::Fenced(fenced) = kick(&mut ann, "bob").await else {
-        panic!("not fenced")
-    };
+    let fenced = expect_frame!(Fenced, kick(&mut ann, "bob").await);
     assert_eq!(fenced.pending, [channel(3), channel(4)]);
 }
 
@@ -389,7 +334,7 @@ async fn who_leaves_gets_everything_before_that_on_all_connections_then_the_end_
     let mut tablet = Client::open(&edge, "bob").await;
     let subscribed = phone.subscribe(1, None).await;
     tablet.subscribe(1, None).await;
-    append(&edge, 1, 1..=3);
+    edge.core.fill(1, 1..=3);
     tablet.take(1, 0, 3).await;
     let request = phone.next_request();
     phone
@@ -399,7 +344,7 @@ async fn who_leaves_gets_everything_before_that_on_all_connections_then_the_end_
         })
         .await;
     assert!(matches!(phone.hear().await, Message::Done(_)));
-    append(&edge, 1, 4..=5);
+    edge.core.fill(1, 4..=5);
     let (ended, seqs) = tablet.take_to_end().await;
     assert_eq!((ended.position, ended.code, seqs), (at(3), 302, vec![]));
     let (ended, seqs) = phone.take_to_end().await;
@@ -412,12 +357,10 @@ async fn a_subscription_that_is_over_leaves_its_place_to_another() {
     let edge = Edge::threaded().await;
     let mut bob = Client::open(&edge, "bob").await;
     for round in 0..3u64 {
-        let Message::Subscribed(subscribed) = ask(&mut bob, 1, at(round)).await else {
-            panic!("not subscribed")
-        };
+        let subscribed = expect_frame!(Subscribed, ask(&mut bob, 1, at(round)).await);
         assert_eq!(subscribed.position, at(round));
-        append(&edge, 1, round + 1..=round + 1);
-        edge.core.fence(&user("bob"), FenceKind::Kick);
+        edge.core.fill(1, round + 1..=round + 1);
+        edge.core.kick("bob");
         let (ended, seqs) = bob.take_to_end().await;
         assert_eq!(
             (ended.request, ended.position),
@@ -438,17 +381,8 @@ async fn a_subscription_that_is_over_leaves_its_place_to_another() {
 
 impl Client {
     async fn expect_page(&mut self, number: u64, seqs: &[u64]) {
-        let history = History {
-            request: self.next_request(),
-            group: group(),
-            channel: channel(number),
-            anchor: Seq(0),
-            direction: Direction::After,
-            limit: 0,
-            ts: Ts(0),
-        };
-        self.say(history).await;
-        match self.hear().await {
+        let history = frames::history(self.next_request(), number, 0, Direction::After, 0);
+        match self.ask(history).await {
             Message::Page(page) => {
                 assert_eq!(
                     page.entries.iter().map(|entry| entry.seq.0).collect::<Vec<_>>(),
@@ -460,25 +394,10 @@ impl Client {
     }
 
     async fn expect_refused_pages(&mut self, number: u64, code: u16) {
-        let history = History {
-            request: self.next_request(),
-            group: group(),
-            channel: channel(number),
-            anchor: Seq(0),
-            direction: Direction::Before,
-            limit: 0,
-            ts: Ts(0),
-        };
+        let history = frames::history(self.next_request(), number, 0, Direction::Before, 0);
         self.say(history).await;
         self.expect_refusal(code).await;
-        let sync = Sync {
-            request: self.next_request(),
-            group: group(),
-            channel: channel(number),
-            position: at(0),
-            limit: 0,
-            ts: Ts(0),
-        };
+        let sync = frames::sync(self.next_request(), number, at(0), 0);
         self.say(sync).await;
         self.expect_refusal(code).await;
     }

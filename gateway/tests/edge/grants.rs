@@ -3,14 +3,13 @@
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use throng_protocol::cluster::FenceKind;
 use throng_protocol::code::Code;
-use throng_protocol::ids::UserId;
-use throng_protocol::message::{Join, Kick, Message, ReadList, ReadRights};
+use throng_protocol::message::{Kick, Message, ReadRights};
 use tokio::time::{Duration, Instant, sleep};
 
 use crate::client::{Client, in_time, token};
-use crate::stand_in::{Edge, group, start_gateway};
+use crate::frames;
+use crate::stand_in::{Edge, group, start_gateway, user};
 
 /// Grants are renewed after 6 s, and used for 14 s.
 const LIFETIME_S: u32 = 24;
@@ -23,15 +22,9 @@ async fn edge() -> Edge {
     drop(edge.gateway.take());
     edge.core.reports_leads.store(true, Ordering::SeqCst);
     edge.core.grant_lifetime_s.store(LIFETIME_S, Ordering::SeqCst);
-    let gateway = start_gateway(edge.config.clone()).await;
-    edge.addr = gateway.listen_addr();
-    edge.gateway = Some(gateway);
+    edge.set_gateway(start_gateway(edge.config.clone()).await);
     edge.ready().await;
     edge
-}
-
-fn user(name: &str) -> UserId {
-    UserId::new(name).unwrap()
 }
 
 fn code(message: Message) -> Option<Code> {
@@ -43,8 +36,7 @@ fn code(message: Message) -> Option<Code> {
 
 async fn request<M: Into<Message>>(client: &mut Client, message: impl FnOnce(u64) -> M) -> Option<Code> {
     let message = message(client.next_request());
-    client.say(message).await;
-    code(client.hear().await)
+    code(client.ask(message).await)
 }
 
 /// Sends a message, and returns the latency of its ack.
@@ -57,18 +49,7 @@ async fn acked(client: &mut Client, key: u64) -> Duration {
 
 async fn listing(edge: &Edge, name: &str) -> Client {
     let mut client = Client::open(edge, name).await;
-    let list = |request| ReadList {
-        request,
-        version: Bytes::new(),
-        live: false,
-        titles: false,
-        levels: false,
-        personal: false,
-        only: Vec::new(),
-        partial: false,
-        inbox: false,
-    };
-    assert_eq!(request(&mut client, list).await, None);
+    assert_eq!(request(&mut client, frames::read_list).await, None);
     client
 }
 
@@ -86,11 +67,7 @@ async fn known_members_continue_without_management_and_the_rest_fails_fast() {
 
     let began = Instant::now();
     let refusals = [
-        request(&mut ann, |request| Join {
-            request,
-            group: group(),
-        })
-        .await,
+        request(&mut ann, frames::join).await,
         request(&mut ann, |request| ReadRights {
             request,
             group: group(),
@@ -115,7 +92,7 @@ async fn known_members_continue_without_management_and_the_rest_fails_fast() {
     acked(&mut bob, 5).await;
     bob.take(1, 1, 6).await;
     assert!(ann.takes_service_for_granted() && bob.takes_service_for_granted());
-    assert_eq!(edge.gateway.as_ref().unwrap().missing(), None);
+    assert_eq!(edge.gateway().missing(), None);
 }
 
 #[tokio::test]
@@ -124,7 +101,7 @@ async fn a_delivered_kick_holds_without_management() {
     let mut bob = Client::open(&edge, "bob").await;
     // The edge has no feed, so it keeps the grant.
     acked(&mut bob, 1).await;
-    edge.core.fence(&user("bob"), FenceKind::Kick);
+    edge.core.kick("bob");
     edge.core.no_management.store(true, Ordering::SeqCst);
     assert_eq!(code(bob.send(1, 2, "x").await), Some(Code::Unavailable));
     edge.core.no_management.store(false, Ordering::SeqCst);

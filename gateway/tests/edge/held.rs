@@ -1,14 +1,51 @@
 //! Answers of the stand-in that a test holds back: so it sees what an edge asks for without waiting for another answer.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use parking_lot::Mutex;
 use throng_protocol::cluster::{ChannelRequest, GroupRequest, MetaRequest, Request, UserRequest};
 use tokio::sync::{Notify, oneshot};
 
-/// Longer than an edge takes to ask, so that a test that hangs fails instead.
-const PATIENCE: Duration = Duration::from_secs(10);
+use crate::client::{PATIENCE, in_time};
+
+/// Holds back one answer, after the stand-in has computed it.
+#[derive(Debug, Default)]
+pub struct Hold(Mutex<Option<(oneshot::Sender<()>, oneshot::Receiver<()>)>>);
+
+/// The test's end of a [`Hold`]. Dropping it releases the answer.
+pub struct Held {
+    reached: oneshot::Receiver<()>,
+    release: oneshot::Sender<()>,
+}
+
+impl Hold {
+    /// Holds the next answer.
+    pub fn arm(&self) -> Held {
+        let ((notify, reached), (release, released)) = (oneshot::channel(), oneshot::channel());
+        *self.0.lock() = Some((notify, released));
+        Held { reached, release }
+    }
+
+    /// Waits for the release, if the hold is armed.
+    pub async fn pass(&self) {
+        let armed = self.0.lock().take();
+        if let Some((notify, released)) = armed {
+            notify.send(()).unwrap();
+            let _ = released.await;
+        }
+    }
+}
+
+impl Held {
+    /// Waits until the answer is held.
+    pub async fn reached(&mut self) {
+        in_time("the held request", &mut self.reached).await.unwrap();
+    }
+
+    pub fn release(self) {
+        self.release.send(()).unwrap();
+    }
+}
 
 /// Answers that are held back.
 #[derive(Debug, Default)]

@@ -1,9 +1,8 @@
 //! What users hide for themselves.
 
 use bytes::Bytes;
-use throng_protocol::cluster::FenceKind;
 use throng_protocol::code::Code;
-use throng_protocol::ids::{ChannelNumber, Epoch, Seq, UserId};
+use throng_protocol::ids::{ChannelNumber, Epoch, Seq};
 use throng_protocol::message::{Hidden, Hide, Message, ReadHidden};
 
 use crate::client::Client;
@@ -57,9 +56,7 @@ impl Client {
 #[tokio::test]
 async fn who_reads_a_channel_hides_what_it_has_on_every_device_and_from_nobody_else() {
     let edge = Edge::start().await;
-    for key in 1..=5 {
-        edge.core.append(1, key, Bytes::from_static(b"x"));
-    }
+    edge.core.fill(1, 1..=5);
     let mut phone = Client::open(&edge, "ann").await;
     let mut laptop = Client::open(&edge, "ann").await;
     let mut bob = Client::open(&edge, "bob").await;
@@ -77,7 +74,7 @@ async fn who_reads_a_channel_hides_what_it_has_on_every_device_and_from_nobody_e
     phone.expect_refusal(Code::InvalidField.number()).await;
     assert_eq!(phone.hidden(0).await, [2, 5]);
     // Kicked by way of another edge: the grant held here is from before.
-    edge.core.fence(&UserId::new("bob").unwrap(), FenceKind::Kick);
+    edge.core.kick("bob");
     bob.ask_to_hide(EPOCH, &[1]).await;
     bob.expect_refusal(Code::NotMember.number()).await;
     bob.ask_hidden(0).await;

@@ -2,18 +2,24 @@
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use throng_protocol::cluster::{FeedEvent, FenceKind, FenceTable};
-use throng_protocol::ids::{ChannelNumber, Epoch, Position, Seq, Ts, UserId};
-use throng_protocol::message::{Deliver, Message, SkipReason, Skipped, Subscribe, SubscribeOptions};
+use throng_protocol::cluster::{FeedEvent, FenceTable};
+use throng_protocol::ids::{ChannelNumber, Epoch, Position, Seq};
+use throng_protocol::message::{Deliver, Message, SkipReason, Skipped, SubscribeOptions};
 use throng_protocol::session::STREAM_LIVE;
 use throng_transport::FrameReader;
 use tokio::time::{Duration, advance, sleep};
 
 use crate::client::{Client, in_time};
+use crate::frames::expect_frame;
 use crate::metrics::figure;
-use crate::stand_in::{EPOCH, Edge, channel, group};
+use crate::stand_in::{EPOCH, Edge, group};
 
 const CHANNEL: u64 = 1;
+
+pub const SKIPPING: SubscribeOptions = SubscribeOptions {
+    allow_skip: true,
+    audience: false,
+};
 
 /// A client that allows skipping, and reads its live lane only when the test does.
 pub struct Screen {
@@ -24,19 +30,9 @@ pub struct Screen {
 impl Screen {
     pub async fn open(edge: &Edge, user: &str) -> Self {
         let mut client = Client::silent(edge, user).await;
-        let subscribe = Subscribe {
-            request: client.next_request(),
-            group: group(),
-            channel: channel(CHANNEL),
-            position: Position::default(),
-            ts: Ts(0),
-            options: SubscribeOptions {
-                allow_skip: true,
-                audience: false,
-            },
-        };
-        client.say(subscribe).await;
-        assert!(matches!(client.hear().await, Message::Subscribed(_)));
+        client
+            .subscribe_with(CHANNEL, Position::default(), SKIPPING)
+            .await;
         Self { client, lane: None }
     }
 
@@ -51,10 +47,7 @@ impl Screen {
     }
 
     async fn delivery(&mut self) -> Deliver {
-        match self.next().await {
-            Message::Deliver(deliver) => deliver,
-            other => panic!("not a delivery: {other:?}"),
-        }
+        expect_frame!(Deliver, self.next().await)
     }
 
     /// Reads the entries in (`position`, `last`] and returns the skips among them. The frames must tile that range.
@@ -159,7 +152,7 @@ async fn a_kick_between_two_notices_delivers_every_entry_before_it() {
     let (mut ann, mut bob) = (Screen::open(&edge, "ann").await, Screen::open(&edge, "bob").await);
     heat(&edge, &mut [&mut ann, &mut bob]).await;
     burst(&edge, 60);
-    edge.core.fence(&UserId::new("bob").unwrap(), FenceKind::Kick);
+    edge.core.kick("bob");
     burst(&edge, 60);
     assert_eq!(bob.read(100, 160).await, []);
     assert!(matches!(bob.next().await, Message::Ended(ended) if ended.position.seq == Seq(160)));

@@ -4,14 +4,14 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use throng_gateway::Gateway;
-use throng_protocol::cluster::FenceKind;
 use throng_protocol::code::Code;
-use throng_protocol::ids::{Seq, Ts, UserId};
-use throng_protocol::message::{Direction, History, Message, Page};
+use throng_protocol::ids::Seq;
+use throng_protocol::message::{Direction, Page};
 use throng_protocol::model::Hole;
 
 use crate::client::Client;
-use crate::stand_in::{Edge, channel, group};
+use crate::frames::{self, expect_frame};
+use crate::stand_in::Edge;
 
 /// Two blocks and a part of a third.
 const MESSAGES: u64 = 700;
@@ -25,23 +25,12 @@ fn filled(edge: Edge) -> Edge {
 
 impl Client {
     async fn ask_history(&mut self, before: u64) {
-        let history = History {
-            request: self.next_request(),
-            group: group(),
-            channel: channel(1),
-            anchor: Seq(before),
-            direction: Direction::Before,
-            limit: 100,
-            ts: Ts(0),
-        };
+        let history = frames::history(self.next_request(), 1, before, Direction::Before, 100);
         self.say(history).await;
     }
 
     async fn hear_history(&mut self) -> Page {
-        match self.hear().await {
-            Message::Page(page) => page,
-            other => panic!("expected a page, heard {other:?}"),
-        }
+        expect_frame!(Page, self.hear().await)
     }
 
     async fn read_history(&mut self, before: u64) -> Page {
@@ -118,7 +107,7 @@ async fn what_is_kept_is_shown_to_nobody_who_was_kicked() {
             assert_eq!(reader.read_history(0).await.entries.len(), 100);
         }
     }
-    edge.core.fence(&UserId::new("eve").unwrap(), FenceKind::Kick);
+    edge.core.kick("eve");
     eve.ask_history(0).await;
     eve.expect_refusal(Code::NotMember.number()).await;
     assert_eq!(ann.read_history(0).await.entries.len(), 100);
@@ -134,8 +123,7 @@ async fn after_a_restart_history_comes_from_the_disk() {
         drop(edge.gateway.take());
         let gateway = Gateway::start(edge.config.clone()).await.unwrap();
         gateway.ready().await;
-        edge.addr = gateway.listen_addr();
-        edge.gateway = Some(gateway);
+        edge.set_gateway(gateway);
         let before = reads(&edge);
         let mut ann = Client::open(&edge, "ann").await;
         for anchor in [0, 501, 401, 301, 301, 201, 101] {
@@ -155,9 +143,7 @@ async fn after_a_restart_history_comes_from_the_disk() {
 #[tokio::test]
 async fn an_edge_before_an_older_core_reads_pages_as_before() {
     let edge = Edge::of_an_older_core().await;
-    for key in 1..=MESSAGES {
-        edge.core.append(1, key, "x".into());
-    }
+    edge.core.fill(1, 1..=MESSAGES);
     let mut ann = Client::open(&edge, "ann").await;
     for _ in 0..3 {
         assert_eq!(ann.read_history(0).await.entries.len(), 100);

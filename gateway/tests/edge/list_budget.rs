@@ -2,28 +2,17 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use throng_protocol::code::Code;
-use throng_protocol::message::{Message, ReadList};
+use throng_protocol::message::Message;
 
 use crate::client::{Client, PATIENCE};
+use crate::frames;
 use crate::metrics::figure;
 use crate::stand_in::Edge;
 
 async fn request_list(client: &mut Client) -> Message {
-    let read = ReadList {
-        request: client.next_request(),
-        version: Bytes::new(),
-        live: false,
-        titles: false,
-        levels: false,
-        personal: false,
-        only: Vec::new(),
-        partial: false,
-        inbox: false,
-    };
-    client.say(read).await;
-    client.hear().await
+    let read = frames::read_list(client.next_request());
+    client.ask(read).await
 }
 
 #[tokio::test]
@@ -32,7 +21,7 @@ async fn a_list_request_above_the_budget_is_refused_with_a_time_to_retry() {
     let mut settings = edge.config.settings();
     let mut reload = |per_second| {
         settings.list_requests_per_second = per_second;
-        let gateway = edge.gateway.as_ref().unwrap();
+        let gateway = edge.gateway();
         gateway.reload(&settings, edge.config.cores.clone(), Vec::new())
     };
     let invalid = reload(0).unwrap_err().to_string();

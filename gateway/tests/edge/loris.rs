@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use throng_protocol::limits::{AUTHENTICATE_TIMEOUT_MS, FRAME_TIMEOUT_MS};
 use throng_protocol::message::{Hello, Message};
-use throng_transport::{ClientEndpoint, FrameWriter, Link, LinkClosed, Trust};
+use throng_transport::{FrameWriter, Link, LinkClosed};
 use tokio::time::{Instant, interval, timeout_at};
 
 use crate::client::Client;
@@ -46,7 +46,7 @@ async fn expect_end(link: &dyn Link, begun: Instant, after: Duration) {
 async fn a_client_that_opens_no_stream_is_closed_in_time() {
     let edge = Edge::start().await;
     let mut bystander = Client::open(&edge, "bob").await;
-    let client = ClientEndpoint::new(&Trust::ca_file(&edge.ca).unwrap()).unwrap();
+    let client = edge.client_endpoint();
     let link = client.connect(edge.addr, "localhost").await.unwrap();
     let begun = Instant::now();
     bystander.ping().await;
@@ -58,7 +58,7 @@ async fn a_client_that_opens_no_stream_is_closed_in_time() {
 async fn a_hello_that_trickles_gets_the_time_of_a_silent_client_from_the_handshake() {
     let edge = Edge::start().await;
     let mut bystander = Client::open(&edge, "bob").await;
-    let client = ClientEndpoint::new(&Trust::ca_file(&edge.ca).unwrap()).unwrap();
+    let client = edge.client_endpoint();
     let link = client.connect(edge.addr, "localhost").await.unwrap();
     let begun = Instant::now();
     // The stream comes when almost all of the time has passed: as much again would be more than the slack.

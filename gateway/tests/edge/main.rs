@@ -15,6 +15,7 @@ mod delivery;
 mod devices;
 mod far;
 mod fences;
+mod frames;
 mod grants;
 mod held;
 mod hidden;

@@ -5,13 +5,13 @@ use throng_protocol::ids::{GroupId, ShardId};
 use throng_protocol::message::{Message, ReadGroups};
 
 use crate::client::Client;
+use crate::frames::expect_frame;
 use crate::stand_in::Edge;
 
 impl Client {
     async fn read_groups(&mut self, after: Option<GroupId>) -> Message {
         let request = self.next_request();
-        self.say(ReadGroups { request, after }).await;
-        self.hear().await
+        self.ask(ReadGroups { request, after }).await
     }
 }
 
@@ -21,9 +21,7 @@ async fn what_each_shard_knows_is_one_list_in_pages() {
     let mut ann = Client::open(&edge, "ann").await;
     let (mut read, mut after) = (Vec::new(), None);
     loop {
-        let Message::Groups(page) = ann.read_groups(after).await else {
-            panic!("expected groups");
-        };
+        let page = expect_frame!(Groups, ann.read_groups(after).await);
         assert!(page.groups.len() == 100 || !page.more, "{}", page.groups.len());
         read.extend(page.groups.iter().map(ToString::to_string));
         after = page.groups.last().cloned();
@@ -41,10 +39,8 @@ async fn a_part_of_the_groups_is_no_answer() {
     let mut ann = Client::open(&edge, "ann").await;
     for shard in [1, 2].map(ShardId) {
         *edge.core.upgrading.lock() = Some(shard);
-        match ann.read_groups(None).await {
-            Message::Error(error) => assert_eq!(error.code, Code::Unavailable.number()),
-            other => panic!("expected a refusal, heard {other:?}"),
-        }
+        let error = expect_frame!(Error, ann.read_groups(None).await);
+        assert_eq!(error.code, Code::Unavailable.number());
     }
     *edge.core.upgrading.lock() = None;
     assert!(matches!(ann.read_groups(None).await, Message::Groups(_)));

@@ -4,11 +4,12 @@ use std::sync::atomic::Ordering;
 
 use throng_protocol::cluster::{FenceKind, How, Mention, Mentions, Qualities};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{ChannelNumber, ClientMessageId, Position, Seq, ShardId, Ts, UserId, UserNumber};
+use throng_protocol::ids::{ChannelNumber, ShardId, Ts, UserNumber};
 use throng_protocol::message::{self, Mentioned, Message, ReadMentions};
 
 use crate::client::Client;
-use crate::stand_in::{EPOCH, Edge, channel, group};
+use crate::frames::{self, expect_frame};
+use crate::stand_in::{Edge, at, channel, group, user};
 
 const LOGS: ShardId = ShardId(101);
 const INBOXES: ShardId = ShardId(201);
@@ -19,12 +20,9 @@ impl Edge {
         let mention = Mention {
             channel: channel(1),
             number: ChannelNumber(1),
-            position: Position {
-                epoch: EPOCH,
-                seq: Seq(seq),
-            },
+            position: at(seq),
             ts: Ts(seq),
-            sender: UserId::new("bob").unwrap(),
+            sender: user("bob"),
             sender_number: UserNumber(9),
             how: How {
                 all: shard == LOGS,
@@ -53,10 +51,7 @@ impl Client {
 
     async fn mentions(&mut self, since: &str, newer: bool, limit: u32) -> Mentioned {
         self.ask_mentions(since, newer, limit).await;
-        match self.hear().await {
-            Message::Mentioned(mentioned) => mentioned,
-            other => panic!("expected mentions, heard {other:?}"),
-        }
+        expect_frame!(Mentioned, self.hear().await)
     }
 }
 
@@ -108,7 +103,7 @@ async fn mentions_are_told_to_members_who_ask_as_they_should() {
     let mut bob = Client::open(&edge, "bob").await;
     assert_eq!(seqs(&bob.mentions("", false, 0).await), [1]);
     // Kicked by way of another edge: the grant held here is from before.
-    edge.core.fence(&UserId::new("bob").unwrap(), FenceKind::Kick);
+    edge.core.kick("bob");
     bob.ask_mentions("", false, 0).await;
     bob.expect_refusal(Code::NotMember.number()).await;
 }
@@ -119,29 +114,21 @@ async fn a_message_that_mentions_says_how_far_its_group_was() {
     let mut ann = Client::open(&edge, "ann").await;
     assert!(matches!(ann.send(1, 1, "hello").await, Message::Ack(_)));
     // A change that the grant held here knows nothing of.
-    edge.core.fence(&UserId::new("bob").unwrap(), FenceKind::Left);
+    edge.core.fence(&user("bob"), FenceKind::Left);
     let mut as_of = async |key| {
         let send = message::Send {
-            request: ann.next_request(),
-            group: group(),
-            channel: channel(1),
-            client_message_id: ClientMessageId(key),
-            first_attempt_ms: 1,
             body: "@bob".into(),
             qualities: Qualities {
                 mentions: Mentions {
-                    users: vec![UserId::new("bob").unwrap()],
+                    users: vec![user("bob")],
                     ..Mentions::default()
                 },
                 ..Qualities::default()
             }
             .boxed(),
-            expansion: Vec::new(),
-            push_text: String::new(),
-            silent: false,
+            ..frames::send(ann.next_request(), 1, key)
         };
-        ann.say(send).await;
-        assert!(matches!(ann.hear().await, Message::Ack(_)));
+        assert!(matches!(ann.ask(send).await, Message::Ack(_)));
         edge.core.said.lock().take().unwrap().found.as_of
     };
     assert_eq!(as_of(2).await, 1);

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use throng_protocol::code::Code;
-use throng_protocol::message::{List, Message, ReadDevices, ReadList, ReadNotifications, SetQuietHours};
+use throng_protocol::message::{List, Message, ReadDevices, ReadNotifications, SetQuietHours};
 use throng_protocol::notify::{EffectiveLevel, NotifyLevel, NotifyRule};
 use tokio::time::Instant;
 
 use crate::client::Client;
+use crate::frames::{self, expect_frame};
 use crate::stand_in::{Edge, group};
 
 /// The wire version of release `524a827`.
@@ -18,27 +19,9 @@ pub const OLDER_WIRE: u16 = 10;
 impl Client {
     /// Reads the changes of the list since a version.
     async fn list(&mut self, version: Bytes, live: bool, levels: bool) -> List {
-        let request = self.next_request();
-        self.say(ReadList {
-            request,
-            version,
-            live,
-            titles: false,
-            levels,
-            personal: false,
-            only: Vec::new(),
-            partial: false,
-            inbox: false,
-        })
-        .await;
-        loop {
-            match self.hear().await {
-                Message::List(list) => return list,
-                // The list that follows is newer.
-                Message::ListChanged(_) => {}
-                other => panic!("expected a list, heard {other:?}"),
-            }
-        }
+        let mut read = frames::read_list(self.next_request());
+        (read.version, read.live, read.levels) = (version, live, levels);
+        expect_frame!(List, self.ask_past_list_changes(read.into()).await)
     }
 
     /// Reads a list again at each `ListChanged`, until its group has a level.

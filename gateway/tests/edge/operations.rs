@@ -4,16 +4,15 @@ use std::time::Duration;
 
 use throng_gateway::{Gateway, GatewayError};
 use throng_protocol::cluster::PeerId;
-use throng_protocol::ids::{EdgeId, NodeId, Seq, Ts};
-use throng_protocol::message::{Direction, History, Message};
+use throng_protocol::ids::{EdgeId, NodeId};
+use throng_protocol::message::{Direction, Message};
 use throng_transport::LinkClosed;
 use throng_transport::dev_ca::DevCa;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::time::Instant;
 
 use crate::client::{Client, PATIENCE};
-use crate::stand_in::{CLUSTER, Edge, channel, group};
+use crate::frames::{self, expect_frame};
+use crate::stand_in::{CLUSTER, Edge};
 
 #[tokio::test]
 async fn a_drain_tells_clients_where_to_go_and_ends_when_they_have_left() {
@@ -22,9 +21,7 @@ async fn a_drain_tells_clients_where_to_go_and_ends_when_they_have_left() {
     let gateway = edge.gateway.take().unwrap();
     let started = Instant::now();
     let draining = tokio::spawn(gateway.drain(Duration::from_secs(9)));
-    let Message::Drain(drain) = client.hear().await else {
-        panic!("not a drain notice")
-    };
+    let drain = expect_frame!(Drain, client.hear().await);
     assert_eq!(drain.edges, vec!["other:7443".to_owned()]);
     assert!(
         (8_000..=9_000).contains(&drain.deadline_ms),
@@ -56,15 +53,7 @@ async fn a_client_that_reads_no_answers_is_closed_at_the_drain_deadline_all_the_
     let mut client = Client::open(&edge, "ann").await;
     // Many times what the window of a stream holds.
     for _ in 0..40 {
-        let history = History {
-            request: client.next_request(),
-            group: group(),
-            channel: channel(1),
-            anchor: Seq(0),
-            direction: Direction::Before,
-            limit: 4,
-            ts: Ts(0),
-        };
+        let history = frames::history(client.next_request(), 1, 0, Direction::Before, 4);
         client.say(history).await;
     }
     let gateway = edge.gateway.take().unwrap();
@@ -85,19 +74,10 @@ async fn the_http_endpoints_say_how_the_edge_is() {
     client.subscribe(1, None).await;
     assert!(matches!(client.send(1, 1, "x").await, Message::Ack(_)));
     client.take(1, 0, 1).await;
-    let addr = edge.gateway.as_ref().unwrap().observe_addr().unwrap();
-    let get = async |path: &str| {
-        let mut stream = TcpStream::connect(addr).await.unwrap();
-        let request = format!("GET {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
-        stream.write_all(request.as_bytes()).await.unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.unwrap();
-        answer
-    };
     for path in ["/healthz", "/readyz"] {
-        assert!(get(path).await.starts_with("HTTP/1.1 200"));
+        assert!(edge.get(path).await.starts_with("HTTP/1.1 200"));
     }
-    let metrics = get("/metrics").await;
+    let metrics = edge.metrics().await;
     for line in [
         "throng_gateway_connections 1",
         "throng_gateway_sessions 1",
@@ -124,7 +104,7 @@ async fn what_keeps_an_edge_from_starting_is_named() {
     let in_use = with(&|config| config.listen = edge.addr).await.unwrap_err();
     assert!(matches!(in_use, GatewayError::AddressInUse { address } if address == edge.addr));
     assert!(in_use.to_string().contains(&edge.addr.to_string()));
-    let observe = edge.gateway.as_ref().unwrap().observe_addr();
+    let observe = edge.gateway().observe_addr();
     let in_use = with(&|config| config.observe = observe).await.unwrap_err();
     assert!(matches!(in_use, GatewayError::AddressInUse { address } if Some(address) == observe));
     let unreadable = with(&|config| config.tls.cert = "/nonexistent.pem".into())

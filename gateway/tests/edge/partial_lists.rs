@@ -85,13 +85,9 @@ impl Device {
     }
 
     async fn ask(&mut self, request: impl Into<Message>) -> Result<Message, Code> {
-        self.client.say(request).await;
-        loop {
-            match self.client.hear().await {
-                Message::ListChanged(_) => {}
-                Message::Error(error) => return Err(error.known_code().unwrap()),
-                response => return Ok(response),
-            }
+        match self.client.ask_past_list_changes(request.into()).await {
+            Message::Error(error) => Err(error.known_code().unwrap()),
+            response => Ok(response),
         }
     }
 
@@ -137,14 +133,7 @@ impl Device {
             ..self.list.mark_all_read()
         };
         self.ask(mark).await?;
-        Ok(edge
-            .core
-            .lists
-            .lock()
-            .read_all
-            .iter()
-            .map(|(shard, _)| *shard)
-            .collect())
+        Ok(edge.core.read_all_shards())
     }
 
     fn stale(&self) -> [bool; 2] {

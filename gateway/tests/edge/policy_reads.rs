@@ -1,33 +1,16 @@
 //! When an edge reads the delivery policy of a channel, and how it delivers without a current one.
 
 use bytes::Bytes;
-use throng_protocol::ids::{Position, Seq, Ts};
+use throng_protocol::ids::Position;
 use throng_protocol::limits::ABSENCE_ENTRIES_MAX;
-use throng_protocol::message::{Message, Subscribe, SubscribeOptions};
 use throng_protocol::model::{DeliveryMode, DeliveryPolicy};
 use tokio::time::{Duration, sleep, timeout};
 
 use crate::client::{Client, in_time};
-use crate::hot::{Screen, burst, heat};
-use crate::stand_in::{EPOCH, Edge, channel, group};
+use crate::hot::{SKIPPING, Screen, burst, heat};
+use crate::stand_in::{Edge, at, channel};
 
 const INTERVAL: Duration = Duration::from_secs(5);
-
-async fn subscribe_skipping(client: &mut Client, position: Position) {
-    let subscribe = Subscribe {
-        request: client.next_request(),
-        group: group(),
-        channel: channel(2),
-        position,
-        ts: Ts(0),
-        options: SubscribeOptions {
-            allow_skip: true,
-            audience: false,
-        },
-    };
-    client.say(subscribe).await;
-    assert!(matches!(client.hear().await, Message::Subscribed(_)));
-}
 
 #[tokio::test]
 async fn a_policy_is_read_for_subscribers_that_allow_skipping_and_only_while_entries_arrive() {
@@ -38,7 +21,7 @@ async fn a_policy_is_read_for_subscribers_that_allow_skipping_and_only_while_ent
     bob.subscribe(3, None).await;
     let mut ann = Client::open(&edge, "ann").await;
     ann.subscribe(1, None).await;
-    subscribe_skipping(&mut ann, Position::default()).await;
+    ann.subscribe_with(2, Position::default(), SKIPPING).await;
     assert_eq!(
         reads.borrow_and_update().len(),
         1,
@@ -56,11 +39,7 @@ async fn a_policy_is_read_for_subscribers_that_allow_skipping_and_only_while_ent
     assert_eq!(channels, [Some(channel(2)), Some(channel(2))]);
     assert!(times[1] - times[0] >= INTERVAL);
 
-    let start = Position {
-        epoch: EPOCH,
-        seq: Seq(0),
-    };
-    subscribe_skipping(&mut bob, start).await;
+    bob.subscribe_with(2, at(0), SKIPPING).await;
     assert_eq!(
         reads.borrow().len(),
         3,

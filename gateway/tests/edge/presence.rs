@@ -4,17 +4,17 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
 use throng_protocol::code::Code;
-use throng_protocol::ids::{UserId, UserNumber};
+use throng_protocol::ids::UserNumber;
 use throng_protocol::message::{Message, ReadOnline};
 use throng_protocol::model::OnlineState;
 use tokio::time::timeout;
 
 use crate::client::{Client, patience};
 use crate::online::Presence;
-use crate::stand_in::{Edge, group};
+use crate::stand_in::{Edge, group, user};
 
 pub fn numbers(edge: &Edge, names: &[&str]) -> BTreeSet<UserNumber> {
-    let number = |name: &&str| edge.core.number_of(&UserId::new(name).unwrap());
+    let number = |name: &&str| edge.core.number_of(&user(name));
     names.iter().map(number).collect()
 }
 
@@ -51,9 +51,9 @@ async fn whoever_is_no_member_hears_no_signal_to_users() {
     let mut ann = Client::open(&edge, "ann").await;
     let bob = Client::open(&edge, "bob").await;
     expect_online(&edge, &["ann", "bob"]).await;
-    edge.core.strangers.lock().push(UserId::new("bob").unwrap());
+    edge.core.strangers.lock().push(user("bob"));
     ann.signal(None, &["bob"], "gone?").await;
-    edge.core.readmit(&UserId::new("bob").unwrap());
+    edge.core.readmit(&user("bob"));
     ann.signal(None, &["bob"], "back!").await;
     bob.expect_signal("ann", "back!").await;
 }
@@ -107,7 +107,7 @@ async fn a_user_is_online_as_long_as_any_session_is() {
 
 async fn read_online(client: &mut Client, names: &[&str]) -> Result<Vec<OnlineState>, u16> {
     let request = client.next_request();
-    let users = names.iter().map(|name| UserId::new(name).unwrap()).collect();
+    let users = names.iter().map(|name| user(name)).collect();
     let group = group();
     client
         .say(ReadOnline {
@@ -130,10 +130,10 @@ async fn presence_is_unknown_for_non_members_and_while_the_session_shard_has_no_
     let mut ann = Client::open(&edge, "ann").await;
     let _eve = Client::open(&edge, "eve").await;
     expect_online(&edge, &["ann", "eve"]).await;
-    edge.core.strangers.lock().push(UserId::new("eve").unwrap());
+    edge.core.strangers.lock().push(user("eve"));
     let states = read_online(&mut ann, &["eve", "ann", "zoe", "ann"]).await;
     assert_eq!(states, Ok(vec![Unknown, Online, Unknown, Online]));
-    assert_eq!(edge.core.known(&UserId::new("zoe").unwrap()), None);
+    assert_eq!(edge.core.known(&user("zoe")), None);
     edge.core.presence.leaderless.store(true, Ordering::SeqCst);
     assert_eq!(read_online(&mut ann, &["ann"]).await, Ok(vec![Unknown]));
 }

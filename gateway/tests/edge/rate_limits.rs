@@ -9,6 +9,7 @@ use throng_protocol::rate_limit::{Kind, Limit, Rule, Scope, Target};
 use tokio::time::Instant;
 
 use crate::client::{Client, PATIENCE, token};
+use crate::frames::expect_frame;
 use crate::stand_in::Edge;
 
 fn rule(scope: Scope, kind: Kind, limit: Limit) -> Rule {
@@ -22,9 +23,7 @@ fn is_limited(answer: &Message) -> bool {
 
 #[track_caller]
 fn limited(answer: Message, scope: Scope, kind: Kind) -> message::Error {
-    let Message::Error(error) = answer else {
-        panic!("not refused: {answer:?}");
-    };
+    let error = expect_frame!(Error, answer);
     assert_eq!((error.code, error.class), (408, Class::Retryable), "{error:?}");
     let limit = error.limit.unwrap();
     assert_eq!((limit.scope, limit.kind), (scope, kind));

@@ -5,37 +5,29 @@ use std::time::Duration;
 
 use throng_protocol::cluster::{FenceKind, Refusal};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{ChannelNumber, ClientMessageId, GroupId, Position, Seq, Ts, UserId};
+use throng_protocol::ids::{ChannelNumber, GroupId, Position, Seq, Ts};
 use throng_protocol::limits::BODY_BYTES_MAX;
-use throng_protocol::message::{self, Join, Message, RequestId, Subscribe, Unsubscribe};
-use tokio::sync::oneshot;
+use throng_protocol::message::{self, Message, Subscribe, Unsubscribe};
 use tokio::time::Instant;
 
 use crate::client::{Client, in_time};
-use crate::stand_in::{Edge, channel, group, ts_of};
+use crate::frames::{self, expect_frame};
+use crate::stand_in::{Edge, channel, group, ts_of, user};
 
 /// What the bodies of a session's waiting sends may take.
 const SENDS_WAITING_BYTES: usize = 1024 * 1024;
 
-fn send(request: RequestId, key: u64) -> message::Send {
-    message::Send {
-        expansion: Vec::new(),
-        qualities: None,
-        request,
-        group: group(),
-        channel: channel(1),
-        client_message_id: ClientMessageId(key),
-        first_attempt_ms: 1,
-        body: "x".into(),
-        push_text: String::new(),
-        silent: false,
+fn refusal(code: Code) -> Refusal {
+    Refusal::Code {
+        code,
+        text: "so it is".to_owned(),
     }
 }
 
 #[tokio::test]
 async fn a_stranger_an_unknown_group_and_an_unknown_channel_are_told_apart() {
     let edge = Edge::start().await;
-    edge.core.strangers.lock().push(UserId::new("eve").unwrap());
+    edge.core.strangers.lock().push(user("eve"));
     let mut eve = Client::open(&edge, "eve").await;
     let request = eve.next_request();
     let ask = |request, group, channel| Subscribe {
@@ -128,11 +120,10 @@ async fn an_election_is_waited_for_and_a_long_one_is_unavailable() {
 async fn a_channel_its_shard_has_not_heard_of_yet_is_waited_for() {
     let edge = Edge::start().await;
     let mut client = Client::open(&edge, "ann").await;
-    let unknown = Refusal::Code {
-        code: Code::ChannelUnknown,
-        text: "not yet".to_owned(),
-    };
-    edge.core.refuse_appends.lock().push(unknown);
+    edge.core
+        .refuse_appends
+        .lock()
+        .push(refusal(Code::ChannelUnknown));
     assert!(matches!(client.send(1, 1, "a").await, Message::Ack(_)));
 }
 
@@ -141,11 +132,7 @@ async fn a_refusal_of_the_core_comes_through_with_its_code() {
     let edge = Edge::start().await;
     let mut client = Client::open(&edge, "ann").await;
     for code in [Code::IdempotencyConflict, Code::RetryTooOld, Code::StoreFailed] {
-        let refusal = Refusal::Code {
-            code,
-            text: "so it is".to_owned(),
-        };
-        edge.core.refuse_appends.lock().push(refusal);
+        edge.core.refuse_appends.lock().push(refusal(code));
         let answer = client.send(1, 1, "a").await;
         assert!(
             matches!(answer, Message::Error(error) if error.code == code.number() && error.message == "so it is")
@@ -158,10 +145,6 @@ async fn a_refusal_behind_an_attempt_that_may_have_been_carried_out_is_not_told_
     // Of two replicas one may go on with what the other had accepted before it stopped.
     let edge = Edge::with_follower().await;
     let mut client = Client::open(&edge, "ann").await;
-    let refusal = |code| Refusal::Code {
-        code,
-        text: "so it is".to_owned(),
-    };
     for open in [Code::Unavailable, Code::StoreFailed] {
         // Taken from the end.
         let answers = vec![refusal(Code::RetryTooOld), refusal(open)];
@@ -181,10 +164,7 @@ async fn a_final_refusal_is_told_as_final_although_another_node_is_not_reached()
     let mut client = Client::open(&edge, "ann").await;
     // Each call begins with another node.
     for _ in 0..4 {
-        edge.core.refuse_appends.lock().push(Refusal::Code {
-            code: Code::RetryTooOld,
-            text: "so it is".to_owned(),
-        });
+        edge.core.refuse_appends.lock().push(refusal(Code::RetryTooOld));
         let answer = client.send(1, 1, "a").await;
         assert!(
             matches!(&answer, Message::Error(error) if error.code == Code::RetryTooOld.number()),
@@ -202,12 +182,10 @@ async fn sends_into_one_channel_that_are_in_flight_together_keep_their_order() {
     edge.core.refuse_appends.lock().extend(vec![no_leader; 2]);
     for key in 1..=20 {
         let request = client.next_request();
-        client.say(send(request, key)).await;
+        client.say(frames::send(request, 1, key)).await;
     }
     for key in 1..=20 {
-        let Message::Ack(ack) = client.hear().await else {
-            panic!("not an ack")
-        };
+        let ack = expect_frame!(Ack, client.hear().await);
         assert_eq!((ack.request, ack.seq.0), (key, key));
     }
 }
@@ -234,17 +212,12 @@ async fn what_a_held_grant_does_not_permit_is_asked_again_only_if_the_group_has_
     let edge = Edge::start().await;
     let mut client = Client::open(&edge, "ann").await;
     assert!(matches!(client.send(1, 1, "a").await, Message::Ack(_)));
-    let forbid = || {
-        edge.core.refuse_appends.lock().push(Refusal::Code {
-            code: Code::Forbidden,
-            text: "so it is".to_owned(),
-        });
-    };
+    let forbid = || edge.core.refuse_appends.lock().push(refusal(Code::Forbidden));
     forbid();
     let answer = client.send(1, 2, "b").await;
     assert!(matches!(answer, Message::Error(error) if error.code == Code::Forbidden.number()));
     assert_eq!(edge.core.appends.load(Ordering::SeqCst), 2);
-    edge.core.fence(&UserId::new("eve").unwrap(), FenceKind::Mute);
+    edge.core.fence(&user("eve"), FenceKind::Mute);
     forbid();
     assert!(matches!(client.send(1, 2, "b").await, Message::Ack(_)));
     assert_eq!(edge.core.appends.load(Ordering::SeqCst), 4);
@@ -253,22 +226,20 @@ async fn what_a_held_grant_does_not_permit_is_asked_again_only_if_the_group_has_
 #[tokio::test]
 async fn a_send_after_a_join_elsewhere_is_not_judged_by_what_others_were_told_before_it() {
     let edge = Edge::start().await;
-    edge.core.strangers.lock().push(UserId::new("eve").unwrap());
+    edge.core.strangers.lock().push(user("eve"));
     let mut early = Client::open(&edge, "eve").await;
     let mut late = Client::open(&edge, "eve").await;
-    let (made, was_made) = oneshot::channel();
-    let (go, may_go) = oneshot::channel();
-    *edge.core.hold_grant.lock() = Some((made, may_go));
+    let mut held = edge.core.hold_grant.arm();
     let request = early.next_request();
-    early.say(send(request, 1)).await;
-    in_time("the held request", was_made).await.unwrap();
+    early.say(frames::send(request, 1, 1)).await;
+    held.reached().await;
     // The user joins by another edge, of which this one hears nothing.
     edge.core.strangers.lock().clear();
     let request = late.next_request();
-    late.say(send(request, 2)).await;
+    late.say(frames::send(request, 1, 2)).await;
     // It waits for the answer that is under way.
     late.ping().await;
-    go.send(()).unwrap();
+    held.release();
     assert!(matches!(late.hear().await, Message::Ack(ack) if ack.request == request));
     early.expect_refusal(302).await;
 }
@@ -279,18 +250,16 @@ async fn a_send_to_a_channel_that_was_just_made_is_not_judged_by_what_others_wer
     edge.core.delete(1);
     let mut early = Client::open(&edge, "ann").await;
     let mut late = Client::open(&edge, "bob").await;
-    let (made, was_made) = oneshot::channel();
-    let (go, may_go) = oneshot::channel();
-    *edge.core.hold_channel.lock() = Some((made, may_go));
+    let mut held = edge.core.hold_channel.arm();
     let request = early.next_request();
-    early.say(send(request, 1)).await;
-    in_time("the held request", was_made).await.unwrap();
+    early.say(frames::send(request, 1, 1)).await;
+    held.reached().await;
     edge.core.restore(1);
     let request = late.next_request();
-    late.say(send(request, 2)).await;
+    late.say(frames::send(request, 1, 2)).await;
     // It waits for the answer that is under way.
     late.ping().await;
-    go.send(()).unwrap();
+    held.release();
     assert!(matches!(late.hear().await, Message::Ack(ack) if ack.request == request));
     early.expect_refusal(301).await;
 }
@@ -301,24 +270,17 @@ async fn a_refusal_is_not_confirmed_by_a_grant_that_others_had_asked_for_before_
     let mut early = Client::open(&edge, "ann").await;
     let mut late = Client::open(&edge, "ann").await;
     assert!(matches!(early.send(1, 1, "x").await, Message::Ack(_)));
-    let forbid = || {
-        edge.core.refuse_appends.lock().push(Refusal::Code {
-            code: Code::Forbidden,
-            text: "so it is".to_owned(),
-        });
-    };
-    let (made, was_made) = oneshot::channel();
-    let (go, may_go) = oneshot::channel();
-    *edge.core.hold_grant.lock() = Some((made, may_go));
+    let forbid = || edge.core.refuse_appends.lock().push(refusal(Code::Forbidden));
+    let mut held = edge.core.hold_grant.arm();
     forbid();
     let request = early.next_request();
-    early.say(send(request, 2)).await;
-    in_time("the held request", was_made).await.unwrap();
+    early.say(frames::send(request, 1, 2)).await;
+    held.reached().await;
     // From now on the user may send; this edge judges by what it holds, and asks again.
-    edge.core.fence(&UserId::new("eve").unwrap(), FenceKind::Mute);
+    edge.core.fence(&user("eve"), FenceKind::Mute);
     forbid();
     let request = late.next_request();
-    late.say(send(request, 3)).await;
+    late.say(frames::send(request, 1, 3)).await;
     while edge.core.appends.load(Ordering::SeqCst) < 3 {
         tokio::task::yield_now().await;
     }
@@ -326,7 +288,7 @@ async fn a_refusal_is_not_confirmed_by_a_grant_that_others_had_asked_for_before_
     for _ in 0..5 {
         late.ping().await;
     }
-    go.send(()).unwrap();
+    held.release();
     assert!(matches!(late.hear().await, Message::Ack(ack) if ack.request == request));
     early.expect_refusal(303).await;
 }
@@ -341,13 +303,9 @@ async fn a_subscription_outlives_another_request_for_it_that_fails() {
     let mut client = Client::open(&edge, "ann").await;
     edge.core.hold_pages.send_replace(true);
     let by_time = Subscribe {
-        request: client.next_request(),
-        group: group(),
-        channel: channel(1),
-        position: Position::default(),
         // Before that one, which a page alone tells.
         ts: Ts(ts_of(Seq(1)).0 - 1),
-        options: Default::default(),
+        ..frames::subscribe(client.next_request(), 1, Position::default())
     };
     client.say(by_time).await;
     in_time("the held page", edge.core.page_held.notified()).await;
@@ -366,35 +324,21 @@ async fn a_subscription_outlives_another_request_for_it_that_fails() {
 #[tokio::test]
 async fn a_send_after_a_join_is_not_judged_by_an_answer_from_before_it() {
     let edge = Edge::start().await;
-    edge.core.strangers.lock().push(UserId::new("eve").unwrap());
+    edge.core.strangers.lock().push(user("eve"));
     let mut early = Client::open(&edge, "eve").await;
     let mut late = Client::open(&edge, "eve").await;
-    let (made, was_made) = oneshot::channel();
-    let (go, may_go) = oneshot::channel();
-    *edge.core.hold_grant.lock() = Some((made, may_go));
-    let subscribe = Subscribe {
-        request: early.next_request(),
-        group: group(),
-        channel: channel(1),
-        position: Position::default(),
-        ts: Ts(0),
-        options: Default::default(),
-    };
+    let mut held = edge.core.hold_grant.arm();
+    let subscribe = frames::subscribe(early.next_request(), 1, Position::default());
     early.say(subscribe).await;
-    in_time("the held request", was_made).await.unwrap();
+    held.reached().await;
     let request = late.next_request();
-    late.say(Join {
-        request,
-        group: group(),
-    })
-    .await;
-    assert!(matches!(late.hear().await, Message::Done(_)));
+    assert!(matches!(late.ask(frames::join(request)).await, Message::Done(_)));
     edge.core.strangers.lock().clear();
     let request = late.next_request();
-    late.say(send(request, 1)).await;
+    late.say(frames::send(request, 1, 1)).await;
     // Only an answer of its own comes before the older one may go.
     assert!(matches!(late.hear().await, Message::Ack(ack) if ack.request == request));
-    go.send(()).unwrap();
+    held.release();
     early.expect_refusal(302).await;
 }
 
@@ -408,14 +352,12 @@ async fn sends_that_wait_for_others_are_bounded_in_bytes() {
     for _ in 0..count {
         let large = message::Send {
             body: vec![0; BODY_BYTES_MAX].into(),
-            ..send(client.next_request(), 1)
+            ..frames::send(client.next_request(), 1, 1)
         };
         client.say(large).await;
     }
-    match client.hear().await {
-        Message::Error(error) => assert_eq!((error.request, error.code), (count as u64, 503)),
-        other => panic!("unexpected {other:?}"),
-    }
+    let error = expect_frame!(Error, client.hear().await);
+    assert_eq!((error.request, error.code), (count as u64, 503));
     edge.core.rounds.release();
     for _ in 1..count {
         let heard = client.hear().await;

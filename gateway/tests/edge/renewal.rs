@@ -11,6 +11,7 @@ use throng_transport::dev_ca::{DevCa, LeafFiles};
 use throng_transport::{ClientEndpoint, ConnectError, Trust};
 
 use crate::client::Client;
+use crate::frames::expect_frame;
 use crate::stand_in::Edge;
 
 const CHANNEL: u64 = 7;
@@ -35,7 +36,7 @@ async fn sees(edge: &Edge, ca: &std::path::Path) -> bool {
 #[tokio::test]
 async fn clients_notice_nothing_of_a_new_certificate_and_the_next_ones_see_it() {
     let edge = Edge::with_workers(2).await;
-    let gateway = edge.gateway.as_ref().unwrap();
+    let gateway = edge.gateway();
     let mut ann = Client::open(&edge, "ann").await;
     ann.subscribe(CHANNEL, None).await;
     let folder = tempfile::tempdir().unwrap();
@@ -77,7 +78,7 @@ async fn clients_notice_nothing_of_a_new_certificate_and_the_next_ones_see_it() 
 #[tokio::test]
 async fn the_certificate_of_another_edge_is_refused_on_the_cluster_wire() {
     let edge = Edge::start().await;
-    let gateway = edge.gateway.as_ref().unwrap();
+    let gateway = edge.gateway();
     let mut files = edge.config.cluster_tls.clone();
     assert!(!gateway.renew_cluster_certificate(&files).unwrap());
     let ca = DevCa::open(edge.ca.parent().unwrap()).unwrap();
@@ -103,9 +104,7 @@ async fn an_edge_goes_by_other_settings_at_once() {
     gateway.reconfigure(&limits(1), cores(), edges(), &[]).unwrap();
     assert!(!sees(&edge, &edge.ca).await, "ann is the one client");
     let draining = tokio::spawn(gateway.drain(Duration::from_secs(9)));
-    let Message::Drain(drain) = ann.hear().await else {
-        panic!("not a drain notice")
-    };
+    let drain = expect_frame!(Drain, ann.hear().await);
     assert_eq!(drain.edges, ["new:7443"]);
     ann.link.close(0, "gone elsewhere");
     assert_eq!(draining.await.unwrap(), 0);

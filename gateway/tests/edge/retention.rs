@@ -1,32 +1,18 @@
 //! What an edge says of entries that retention has removed.
 
-use bytes::Bytes;
-use throng_gateway::GatewayLimits;
-use throng_protocol::ids::{Position, Seq, Ts};
-use throng_protocol::message::{History, Message, Page, Start, Sync};
+use throng_protocol::ids::Seq;
+use throng_protocol::message::{Direction, Message, Page, Start};
 use throng_protocol::session::STREAM_BULK;
 
 use crate::client::Client;
-use crate::stand_in::{EPOCH, Edge, channel, group};
+use crate::frames::{self, expect_frame};
+use crate::stand_in::{Edge, at, ring_of};
 
 /// An edge whose channel 1 has entries 1 to 9.
 async fn edge() -> Edge {
     let edge = Edge::start().await;
-    append(&edge, 1..=9);
+    edge.core.fill(1, 1..=9);
     edge
-}
-
-fn append(edge: &Edge, keys: std::ops::RangeInclusive<u64>) {
-    for key in keys {
-        edge.core.append(1, key, Bytes::from_static(b"x"));
-    }
-}
-
-fn at(seq: u64) -> Position {
-    Position {
-        epoch: EPOCH,
-        seq: Seq(seq),
-    }
 }
 
 /// Takes deliveries up to an entry: what each frame names before its entries, says to be gone, and brings.
@@ -51,7 +37,7 @@ async fn a_subscription_from_before_what_is_kept_begins_with_the_oldest_entry() 
         (at(5), Start::FullRetention)
     );
     client.take(1, 5, 9).await;
-    append(&edge, 10..=12);
+    edge.core.fill(1, 10..=12);
     client.take(1, 9, 12).await;
 }
 
@@ -60,10 +46,10 @@ async fn what_goes_under_an_open_feed_is_told_and_held_no_longer() {
     let edge = edge().await;
     let mut client = Client::open(&edge, "ann").await;
     client.subscribe(1, None).await;
-    append(&edge, 10..=12);
+    edge.core.fill(1, 10..=12);
     client.take(1, 9, 12).await;
     edge.core.keep_from(1, 12);
-    append(&edge, 13..=13);
+    edge.core.fill(1, 13..=13);
     client.take(1, 12, 13).await;
     // The feed has told both, so whoever comes now is told too, though the ring had the entries.
     let mut late = Client::open(&edge, "bob").await;
@@ -77,12 +63,8 @@ async fn what_goes_under_an_open_feed_is_told_and_held_no_longer() {
 
 #[tokio::test]
 async fn a_reader_whose_next_entries_go_is_told_with_what_follows() {
-    let edge = Edge::with(GatewayLimits {
-        ring_frames_max: 2,
-        ..GatewayLimits::default()
-    })
-    .await;
-    append(&edge, 1..=9);
+    let edge = Edge::with(ring_of(2)).await;
+    edge.core.fill(1, 1..=9);
     let mut client = Client::open(&edge, "ann").await;
     client.subscribe(1, None).await;
     // The feed says nothing of it.
@@ -97,7 +79,7 @@ async fn a_reader_whose_next_entries_go_is_told_with_what_follows() {
     );
     assert_eq!(deliver.entries.len(), 4);
     edge.core.hush.send_replace(false);
-    append(&edge, 10..=10);
+    edge.core.fill(1, 10..=10);
     assert_eq!(taken(&mut client, 10).await, [(9, 0, vec![10])]);
 }
 
@@ -106,33 +88,12 @@ async fn a_page_from_before_what_is_kept_names_the_entry_before_its_first() {
     let edge = edge().await;
     edge.core.keep_from(1, 6);
     let mut client = Client::open(&edge, "ann").await;
-    let mut ask = async |message: Message| -> Page {
-        client.say(message).await;
-        match client.hear().await {
-            Message::Page(page) => page,
-            other => panic!("not a page: {other:?}"),
-        }
-    };
-    let sync = Sync {
-        request: 1,
-        group: group(),
-        channel: channel(1),
-        position: at(2),
-        limit: 0,
-        ts: Ts(0),
-    };
+    let mut ask = async |message: Message| -> Page { expect_frame!(Page, client.ask(message).await) };
+    let sync = frames::sync(1, 1, at(2), 0);
     let page = ask(sync.into()).await;
     assert_eq!((page.prev, page.oldest, page.head), (Seq(5), Seq(6), Seq(9)));
     assert_eq!(page.entries.len(), 4);
-    let history = History {
-        request: 2,
-        group: group(),
-        channel: channel(1),
-        anchor: Seq(4),
-        direction: throng_protocol::message::Direction::Before,
-        limit: 0,
-        ts: Ts(0),
-    };
+    let history = frames::history(2, 1, 4, Direction::Before, 0);
     let page = ask(history.into()).await;
     assert_eq!((page.entries.len(), page.oldest), (0, Seq(6)));
 }

@@ -6,11 +6,12 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use throng_protocol::cluster::FenceKind;
 use throng_protocol::code::Code;
-use throng_protocol::ids::{Epoch, Position, Seq, Ts, UserId};
-use throng_protocol::message::{Direction, History, Intent, Message, ReadChannels, ReadHidden, Subscribe};
+use throng_protocol::ids::{Position, Seq};
+use throng_protocol::message::{Direction, Intent, Message, ReadChannels, ReadHidden};
 
 use crate::client::{Client, token};
-use crate::stand_in::{Edge, channel, group};
+use crate::frames;
+use crate::stand_in::{Edge, channel, group, user};
 
 impl Client {
     /// A session of a user who says what comes next; `rounds` are what the edge asks for until it is open.
@@ -32,33 +33,14 @@ impl Client {
 
     async fn ask_for_page(&mut self) {
         let request = self.next_request();
-        self.say(History {
-            request,
-            group: group(),
-            channel: channel(1),
-            anchor: Seq(0),
-            ts: Ts(0),
-            direction: Direction::Before,
-            limit: 100,
-        })
-        .await;
+        self.say(frames::history(request, 1, 0, Direction::Before, 100))
+            .await;
     }
 
     /// What somebody asks for who opens a channel.
     async fn ask_for_channel(&mut self) {
         let request = self.next_request();
-        self.say(Subscribe {
-            request,
-            group: group(),
-            channel: channel(1),
-            position: Position {
-                epoch: Epoch(0),
-                seq: Seq(0),
-            },
-            ts: Ts(0),
-            options: Default::default(),
-        })
-        .await;
+        self.say(frames::subscribe(request, 1, Position::default())).await;
         self.ask_for_page().await;
         let request = self.next_request();
         self.say(ReadHidden {
@@ -113,7 +95,7 @@ async fn a_user_whom_the_edge_knows_waits_for_the_core_once() {
 #[tokio::test]
 async fn a_user_whom_the_edge_does_not_know_waits_twice() {
     let edge = start().await;
-    let bob = UserId::new("bob").unwrap();
+    let bob = user("bob");
     edge.core.number_of(&bob);
     let _other = Client::open(&edge, "ann").await;
     edge.core.rounds.hold();
@@ -126,7 +108,7 @@ async fn a_user_whom_the_edge_does_not_know_waits_twice() {
 #[tokio::test]
 async fn the_first_client_of_an_edge_waits_for_keys_and_user_at_once() {
     let edge = start().await;
-    edge.core.number_of(&UserId::new("bob").unwrap());
+    edge.core.number_of(&user("bob"));
     edge.core.rounds.hold();
     let mut client = Client::arrive(&edge, "bob", &[&["app", "arrive"]]).await;
     client.ask_for_channel().await;
@@ -187,7 +169,7 @@ async fn who_asks_which_channels_there_are_opens_one_without_a_further_wait() {
 async fn a_core_of_an_older_version_is_asked_as_before() {
     let edge = Edge::of_an_older_core().await;
     edge.core.append(1, 1, Bytes::from_static(b"x"));
-    edge.gateway.as_ref().unwrap().ready().await;
+    edge.gateway().ready().await;
     let _other = Client::open(&edge, "ann").await;
     edge.core.rounds.hold();
     let mut client = Client::arrive(&edge, "bob", &[&["user"]]).await;
@@ -204,7 +186,7 @@ async fn a_core_of_an_older_version_is_asked_as_before() {
 #[tokio::test]
 async fn what_a_client_says_that_it_opens_lets_nobody_in() {
     let edge = start().await;
-    let (bob, eve) = (UserId::new("bob").unwrap(), UserId::new("eve").unwrap());
+    let (bob, eve) = (user("bob"), user("eve"));
     edge.core.fence(&bob, FenceKind::Kick);
     let mut kicked = Client::arrive(&edge, "bob", &[]).await;
     // A member when the session opened, and not any more when the channel is asked for.

@@ -8,7 +8,7 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::NodeId;
 use throng_protocol::message::{Message, Service};
 use throng_protocol::placement::{ClusterMap, NodeInfo};
-use throng_transport::{ClientEndpoint, ConnectError, LinkClosed, Trust};
+use throng_transport::{ConnectError, LinkClosed};
 use tokio::time::{Duration, Instant, timeout};
 
 use crate::client::{Client, PATIENCE, token};
@@ -23,7 +23,7 @@ const MOVED: Duration = Duration::from_secs(5);
 
 async fn far_edge() -> (Edge, Arc<Link>) {
     let link = Arc::new(Link::default());
-    (Edge::over(|core| link.front(core)).await, link)
+    (Edge::over(&|core| link.front(core)).await, link)
 }
 
 fn lost(edges: &[&str]) -> Service {
@@ -36,7 +36,7 @@ fn lost(edges: &[&str]) -> Service {
 
 /// Whether somebody new gets a connection.
 async fn takes_somebody(edge: &Edge) -> bool {
-    let endpoint = ClientEndpoint::new(&Trust::ca_file(&edge.ca).unwrap()).unwrap();
+    let endpoint = edge.client_endpoint();
     match endpoint.connect(edge.addr, "localhost").await {
         Ok(_) => true,
         Err(ConnectError::Closed { reason, .. }) => {
@@ -83,8 +83,7 @@ async fn an_edge_that_knows_no_other_takes_clients_without_the_core_and_tells_th
     edge.config.edges.clear();
     let gateway = start_gateway(edge.config.clone()).await;
     gateway.ready().await;
-    edge.addr = gateway.listen_addr();
-    edge.gateway = Some(gateway);
+    edge.set_gateway(gateway);
     let mut ann = Client::open(&edge, "ann").await;
     link.cut(true);
     assert_eq!(ann.service().await, lost(&[]));

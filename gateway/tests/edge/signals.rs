@@ -1,27 +1,25 @@
 //! Signals through an edge: who hears them, how they come, and what is dropped.
 
 use bytes::Bytes;
-use throng_protocol::cluster::{FedSignal, FenceKind, SignalContent};
-use throng_protocol::ids::{ChannelNumber, UserId, UserNumber};
+use throng_protocol::cluster::{FedSignal, SignalContent};
+use throng_protocol::ids::{ChannelNumber, UserNumber};
 use throng_protocol::message::{Done, Message, Signal};
 use throng_protocol::session::STREAM_VOLATILE;
 use throng_transport::{ClientEndpoint, Trust};
 use tokio::time::Instant;
 
 use crate::client::{Client, PATIENCE};
-use crate::stand_in::{Edge, State, channel, group};
+use crate::frames::expect_frame;
+use crate::metrics::figure;
+use crate::stand_in::{Edge, State, channel, group, user};
 
 const HALL: u64 = 7;
 const ANNEX: u64 = 8;
 
-fn user(name: &str) -> UserId {
-    UserId::new(name).unwrap()
-}
-
 impl Client {
     pub async fn ask_signal(&mut self, to: Option<u64>, users: &[&str], content_type: &str) -> Message {
         let request = self.next_request();
-        self.say(Signal {
+        self.ask(Signal {
             request,
             group: group(),
             channel: to.map(channel),
@@ -30,8 +28,7 @@ impl Client {
             low: false,
             body: Bytes::from_static(b"body"),
         })
-        .await;
-        self.hear().await
+        .await
     }
 
     pub async fn signal(&mut self, to: Option<u64>, users: &[&str], content_type: &str) {
@@ -144,7 +141,7 @@ async fn whoever_was_kicked_hears_no_signal_that_was_sent_behind_the_kick() {
     let mut ann = member(&edge, "ann", &[HALL]).await;
     let mut bob = member(&edge, "bob", &[HALL]).await;
     let eve = member(&edge, "eve", &[HALL]).await;
-    edge.core.fence(&user("bob"), FenceKind::Kick);
+    edge.core.kick("bob");
     ann.signal(Some(HALL), &[], "gone?").await;
     eve.expect_signal("ann", "gone?").await;
     bob.take_to_end().await;
@@ -159,9 +156,7 @@ async fn signals_are_refused_as_messages_are_and_above_their_rate() {
     let edge = Edge::start().await;
     let mut bob = member(&edge, "bob", &[HALL]).await;
     edge.core.mute(&user("bob"), u64::MAX);
-    let Message::Error(muted) = bob.ask_signal(Some(HALL), &[], "typing").await else {
-        panic!("a muted member signals")
-    };
+    let muted = expect_frame!(Error, bob.ask_signal(Some(HALL), &[], "typing").await);
     assert_eq!(muted.code, 307);
     let mut eve = member(&edge, "eve", &[HALL]).await;
     let deadline = Instant::now() + PATIENCE;
@@ -187,7 +182,9 @@ async fn what_a_session_is_not_told_is_counted() {
     edge.core
         .signal(Some(ChannelNumber(ANNEX)), fed(SIGNALS + 1, false));
     eve.expect_signal("ann", "401").await;
-    let (told, dropped) = counts(&edge).await;
+    let metrics = edge.metrics().await;
+    let count = |outcome| figure(&metrics, &format!("throng_gateway_signals_{outcome}_total")) as u64;
+    let (told, dropped) = (count("told"), count("dropped"));
     // Eve may have got hers before it was counted.
     let all = told + dropped >= SIGNALS;
     assert!(
@@ -200,17 +197,4 @@ fn flood(core: &State, signals: u64) {
     for id in 1..=signals {
         core.signal(Some(ChannelNumber(HALL)), fed(id, false));
     }
-}
-
-async fn counts(edge: &Edge) -> (u64, u64) {
-    let metrics = edge.metrics().await;
-    let of = |name: &str| {
-        let line = metrics.lines().find(|line| line.starts_with(name));
-        let value = line.unwrap().rsplit(' ').next().unwrap();
-        value.parse::<u64>().unwrap()
-    };
-    (
-        of("throng_gateway_signals_told_total"),
-        of("throng_gateway_signals_dropped_total"),
-    )
 }

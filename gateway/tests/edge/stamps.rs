@@ -1,29 +1,23 @@
 //! Asking by time stamp: the same as asking by the position it stands for.
 
 use bytes::Bytes;
-use throng_gateway::GatewayLimits;
 use throng_protocol::ids::{Position, Seq, Ts};
 use throng_protocol::message::{
-    Direction, Entry, History, Message, Place, Resume, Start, Subscribe, Subscribed, Sync,
+    Direction, Entry, History, Message, Place, Start, Subscribe, Subscribed, Sync,
 };
 
 use crate::client::Client;
-use crate::stand_in::{EPOCH, Edge, channel, group, ts_of};
+use crate::frames::{self, expect_frame};
+use crate::stand_in::{Edge, at, ring_of, ts_of};
 
 const LAST: u64 = 12;
 
 /// An edge whose ring holds only the last of twelve entries, stamped 10, 20 and so on.
 async fn edge() -> (Edge, Client) {
-    let edge = Edge::with(GatewayLimits {
-        ring_frames_max: 4,
-        ..GatewayLimits::default()
-    })
-    .await;
+    let edge = Edge::with(ring_of(4)).await;
     let mut client = Client::open(&edge, "ann").await;
     client.subscribe(1, None).await;
-    for key in 1..=LAST {
-        edge.core.append(1, key, Bytes::from_static(b"x"));
-    }
+    edge.core.fill(1, 1..=LAST);
     client.take(1, 0, LAST).await;
     (edge, client)
 }
@@ -41,33 +35,17 @@ fn place(ts: u64) -> u64 {
     (1..=LAST).filter(|seq| ts_of(Seq(*seq)).0 <= ts).count() as u64
 }
 
-fn at(seq: u64) -> Position {
-    Position {
-        epoch: EPOCH,
-        seq: Seq(seq),
-    }
-}
-
 impl Client {
     async fn subscribe_by_ts(&mut self, number: u64, ts: u64) -> Subscribed {
         let subscribe = Subscribe {
-            request: self.next_request(),
-            group: group(),
-            channel: channel(number),
-            position: Position::default(),
             ts: Ts(ts),
-            options: Default::default(),
+            ..frames::subscribe(self.next_request(), number, Position::default())
         };
-        self.say(subscribe).await;
-        match self.hear().await {
-            Message::Subscribed(subscribed) => subscribed,
-            other => panic!("not subscribed: {other:?}"),
-        }
+        expect_frame!(Subscribed, self.ask(subscribe).await)
     }
 
     async fn page(&mut self, ask: impl Into<Message>) -> (Seq, Seq, Vec<Entry>) {
-        self.say(ask).await;
-        match self.hear().await {
+        match self.ask(ask).await {
             Message::Page(page) => (page.prev, page.head, page.entries),
             other => panic!("not a page: {other:?}"),
         }
@@ -75,24 +53,15 @@ impl Client {
 
     fn sync(&mut self, position: Position, ts: u64) -> Sync {
         Sync {
-            request: self.next_request(),
-            group: group(),
-            channel: channel(1),
-            position,
-            limit: 5,
             ts: Ts(ts),
+            ..frames::sync(self.next_request(), 1, position, 5)
         }
     }
 
     fn history(&mut self, anchor: u64, ts: u64, direction: Direction) -> History {
         History {
-            request: self.next_request(),
-            group: group(),
-            channel: channel(1),
-            anchor: Seq(anchor),
-            direction,
-            limit: 5,
             ts: Ts(ts),
+            ..frames::history(self.next_request(), 1, anchor, direction, 5)
         }
     }
 }
@@ -168,34 +137,17 @@ async fn history_by_time_stamp_is_history_by_anchor_in_both_directions() {
 async fn places_of_a_resume_may_be_time_stamps_and_never_both() {
     let (_edge, mut client) = edge().await;
     let place = |position, ts| Place {
-        group: group(),
-        channel: channel(1),
-        position,
         ts: Ts(ts),
+        ..frames::place(1, position)
     };
     let request = client.next_request();
     let places = vec![place(Position::default(), 75)];
-    client
-        .say(Resume {
-            request,
-            places,
-            options: Default::default(),
-        })
-        .await;
-    let Message::Subscribed(subscribed) = client.hear().await else {
-        panic!("not subscribed")
-    };
+    let subscribed = expect_frame!(Subscribed, client.ask(frames::resume(request, places)).await);
     assert_eq!((subscribed.position, subscribed.start), (at(7), Start::Resumed));
     assert!(matches!(client.hear().await, Message::Done(_)));
     let request = client.next_request();
     let places = vec![place(at(3), 75)];
-    client
-        .say(Resume {
-            request,
-            places,
-            options: Default::default(),
-        })
-        .await;
+    client.say(frames::resume(request, places)).await;
     client.expect_refusal(105).await;
     let both = client.sync(at(3), 75);
     client.say(both).await;

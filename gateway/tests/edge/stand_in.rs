@@ -2,12 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::{SocketAddr, UdpSocket};
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::LocalBoxFuture;
 use parking_lot::Mutex;
 use throng_gateway::{
     ClientTlsFiles, ClusterTlsFiles, CoreAddress, Gateway, GatewayConfig, GatewayLimits, KeptPages,
@@ -28,13 +30,13 @@ use throng_protocol::model::{DeliveryPolicy, KeptQualities, Level};
 use throng_protocol::placement::{ClusterMap, NodeInfo, Plane};
 use throng_transport::cluster::{LaneReader, LaneWriter};
 use throng_transport::dev_ca::DevCa;
-use throng_transport::{ClusterConnection, ClusterEndpoint, ClusterTls, serve_rpc};
+use throng_transport::{ClientEndpoint, ClusterConnection, ClusterEndpoint, ClusterTls, Trust, serve_rpc};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::sync::{Notify, oneshot, watch};
+use tokio::sync::{Notify, watch};
 
 pub use self::chats::Chats;
 use crate::client::in_time;
-use crate::held::Rounds;
+use crate::held::{Hold, Rounds};
 use crate::online::Presence;
 use crate::rights::{Group, Placed};
 use crate::virtual_time;
@@ -90,7 +92,7 @@ struct Fed {
 }
 
 /// What the stand-in holds and how it misbehaves when told to.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct State {
     logs: Mutex<BTreeMap<ChannelNumber, Vec<Entry>>>,
     users: Mutex<HashMap<UserId, UserNumber>>,
@@ -118,12 +120,12 @@ pub struct State {
     /// The ids of its keys.
     pub kids: Mutex<Vec<String>>,
     pub known_apps: Mutex<Vec<AppId>>,
-    /// Holds the answer to the next grant: told when it is made, and waits until it may go.
-    pub hold_grant: Mutex<Option<(oneshot::Sender<()>, oneshot::Receiver<()>)>>,
+    /// Holds the answer to the next grant.
+    pub hold_grant: Hold,
     /// The same with the next channel.
-    pub hold_channel: Mutex<Option<(oneshot::Sender<()>, oneshot::Receiver<()>)>>,
+    pub hold_channel: Hold,
     /// The same with the next page of a catch-up.
-    pub hold_catch_up: Mutex<Option<(oneshot::Sender<()>, oneshot::Receiver<()>)>>,
+    pub hold_catch_up: Hold,
     /// While set, pages are not answered, and refused afterwards.
     pub hold_pages: watch::Sender<bool>,
     /// Told when a page is held.
@@ -207,59 +209,18 @@ fn info((app, group): (&AppId, &GroupId), channel: &ChannelId, number: ChannelNu
 impl State {
     fn new() -> Self {
         Self {
-            logs: Mutex::default(),
-            lists: Mutex::default(),
-            polled_since: watch::Sender::default(),
-            users: Mutex::default(),
-            grown: watch::Sender::new(0),
-            strangers: Mutex::default(),
-            refuse_appends: Mutex::default(),
-            grants_void_below: AtomicUsize::new(0),
-            grants: AtomicUsize::new(0),
-            appends: AtomicUsize::new(0),
-            first_attempt_ms: AtomicU64::new(0),
-            ahead_ms: AtomicU64::new(0),
-            pages: AtomicUsize::new(0),
-            stretches: AtomicUsize::new(0),
-            place_questions: AtomicUsize::new(0),
-            apps: AtomicUsize::new(0),
             kids: Mutex::new(vec!["1".to_owned()]),
             known_apps: Mutex::new(vec![AppId::new("app").unwrap()]),
-            hold_grant: Mutex::default(),
-            hold_channel: Mutex::default(),
-            hold_catch_up: Mutex::default(),
-            hold_pages: watch::Sender::new(false),
-            page_held: Notify::new(),
-            no_management: AtomicBool::new(false),
             grant_lifetime_s: AtomicU32::new(3_600),
-            no_leader: AtomicBool::new(false),
-            reports_leads: AtomicBool::new(false),
-            cut_feeds: watch::Sender::new(0),
-            fences_held: watch::Sender::new(0),
-            skip: AtomicUsize::new(0),
-            pending: Mutex::default(),
-            group: Mutex::default(),
-            audiences: audience::Audiences::default(),
-            signals: Mutex::default(),
-            oldest: Mutex::default(),
-            injected: Mutex::default(),
-            hush: watch::Sender::new(false),
-            map: Mutex::default(),
-            said: Mutex::default(),
-            mentions: Mutex::default(),
-            mentions_away: Mutex::default(),
-            reads: Mutex::default(),
-            read_commands: AtomicUsize::new(0),
-            upgrading: Mutex::default(),
-            no_extent: AtomicBool::new(false),
-            policy_reads: watch::Sender::default(),
             delivery: Mutex::new(Some(DeliveryPolicy::default())),
-            no_erasures: AtomicBool::new(false),
-            presence: Presence::default(),
-            hidden: Mutex::default(),
-            rounds: Rounds::default(),
-            limits: policy::Limits::default(),
-            notifications: notifications::Settings::default(),
+            ..Self::default()
+        }
+    }
+
+    /// Appends a one-byte message for each key.
+    pub fn fill(&self, channel: u64, keys: RangeInclusive<u64>) {
+        for key in keys {
+            self.append(channel, key, Bytes::from_static(b"x"));
         }
     }
 
@@ -273,7 +234,7 @@ impl State {
             ts: ts_of(seq),
             kind: EntryKind::Message,
             sender_number: UserNumber(1),
-            sender: UserId::new("ann").unwrap(),
+            sender: user("ann"),
             client_message_id: ClientMessageId(key),
             body,
             target: Seq(0),
@@ -695,6 +656,17 @@ impl State {
         self.place(self.number_of(user), kind)
     }
 
+    /// Kicks a user through another edge.
+    pub fn kick(&self, name: &str) -> u64 {
+        self.fence(&user(name), FenceKind::Kick)
+    }
+
+    /// The shards that the last `MarkAllRead` named.
+    pub fn read_all_shards(&self) -> Vec<ShardId> {
+        let lists = self.lists.lock();
+        lists.read_all.iter().map(|(shard, _)| *shard).collect()
+    }
+
     /// Puts a fence after what was appended.
     fn place(&self, number: UserNumber, kind: FenceKind) -> u64 {
         // Also held while entries are appended: a fence lies between two of them.
@@ -762,15 +734,15 @@ impl State {
             let _ = hold.wait_for(|hold| !hold).await;
             return Err(no(Code::InvalidField));
         }
-        let held = match request {
+        let hold = match request {
             Request::Group {
                 request: GroupRequest::Grant { .. },
                 ..
-            } => self.hold_grant.lock().take(),
+            } => Some(&self.hold_grant),
             Request::Group {
                 request: GroupRequest::Channel { .. },
                 ..
-            } => self.hold_channel.lock().take(),
+            } => Some(&self.hold_channel),
             Request::Channel {
                 request:
                     ChannelRequest::Page {
@@ -779,13 +751,12 @@ impl State {
                         ..
                     },
                 ..
-            } => self.hold_catch_up.lock().take(),
+            } => Some(&self.hold_catch_up),
             _ => None,
         };
         let answer = self.answer(request);
-        if let Some((made, go)) = held {
-            made.send(()).unwrap();
-            let _ = go.await;
+        if let Some(hold) = hold {
+            hold.pass().await;
         }
         answer
     }
@@ -867,28 +838,48 @@ pub struct Edge {
     _watchdog: watchdog::Watchdog,
 }
 
-/// How an edge under test runs.
-#[derive(Clone, Copy)]
-enum Mode {
-    /// One worker on the test's runtime, in virtual time.
-    Virtual,
-    /// So many workers, in real time. Several have a thread each.
-    Real(usize),
+/// How an edge under test and its core differ from the usual ones.
+struct Setup<'a> {
+    limits: GatewayLimits,
+    /// The number of workers, which run in real time. `None` is one worker on the test's runtime, in virtual time.
+    workers: Option<usize>,
+    nodes: &'a [NodeId],
+    /// A further node of the map, which never answers.
+    dead: Option<NodeId>,
+    session_shards: u32,
+    /// The wire versions of the core nodes.
+    versions: &'a [u16],
+    /// Maps the address of a node to the one at which the edge reaches it.
+    front: &'a dyn Fn(&str) -> String,
+}
+
+impl Default for Setup<'_> {
+    fn default() -> Self {
+        Self {
+            limits: GatewayLimits::default(),
+            workers: None,
+            nodes: &[LEADER],
+            dead: None,
+            session_shards: 1,
+            versions: VERSIONS,
+            front: &str::to_owned,
+        }
+    }
 }
 
 impl Edge {
     /// In virtual time, like all edges for which the test does not ask for workers.
     pub async fn start() -> Self {
-        Self::with(GatewayLimits::default()).await
+        Self::set_up(|_| ()).await
     }
 
     pub async fn with(limits: GatewayLimits) -> Self {
-        Self::with_cores(limits, Mode::Virtual, &[LEADER], None, 1).await
+        Self::set_up(|setup| setup.limits = limits).await
     }
 
     /// In a cluster from before there were session shards.
     pub async fn without_session_shards() -> Self {
-        Self::with_cores(GatewayLimits::default(), Mode::Virtual, &[LEADER], None, 0).await
+        Self::set_up(|setup| setup.session_shards = 0).await
     }
 
     /// With two worker threads, in real time: for tests of what passes between threads.
@@ -898,12 +889,12 @@ impl Edge {
 
     /// The same with other limits.
     pub async fn threaded_with(limits: GatewayLimits) -> Self {
-        Self::with_cores(limits, Mode::Real(2), &[LEADER], None, 1).await
+        Self::set_up(|setup| (setup.workers, setup.limits) = (Some(2), limits)).await
     }
 
     /// With so many workers, in real time.
     pub async fn with_workers(workers: usize) -> Self {
-        Self::with_cores(GatewayLimits::default(), Mode::Real(workers), &[LEADER], None, 1).await
+        Self::set_up(|setup| setup.workers = Some(workers)).await
     }
 
     /// With a core node of the first release.
@@ -913,117 +904,95 @@ impl Edge {
 
     /// With a core node that supports only these wire versions.
     pub async fn speaking(versions: &[u16]) -> Self {
-        let limits = GatewayLimits::default();
-        Self::reached_at(limits, Mode::Virtual, &[LEADER], None, 1, versions, str::to_owned).await
+        Self::set_up(|setup| setup.versions = versions).await
     }
 
     /// With a core node of the first release, and a follower that nobody reaches.
     pub async fn of_an_older_core_with_dead_follower() -> Self {
-        let (limits, dead) = (GatewayLimits::default(), Some(FOLLOWER));
-        Self::reached_at(
-            limits,
-            Mode::Virtual,
-            &[LEADER],
-            dead,
-            1,
-            &[FIRST_VERSION],
-            str::to_owned,
-        )
-        .await
+        Self::set_up(|setup| (setup.versions, setup.dead) = (&[FIRST_VERSION], Some(FOLLOWER))).await
     }
 
     /// With a follower that lags behind.
     pub async fn with_follower() -> Self {
-        Self::with_cores(
-            GatewayLimits::default(),
-            Mode::Virtual,
-            &[LEADER, FOLLOWER],
-            None,
-            1,
-        )
-        .await
+        Self::set_up(|setup| setup.nodes = &[LEADER, FOLLOWER]).await
     }
 
     /// With a follower that nobody reaches.
     pub async fn with_dead_follower() -> Self {
-        Self::with_cores(
-            GatewayLimits::default(),
-            Mode::Virtual,
-            &[LEADER],
-            Some(FOLLOWER),
-            1,
-        )
-        .await
+        Self::set_up(|setup| setup.dead = Some(FOLLOWER)).await
     }
 
     /// With a follower, and nodes that are reached at other addresses than those they listen on.
-    pub async fn over(front: impl Fn(&str) -> String) -> Self {
-        let (limits, nodes) = (GatewayLimits::default(), [LEADER, FOLLOWER]);
-        let edge = Self::reached_at(limits, Mode::Virtual, &nodes, None, 1, VERSIONS, front).await;
+    pub async fn over(front: &dyn Fn(&str) -> String) -> Self {
+        let edge = Self::set_up(|setup| (setup.nodes, setup.front) = (&[LEADER, FOLLOWER], front)).await;
         edge.core.reports_leads.store(true, Ordering::SeqCst);
         // The first clients of an edge that is far away and has only started are told to try again.
         edge.ready().await;
         edge
     }
 
+    pub fn gateway(&self) -> &Gateway {
+        self.gateway.as_ref().unwrap()
+    }
+
+    /// Sends new clients to another gateway.
+    pub fn set_gateway(&mut self, gateway: Gateway) {
+        self.addr = gateway.listen_addr();
+        self.gateway = Some(gateway);
+    }
+
+    /// An endpoint that trusts the edge's CA.
+    pub fn client_endpoint(&self) -> ClientEndpoint {
+        ClientEndpoint::new(&Trust::ca_file(&self.ca).unwrap()).unwrap()
+    }
+
     /// Waits until a load balancer would send clients to the edge.
     pub async fn ready(&self) {
-        in_time("the edge's readiness", self.gateway.as_ref().unwrap().ready()).await;
+        in_time("the edge's readiness", self.gateway().ready()).await;
     }
 
     /// What the edge counts, as Prometheus reads it.
     pub async fn metrics(&self) -> String {
-        let addr = self.gateway.as_ref().unwrap().observe_addr().unwrap();
+        self.get("/metrics").await
+    }
+
+    /// The whole HTTP response of a monitoring endpoint.
+    pub async fn get(&self, path: &str) -> String {
+        let addr = self.gateway().observe_addr().unwrap();
         let mut stream = tokio::net::TcpStream::connect(addr).await.unwrap();
-        let request = "GET /metrics HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n";
+        let request = format!("GET {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
         stream.write_all(request.as_bytes()).await.unwrap();
         let mut answer = String::new();
         stream.read_to_string(&mut answer).await.unwrap();
         answer
     }
 
-    async fn with_cores(
-        limits: GatewayLimits,
-        mode: Mode,
-        nodes: &[NodeId],
-        dead: Option<NodeId>,
-        sessions: u32,
-    ) -> Self {
-        Self::reached_at(limits, mode, nodes, dead, sessions, VERSIONS, str::to_owned).await
+    fn set_up<'a>(change: impl FnOnce(&mut Setup<'a>)) -> LocalBoxFuture<'a, Self> {
+        let mut setup = Setup::default();
+        change(&mut setup);
+        Box::pin(Self::launch(setup))
     }
 
-    async fn reached_at(
-        limits: GatewayLimits,
-        mode: Mode,
-        nodes: &[NodeId],
-        dead: Option<NodeId>,
-        sessions: u32,
-        versions: &[u16],
-        front: impl Fn(&str) -> String,
-    ) -> Self {
+    async fn launch(setup: Setup<'_>) -> Self {
         let watchdog = watchdog::Watchdog::start();
-        let workers = match mode {
-            Mode::Virtual => {
-                virtual_time::start();
-                1
-            }
-            Mode::Real(workers) => workers,
-        };
+        if setup.workers.is_none() {
+            virtual_time::start();
+        }
         let folder = tempfile::tempdir().unwrap();
         let ca = DevCa::open(folder.path()).unwrap();
         let core = Arc::new(State::new());
-        let nodes = nodes.iter().map(|node| start_core(&ca, &core, *node, versions));
-        let mut nodes: Vec<NodeInfo> = nodes.collect();
+        let start = |node: &NodeId| start_core(&ca, &core, *node, setup.versions);
+        let mut nodes: Vec<NodeInfo> = setup.nodes.iter().map(start).collect();
         for node in &mut nodes {
-            node.address = front(&node.address);
+            node.address = (setup.front)(&node.address);
         }
-        nodes.extend(dead.map(|id| NodeInfo {
+        nodes.extend(setup.dead.map(|id| NodeInfo {
             id,
             address: silent_address(),
         }));
         let address = nodes[0].address.clone();
         let replicas = nodes.len();
-        *core.map.lock() = ClusterMap::initial(nodes, (2, 1, sessions), replicas);
+        *core.map.lock() = ClusterMap::initial(nodes, (2, 1, setup.session_shards), replicas);
         let public = ca.server("edge", &[]).unwrap();
         let node = ca.node(PeerId::Edge(EdgeId(1)), CLUSTER).unwrap();
         let config = GatewayConfig {
@@ -1045,11 +1014,11 @@ impl Edge {
                 key: node.key,
             },
             edges: vec!["other:7443".to_owned()],
-            workers: Some(workers),
+            workers: setup.workers.or(Some(1)),
             web_socket: Some(([127, 0, 0, 1], 0).into()),
             web_origins: vec!["https://chat.example".to_owned()],
             pages: KeptPages::default(),
-            limits,
+            limits: setup.limits,
         };
         let gateway = start_gateway(config.clone()).await;
         let edge = Self {
@@ -1061,7 +1030,7 @@ impl Edge {
             _folder: folder,
             _watchdog: watchdog,
         };
-        if matches!(mode, Mode::Real(_)) {
+        if setup.workers.is_some() {
             // Otherwise the edge's own start would use up the budget of the first login.
             edge.ready().await;
         }
@@ -1136,6 +1105,26 @@ fn no(code: Code) -> Refusal {
 
 pub fn group() -> GroupId {
     GroupId::new("group").unwrap()
+}
+
+pub fn user(name: &str) -> UserId {
+    UserId::new(name).unwrap()
+}
+
+/// A position in a log of the stand-in.
+pub fn at(seq: u64) -> Position {
+    Position {
+        epoch: EPOCH,
+        seq: Seq(seq),
+    }
+}
+
+/// The default limits, with hot rings of this many frames.
+pub fn ring_of(ring_frames_max: usize) -> GatewayLimits {
+    GatewayLimits {
+        ring_frames_max,
+        ..GatewayLimits::default()
+    }
 }
 
 pub fn channel(number: u64) -> ChannelId {

@@ -8,6 +8,7 @@ use throng_protocol::ids::AppId;
 use throng_protocol::message::Message;
 
 use crate::client::{Algorithm, Client, claims, sign, token};
+use crate::frames::expect_frame;
 use crate::stand_in::{Edge, SECRET, start_gateway};
 use crate::virtual_time;
 
@@ -18,13 +19,17 @@ fn machine_ms() -> u64 {
     virtual_time::unix_ms() + AHEAD_S.load(Ordering::SeqCst) * 1_000
 }
 
+/// A token with a valid signature.
+fn signed(kid: &str, app: &str, user: &str, from_now_s: i64) -> String {
+    sign(kid, Algorithm::HS256, &claims(app, user, from_now_s), SECRET)
+}
+
 #[tokio::test]
 async fn a_clock_that_is_set_holds_for_new_sessions_and_ends_none() {
     let mut edge = Edge::start().await;
     let gateway = Gateway::start_by(edge.config.clone(), TimeSource::Clock(machine_ms)).await;
     let gateway = gateway.unwrap();
-    edge.addr = gateway.listen_addr();
-    edge.gateway = Some(gateway);
+    edge.set_gateway(gateway);
     let mut before = Client::open(&edge, "bob").await;
     let first_attempt = async |client: &mut Client, key| {
         let ack = client
@@ -62,9 +67,7 @@ async fn attempts_are_told_by_the_core_s_clock_where_it_is_another() {
     let mut edge = Edge::start().await;
     let day_ms = 86_400_000;
     edge.core.ahead_ms.store(3 * day_ms, Ordering::SeqCst);
-    let gateway = start_gateway(edge.config.clone()).await;
-    edge.addr = gateway.listen_addr();
-    edge.gateway = Some(gateway);
+    edge.set_gateway(start_gateway(edge.config.clone()).await);
     let mut client = Client::open(&edge, "ann").await;
     // Until the edge has compared them.
     for key in 1.. {
@@ -88,13 +91,13 @@ async fn a_restricted_edge_closes_and_refuses_other_apps_without_a_lookup() {
     let edge = Edge::start().await;
     edge.core.known_apps.lock().push(AppId::new("other").unwrap());
     let serve = |apps: Option<Vec<AppId>>| {
-        let (gateway, mut settings) = (edge.gateway.as_ref().unwrap(), edge.config.settings());
+        let (gateway, mut settings) = (edge.gateway(), edge.config.settings());
         settings.apps = apps;
         gateway.reload(&settings, edge.config.cores.clone(), Vec::new())
     };
     let log_in = async || {
         let mut client = Client::greet(&edge).await;
-        let token = sign("1", Algorithm::HS256, &claims("other", "eve", 60), SECRET);
+        let token = signed("1", "other", "eve", 60);
         (client.authenticate(token).await, client)
     };
     let mut listed = Client::open(&edge, "bob").await;
@@ -123,10 +126,8 @@ async fn refused_with(token: String, code: u16) {
     let edge = Edge::start().await;
     let mut bystander = Client::open(&edge, "bob").await;
     let mut client = Client::greet(&edge).await;
-    match client.authenticate(token).await {
-        Message::Error(error) => assert_eq!((error.request, error.code), (0, code), "{}", error.message),
-        other => panic!("expected error {code}, heard {other:?}"),
-    }
+    let error = expect_frame!(Error, client.authenticate(token).await);
+    assert_eq!((error.request, error.code), (0, code), "{}", error.message);
     client.expect_closed(code).await;
     bystander.ping().await;
 }
@@ -164,36 +165,24 @@ async fn an_unsigned_token_is_refused_with_200() {
 
 #[tokio::test]
 async fn a_key_the_app_does_not_have_is_refused_with_200() {
-    refused_with(
-        sign("2", Algorithm::HS256, &claims("app", "ann", 60), SECRET),
-        200,
-    )
-    .await;
+    refused_with(signed("2", "app", "ann", 60), 200).await;
 }
 
 #[tokio::test]
 async fn an_expired_token_is_refused_with_201() {
-    refused_with(
-        sign("1", Algorithm::HS256, &claims("app", "ann", -60), SECRET),
-        201,
-    )
-    .await;
+    refused_with(signed("1", "app", "ann", -60), 201).await;
 }
 
 #[tokio::test]
 async fn a_token_of_a_foreign_app_is_refused_with_202() {
-    refused_with(
-        sign("1", Algorithm::HS256, &claims("elsewhere", "ann", 60), SECRET),
-        202,
-    )
-    .await;
+    refused_with(signed("1", "elsewhere", "ann", 60), 202).await;
 }
 
 #[tokio::test]
 async fn a_session_ends_with_201_when_its_token_does() {
     let edge = Edge::start().await;
     let mut client = Client::greet(&edge).await;
-    let short = sign("1", Algorithm::HS256, &claims("app", "ann", 2), SECRET);
+    let short = signed("1", "app", "ann", 2);
     assert!(matches!(client.authenticate(short).await, Message::Welcome(_)));
     client.expect_close(201).await;
 }
@@ -201,7 +190,7 @@ async fn a_session_ends_with_201_when_its_token_does() {
 #[tokio::test]
 async fn an_app_that_is_not_known_is_not_asked_for_each_time() {
     let edge = Edge::start().await;
-    let foreign = sign("1", Algorithm::HS256, &claims("elsewhere", "ann", 60), SECRET);
+    let foreign = signed("1", "elsewhere", "ann", 60);
     let refused = (0..20).map(|_| async {
         let mut client = Client::greet(&edge).await;
         client.authenticate(foreign.clone()).await
@@ -215,7 +204,7 @@ async fn an_app_that_is_not_known_is_not_asked_for_each_time() {
 #[tokio::test]
 async fn a_key_counts_from_when_it_was_added_though_another_was_asked_for_a_moment_ago() {
     let edge = Edge::start().await;
-    let new = sign("2", Algorithm::HS256, &claims("app", "ann", 60), SECRET);
+    let new = signed("2", "app", "ann", 60);
     let mut early = Client::greet(&edge).await;
     assert!(matches!(early.authenticate(new.clone()).await, Message::Error(error) if error.code == 200));
     edge.core.kids.lock().push("2".to_owned());
@@ -226,7 +215,7 @@ async fn a_key_counts_from_when_it_was_added_though_another_was_asked_for_a_mome
 #[tokio::test]
 async fn an_app_is_known_from_when_it_was_made_though_it_was_asked_for_a_moment_ago() {
     let edge = Edge::start().await;
-    let new = sign("1", Algorithm::HS256, &claims("new", "ann", 60), SECRET);
+    let new = signed("1", "new", "ann", 60);
     let mut early = Client::greet(&edge).await;
     assert!(matches!(early.authenticate(new.clone()).await, Message::Error(error) if error.code == 202));
     edge.core.known_apps.lock().push(AppId::new("new").unwrap());
@@ -240,8 +229,8 @@ async fn a_session_ends_with_201_when_its_key_is_removed_and_those_of_other_keys
     edge.core.kids.lock().push("2".to_owned());
     let old = Client::open(&edge, "ann").await;
     let mut new = Client::greet(&edge).await;
-    let signed = sign("2", Algorithm::HS256, &claims("app", "ann", 60), SECRET);
-    assert!(matches!(new.authenticate(signed).await, Message::Welcome(_)));
+    let other_key = signed("2", "app", "ann", 60);
+    assert!(matches!(new.authenticate(other_key).await, Message::Welcome(_)));
     edge.core.kids.lock().retain(|kid| kid != "1");
     old.expect_close(201).await;
     new.ping().await;
@@ -257,7 +246,7 @@ async fn an_edge_keeps_its_sessions_without_a_leader_and_applies_a_removal_after
     let mut client = Client::open(&edge, "ann").await;
     edge.core.no_leader.store(true, Ordering::SeqCst);
     // A token with an unknown kid makes the edge read the keys, which fails now.
-    let unknown = sign("2", Algorithm::HS256, &claims("app", "bob", 60), SECRET);
+    let unknown = signed("2", "app", "bob", 60);
     let mut other = Client::greet(&edge).await;
     assert!(matches!(other.authenticate(unknown).await, Message::Error(error) if error.code == 500));
     client.ping().await;

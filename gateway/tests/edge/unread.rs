@@ -12,6 +12,7 @@ use throng_protocol::message::{MarkRead, Message, ReadList, ReadUnread};
 use tokio::time::Instant;
 
 use crate::client::Client;
+use crate::frames::{self, expect_frame};
 use crate::stand_in::{EPOCH, Edge, channel, group};
 
 impl Client {
@@ -66,9 +67,7 @@ impl Client {
 #[tokio::test]
 async fn what_is_read_on_one_device_is_read_on_all() {
     let edge = Edge::start().await;
-    for key in 1..=5 {
-        edge.core.append(1, key, Bytes::from_static(b"x"));
-    }
+    edge.core.fill(1, 1..=5);
     let mut phone = Client::open(&edge, "ann").await;
     let mut laptop = Client::open(&edge, "ann").await;
     let mut bob = Client::open(&edge, "bob").await;
@@ -78,10 +77,8 @@ async fn what_is_read_on_one_device_is_read_on_all() {
     assert_eq!(bob.unread().await, 5);
     // Nobody has read what was not written, nor another log.
     for (epoch, seq) in [(EPOCH, 6), (EPOCH, u64::MAX), (Epoch(9), 3)] {
-        match phone.mark_read(epoch, seq).await {
-            Message::Error(error) => assert_eq!(error.code, Code::TargetUnknown.number()),
-            other => panic!("expected a refusal, heard {other:?}"),
-        }
+        let error = expect_frame!(Error, phone.mark_read(epoch, seq).await);
+        assert_eq!(error.code, Code::TargetUnknown.number());
     }
     assert_eq!(laptop.unread().await, 2);
 }
@@ -95,20 +92,11 @@ async fn the_edge_filters_the_rows_of_a_node_that_ignores_the_named_channels() {
     let mut ann = Client::open(&edge, "ann").await;
     let request = ann.next_request();
     ann.say(ReadList {
-        request,
-        version: Bytes::new(),
-        live: false,
-        titles: false,
-        levels: false,
-        personal: false,
         only: vec![(group(), channel(2))],
-        partial: false,
-        inbox: false,
+        ..frames::read_list(request)
     })
     .await;
-    let Message::List(list) = ann.hear().await else {
-        panic!("expected a list");
-    };
+    let list = expect_frame!(List, ann.hear().await);
     let rows = list.groups.iter().flat_map(|group| &group.rows);
     let rows: Vec<_> = rows.map(|row| (row.channel.clone(), row.unread)).collect();
     assert_eq!(rows, [(channel(2), 1)]);
@@ -117,9 +105,7 @@ async fn the_edge_filters_the_rows_of_a_node_that_ignores_the_named_channels() {
 #[tokio::test]
 async fn what_was_read_last_counts_though_the_client_closes_at_once() {
     let edge = Edge::start().await;
-    for key in 1..=5 {
-        edge.core.append(1, key, Bytes::from_static(b"x"));
-    }
+    edge.core.fill(1, 1..=5);
     for seq in 1..=5 {
         let mut phone = Client::open(&edge, "ann").await;
         phone.say_read(EPOCH, seq).await;

@@ -10,13 +10,8 @@ const CHANNEL: u64 = 7;
 const WORKERS: usize = 3;
 const CLIENTS: u64 = 18;
 
-/// A figure, as Prometheus reads it.
 fn figure(metrics: &str, name: &str) -> u64 {
-    let line = metrics.lines().find_map(|line| line.strip_prefix(name));
-    line.unwrap_or_else(|| panic!("{name} is not in\n{metrics}"))
-        .trim()
-        .parse()
-        .unwrap()
+    crate::metrics::figure(metrics, name) as u64
 }
 
 fn connections(metrics: &str) -> Vec<u64> {

@@ -1,18 +1,16 @@
 //! The limit on bytes of history.
 
 use bytes::Bytes;
-use throng_protocol::ids::{Position, Seq};
-use throng_protocol::message::{
-    Anchor, Changes, Direction, History, Message, ReadExpansion, ReadMentions, ReadMessages, Sync,
-};
+use throng_protocol::ids::Seq;
+use throng_protocol::message::{Changes, Direction, Message, ReadExpansion, ReadMentions, ReadMessages};
 use throng_protocol::rate_limit::{Kind, Limit, Scope};
 use throng_protocol::session::STREAM_BULK;
-use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use super::{counted, is_limited, limited, rule};
 use crate::client::{Client, PATIENCE};
-use crate::stand_in::{EPOCH, Edge, channel, group};
+use crate::frames;
+use crate::stand_in::{EPOCH, Edge, at, channel, group};
 
 const KIND: Kind = Kind::HistoryBytes;
 const BODY_BYTES: u32 = 10_000;
@@ -38,15 +36,8 @@ async fn edge_with(scope: Scope, limit: Limit) -> Edge {
 }
 
 async fn request_page(client: &mut Client, number: u64, entries: u32) {
-    let history = History::at(
-        group(),
-        channel(number),
-        Anchor::Seq(Seq(0)),
-        Direction::After,
-        entries,
-    );
-    let request = client.next_request();
-    client.say(History { request, ..history }).await;
+    let history = frames::history(client.next_request(), number, 0, Direction::After, entries);
+    client.say(history).await;
 }
 
 async fn read(client: &mut Client, number: u64, entries: u32) -> Message {
@@ -95,19 +86,9 @@ async fn every_kind_of_read_is_refused_until_the_limit_only_counts() {
     let edge = edge_with(Scope::User, limit).await;
     let mut ann = Client::open(&edge, "ann").await;
     assert!(matches!(read(&mut ann, 1, 2).await, Message::Page(_)));
-    let (request, from) = (
-        99,
-        Position {
-            epoch: EPOCH,
-            seq: Seq(1),
-        },
-    );
+    let (request, from) = (99, at(1));
     let reads: [Message; 5] = [
-        Sync {
-            request,
-            ..Sync::after(group(), channel(1), from, 1)
-        }
-        .into(),
+        frames::sync(request, 1, from, 1).into(),
         Changes {
             request,
             group: group(),
@@ -143,8 +124,7 @@ async fn every_kind_of_read_is_refused_until_the_limit_only_counts() {
         .into(),
     ];
     for read in reads {
-        ann.say(read).await;
-        limited(ann.hear().await, Scope::User, KIND);
+        limited(ann.ask(read).await, Scope::User, KIND);
     }
     assert_eq!(counted(&edge, "refused", Scope::User, KIND).await, 5);
 
@@ -185,9 +165,7 @@ async fn a_replay_of_the_ring_is_charged_and_delayed_but_live_delivery_is_not() 
 #[tokio::test]
 async fn a_catch_up_from_pages_is_slowed_and_completes() {
     let edge = edge_with(Scope::User, budget(1_000)).await;
-    for key in 1..=400 {
-        edge.core.append(3, key, Bytes::from_static(b"x"));
-    }
+    edge.core.fill(3, 1..=400);
     let mut ann = Client::open(&edge, "ann").await;
     ann.subscribe(3, Some(0)).await;
     assert!(ann.take(3, 0, 300).await.iter().all(|kind| *kind == STREAM_BULK));
@@ -241,16 +219,13 @@ async fn abandoned_reads_are_refunded_to_the_app_but_not_to_the_user() {
 async fn a_catch_up_page_waits_if_the_limit_was_reached_during_its_read() {
     for scope in [Scope::App, Scope::Group] {
         let edge = edge_with(scope, budget(BODY_BYTES)).await;
-        for key in 1..=400 {
-            edge.core.append(3, key, Bytes::from_static(b"x"));
-        }
+        edge.core.fill(3, 1..=400);
         let (mut ann, mut bob) = (Client::open(&edge, "ann").await, Client::open(&edge, "bob").await);
-        let ((held, is_held), (resume, resumed)) = (oneshot::channel(), oneshot::channel());
-        *edge.core.hold_catch_up.lock() = Some((held, resumed));
+        let mut held = edge.core.hold_catch_up.arm();
         ann.subscribe(3, Some(0)).await;
-        timeout(PATIENCE, is_held).await.unwrap().unwrap();
+        held.reached().await;
         assert!(matches!(read(&mut bob, 1, 2).await, Message::Page(_)));
-        drop(resume);
+        drop(held);
         delayed(&edge, scope).await;
         ann.expect_silence(&edge, 4).await;
 

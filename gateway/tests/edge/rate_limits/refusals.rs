@@ -3,15 +3,16 @@
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use throng_protocol::ids::{ChannelNumber, ClientMessageId, Position, Seq, UserId, UserNumber};
-use throng_protocol::message::{self, Join, Leave, Mentions, Message, Qualities, Signal};
+use throng_protocol::ids::{ChannelNumber, ClientMessageId, UserNumber};
+use throng_protocol::message::{self, Leave, Mentions, Message, Qualities};
 use throng_protocol::model::Change;
 use throng_protocol::rate_limit::{Kind, Limit, Limited, Scope, Subject};
 use tokio::time::Instant;
 
 use super::{counted, is_limited, limited};
 use crate::client::{Client, PATIENCE};
-use crate::stand_in::{EPOCH, Edge, channel, group};
+use crate::frames;
+use crate::stand_in::{Edge, at, channel, group, user};
 
 const HOUR_MS: u32 = 3_600_000;
 
@@ -32,34 +33,21 @@ fn lasting(subject: Subject, kind: Kind) -> Limited {
 /// The first attempt of a message.
 fn new_message(edge: &Edge, number: u64) -> message::Send {
     message::Send {
-        request: 1,
-        group: group(),
-        channel: channel(number),
-        client_message_id: ClientMessageId(1),
         first_attempt_ms: edge.core.now_ms(),
-        body: Bytes::from_static(b"x"),
-        expansion: Vec::new(),
-        qualities: None,
-        push_text: String::new(),
-        silent: false,
+        ..frames::send(1, number, 1)
     }
-}
-
-async fn ask(client: &mut Client, request: impl Into<Message>) -> Message {
-    client.say(request).await;
-    client.hear().await
 }
 
 /// The first refusal of a repeated request, or else its last response. It repeats more often than a session can bypass the cache,
 /// because a request that is slow to arrive passes for a retry.
 async fn insist<M: Into<Message>>(client: &mut Client, request: impl Fn() -> M) -> Message {
     for _ in 0..40 {
-        let answer = ask(client, request()).await;
+        let answer = client.ask(request()).await;
         if is_limited(&answer) {
             return answer;
         }
     }
-    ask(client, request()).await
+    client.ask(request()).await
 }
 
 #[tokio::test]
@@ -76,11 +64,11 @@ async fn a_refusal_reaches_the_client_and_stops_only_its_own_scope() {
         let (edge, scope) = (Edge::start().await, subject.scope());
         let (mut ann, mut bob) = (Client::open(&edge, "ann").await, Client::open(&edge, "bob").await);
         edge.core.limits.refuse_next(lasting(subject, kind));
-        let error = limited(ask(&mut ann, new_message(&edge, 1)).await, scope, kind);
+        let error = limited(ann.ask(new_message(&edge, 1)).await, scope, kind);
         assert_eq!(error.limit.unwrap().limited_for_ms, HOUR_MS);
         assert!((HOUR_MS..=HOUR_MS + 1_000).contains(&error.retry_after_ms));
 
-        let error = limited(ask(&mut ann, new_message(&edge, 1)).await, scope, kind);
+        let error = limited(ann.ask(new_message(&edge, 1)).await, scope, kind);
         assert!(error.retry_after_ms <= 1_000 && error.limit.unwrap().limited_for_ms > HOUR_MS / 2);
         assert_eq!(edge.core.appends.load(Ordering::SeqCst), 0);
         assert_eq!(counted(&edge, "cached", scope, kind).await, 1);
@@ -101,19 +89,17 @@ async fn a_promotion_ends_slow_mode_despite_the_cached_grant_and_refusal() {
     let mut bob = Client::open(&edge, "bob").await;
     let slow = || lasting(Subject::Member(ChannelNumber(1), UserNumber(1)), Kind::SlowMode);
     edge.core.limits.refuse_next(slow());
-    assert!(is_limited(&ask(&mut bob, new_message(&edge, 1)).await));
+    assert!(is_limited(&bob.ask(new_message(&edge, 1)).await));
     edge.core.make_moderator("bob");
     // The shard's verdict on the cached grant.
     edge.core.limits.refuse_next(slow());
     let client_message_id = ClientMessageId(2);
-    let answer = ask(
-        &mut bob,
-        message::Send {
+    let answer = bob
+        .ask(message::Send {
             client_message_id,
             ..new_message(&edge, 1)
-        },
-    )
-    .await;
+        })
+        .await;
     assert!(matches!(answer, Message::Ack(_)), "{answer:?}");
 }
 
@@ -125,18 +111,10 @@ async fn a_cached_refusal_expires() {
         cache_ms: 50,
         ..lasting(Subject::App, Kind::Signal)
     });
-    let signal = || Signal {
-        request: 1,
-        group: group(),
-        channel: Some(channel(1)),
-        users: Vec::new(),
-        content_type: "cursor".to_owned(),
-        low: false,
-        body: Bytes::new(),
-    };
-    limited(ask(&mut ann, signal()).await, Scope::App, Kind::Signal);
+    let signal = || frames::signal(1, 1, "cursor");
+    limited(ann.ask(signal()).await, Scope::App, Kind::Signal);
     let deadline = Instant::now() + PATIENCE;
-    while !matches!(ask(&mut ann, signal()).await, Message::Done(_)) {
+    while !matches!(ann.ask(signal()).await, Message::Done(_)) {
         assert!(Instant::now() < deadline, "the refusal does not expire");
     }
 }
@@ -153,16 +131,16 @@ async fn a_retry_reaches_the_leader_while_another_device_keeps_the_cache_filled(
         first_attempt_ms: edge.core.now_ms() - 1_000,
         ..new_message(&edge, 1)
     };
-    assert!(is_limited(&ask(&mut flooder, retry(1)).await));
+    assert!(is_limited(&flooder.ask(retry(1)).await));
     assert!(
-        is_limited(&ask(&mut flooder, retry(1)).await),
+        is_limited(&flooder.ask(retry(1)).await),
         "the leader has refused this one"
     );
     assert!(
         is_limited(&insist(&mut flooder, || retry(2)).await),
         "bypasses are bounded"
     );
-    assert!(matches!(ask(&mut phone, retry(3)).await, Message::Ack(_)));
+    assert!(matches!(phone.ask(retry(3)).await, Message::Ack(_)));
 }
 
 #[tokio::test]
@@ -182,21 +160,18 @@ async fn a_cached_refusal_stops_only_its_own_kind() {
             ..new_message(&edge, 1)
         }
     };
-    let join = || Join {
-        request: 1,
-        group: group(),
-    };
+    let join = || frames::join(1);
     edge.core
         .limits
         .refuse_next(lasting(Subject::User(ANN), Kind::MassMention));
     for _ in 0..2 {
-        limited(ask(&mut ann, to_all()).await, Scope::User, Kind::MassMention);
+        limited(ann.ask(to_all()).await, Scope::User, Kind::MassMention);
     }
     edge.core
         .limits
         .refuse_next(lasting(Subject::User(ANN), Kind::Join));
     for _ in 0..2 {
-        limited(ask(&mut ann, join()).await, Scope::User, Kind::Join);
+        limited(ann.ask(join()).await, Scope::User, Kind::Join);
     }
     assert!(matches!(
         insist(&mut ann, || new_message(&edge, 1)).await,
@@ -206,7 +181,7 @@ async fn a_cached_refusal_stops_only_its_own_kind() {
         request: 1,
         group: group(),
     };
-    assert!(matches!(ask(&mut ann, leave).await, Message::Done(_)));
+    assert!(matches!(ann.ask(leave).await, Message::Done(_)));
 }
 
 #[tokio::test]
@@ -220,15 +195,12 @@ async fn the_removals_of_a_moderator_are_never_refused_from_the_cache() {
         channel: channel(1),
         client_message_id: ClientMessageId(1),
         first_attempt_ms: edge.core.now_ms(),
-        target: Position {
-            epoch: EPOCH,
-            seq: Seq(1),
-        },
+        target: at(1),
         change,
     };
     edge.core.limits.refuse_next(lasting(Subject::App, Kind::Change));
-    assert!(is_limited(&ask(&mut bob, change(Change::Recall)).await));
-    assert!(is_limited(&ask(&mut bob, change(Change::Recall)).await));
+    assert!(is_limited(&bob.ask(change(Change::Recall)).await));
+    assert!(is_limited(&bob.ask(change(Change::Recall)).await));
     for removal in [Change::Recall, Change::Delete] {
         assert!(!is_limited(&insist(&mut ann, || change(removal.clone())).await));
     }
@@ -244,18 +216,18 @@ async fn the_cache_does_not_reveal_a_channel_to_outsiders() {
     let edge = Edge::start().await;
     let mut ann = Client::open(&edge, "ann").await;
     let (mut bob, mut stranger) = (Client::open(&edge, "bob").await, Client::open(&edge, "eve").await);
-    edge.core.strangers.lock().push(UserId::new("eve").unwrap());
+    edge.core.strangers.lock().push(user("eve"));
     edge.core.close(2, &["ann"]);
     for number in [1, 2] {
         let subject = Subject::Channel(ChannelNumber(number));
         edge.core.limits.refuse_next(lasting(subject, Kind::Message));
         for _ in 0..2 {
-            assert!(is_limited(&ask(&mut ann, new_message(&edge, number)).await));
+            assert!(is_limited(&ann.ask(new_message(&edge, number)).await));
         }
     }
     for (client, number, code) in [(&mut bob, 2, 301), (&mut stranger, 1, 302)] {
-        ask(client, new_message(&edge, 3)).await;
-        let answer = ask(client, new_message(&edge, number)).await;
+        client.ask(new_message(&edge, 3)).await;
+        let answer = client.ask(new_message(&edge, number)).await;
         assert!(
             matches!(&answer, Message::Error(error) if error.code == code),
             "{answer:?}"
