@@ -83,7 +83,22 @@ trait Sessions {
     /// Begins a subscription and attaches it.
     fn enter(&mut self, ask: Ask, effects: &mut Vec<Effect>) -> Result<Subscription, SubscribeError>;
 
-    /// Does so by a right that no fence has touched.
+    /// The same for a subscription that must be accepted.
+    #[track_caller]
+    fn admit(&mut self, ask: Ask, effects: &mut Vec<Effect>) {
+        self.enter(ask, effects).expect("accepted");
+    }
+
+    /// Subscribes sessions at the start of the log, with rights that no fence has touched.
+    #[track_caller]
+    fn begin_all(&mut self, sessions: &[u64]) {
+        for session in sessions {
+            self.begin(seat(*session), at(0), None, &mut Vec::new())
+                .expect("open");
+        }
+    }
+
+    /// Begins and attaches a subscription with a right that no fence has touched.
     fn begin(
         &mut self,
         seat: Seat,
@@ -159,26 +174,33 @@ fn batch(fanout: &mut ChannelFanout, range: std::ops::RangeInclusive<u64>) -> Ve
     effects
 }
 
+/// The frame at the start of a buffer.
+fn first_frame(bytes: &Bytes) -> Message {
+    let frame = frame::decode(&mut BytesMut::from(&bytes[..]));
+    let frame = frame.expect("framed").expect("whole");
+    Message::decode(&frame).expect("valid").expect("known")
+}
+
+fn delivery(bytes: &Bytes) -> message::Deliver {
+    match first_frame(bytes) {
+        Message::Deliver(deliver) => deliver,
+        other => panic!("not a delivery: {other:?}"),
+    }
+}
+
 /// (prev, seqs) of each frame.
 fn decoded(frames: &[Bytes]) -> Vec<(u64, Vec<u64>)> {
-    frames
-        .iter()
-        .map(|bytes| {
-            let frame = frame::decode(&mut BytesMut::from(&bytes[..]))
-                .expect("framed")
-                .expect("whole");
-            match Message::decode(&frame).expect("valid") {
-                Some(Message::Deliver(deliver)) => {
-                    assert_eq!((deliver.channel, deliver.epoch), (CHANNEL, EPOCH));
-                    (
-                        deliver.prev.0,
-                        deliver.entries.iter().map(|entry| entry.seq.0).collect(),
-                    )
-                }
-                other => panic!("not a delivery: {other:?}"),
-            }
-        })
-        .collect()
+    let summary = |deliver: message::Deliver| {
+        assert_eq!((deliver.channel, deliver.epoch), (CHANNEL, EPOCH));
+        let seqs = deliver.entries.iter().map(|entry| entry.seq.0);
+        (deliver.prev.0, seqs.collect())
+    };
+    frames.iter().map(delivery).map(summary).collect()
+}
+
+fn seqs(take: Take) -> Vec<u64> {
+    let frames = decoded(&chunk(take).frames);
+    frames.into_iter().flat_map(|(_, seqs)| seqs).collect()
 }
 
 fn chunk(take: Take) -> Chunk {
@@ -230,11 +252,7 @@ fn a_subscription_begins_where_its_position_says() {
 #[test]
 fn an_entry_is_encoded_once_however_many_take_it() {
     let mut fanout = opened(0, RingLimits::default());
-    for session in 0..100 {
-        fanout
-            .begin(seat(session), at(0), None, &mut Vec::new())
-            .expect("open");
-    }
+    fanout.begin_all(&Vec::from_iter(0..100));
     batch(&mut fanout, 1..=5);
     batch(&mut fanout, 3..=6);
     let mut first: Option<Frames> = None;
@@ -251,11 +269,7 @@ fn an_entry_is_encoded_once_however_many_take_it() {
 fn each_of_several_workers_takes_one_copy_of_a_frame_for_all_its_sessions() {
     let mut fanout = opened(0, SMALL);
     let sessions = 0..10;
-    for session in sessions.clone() {
-        fanout
-            .begin(seat(session), at(0), None, &mut Vec::new())
-            .expect("open");
-    }
+    fanout.begin_all(&Vec::from_iter(sessions.clone()));
     let mut copies = [Copies::own(), Copies::own()];
     let mut places: [BTreeSet<usize>; 2] = Default::default();
     for first in [1, 3] {
@@ -288,16 +302,7 @@ fn change(seq: u64, target: u64, kind: EntryKind, hole: Hole, body: &'static str
 
 /// (seq, body, hole) of each entry.
 fn bodies(frames: &[Bytes]) -> Vec<(u64, String, u8)> {
-    let read = |bytes: &Bytes| {
-        let frame = frame::decode(&mut BytesMut::from(&bytes[..]))
-            .expect("framed")
-            .expect("whole");
-        match Message::decode(&frame).expect("valid") {
-            Some(Message::Deliver(deliver)) => deliver.entries,
-            other => panic!("not a delivery: {other:?}"),
-        }
-    };
-    let entries = frames.iter().flat_map(read);
+    let entries = frames.iter().flat_map(|bytes| delivery(bytes).entries);
     let shown = |entry: message::Entry| {
         let body = String::from_utf8_lossy(&entry.body).into_owned();
         (entry.seq.0, body, entry.hole)
@@ -349,11 +354,7 @@ fn nothing_of_a_recalled_message_is_handed_out_of_the_ring_whoever_comes() {
 #[test]
 fn copies_are_bounded_and_made_again_for_whoever_is_further_behind() {
     let mut fanout = opened(0, RingLimits::default());
-    for session in [1, 3, 5] {
-        fanout
-            .begin(seat(session), at(0), None, &mut Vec::new())
-            .expect("open");
-    }
+    fanout.begin_all(&[1, 3, 5]);
     let large = |seq| Entry {
         body: Bytes::from(vec![seq as u8; 40 * 1024]),
         ..entry(seq)
@@ -387,11 +388,7 @@ fn copies_are_not_handed_out_in_another_epoch() {
 #[test]
 fn a_worker_is_told_once_however_many_sessions_it_serves_until_its_round_is_over() {
     let mut fanout = opened(0, RingLimits::default());
-    for session in [1, 3, 5, 2] {
-        fanout
-            .begin(seat(session), at(0), None, &mut Vec::new())
-            .expect("open");
-    }
+    fanout.begin_all(&[1, 3, 5, 2]);
     assert_eq!(batch(&mut fanout, 1..=1), vec![news(S2), news(S1)]);
     assert_eq!(batch(&mut fanout, 2..=2), vec![]);
     assert_eq!(round(&mut fanout, S1.worker), [1, 3, 5]);
@@ -408,11 +405,7 @@ fn a_worker_is_told_once_however_many_sessions_it_serves_until_its_round_is_over
 #[test]
 fn a_round_goes_through_all_sessions_again_when_something_came_while_it_was_under_way() {
     let mut fanout = opened(0, RingLimits::default());
-    for session in [1, 3, 5] {
-        fanout
-            .begin(seat(session), at(0), None, &mut Vec::new())
-            .expect("open");
-    }
+    fanout.begin_all(&[1, 3, 5]);
     let step = |fanout: &mut ChannelFanout| {
         let mut due = None;
         let goes_on = fanout.step(S1.worker, |session| {
@@ -629,16 +622,14 @@ fn a_channel_is_unfollowed_only_after_its_last_subscriber_was_gone_for_a_while()
 
 #[test]
 fn acks_are_cumulative_and_never_beyond_what_was_handed_out() {
+    let lag = |unsent_max, unacked_max| Lag {
+        unsent_max,
+        unacked_max,
+    };
     let mut fanout = opened(0, RingLimits::default());
     fanout.begin(S1, at(0), None, &mut Vec::new()).expect("open");
     batch(&mut fanout, 1..=10);
-    assert_eq!(
-        fanout.lag(),
-        Lag {
-            unsent_max: 10,
-            unacked_max: 10
-        }
-    );
+    assert_eq!(fanout.lag(), lag(10, 10));
     chunk(fanout.get(S1, usize::MAX));
     fanout.acked(S1, at(6));
     fanout.acked(S1, at(4));
@@ -649,21 +640,9 @@ fn acks_are_cumulative_and_never_beyond_what_was_handed_out() {
             seq: Seq(9),
         },
     );
-    assert_eq!(
-        fanout.lag(),
-        Lag {
-            unsent_max: 0,
-            unacked_max: 4
-        }
-    );
+    assert_eq!(fanout.lag(), lag(0, 4));
     fanout.acked(S1, at(99));
-    assert_eq!(
-        fanout.lag(),
-        Lag {
-            unsent_max: 0,
-            unacked_max: 0
-        }
-    );
+    assert_eq!(fanout.lag(), lag(0, 0));
 }
 
 #[derive(Debug, Clone)]

@@ -19,11 +19,6 @@ fn fence(version: u64, number: UserNumber, kind: FenceKind) -> Fence {
     }
 }
 
-fn seqs(take: Take) -> Vec<u64> {
-    let frames = decoded(&chunk(take).frames);
-    frames.into_iter().flat_map(|(_, seqs)| seqs).collect()
-}
-
 /// A private channel whose feed has told the fences up to 3.
 fn private() -> ChannelFanout {
     let mut fanout = ChannelFanout::new(0, CHANNEL, RingLimits::default(), &mut Vec::new());
@@ -51,30 +46,22 @@ fn nobody_begins_in_a_private_channel_before_its_shard_has_judged_by_all_that_wa
         let begun = fanout.enter(judged(S1, ANN, too_old), &mut effects);
         assert_eq!(begun, Err(SubscribeError::AccessNeeded), "{too_old:?}");
     }
-    fanout
-        .enter(judged(S1, ANN, Some(3)), &mut effects)
-        .expect("let in");
+    fanout.admit(judged(S1, ANN, Some(3)), &mut effects);
     // Somebody's loss passes between the judgement and the subscription of another.
     fanout.on_fence(Seq(0), fence(5, ANN, FenceKind::Access), &mut effects);
     let begun = fanout.enter(judged(S2, BOB, Some(4)), &mut Vec::new());
     assert_eq!(begun, Err(SubscribeError::AccessNeeded));
     // What has nothing to do with access does not count.
     fanout.on_fence(Seq(0), fence(6, ANN, FenceKind::Mute), &mut effects);
-    fanout
-        .enter(judged(S2, BOB, Some(5)), &mut Vec::new())
-        .expect("let in");
+    fanout.admit(judged(S2, BOB, Some(5)), &mut Vec::new());
 }
 
 #[test]
 fn a_loss_of_one_user_ends_that_users_subscriptions_for_now_and_no_others() {
     let mut fanout = private();
     let mut effects = Vec::new();
-    fanout
-        .enter(judged(S1, ANN, Some(3)), &mut effects)
-        .expect("let in");
-    fanout
-        .enter(judged(S2, BOB, Some(3)), &mut effects)
-        .expect("let in");
+    fanout.admit(judged(S1, ANN, Some(3)), &mut effects);
+    fanout.admit(judged(S2, BOB, Some(3)), &mut effects);
     batch(&mut fanout, 1..=2);
     // The grant is newer than the loss; what the shard knew when it judged is not.
     fanout.on_fence(Seq(2), fence(5, ANN, FenceKind::Access), &mut effects);
@@ -95,9 +82,7 @@ fn a_public_channel_that_becomes_private_ends_everybodys_subscriptions_and_a_los
     let mut fanout = opened(0, RingLimits::default());
     let mut effects = Vec::new();
     for (seat, number) in [(S1, ANN), (S2, BOB)] {
-        fanout
-            .enter(ask(seat, rights(number, 9, 0), at(0)), &mut effects)
-            .expect("public");
+        fanout.admit(ask(seat, rights(number, 9, 0), at(0)), &mut effects);
     }
     fanout.on_fence(Seq(0), fence(3, ANN, FenceKind::Access), &mut effects);
     let another = FenceKind::Channel(ChannelNumber(8));
@@ -120,9 +105,7 @@ fn a_public_channel_that_becomes_private_ends_everybodys_subscriptions_and_a_los
 fn who_was_kicked_is_told_that_and_not_to_ask_again() {
     let mut fanout = private();
     let mut effects = Vec::new();
-    fanout
-        .enter(judged(S1, ANN, Some(3)), &mut effects)
-        .expect("let in");
+    fanout.admit(judged(S1, ANN, Some(3)), &mut effects);
     fanout.on_fence(Seq(0), fence(5, ANN, FenceKind::Access), &mut effects);
     fanout.on_fence(Seq(0), fence(6, ANN, FenceKind::Kick), &mut effects);
     assert_eq!(end(fanout.get(S1, usize::MAX)).code, Code::NotMember.number());

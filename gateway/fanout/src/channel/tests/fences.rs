@@ -55,32 +55,18 @@ pub(super) fn end(take: Take) -> Ended {
     let Take::Ended(bytes) = take else {
         panic!("not an end: {take:?}")
     };
-    let frame = frame::decode(&mut BytesMut::from(&bytes[..]))
-        .expect("framed")
-        .expect("whole");
-    match Message::decode(&frame).expect("valid") {
-        Some(Message::Ended(ended)) => ended,
+    match first_frame(&bytes) {
+        Message::Ended(ended) => ended,
         other => panic!("not an end: {other:?}"),
     }
-}
-
-fn seqs(take: Take) -> Vec<u64> {
-    decoded(&chunk(take).frames)
-        .into_iter()
-        .flat_map(|(_, seqs)| seqs)
-        .collect()
 }
 
 #[test]
 fn a_fence_ends_the_older_subscriptions_of_its_user_at_its_place_and_no_others() {
     let mut fanout = opened(0, RingLimits::default());
     let mut effects = Vec::new();
-    fanout
-        .enter(ask(S1, rights(ANN, 1, 0), at(0)), &mut effects)
-        .expect("open");
-    fanout
-        .enter(ask(S2, rights(BOB, 1, 0), at(0)), &mut effects)
-        .expect("open");
+    fanout.admit(ask(S1, rights(ANN, 1, 0), at(0)), &mut effects);
+    fanout.admit(ask(S2, rights(BOB, 1, 0), at(0)), &mut effects);
     batch(&mut fanout, 1..=3);
     fanout.on_fence(Seq(3), kick(ANN, 5), &mut effects);
     batch(&mut fanout, 4..=6);
@@ -100,9 +86,7 @@ fn a_fence_ends_the_older_subscriptions_of_its_user_at_its_place_and_no_others()
 fn a_session_that_had_everything_is_woken_for_its_end() {
     let mut fanout = opened(3, RingLimits::default());
     let mut effects = Vec::new();
-    fanout
-        .enter(ask(S1, rights(ANN, 1, 0), at(3)), &mut effects)
-        .expect("open");
+    fanout.admit(ask(S1, rights(ANN, 1, 0), at(3)), &mut effects);
     fanout.on_fence(Seq(3), kick(ANN, 5), &mut effects);
     assert_eq!(effects, vec![Effect::Wake { seat: S1 }]);
     assert_eq!(end(fanout.get(S1, 0)).position, at(3));
@@ -115,9 +99,7 @@ fn a_subscription_by_a_grant_that_knows_the_fence_goes_on() {
     fanout.on_fence(Seq(0), kick(ANN, 5), &mut effects);
     let stale = fanout.enter(ask(S1, rights(ANN, 4, 0), at(0)), &mut effects);
     assert_eq!(stale, Err(SubscribeError::Stale));
-    fanout
-        .enter(ask(S1, rights(ANN, 6, 5), at(0)), &mut effects)
-        .expect("open");
+    fanout.admit(ask(S1, rights(ANN, 6, 5), at(0)), &mut effects);
     batch(&mut fanout, 1..=2);
     fanout.on_fence(Seq(0), kick(ANN, 5), &mut effects);
     fanout.on_opened(EPOCH, Seq(2), Seq(2), &table(0, 5, &[(ANN, 5, 0)]), &mut effects);
@@ -162,9 +144,7 @@ fn a_ring_that_has_a_gap_begins_nobody_before_a_fence() {
 fn a_page_whose_shard_knew_more_fences_than_were_told_is_read_again() {
     let mut fanout = opened(0, RingLimits::default());
     let mut effects = Vec::new();
-    fanout
-        .enter(ask(S1, rights(ANN, 1, 0), at(0)), &mut effects)
-        .expect("open");
+    fanout.admit(ask(S1, rights(ANN, 1, 0), at(0)), &mut effects);
     batch(&mut fanout, 3..=3);
     effects.clear();
     fanout.on_page(EPOCH, Seq(0), &entries(1..=3), 5, &mut effects);
@@ -180,9 +160,7 @@ fn a_page_whose_shard_knew_more_fences_than_were_told_is_read_again() {
 fn catching_up_by_pages_stops_at_the_fence() {
     let mut fanout = opened(0, SMALL);
     let mut effects = Vec::new();
-    fanout
-        .enter(ask(S1, rights(ANN, 1, 0), at(0)), &mut effects)
-        .expect("open");
+    fanout.admit(ask(S1, rights(ANN, 1, 0), at(0)), &mut effects);
     batch(&mut fanout, 1..=10);
     assert_eq!(fanout.behind(S1), Some((EPOCH, Seq(0))));
     assert_eq!(fanout.advance(S1, EPOCH, Seq(0), Seq(5), 7), Advance::NotTold);
@@ -196,9 +174,7 @@ fn catching_up_by_pages_stops_at_the_fence() {
 fn fences_of_a_feed_that_opens_are_judged_as_those_that_pass() {
     let mut fanout = opened(0, RingLimits::default());
     let mut effects = Vec::new();
-    fanout
-        .enter(ask(S1, rights(ANN, 1, 0), at(0)), &mut effects)
-        .expect("open");
+    fanout.admit(ask(S1, rights(ANN, 1, 0), at(0)), &mut effects);
     batch(&mut fanout, 1..=4);
     fanout.on_lost(&mut effects);
     fanout.on_opened(EPOCH, Seq(4), Seq(4), &table(0, 5, &[(ANN, 5, 4)]), &mut effects);
@@ -213,9 +189,7 @@ fn fences_of_a_feed_that_opens_are_judged_as_those_that_pass() {
 fn a_late_answer_to_an_earlier_follow_does_not_hide_the_first_of_two_fences() {
     let mut fanout = opened(3, RingLimits::default());
     let mut effects = Vec::new();
-    fanout
-        .enter(ask(S1, rights(ANN, 1, 0), at(3)), &mut effects)
-        .expect("open");
+    fanout.admit(ask(S1, rights(ANN, 1, 0), at(3)), &mut effects);
     fanout.on_opened(EPOCH, Seq(6), Seq(6), &table(0, 9, &[(ANN, 9, 6)]), &mut effects);
     fanout.on_fence(Seq(6), kick(BOB, 10), &mut effects);
     fanout.on_page(EPOCH, Seq(3), &entries(4..=6), 10, &mut effects);
@@ -236,9 +210,7 @@ fn a_late_answer_to_an_earlier_follow_does_not_hide_the_first_of_two_fences() {
 fn what_an_earlier_feed_still_brings_does_not_hide_a_fence() {
     let mut fanout = opened(3, RingLimits::default());
     let mut effects = Vec::new();
-    fanout
-        .enter(ask(S1, rights(ANN, 1, 0), at(3)), &mut effects)
-        .expect("open");
+    fanout.admit(ask(S1, rights(ANN, 1, 0), at(3)), &mut effects);
     fanout.on_follow();
     batch(&mut fanout, 6..=6);
     fanout.on_fence(Seq(6), kick(BOB, 9), &mut effects);
@@ -314,12 +286,8 @@ fn a_reset_judges_by_its_table_in_the_same_epoch_and_in_another() {
     for (epoch, place) in [(EPOCH, 7), (Epoch(2), 5)] {
         let mut fanout = opened(0, RingLimits::default());
         let mut effects = Vec::new();
-        fanout
-            .enter(ask(S1, rights(ANN, 1, 0), at(0)), &mut effects)
-            .expect("open");
-        fanout
-            .enter(ask(S2, rights(BOB, 1, 0), at(0)), &mut effects)
-            .expect("open");
+        fanout.admit(ask(S1, rights(ANN, 1, 0), at(0)), &mut effects);
+        fanout.admit(ask(S2, rights(BOB, 1, 0), at(0)), &mut effects);
         fanout.on_reset(epoch, Seq(9), &table(0, 5, &[(ANN, 5, place)]), &mut effects);
         if epoch == EPOCH {
             assert_eq!(fanout.advance(S1, epoch, Seq(0), Seq(9), 5), Advance::To(Seq(7)));
@@ -334,12 +302,8 @@ fn a_reset_judges_by_its_table_in_the_same_epoch_and_in_another() {
 fn a_floor_above_what_was_told_has_older_grants_ask_again() {
     let mut fanout = opened(0, RingLimits::default());
     let mut effects = Vec::new();
-    fanout
-        .enter(ask(S1, rights(ANN, 1, 0), at(0)), &mut effects)
-        .expect("open");
-    fanout
-        .enter(ask(S2, rights(BOB, 20, 0), at(0)), &mut effects)
-        .expect("open");
+    fanout.admit(ask(S1, rights(ANN, 1, 0), at(0)), &mut effects);
+    fanout.admit(ask(S2, rights(BOB, 20, 0), at(0)), &mut effects);
     batch(&mut fanout, 1..=2);
     fanout.on_opened(EPOCH, Seq(2), Seq(2), &table(9, 12, &[]), &mut effects);
     batch(&mut fanout, 3..=4);

@@ -85,7 +85,7 @@ fn a_subscription_of_which_all_that_is_left_is_gone_ends_where_it_is() {
     let mut fanout = opened(0, SMALL);
     let mut effects = Vec::new();
     let by = rights(UserNumber(1), 1, 0);
-    fanout.enter(ask(S1, by, at(0)), &mut effects).expect("open");
+    fanout.admit(ask(S1, by, at(0)), &mut effects);
     batch(&mut fanout, 1..=9);
     let fence = Fence {
         version: 5,

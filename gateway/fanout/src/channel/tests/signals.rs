@@ -30,7 +30,7 @@ fn town(sessions: u64) -> ChannelFanout {
             rights(UserNumber(session), 1, 0),
             Position::default(),
         );
-        fanout.enter(ask, &mut effects).expect("subscribed");
+        fanout.admit(ask, &mut effects);
     }
     fanout
 }
@@ -62,7 +62,7 @@ fn every_subscriber_hears_a_signal_once_however_many_steps_it_takes() {
 fn a_signal_to_some_is_heard_on_all_their_devices_and_by_nobody_else() {
     let mut fanout = town(5);
     let second = ask(seat(11), rights(UserNumber(2), 1, 0), Position::default());
-    fanout.enter(second, &mut Vec::new()).expect("subscribed");
+    fanout.admit(second, &mut Vec::new());
     assert_eq!(hearers(&fanout, &signal(&[2, 5, 99], 0)), [2, 5, 11]);
     // A name that nobody has stands for nobody, not for everybody.
     assert!(hearers(&fanout, &signal(&[0], 0)).is_empty());
@@ -73,7 +73,7 @@ fn a_user_with_many_sessions_takes_no_signal_from_others() {
     let mut fanout = town(2);
     for session in 100..1_200 {
         let another = ask(seat(session), rights(UserNumber(1), 1, 0), Position::default());
-        fanout.enter(another, &mut Vec::new()).expect("subscribed");
+        fanout.admit(another, &mut Vec::new());
     }
     let heard = hearers(&fanout, &signal(&[1, 2], 0));
     assert!(heard.contains(&2));

@@ -35,11 +35,7 @@ fn handed(fanout: &mut ChannelFanout, copies: &mut Copies) -> Vec<Vec<message::E
         let mut prev = Seq(0);
         let mut entries = Vec::new();
         for bytes in frames {
-            let frame = frame::decode(&mut BytesMut::from(&bytes[..]));
-            let frame = frame.expect("framed").expect("whole");
-            let Some(Message::Deliver(deliver)) = Message::decode(&frame).expect("valid") else {
-                panic!("not a delivery");
-            };
+            let deliver = delivery(&bytes);
             assert_eq!(deliver.prev, prev, "nobody sees a gap");
             prev = deliver.entries[0].seq;
             entries.extend(deliver.entries);
