@@ -11,7 +11,7 @@ use throng_protocol::ids::{ClientMessageId, Position, Seq};
 use throng_protocol::message::Entry;
 
 use crate::history::{BodyHash, Seen, User};
-use crate::{qualities, quotes};
+use crate::{qualities, quotes, world};
 
 /// Stands before the key of the change in a modified body; no first body ends so.
 const MARK: u8 = 0xfe;
@@ -111,6 +111,17 @@ impl Changing {
     #[must_use]
     pub fn identity(&self) -> BodyHash {
         identity(self.deed.kind().number(), self.target.seq)
+    }
+
+    /// Whether a user may make it without a role.
+    #[must_use]
+    pub fn is_allowed_for(&self, user: User) -> bool {
+        user == world::CREATOR
+            || match self.deed {
+                Deed::Modify | Deed::Mention(_) | Deed::Recall => user == self.owner,
+                Deed::Delete => false,
+                Deed::Set(_) | Deed::Unset(_) => true,
+            }
     }
 
     /// The change as the SDK is asked for it, under its key.

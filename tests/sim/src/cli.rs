@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 use clap::Parser;
 
 use crate::hunt::{self, Effort, Part};
-use crate::planted;
-use crate::runner::{self, Report};
+use crate::planted::{self, Mistake};
+use crate::runner::{self, Report, SCENARIO_CLAUSE, Violation};
 use crate::scenario::{self, Scenario};
 use crate::summary::Counts;
 
@@ -59,7 +59,7 @@ struct Args {
     /// Prints everything that happened, with --one.
     #[arg(long, requires = "one")]
     trace: bool,
-    /// Runs a scenario with the seed of --one, or 1, and prints its measurements: noisy_neighbour, error_bound, slow_mode, events, hot, inbox, lists, notifications, planes, grant_expiry, push or scale_out.
+    /// Runs a scenario with the seed of --one, or 1, and prints its measurements: noisy_neighbour, error_bound, slow_mode, events, hot, inbox, lists, notifications, planes, grant_expiry, push, push_limits, scale_out or a drill. An unknown name lists all.
     #[arg(long, value_name = "NAME", value_parser = scenario::named, conflicts_with_all = ["seeds", "start", "jobs", "trace", "planted_all"])]
     scenario: Option<Scenario>,
     /// The disk bandwidth for Raft logs in a scenario, which sets the throughput of a shard.
@@ -81,8 +81,11 @@ struct Args {
         hide_default_value = true
     )]
     part: Part,
-    /// Leaves out the bugs that few seeds find.
-    #[arg(long, requires = "planted_all")]
+    /// Looks only for these bugs.
+    #[arg(long, value_name = "NAME,NAME", requires = "planted_all", value_delimiter = ',', value_parser = planted::named)]
+    only: Vec<Mistake>,
+    /// Has no effect, since drills find the bugs that few seeds did.
+    #[arg(long, requires = "planted_all", hide = true)]
     without_rare: bool,
     /// Begins with this one of them, and goes round.
     #[arg(long, requires = "planted_all", default_value_t = 0)]
@@ -131,14 +134,15 @@ fn with_mistakes(args: &Args) -> ExitCode {
         until: args
             .within
             .map(|seconds| Instant::now() + Duration::from_secs(seconds)),
-        rare: !args.without_rare,
     };
     let Some(name) = &args.planted else {
-        return exit(hunt::all(args.part, args.from, &effort));
+        let mut mistakes: Vec<Mistake> = args.part.mistakes().collect();
+        mistakes.retain(|mistake| args.only.is_empty() || args.only.contains(mistake));
+        let first = args.from % mistakes.len().max(1);
+        mistakes.rotate_left(first);
+        return exit(hunt::all(&mistakes, &effort));
     };
-    let Some(mistake) = planted::named(name) else {
-        let names: Vec<&str> = planted::MISTAKES.iter().map(|mistake| mistake.name).collect();
-        eprintln!("no mistake is called `{name}`; there are {}", names.join(", "));
+    let Ok(mistake) = planted::named(name).inspect_err(|error| eprintln!("{error}")) else {
         return ExitCode::from(USAGE);
     };
     let hunt = hunt::one(mistake, &effort);
@@ -163,7 +167,17 @@ fn jobs(args: &Args) -> usize {
 fn one(seed: u64, args: &Args) -> ExitCode {
     let log_kib_per_s = args.log_kib_per_s;
     let ran = match args.scenario {
-        Some(scenario) => runner::run_scenario(scenario, scenario::Options { seed, log_kib_per_s }),
+        Some(scenario) => {
+            let planted = args.planted.as_deref().and_then(|name| planted::named(name).ok());
+            let fail_fast = planted.is_some_and(|mistake| mistake.found_by == scenario.name);
+            let options = scenario::Options {
+                name: scenario.name,
+                seed,
+                log_kib_per_s,
+                fail_fast,
+            };
+            runner::run_scenario(scenario, options)
+        }
         None => runner::run_here(seed, args.trace),
     };
     match ran {
@@ -188,9 +202,9 @@ fn exit(passed: bool) -> ExitCode {
 
 /// Runs a seed; every so often twice, or also as a scenario with random faults.
 fn checked(seed: u64) -> Report {
-    let mut report = runner::run_apart(seed, None);
+    let mut report = runner::run_apart(seed, None, None);
     if seed.is_multiple_of(TWICE_EVERY) && report.passed() {
-        let again = runner::run_apart(seed, None);
+        let again = runner::run_apart(seed, None, None);
         if again.trace != report.trace {
             let (one, two) = (report.trace, again.trace);
             report.broken = Some(format!(
@@ -214,7 +228,7 @@ fn checked(seed: u64) -> Report {
         _ => None,
     };
     if let Some(scenario) = scenario.filter(|_| report.passed()) {
-        let ran = runner::run_scenario_apart(scenario, seed);
+        let ran = runner::run_apart(seed, Some(scenario.name), None);
         report.cpu_ms += ran.cpu_ms;
         if !ran.passed() {
             let replay = format!("replay: throng-sim --scenario {} --one {seed}", scenario.name);
@@ -295,39 +309,34 @@ fn show(report: &Report, json: bool) {
 }
 
 fn write(out: &mut impl Write, report: &Report) -> std::io::Result<()> {
-    let seed = report.seed;
-    if !report.figures.is_empty() {
-        report
-            .figures
-            .iter()
-            .try_for_each(|line| writeln!(out, "{line}"))?;
-        report
-            .broken
-            .iter()
-            .try_for_each(|reason| writeln!(out, "{reason}"))?;
-        return writeln!(
-            out,
-            "seed {seed} {}",
-            if report.passed() { "passed" } else { "FAILED" }
-        );
+    let (seed, verdict) = (report.seed, if report.passed() { "passed" } else { "FAILED" });
+    report
+        .figures
+        .iter()
+        .try_for_each(|line| writeln!(out, "{line}"))?;
+    let is_scenario = !report.figures.is_empty();
+    if !is_scenario {
+        writeln!(out, "seed {seed} {verdict}, trace {:016x}", report.trace)?;
     }
-    if report.passed() {
-        writeln!(out, "seed {seed} passed, trace {:016x}", report.trace)?;
-        return writeln!(out, "{}", report.counts);
-    }
-    writeln!(out, "seed {seed} FAILED, trace {:016x}", report.trace)?;
     if let Some(broken) = &report.broken {
         writeln!(out, "  {broken}")?;
     }
     for violation in &report.violations {
-        writeln!(
-            out,
-            "  {} [{}]: {}",
-            violation.invariant, violation.clause, violation.text
-        )?;
-        for event in &violation.events {
-            writeln!(out, "    {event}")?;
+        let Violation {
+            invariant,
+            clause,
+            text,
+            events,
+        } = violation;
+        // The figures include a scenario's own misses.
+        if clause != SCENARIO_CLAUSE {
+            writeln!(out, "  {invariant} [{clause}]: {text}")?;
+            events.iter().try_for_each(|event| writeln!(out, "    {event}"))?;
         }
     }
-    writeln!(out, "  replay: throng-sim --one {seed} --trace")
+    match (is_scenario, report.passed()) {
+        (true, _) => writeln!(out, "seed {seed} {verdict}"),
+        (false, true) => writeln!(out, "{}", report.counts),
+        (false, false) => writeln!(out, "  replay: throng-sim --one {seed} --trace"),
+    }
 }

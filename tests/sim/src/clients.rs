@@ -9,7 +9,7 @@ use throng_client::{Client as Sdk, LocalStore, MemoryStore, RequestError, State}
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::cluster::REQUEST_DEADLINE;
+use crate::cluster::{REQUEST_DEADLINE, edge_address};
 use crate::history::{Answer, Ask, BodyHash, Channel, Client, Host as Where, Sub, What};
 use crate::host::{Host, spawn};
 use crate::net::{Network, Us};
@@ -41,6 +41,8 @@ pub struct Device {
     pub client: Client,
     /// Its host.
     pub host: Host,
+    /// The edge that it connects to, from its next start; `None` for any.
+    pub edge: Option<u8>,
     store: Arc<MemoryStore>,
     cursors: Cursors,
     list: List,
@@ -54,6 +56,7 @@ struct Driver {
     client: Client,
     net: Network,
     host: crate::net::HostId,
+    edge: Option<u8>,
     recorder: Recorder,
     store: Arc<MemoryStore>,
     cursors: Cursors,
@@ -69,6 +72,7 @@ impl Device {
         Self {
             client,
             host: Host::new(net),
+            edge: None,
             store: Arc::default(),
             cursors: Arc::default(),
             list: Arc::default(),
@@ -85,6 +89,7 @@ impl Device {
             client: self.client,
             net: net.clone(),
             host: self.host.id,
+            edge: self.edge,
             recorder: recorder.clone(),
             store: Arc::clone(&self.store),
             cursors: Arc::clone(&self.cursors),
@@ -142,21 +147,21 @@ impl Driver {
     async fn govern(&self, ask: Ask) -> Answer {
         match BackEnd::new(&self.net, self.host) {
             Ok(back_end) => back_end.govern(ask).await,
-            Err(_) => Answer::Refused {
-                code: 0,
-                unknown: false,
-            },
+            Err(_) => Answer::ABANDONED,
         }
     }
 
     /// Connects as often as it takes; `None` if the client cannot be made.
     async fn connect(&self) -> Option<Sdk> {
-        let device = self.client.device().ok()?;
+        let device = self.client.device();
         let tokens = token::source(&self.net, self.client.user());
         let mut config = setup::client_config(&self.net, self.host, tokens, device, self.seed).ok()?;
         config.store = Arc::clone(&self.store) as Arc<dyn LocalStore>;
         config.request_deadline = REQUEST_DEADLINE;
         config.subscription_buffer = 4;
+        if let Some(edge) = self.edge {
+            config.edges = vec![edge_address(edge).to_string()];
+        }
         loop {
             match Sdk::connect(config.clone()).await {
                 Ok(sdk) => return Some(sdk),
@@ -218,48 +223,13 @@ impl Driver {
                 let following = spawn(async move { driver.follow(sdk, op, sub, channel, from).await });
                 follows.insert(sub, following.abort_handle());
             }
-            Step::Ask(
-                op,
-                ask @ (Ask::Assign { .. } | Ask::Permit { .. } | Ask::Place { .. } | Ask::Enlist { .. }),
-            ) => {
-                self.record(What::Asked(op, ask));
-                spawn(async move {
-                    let answer = driver.govern(ask).await;
-                    driver.record(What::Answered(op, answer));
-                });
-            }
-            Step::Ask(op, ask @ Ask::Mentions { group, whole }) => {
-                self.record(What::Asked(op, ask));
-                spawn(async move {
-                    let answer = driver.mentions(&sdk, group, whole).await;
-                    driver.record(What::Answered(op, answer));
-                });
-            }
-            Step::Ask(op, ask @ Ask::Listed { channel }) => {
-                self.record(What::Asked(op, ask));
-                spawn(async move {
-                    let answer = driver.listed(&sdk, channel).await;
-                    driver.record(What::Answered(op, answer));
-                });
-            }
-            Step::Ask(op, ask @ Ask::Live { channel, head, read }) => {
-                self.record(What::Asked(op, ask));
-                spawn(async move {
-                    let answer = driver.live(channel, head, read).await;
-                    driver.record(What::Answered(op, answer));
-                });
-            }
-            Step::Ask(op, ask @ Ask::Signal { .. }) => {
-                self.record(What::Asked(op, ask));
-                spawn(async move {
-                    let answer = driver.signal(&sdk, op, ask).await;
-                    driver.record(What::Answered(op, answer));
-                });
-            }
             Step::Ask(op, ask) => {
                 self.record(What::Asked(op, ask));
                 spawn(async move {
-                    let answer = asks::answer(&sdk, driver.client.user(), ask).await;
+                    let answer = driver
+                        .perform(&sdk, op, ask)
+                        .await
+                        .unwrap_or_else(|error| refused(&error));
                     driver.record(What::Answered(op, answer));
                 });
             }

@@ -95,7 +95,7 @@ pub struct Core {
     /// Overrides the setting `grant_lifetime_seconds`, from its next start.
     pub grant_lifetime_s: Option<u32>,
     /// The only plane that it holds; `None` for all.
-    plane: Option<DataPlane>,
+    pub plane: Option<DataPlane>,
     /// The cluster version at which it founds the cluster.
     initial_level: u16,
     sweep_every: Duration,
@@ -168,71 +168,25 @@ impl Core {
         }
     }
 
-    /// A node for a scenario: it founds the cluster at the newest version, with one message shard per node, and takes snapshots as
-    /// rarely as a real node.
-    pub fn for_scenario(net: &Network, id: u8, seed: u64) -> Self {
-        let mut core = Self::new(net, id, seed);
-        core.initial_level = Level::NEWEST.number();
-        core.config.shards.message = CORES.into();
-        core.config.storage = Storage::default();
-        core
+    /// Makes it one of `nodes` nodes that found the cluster at the newest version.
+    pub fn found_newest(&mut self, nodes: u8) {
+        self.initial_level = Level::NEWEST.number();
+        self.config.peers = peers(nodes);
     }
 
-    /// A node that founds the cluster at the newest version, with one session shard per node and a single message shard.
-    pub fn with_session_shards(net: &Network, id: u8, seed: u64) -> Self {
-        let mut core = Self::new(net, id, seed);
-        core.initial_level = Level::NEWEST.number();
-        core.config.shards.session = CORES.into();
-        core.config.shards.message = 1;
-        core
+    /// Sets the number of a plane's shards, before the cluster is founded.
+    pub fn set_shards(&mut self, plane: DataPlane, count: u8) {
+        let shards = &mut self.config.shards;
+        match plane {
+            DataPlane::Management => shards.management = count.into(),
+            DataPlane::Message => shards.message = count.into(),
+            DataPlane::Session => shards.session = count.into(),
+        }
     }
 
-    /// A node that founds the cluster at the newest version, with two message shards and two session shards.
-    pub fn for_push(net: &Network, id: u8, seed: u64) -> Self {
-        let mut core = Self::new(net, id, seed);
-        core.initial_level = Level::NEWEST.number();
-        core.config.shards.session = 2;
-        core
-    }
-
-    /// A node that founds the cluster at the newest version, with two shards per plane.
-    pub fn with_two_shards_per_plane(net: &Network, id: u8, seed: u64) -> Self {
-        let mut core = Self::for_push(net, id, seed);
-        core.config.shards.management = 2;
-        core
-    }
-
-    /// A node that founds the cluster at the newest version, with one shard per plane.
-    pub fn with_fewest_shards(net: &Network, id: u8, seed: u64) -> Self {
-        let mut core = Self::new(net, id, seed);
-        core.initial_level = Level::NEWEST.number();
-        core.config.shards.message = 1;
-        core
-    }
-
-    /// A node [for a scenario](Self::for_scenario), with one management shard per node and a single message shard.
-    pub fn with_management_shards(net: &Network, id: u8, seed: u64) -> Self {
-        let mut core = Self::for_scenario(net, id, seed);
-        core.config.shards.management = CORES.into();
-        core.config.shards.message = 1;
-        core
-    }
-
-    /// One of `nodes` nodes that found the cluster at the newest version.
-    pub fn one_of(nodes: u8, net: &Network, id: u8, seed: u64) -> Self {
-        let mut core = Self::new(net, id, seed);
-        core.initial_level = Level::NEWEST.number();
-        core.config.peers = peers(nodes);
-        core
-    }
-
-    /// [One of `nodes` nodes](Self::one_of) that holds a single plane. Each plane has two shards.
-    pub fn of_plane(plane: DataPlane, nodes: u8, net: &Network, id: u8, seed: u64) -> Self {
-        let mut core = Self::one_of(nodes, net, id, seed);
-        core.plane = Some(plane);
-        core.config.shards.management = 2;
-        core.config.shards.session = 2;
-        core
+    /// Makes it take snapshots as rarely as a real node.
+    pub fn snapshot_rarely(&mut self) {
+        self.config.storage = Storage::default();
     }
 
     /// Doubles its Raft timeouts and runs retention passes rarely, so that an idle minute takes less CPU time.

@@ -341,8 +341,7 @@ impl Faults {
                 simulation.cores[place].disk.set_full(false);
                 simulation.record(Where::Core(simulation.cores[place].id), What::DiskFull(false));
                 if simulation.cores[place].has_stopped() {
-                    simulation.crash_core(place);
-                    simulation.start_core(place);
+                    simulation.restart_core(place);
                 }
             }
         }

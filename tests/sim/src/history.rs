@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 
+use throng_protocol::code::Code;
 use throng_protocol::ids::{ClientMessageId, Epoch, Position, Seq, ShardId, Ts};
 
 use crate::changes::{Changing, Shown};
@@ -368,6 +369,29 @@ pub enum Ask {
     },
 }
 
+impl Ask {
+    /// The channel that a client's request reads or writes. Signals and decisions of the back end have none.
+    #[must_use]
+    pub fn channel(self) -> Option<Channel> {
+        match self {
+            Self::Send { channel, .. }
+            | Self::Change { channel, .. }
+            | Self::Subscribe { channel, .. }
+            | Self::Page { channel, .. }
+            | Self::Original { channel, .. }
+            | Self::Read { channel, .. }
+            | Self::Hide { channel, .. }
+            | Self::Hidden { channel }
+            | Self::MarkRead { channel, .. }
+            | Self::MarkUnread { channel, .. }
+            | Self::Unread { channel }
+            | Self::Listed { channel }
+            | Self::Live { channel, .. } => Some(channel),
+            _ => None,
+        }
+    }
+}
+
 /// A message that somebody is told to be mentioned by.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct Mention {
@@ -472,6 +496,27 @@ pub enum Answer {
     },
     /// To a question where messages have changed: the blocks with their versions.
     Versions(Vec<(u64, Seq)>),
+}
+
+impl Answer {
+    /// The client gave up, and the request had no effect.
+    pub const ABANDONED: Self = Self::Refused {
+        code: 0,
+        unknown: false,
+    };
+
+    /// The response was lost, and the request may have had an effect.
+    pub const LOST: Self = Self::Refused {
+        code: 0,
+        unknown: true,
+    };
+
+    /// A final refusal.
+    #[must_use]
+    pub fn refused(code: Code) -> Self {
+        let (code, unknown) = (code.number(), false);
+        Self::Refused { code, unknown }
+    }
 }
 
 /// What happened.
@@ -730,33 +775,4 @@ impl Hasher for StableHasher {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn history(second: What) -> History {
-        let mut history = History::default();
-        history.push(5, Host::Core(1), What::Crash);
-        history.push(6, Host::Client(Client(2)), second);
-        history
-    }
-
-    #[test]
-    fn the_trace_of_equal_histories_is_equal_and_tells_any_change() {
-        let sub = Sub(1);
-        let trace = history(What::Dropped { sub }).trace_hash();
-        assert_eq!(history(What::Dropped { sub }).trace_hash(), trace);
-        assert_ne!(history(What::Dropped { sub: Sub(2) }).trace_hash(), trace);
-        assert_ne!(history(What::Ended { sub, code: 302 }).trace_hash(), trace);
-        let mut later = History::default();
-        later.push(5, Host::Core(1), What::Crash);
-        later.push(7, Host::Client(Client(2)), What::Dropped { sub });
-        assert_ne!(later.trace_hash(), trace);
-    }
-
-    #[test]
-    fn the_hash_of_a_body_is_the_same_in_every_build() {
-        assert_eq!(BodyHash::of(b"hello"), BodyHash::of(b"hello"));
-        assert_ne!(BodyHash::of(b"hello"), BodyHash::of(b"hellp"));
-        assert_ne!(BodyHash::of(b""), BodyHash::of(b"\0"));
-    }
-}
+mod tests;

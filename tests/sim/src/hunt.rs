@@ -5,11 +5,15 @@ use std::fmt;
 use std::ops::Range;
 use std::str::FromStr;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Instant;
 
 use crate::planted::{MISTAKES, Mistake};
 use crate::runner::{self, Report};
+use crate::scenario;
+
+/// The seeds of a bug's drill that run before ordinary ones.
+const DRILL_SEEDS: usize = 3;
 
 /// What came of looking for a mistake.
 #[derive(Debug)]
@@ -22,6 +26,8 @@ pub struct Hunt {
     seeds: u64,
     /// Whether there was no time for all seeds.
     given_up: bool,
+    /// Whether `intended` is a seed of the bug's drill.
+    in_drill: bool,
 }
 
 /// How much is done to find mistakes.
@@ -33,8 +39,6 @@ pub struct Effort {
     pub jobs: usize,
     /// When there is no more time.
     pub until: Option<Instant>,
-    /// Whether bugs that few seeds find are searched for too.
-    pub rare: bool,
 }
 
 impl Effort {
@@ -44,10 +48,21 @@ impl Effort {
 }
 
 impl Hunt {
+    fn new(mistake: Mistake, seeds: u64) -> Self {
+        Self {
+            mistake,
+            intended: None,
+            first: None,
+            seeds,
+            given_up: false,
+            in_drill: false,
+        }
+    }
+
     /// Whether the mistake was noticed, by whatever.
     #[must_use]
     pub fn found_anything(&self) -> bool {
-        self.first.is_some()
+        self.shown().next().is_some()
     }
 
     /// Whether the invariant it was planted for was broken.
@@ -64,7 +79,11 @@ impl Hunt {
 
 impl fmt::Display for Hunt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Mistake { name, found_by, .. } = self.mistake;
+        let Mistake {
+            name,
+            found_by,
+            drill,
+        } = self.mistake;
         match (&self.intended, &self.first) {
             (Some(report), _) => {
                 write!(
@@ -85,6 +104,11 @@ impl fmt::Display for Hunt {
             }
             (None, None) if self.given_up => write!(f, "{name}: not found in the time that there was"),
             (None, None) => write!(f, "{name}: not found in {} seeds", self.seeds),
+        }?;
+        match (drill, self.in_drill) {
+            (Some(drill), true) => write!(f, " of the drill {drill}"),
+            (Some(drill), false) => write!(f, "; the drill {drill} has not found it"),
+            (None, _) => Ok(()),
         }
     }
 }
@@ -100,14 +124,24 @@ fn broken(report: &Report) -> impl Iterator<Item = &str> {
 /// Runs seeds with a mistake turned on until one breaks the invariant it is planted for.
 #[must_use]
 pub fn one(mistake: Mistake, effort: &Effort) -> Hunt {
-    let seeds = effort.seeds.start + mistake.skips..effort.seeds.end + mistake.skips;
-    let hunt = Mutex::new(Hunt {
-        mistake,
-        intended: None,
-        first: None,
-        seeds: seeds.end - seeds.start,
-        given_up: false,
-    });
+    let seeds = &effort.seeds;
+    let mut hunt = Hunt::new(mistake, seeds.end - seeds.start);
+    let drilled = seeds.clone().take(mistake.drill.map_or(0, |_| DRILL_SEEDS));
+    hunt.intended = drilled
+        .take_while(|_| !effort.is_over())
+        .map(|seed| runner::run_apart(seed, mistake.drill, Some(mistake.name)))
+        .find(|report| broken(report).any(|name| name == mistake.found_by));
+    if hunt.found_as_intended() {
+        return Hunt {
+            in_drill: true,
+            ..hunt
+        };
+    }
+    // A bug that a scenario detects runs in it.
+    let scenario = scenario::named(mistake.found_by)
+        .ok()
+        .map(|scenario| scenario.name);
+    let hunt = Mutex::new(hunt);
     let next = AtomicU64::new(seeds.start);
     std::thread::scope(|scope| {
         for _ in 0..effort.jobs {
@@ -121,7 +155,7 @@ pub fn one(mistake: Mistake, effort: &Effort) -> Hunt {
                         hunt.lock().into_iter().for_each(|mut hunt| hunt.given_up = true);
                         return;
                     }
-                    let report = runner::run_apart(seed, Some(mistake));
+                    let report = runner::run_apart(seed, scenario, Some(mistake.name));
                     let Ok(mut hunt) = hunt.lock() else { return };
                     take(&mut hunt, report);
                     if hunt.found_as_intended() {
@@ -159,11 +193,8 @@ pub struct Part {
 }
 
 impl Part {
-    /// All mistakes.
-    pub const WHOLE: Self = Self { part: 1, of: 1 };
-
     /// The mistakes of this part: neighbours in the table, which often need the same seeds, are in different ones.
-    fn mistakes(self) -> impl Iterator<Item = Mistake> {
+    pub(crate) fn mistakes(self) -> impl Iterator<Item = Mistake> {
         MISTAKES.iter().copied().skip(self.part - 1).step_by(self.of)
     }
 }
@@ -180,31 +211,33 @@ impl FromStr for Part {
     }
 }
 
-/// Looks for every mistake of a part, beginning with one of them and going round; returns whether all were found. Running
+/// Looks for some bugs, several at a time, and prints a line for each as it ends; returns whether all were found. Running
 /// out of time is a failure too.
 #[must_use]
-pub fn all(part: Part, from: usize, effort: &Effort) -> bool {
+pub fn all(mistakes: &[Mistake], effort: &Effort) -> bool {
     let began = Instant::now();
-    let mut mistakes: Vec<Mistake> = part.mistakes().collect();
-    mistakes.retain(|mistake| effort.rare || mistake.skips == 0);
-    let places = mistakes.len().max(1);
-    mistakes.rotate_left(from % places);
-    let (mut found, mut missed, mut left) = (0, 0, 0);
-    for mistake in mistakes {
-        if effort.is_over() {
-            println!("{}: no time left for it", mistake.name);
-            left += 1;
-            continue;
+    // The first seed finds most bugs, so a second one in parallel would be wasted.
+    let workers = effort.jobs.min(mistakes.len()).max(1);
+    let each = Effort {
+        jobs: effort.jobs / workers,
+        ..effort.clone()
+    };
+    let [next, found, missed, left] = [0; 4].map(AtomicUsize::new);
+    let work = || {
+        while let Some(mistake) = mistakes.get(next.fetch_add(1, Ordering::Relaxed)) {
+            let began = Instant::now();
+            let hunt = one(*mistake, &each);
+            let counted = match (hunt.found_as_intended(), hunt.given_up) {
+                (true, _) => &found,
+                (false, true) => &left,
+                (false, false) => &missed,
+            };
+            counted.fetch_add(1, Ordering::Relaxed);
+            println!("{hunt} ({:.1} s)", began.elapsed().as_secs_f64());
         }
-        let hunt = one(mistake, effort);
-        let counted = match (hunt.found_as_intended(), hunt.given_up) {
-            (true, _) => &mut found,
-            (false, true) => &mut left,
-            (false, false) => &mut missed,
-        };
-        *counted += 1;
-        println!("{hunt}");
-    }
+    };
+    std::thread::scope(|scope| (0..workers).for_each(|_| drop(scope.spawn(work))));
+    let [found, missed, left] = [found, missed, left].map(AtomicUsize::into_inner);
     println!("{:.1} s on the wall", began.elapsed().as_secs_f64());
     println!("{found} found, {missed} missed, {left} without time");
     missed + left == 0
@@ -218,7 +251,7 @@ mod tests {
     const MISTAKE: Mistake = Mistake {
         name: "forgets",
         found_by: "once",
-        skips: 0,
+        drill: None,
     };
 
     fn report(seed: u64, invariants: &[&str]) -> Report {
@@ -236,13 +269,7 @@ mod tests {
     }
 
     fn hunt(reports: &[Report]) -> Hunt {
-        let mut hunt = Hunt {
-            mistake: MISTAKE,
-            intended: None,
-            first: None,
-            seeds: 5,
-            given_up: false,
-        };
+        let mut hunt = Hunt::new(MISTAKE, 5);
         for report in reports {
             take(&mut hunt, report.clone());
         }
@@ -259,7 +286,7 @@ mod tests {
             .collect();
         all.sort_unstable();
         assert!(all.iter().eq(MISTAKES.iter().map(|mistake| &mistake.name)));
-        assert_eq!(Part::WHOLE.mistakes().count(), MISTAKES.len());
+        assert_eq!(Part { part: 1, of: 1 }.mistakes().count(), MISTAKES.len());
         for wrong in ["0/4", "5/4", "1/0", "1", "", "a/b"] {
             assert!(wrong.parse::<Part>().is_err(), "{wrong}");
         }
@@ -271,7 +298,6 @@ mod tests {
             seeds: 0..5,
             jobs: 1,
             until: Some(Instant::now()),
-            rare: true,
         };
         let hunt = one(MISTAKE, &effort);
         assert!(hunt.given_up && !hunt.found_as_intended());
@@ -279,7 +305,7 @@ mod tests {
             hunt.to_string().ends_with("not found in the time that there was"),
             "{hunt}"
         );
-        assert!(!all(Part::WHOLE, 3, &effort));
+        assert!(!all(MISTAKES, &effort));
     }
 
     #[test]

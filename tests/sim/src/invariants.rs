@@ -1,7 +1,7 @@
 //! What must hold of every run, whatever its faults: one file per promise.
 //!
-//! Each is a pure function over a finished [`Run`] and names the clause of `protocol/SPEC.md` it
-//! stands for. An invariant says what it saw and where; it knows nothing of how a run was made, and
+//! Each is a pure function over a finished [`Run`] and stands for the clause of `protocol/SPEC.md` that
+//! [`ALL`] names. An invariant says what it saw and where; it knows nothing of how a run was made, and
 //! it judges only what is certain: where two things overlap in time, either order is granted.
 
 use std::fmt;
@@ -46,7 +46,7 @@ mod pages;
 mod qualities_shown;
 mod quotes_told;
 mod refusals;
-pub(crate) mod replicas;
+mod replicas;
 mod resume;
 mod retention;
 mod roles;
@@ -61,6 +61,8 @@ mod ts_reads;
 mod unread;
 mod within_limits;
 
+type Check = fn(&Run) -> Result<(), Violation>;
+
 /// A promise.
 #[derive(Clone, Copy)]
 pub struct Invariant {
@@ -69,7 +71,7 @@ pub struct Invariant {
     /// The clause of the specification it stands for.
     pub clause: &'static str,
     /// Judges a run.
-    pub check: fn(&Run) -> Result<(), Violation>,
+    pub check: Check,
 }
 
 impl fmt::Debug for Invariant {
@@ -111,55 +113,59 @@ impl Violation {
     }
 }
 
-/// All of them.
+const fn invariant(name: &'static str, clause: &'static str, check: Check) -> Invariant {
+    Invariant { name, clause, check }
+}
+
+/// All invariants.
 pub const ALL: &[Invariant] = &[
-    access::INVARIANT,
-    acked_survives::INVARIANT,
-    answered::INVARIANT,
-    archives::INVARIANT,
-    ascending::INVARIANT,
-    change_rights::INVARIANT,
-    changes_fresh::INVARIANT,
-    changes_shown::INVARIANT,
-    converged::INVARIANT,
-    counted::INVARIANT,
-    deleted::INVARIANT,
-    durable::INVARIANT,
-    election_safety::INVARIANT,
-    fence_done::INVARIANT,
-    fence_reads::INVARIANT,
-    fence_sends::INVARIANT,
-    fresh_reads::INVARIANT,
-    gone::INVARIANT,
-    held::INVARIANT,
-    hidden::INVARIANT,
-    leader_completeness::INVARIANT,
-    linearizable::INVARIANT,
-    log_matching::INVARIANT,
-    mentions::INVARIANT,
-    mutes::INVARIANT,
-    no_duplicate::INVARIANT,
-    no_hole::INVARIANT,
-    nothing_invented::INVARIANT,
-    once::INVARIANT,
-    one_leader::INVARIANT,
-    one_order::INVARIANT,
-    originals::INVARIANT,
-    pages::INVARIANT,
-    qualities_shown::INVARIANT,
-    quotes_told::INVARIANT,
-    refusals::INVARIANT,
-    replicas::INVARIANT,
-    resume::INVARIANT,
-    retention::INVARIANT,
-    same_answer::INVARIANT,
-    signals::INVARIANT,
-    stale_stores::INVARIANT,
-    state_machine_safety::INVARIANT,
-    targets::INVARIANT,
-    ts_reads::INVARIANT,
-    unread::INVARIANT,
-    within_limits::INVARIANT,
+    invariant("access", "AC-4.4-M3", access::check),
+    invariant("acked_survives", "SE-5.1-M2", acked_survives::check),
+    invariant("answered", "RQ-4.1-M3", answered::check),
+    invariant("archives", "GR-4.2-M7", archives::check),
+    invariant("ascending", "SE-5.1-M7", ascending::check),
+    invariant("change_rights", "CH-5.2-M2", change_rights::check),
+    invariant("changes_fresh", "CH-5.2-M4", changes_fresh::check),
+    invariant("changes_shown", "CH-5.2-M4", changes_shown::check),
+    invariant("converged", "DL-6.2-M5", converged::check),
+    invariant("counted", "QU-5.4-M3", counted::check),
+    invariant("deleted", "AC-4.4-M4", deleted::check),
+    invariant("durable", "SE-5.1-M2", durable::check),
+    invariant("election_safety", "SE-5.1-M2", election_safety::check),
+    invariant("fence_done", "RI-4.3-M2", fence_done::check),
+    invariant("fence_reads", "EN-6.5-M1", fence_reads::check),
+    invariant("fence_sends", "RI-4.3-M2", fence_sends::check),
+    invariant("fresh_reads", "SY-6.4-M6", fresh_reads::check),
+    invariant("gone", "CH-5.2-M5", gone::check),
+    invariant("held", "CA-6.3-M1", held::check),
+    invariant("hidden", "HI-5.8-M1", hidden::check),
+    invariant("leader_completeness", "SE-5.1-M2", leader_completeness::check),
+    invariant("linearizable", "SE-5.1-M7", linearizable::check),
+    invariant("log_matching", "SE-5.1-M2", log_matching::check),
+    invariant("mentions", "MI-6.6-M1", mentions::check),
+    invariant("mutes", "RI-4.3-M3", mutes::check),
+    invariant("no_duplicate", "DL-6.2-M3", no_duplicate::check),
+    invariant("no_hole", "DL-6.2-M4", no_hole::check),
+    invariant("nothing_invented", "SE-5.1-M3", nothing_invented::check),
+    invariant("once", "SE-5.1-M3", once::check),
+    invariant("one_leader", "SE-5.1-M2", one_leader::check),
+    invariant("one_order", "SE-5.1-M7", one_order::check),
+    invariant("originals", "QT-5.5-M4", originals::check),
+    invariant("pages", "SY-6.4-M1", pages::check),
+    invariant("qualities_shown", "QU-5.4-M4", qualities_shown::check),
+    invariant("quotes_told", "QT-5.5-M3", quotes_told::check),
+    invariant("refusals", "GR-4.2-M5", refusals::check),
+    invariant("replicas", "SE-5.1-M7", replicas::check),
+    invariant("resume", "SU-6.1-M1", resume::check),
+    invariant("retention", "RT-5.7-M2", retention::check),
+    invariant("same_answer", "SE-5.1-M3", same_answer::check),
+    invariant("signals", "SG-5.6-M4", signals::check),
+    invariant("stale_stores", "SE-5.1-M2", stale_stores::check),
+    invariant("state_machine_safety", "SE-5.1-M7", state_machine_safety::check),
+    invariant("targets", "QU-5.4-M5", targets::check),
+    invariant("ts_reads", "SY-6.4-M7", ts_reads::check),
+    invariant("unread", "UN-5.9-M1", unread::check),
+    invariant("within_limits", "RL-8.2-M1", within_limits::check),
 ];
 
 /// The promises a run broke, each with its first violation.

@@ -35,6 +35,7 @@ pub mod quotes;
 pub mod rate_limits;
 pub mod recorder;
 pub mod remains;
+mod requests;
 pub mod rng;
 pub mod run;
 pub mod runner;

@@ -1,10 +1,11 @@
 //! What the back end of the app decides about channels in a run: which are archived, and who gets into private ones.
 
-use throng_protocol::cluster::{AccessChange, FenceRequest, GroupRequest, Request, Retention};
-use throng_protocol::ids::{AppId, ChannelNumber, NameError, UserGroupId, UserNumber};
+use throng_protocol::cluster::{FenceRequest, Request, Retention};
+use throng_protocol::ids::{ChannelNumber, UserGroupId, UserNumber};
 
 use crate::history::{Channel, User};
-use crate::world;
+use crate::requests::GroupRequests;
+use crate::world::{self, VALID_NAME};
 
 /// What is decided about a channel.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -55,11 +56,8 @@ pub const KEPT: Placing = Placing::Retain {
 };
 
 /// The user group of each group.
-///
-/// # Errors
-/// Never: the name is short and printable.
-pub fn team() -> Result<UserGroupId, NameError> {
-    UserGroupId::new("team")
+pub fn team() -> UserGroupId {
+    UserGroupId::new("team").expect(VALID_NAME)
 }
 
 impl Placing {
@@ -85,73 +83,35 @@ impl Placing {
     }
 
     /// The request to a core node, with the numbers of whom it names and of the channel, where it takes them.
-    ///
-    /// # Errors
-    /// Never: all names are short and printable.
-    pub fn request(
-        self,
-        app: AppId,
-        channel: Channel,
-        (number, of): (UserNumber, ChannelNumber),
-    ) -> Result<Request, NameError> {
-        let private = channel == world::SECRET;
-        let (group, channel) = (channel.group().id()?, channel.id()?);
-        let change = match self {
-            Self::Archive(archived) => {
-                return Ok(FenceRequest::ArchiveChannel {
-                    channel,
-                    archived,
-                    by: None,
-                }
-                .of(&app, &group));
-            }
-            Self::Retain { entries, age_ms } => {
-                return Ok(FenceRequest::SetRetention {
-                    channel,
-                    retention: retention(entries, age_ms),
-                    by: None,
-                }
-                .of(&app, &group));
-            }
-            Self::Create => {
-                return Ok(GroupRequest::CreateChannel {
-                    channel,
-                    by: None,
-                    private,
-                }
-                .of(&app, &group));
-            }
-            Self::Delete => AccessChange::DeleteChannel { channel, number: of },
+    pub fn request(self, channel: Channel, (number, of): (UserNumber, ChannelNumber)) -> Request {
+        let is_secret = channel == world::SECRET;
+        let (group, channel, by) = (GroupRequests::new(channel.group().id()), channel.id(), None);
+        match self {
+            Self::Archive(archived) => group.fence(FenceRequest::ArchiveChannel {
+                channel,
+                archived,
+                by,
+            }),
+            Self::Retain { entries, age_ms } => group.fence(FenceRequest::SetRetention {
+                channel,
+                retention: retention(entries, age_ms),
+                by,
+            }),
+            Self::Create => group.create_channel(channel, is_secret),
+            Self::Delete => group.delete_channel(channel, of),
             Self::List {
                 private,
                 role,
                 team: has_team,
-            } => AccessChange::SetList {
-                channel,
-                private,
-                roles: role.then(world::moderator).transpose()?.into_iter().collect(),
-                user_groups: has_team.then(team).transpose()?.into_iter().collect(),
-            },
-            Self::LetIn(user) => AccessChange::LetIn {
-                channel,
-                members: vec![(user.id()?, number)],
-            },
-            Self::PutOut(user) => AccessChange::PutOut {
-                channel,
-                user: user.id()?,
-                number,
-            },
-            Self::Fill(user) => AccessChange::Fill {
-                user_group: team()?,
-                members: vec![(user.id()?, number)],
-            },
-            Self::TakeOut(user) => AccessChange::TakeOut {
-                user_group: team()?,
-                user: user.id()?,
-                number,
-            },
-        };
-        Ok(FenceRequest::ChangeAccess { change, by: None }.of(&app, &group))
+            } => {
+                let roles = Vec::from_iter(role.then(world::moderator));
+                group.set_access_list(channel, private, roles, has_team.then(team))
+            }
+            Self::LetIn(user) => group.set_listed(channel, (user.id(), number), true),
+            Self::PutOut(user) => group.set_listed(channel, (user.id(), number), false),
+            Self::Fill(user) => group.set_in_user_group(team(), (user.id(), number), true),
+            Self::TakeOut(user) => group.set_in_user_group(team(), (user.id(), number), false),
+        }
     }
 }
 

@@ -15,73 +15,75 @@ pub struct Mistake {
     pub name: &'static str,
     /// The invariant, or the scenario, that must detect it.
     pub found_by: &'static str,
-    /// How many of the first seeds are left out: none of them brings it to light.
-    pub skips: u64,
+    /// The drill that stages the situation it needs, if random seeds rarely do.
+    pub drill: Option<&'static str>,
 }
 
 const fn mistake(name: &'static str, found_by: &'static str) -> Mistake {
-    rare(name, found_by, 0)
-}
-
-/// One that few seeds find.
-const fn rare(name: &'static str, found_by: &'static str, skips: u64) -> Mistake {
     Mistake {
         name,
         found_by,
-        skips,
+        drill: None,
+    }
+}
+
+const fn drilled(name: &'static str, found_by: &'static str, drill: &'static str) -> Mistake {
+    Mistake {
+        name,
+        found_by,
+        drill: Some(drill),
     }
 }
 
 /// All of them.
 pub const MISTAKES: &[Mistake] = &[
-    mistake("ack_before_sync", "acked_survives"),
-    // The first two seeds end in a crash loop, which takes minutes to simulate.
-    rare("applied_twice", "replicas", 2),
-    rare("archive_lets_expand", "archives", 260),
-    mistake("change_of_others", "change_rights"),
+    drilled("ack_before_sync", "acked_survives", "power_loss"),
+    drilled("applied_twice", "replicas", "restarted_replica"),
+    drilled("archive_lets_expand", "archives", "rights"),
+    drilled("change_of_others", "change_rights", "rights"),
     mistake("change_told_by_reads", "targets"),
     mistake("change_told_to_all", "targets"),
     mistake("change_without_version", "changes_shown"),
     mistake("client_takes_over_gap", "no_hole"),
-    mistake("clock_leaps", "refusals"),
+    drilled("clock_leaps", "refusals", "clock_leap"),
     mistake("conflict_not_checked", "same_answer"),
-    rare("count_without_quorum", "unread", 878),
+    drilled("count_without_quorum", "unread", "deposed_leader"),
     mistake("debit_not_sent", "error_bound"),
     mistake("dedupe_expires_early", "once"),
     mistake("deleted_channel_stays", "deleted"),
-    rare("emptied_disk_votes", "acked_survives", 237),
+    drilled("emptied_disk_votes", "acked_survives", "emptied_disk"),
     mistake("event_of_another_app", "events"),
     mistake("everything_counts", "counted"),
-    mistake("feed_without_fences", "fence_reads"),
-    mistake("fence_not_judged_in_apply", "fence_sends"),
+    drilled("feed_without_fences", "fence_reads", "rights"),
+    drilled("fence_not_judged_in_apply", "fence_sends", "kick_in_flight"),
     mistake("global_level_raises", "notifications"),
-    mistake("hidden_anew", "hidden"),
+    drilled("hidden_anew", "hidden", "unread_counts"),
     mistake("inbox_entry_after_kick", "inbox"),
     mistake("kept_page_for_all", "access"),
-    rare("kick_done_early", "fence_sends", 220),
+    drilled("kick_done_early", "fence_sends", "late_fence"),
     mistake("kind_change_writes_no_reference", "inbox"),
-    mistake("leader_restore", "acked_survives"),
+    drilled("leader_restore", "acked_survives", "restarted_leader"),
     mistake("limit_before_dedupe", "slow_mode"),
     mistake("limit_not_charged", "within_limits"),
     mistake("list_misses_changes", "unread"),
-    mistake("list_names_private", "access"),
+    drilled("list_names_private", "access", "rights"),
     mistake("live_list_names_private", "access"),
-    mistake("loss_of_access_unheard", "access"),
+    drilled("loss_of_access_unheard", "access", "rights"),
     mistake("mention_kept_after_recall", "lists"),
     mistake("mention_outlives_edit", "mentions"),
     mistake("mention_outlives_message", "mentions"),
-    mistake("mute_lost_by_leaving", "mutes"),
+    drilled("mute_lost_by_leaving", "mutes", "rights"),
     mistake("named_mention_lost", "mentions"),
     mistake("newcomers_mentioned", "mentions"),
-    mistake("old_grant_is_final", "refusals"),
-    mistake("old_report_counts", "unread"),
+    drilled("old_grant_is_final", "refusals", "rights"),
+    drilled("old_report_counts", "unread", "unread_counts"),
     mistake("one_queue_for_all", "noisy_neighbour"),
-    mistake("outbox_acked_early", "fence_done"),
-    mistake("outbox_lost_by_new_leader", "fence_done"),
+    drilled("outbox_acked_early", "fence_done", "late_fence"),
+    drilled("outbox_lost_by_new_leader", "fence_done", "late_fence"),
     mistake("own_message_in_summary", "lists"),
-    rare("own_recall_counted_twice", "unread", 231),
+    drilled("own_recall_counted_twice", "unread", "unread_counts"),
     mistake("page_with_anchor", "pages"),
-    mistake("place_outlives_membership", "access"),
+    drilled("place_outlives_membership", "access", "rights"),
     mistake("private_update_after_loss", "lists"),
     mistake("push_after_kick", "push"),
     mistake("push_cursor_before_send", "push"),
@@ -96,10 +98,10 @@ pub const MISTAKES: &[Mistake] = &[
     mistake("replica_deleted_early", "scale_out"),
     mistake("resume_off_by_one", "no_hole"),
     mistake("retry_under_new_key", "nothing_invented"),
-    mistake("return_reads_absence", "fence_reads"),
+    drilled("return_reads_absence", "fence_reads", "rights"),
     mistake("returning_replica_keeps_id", "scale_out"),
     mistake("ring_serves_behind_fence", "fence_reads"),
-    mistake("roles_outlive_membership", "change_rights"),
+    drilled("roles_outlive_membership", "change_rights", "rights"),
     mistake("setting_outlives_group", "notifications"),
     mistake("shard_formed_twice", "scale_out"),
     mistake("signal_told_twice", "signals"),
@@ -108,7 +110,7 @@ pub const MISTAKES: &[Mistake] = &[
     mistake("skip_without_consent", "hot"),
     mistake("snapshot_without_dedupe", "replicas"),
     mistake("snapshot_without_fences", "replicas"),
-    mistake("stale_read", "fresh_reads"),
+    drilled("stale_read", "fresh_reads", "deposed_leader"),
     mistake("stale_store_trusted", "stale_stores"),
     mistake("sweep_forgets_keys", "retention"),
     mistake("sweep_takes_one_more", "retention"),
@@ -117,16 +119,22 @@ pub const MISTAKES: &[Mistake] = &[
     mistake("ts_page_with_anchor", "ts_reads"),
     mistake("ts_without_max", "ascending"),
     mistake("unquoted_still_told", "deleted"),
-    mistake("vote_not_saved", "one_leader"),
+    drilled("vote_not_saved", "one_leader", "power_loss"),
     mistake("webhook_cursor_stored_first", "events"),
     mistake("webhook_recalled_body", "events"),
     mistake("wide_mention_lost", "mentions"),
 ];
 
 /// The mistake of a name.
-#[must_use]
-pub fn named(name: &str) -> Option<Mistake> {
-    MISTAKES.iter().copied().find(|mistake| mistake.name == name)
+///
+/// # Errors
+/// The names of all mistakes, if none has this one.
+pub fn named(name: &str) -> Result<Mistake, String> {
+    let found = MISTAKES.iter().copied().find(|mistake| mistake.name == name);
+    found.ok_or_else(|| {
+        let names: Vec<&str> = MISTAKES.iter().map(|mistake| mistake.name).collect();
+        format!("no mistake is called `{name}`; there are {}", names.join(", "))
+    })
 }
 
 /// Turns a mistake on in this process, which must be one that holds them.
@@ -201,6 +209,10 @@ mod tests {
                 .iter()
                 .any(|invariant| invariant.name == mistake.found_by);
             assert!(known || scenario::named(mistake.found_by).is_ok(), "{mistake:?}");
+            assert!(
+                mistake.drill.is_none_or(|drill| scenario::named(drill).is_ok()),
+                "{mistake:?}"
+            );
         }
         assert!(MISTAKES.len() >= 18);
         assert!(MISTAKES.windows(2).all(|pair| pair[0].name < pair[1].name));

@@ -104,7 +104,7 @@ pub fn naming(users: &[User]) -> Mentions {
 }
 
 fn ids(users: &[User]) -> Vec<UserId> {
-    users.iter().filter_map(|user| user.id().ok()).collect()
+    users.iter().map(|user| user.id()).collect()
 }
 
 /// A message as it is sent.
@@ -113,8 +113,8 @@ pub fn draft(channel: Channel, (sender, key): (User, ClientMessageId), body: Vec
     let said = of(channel, (sender, key));
     let mut draft = quotes::draft(channel, key, body).mentioning(Mentions {
         all: said.all,
-        roles: world::moderator().into_iter().filter(|_| said.role).collect(),
-        user_groups: world::crew().into_iter().filter(|_| said.crew).collect(),
+        roles: Vec::from_iter(said.role.then(world::moderator)),
+        user_groups: Vec::from_iter(said.crew.then(world::crew)),
         users: ids(&said.users),
         ..Mentions::default()
     });

@@ -30,9 +30,8 @@ pub fn of(channel: Channel, key: ClientMessageId) -> Option<(Channel, Seq)> {
 #[must_use]
 pub fn draft(channel: Channel, key: ClientMessageId, body: Vec<u8>) -> Draft {
     let draft = Draft::from(body);
-    let original = of(channel, key).and_then(|(channel, seq)| Some((channel.id().ok()?, seq)));
-    match original {
-        Some((channel, seq)) => draft.quoting_in(channel, Position { epoch: Epoch(1), seq }),
+    match of(channel, key) {
+        Some((channel, seq)) => draft.quoting_in(channel.id(), Position { epoch: Epoch(1), seq }),
         None => draft,
     }
 }

@@ -7,12 +7,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use anyhow::{Result, bail};
+use anyhow::Result;
 use rand::Rng as _;
 use rand::rngs::StdRng;
-use throng_protocol::cluster::{
-    ChannelNames, GroupRequest, LimitsRequest, NamedRule, Reply, Request, RuleChange,
-};
+use throng_protocol::cluster::{ChannelNames, LimitsRequest, NamedRule, Request, RuleChange};
 use throng_protocol::ids::AppId;
 use throng_protocol::placement::META_SHARD;
 use throng_protocol::rate_limit::{Kind, Limit, Rule, Scope, Target};
@@ -23,6 +21,7 @@ use crate::clients::BackEnd;
 use crate::cluster::Core;
 use crate::history::Channel;
 use crate::net::{HostId, Network, Us};
+use crate::requests::GroupRequests;
 use crate::rng::stream;
 use crate::token;
 
@@ -68,7 +67,7 @@ pub struct Rollout {
     index: u64,
 }
 
-/// Whether a seed has rate limits. The seeds that are recorded for rare injected bugs have none.
+/// Whether a seed has rate limits.
 #[must_use]
 pub fn apply_to(seed: u64) -> bool {
     seed.is_multiple_of(5)
@@ -101,7 +100,7 @@ impl Rollout {
         };
         let operate = async move {
             let operator = BackEnd::new(&net, host)?;
-            let app = AppId::new(token::APP)?;
+            let app = token::app();
             set_fixed(&operator, &app, fixed).await?;
             is_acked.store(true, Ordering::Relaxed);
             while net.now() < until {
@@ -152,14 +151,9 @@ async fn set_fixed(operator: &BackEnd, app: &AppId, fixed: [Fixed; 2]) -> Result
         burst,
     } in fixed
     {
-        let (group, channel) = (channel.group().id()?, channel.id()?);
-        let lookup = GroupRequest::Channel {
-            channel: channel.clone(),
-        }
-        .of(app, &group);
-        let Reply::Channel { info, .. } = operator.insist(&lookup).await else {
-            bail!("channel {channel} is unknown");
-        };
+        let (group, channel) = channel.names();
+        let find = GroupRequests::new(group.clone()).find_channel(channel.clone());
+        let info = operator.channel(&find).await?;
         let limit = Limit {
             per_seconds,
             ..Limit::per_second(rate, burst)
@@ -218,17 +212,4 @@ fn remove_defaults() -> Vec<RuleChange> {
     targets
         .map(|target| RuleChange::Remove { target, kind: None })
         .collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::planted::MISTAKES;
-
-    #[test]
-    fn the_recorded_seeds_of_injected_bugs_have_no_limits() {
-        for mistake in MISTAKES {
-            assert!(!apply_to(mistake.skips + 1), "{mistake:?}");
-        }
-    }
 }

@@ -3,14 +3,14 @@
 //! Hosts run one after the other through a window, so their events are put in the order of time when
 //! the window is over. The workload hears of each at once, as a client knows what it did itself.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use throng_protocol::sort;
 use tokio::sync::Notify;
 
-use crate::history::{Answer, Client, Event, History, Host, Op, Sub, What};
+use crate::history::{Answer, Ask, Client, Event, History, Host, Op, Sub, What};
 use crate::net::Us;
 use crate::workload::{Step, Workload};
 use crate::world;
@@ -31,6 +31,15 @@ struct Inner {
     following: BTreeMap<Sub, Client>,
     /// Clients that are to be started anew.
     restarts: BTreeSet<Client>,
+    /// Replaces the workload in a drill.
+    script: Option<Script>,
+}
+
+#[derive(Debug, Default)]
+struct Script {
+    /// Operations that have not started yet.
+    orders: BTreeMap<Client, VecDeque<Step>>,
+    answers: BTreeMap<Op, Answer>,
 }
 
 impl Recorder {
@@ -44,7 +53,35 @@ impl Recorder {
             asked: BTreeMap::new(),
             following: BTreeMap::new(),
             restarts: BTreeSet::new(),
+            script: None,
         })))
+    }
+
+    /// Makes the clients do only what they are [ordered](Self::order) to.
+    pub(crate) fn use_script(&self) {
+        self.0.lock().script = Some(Script::default());
+    }
+
+    /// Makes a client start an operation.
+    pub(crate) fn order(&self, client: Client, ask: Ask) -> Op {
+        let mut inner = self.0.lock();
+        let op = inner.workload.op();
+        let script = inner
+            .script
+            .as_mut()
+            .expect("invariant: only scripts give orders");
+        script
+            .orders
+            .entry(client)
+            .or_default()
+            .push_back(Step::Ask(op, ask));
+        inner.news[&client].notify_one();
+        op
+    }
+
+    /// The answer to an ordered operation, once it has one.
+    pub(crate) fn answer(&self, op: Op) -> Option<Answer> {
+        self.0.lock().script.as_ref()?.answers.get(&op).cloned()
     }
 
     /// Records that something happened.
@@ -63,7 +100,11 @@ impl Recorder {
             _ => {}
         }
         let event = Event { at_us, host, what };
-        inner.workload.observe(&event);
+        match (&mut inner.script, &event.what) {
+            (None, _) => inner.workload.observe(&event),
+            (Some(script), What::Answered(op, answer)) => drop(script.answers.insert(*op, answer.clone())),
+            (Some(_), _) => {}
+        }
         inner.window.push(event);
         match host {
             Host::Client(client) => inner.news[&client].notify_one(),
@@ -89,11 +130,7 @@ impl Recorder {
         };
         let host = Host::Client(client);
         for op in ops {
-            let answer = Answer::Refused {
-                code: 0,
-                unknown: true,
-            };
-            self.record(at_us, host, What::Answered(op, answer));
+            self.record(at_us, host, What::Answered(op, Answer::LOST));
         }
         for sub in subs {
             self.record(at_us, host, What::Dropped { sub });
@@ -102,7 +139,12 @@ impl Recorder {
 
     /// What a client does now.
     pub fn next(&self, client: Client, now: Us) -> Step {
-        self.0.lock().workload.next(client, now)
+        let mut inner = self.0.lock();
+        let Some(script) = &mut inner.script else {
+            return inner.workload.next(client, now);
+        };
+        let order = script.orders.get_mut(&client).and_then(VecDeque::pop_front);
+        order.unwrap_or(Step::Wait(Us::MAX))
     }
 
     /// A number for what a restarted client does by itself.
@@ -130,7 +172,12 @@ impl Recorder {
     /// # Errors
     /// The first thing that is missing, for people.
     pub fn settled(&self) -> Result<(), String> {
-        self.0.lock().workload.settled()
+        let inner = self.0.lock();
+        match (&inner.script, inner.asked.keys().next()) {
+            (None, _) => inner.workload.settled(),
+            (Some(_), Some(op)) => Err(format!("{op:?} has no answer")),
+            (Some(_), None) => Ok(()),
+        }
     }
 
     /// Puts the events of a window into the history.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use throng_protocol::ids::{ClientMessageId, Epoch, Position, Seq};
 
-use crate::changes::{GONE, Shown};
+use crate::changes::{Changing, GONE, Shown};
 use crate::history::{
     Answer, Ask, BodyHash, Channel, Client, From, History, Host, Op, Page, Seen, Start, Sub, User, What,
 };
@@ -42,6 +42,18 @@ impl Asked {
     #[must_use]
     pub fn answer(&self) -> Option<&Answer> {
         self.answers.first().map(|(_, _, answer)| answer)
+    }
+
+    /// The place of the first answer in the history, or of the request if it has none.
+    #[must_use]
+    pub fn answer_event(&self) -> usize {
+        self.answers.first().map_or(self.event, |(_, event, _)| *event)
+    }
+
+    /// Whether the answer reports a fence that all shards have.
+    #[must_use]
+    pub fn is_fenced_everywhere(&self) -> bool {
+        matches!(self.answer(), Some(Answer::Fenced { pending, more: 0, .. }) if pending.is_empty())
     }
 
     /// When the first answer came; never is the end of time.
@@ -250,32 +262,34 @@ impl Run {
 
     /// The same with all.
     pub fn all_pages(&self) -> impl Iterator<Item = (&Asked, Channel, &Page)> {
-        self.ops
-            .values()
-            .filter_map(|asked| match (asked.ask, asked.answer()) {
-                (Ask::Page { channel, .. }, Some(Answer::Page(page))) => Some((asked, channel, page)),
-                _ => None,
-            })
+        self.pages_of(|ask| matches!(ask, Ask::Page { .. }))
     }
 
     /// All messages that were asked for by their places, with their questions.
     pub fn originals(&self) -> impl Iterator<Item = (&Asked, Channel, &Page)> {
-        self.ops
-            .values()
-            .filter_map(|asked| match (asked.ask, asked.answer()) {
-                (Ask::Original { channel, .. }, Some(Answer::Page(page))) => Some((asked, channel, page)),
-                _ => None,
-            })
+        self.pages_of(|ask| matches!(ask, Ask::Original { .. }))
     }
 
     /// What was read in other ways than by pages of logs, with the questions.
     pub fn reads(&self) -> impl Iterator<Item = (&Asked, Channel, &Page)> {
-        self.ops
-            .values()
-            .filter_map(|asked| match (asked.ask, asked.answer()) {
-                (Ask::Read { channel, .. }, Some(Answer::Page(page))) => Some((asked, channel, page)),
-                _ => None,
-            })
+        self.pages_of(|ask| matches!(ask, Ask::Read { .. }))
+    }
+
+    fn pages_of(&self, is_wanted: fn(Ask) -> bool) -> impl Iterator<Item = (&Asked, Channel, &Page)> {
+        self.ops.values().filter_map(move |asked| match asked.answer() {
+            Some(Answer::Page(page)) if is_wanted(asked.ask) => Some((asked, asked.ask.channel()?, page)),
+            _ => None,
+        })
+    }
+
+    /// All requests to change a message, with their keys.
+    pub fn changes(&self) -> impl Iterator<Item = (Key, Changing, &Asked)> {
+        self.ops.values().filter_map(|asked| match asked.ask {
+            Ask::Change { channel, key, change } => {
+                Some(((channel, asked.client.user(), key), change, asked))
+            }
+            _ => None,
+        })
     }
 
     /// Every entry anybody saw, by delivery, in a page, or read in another way.
@@ -305,7 +319,7 @@ fn seen_in<'a>(
     let shown = page.entries.iter().zip(&page.shown);
     shown.map(move |(entry, shown)| Sighting {
         at_us: asked.answered_us(),
-        event: asked.answers.first().map_or(asked.event, |(_, event, _)| *event),
+        event: asked.answer_event(),
         client: asked.client,
         channel,
         epoch: page.epoch,

@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 use crate::entropy;
 use crate::history::Channel;
 use crate::invariants;
-use crate::planted::Mistake;
 use crate::run::Run;
 use crate::scenario::{self, Scenario};
 use crate::simulation::{Outcome, Simulation};
@@ -22,6 +21,8 @@ const PATIENCE: Duration = Duration::from_secs(300);
 const STACK_BYTES: usize = 64 * 1024 * 1024;
 /// Events shown before the one that broke an invariant.
 const LAST_EVENTS: usize = 25;
+/// The clause of a scenario's own checks.
+pub(crate) const SCENARIO_CLAUSE: &str = "scenario";
 
 /// What came of a seed: the one line its process prints.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,13 +78,13 @@ pub fn run_scenario(scenario: Scenario, options: scenario::Options) -> io::Resul
         let broken = (scenario.run)(options, &mut findings).err();
         let violations = findings.misses.into_iter().map(|text| Violation {
             invariant: scenario.name.to_owned(),
-            clause: "scenario".to_owned(),
+            clause: SCENARIO_CLAUSE.to_owned(),
             text,
             events: Vec::new(),
         });
         Report {
             seed: options.seed,
-            violations: violations.collect(),
+            violations: findings.violations.into_iter().chain(violations).collect(),
             broken: broken.map(|error| format!("{error:#}")),
             figures: findings.figures,
             cpu_ms: cpu_ms(),
@@ -121,6 +122,21 @@ fn report(seed: u64, outcome: &Outcome, trace: bool) -> Report {
             let _ = write_log(&mut out, run, channel);
         }
     }
+    Report {
+        seed,
+        trace: run.history.trace_hash(),
+        counts: Counts::of(run),
+        violations: violations(run),
+        broken: outcome.broken.clone(),
+        figures: Vec::new(),
+        lasted_us: outcome.lasted,
+        cpu_ms: cpu_ms(),
+    }
+}
+
+/// The invariants that a run has broken.
+pub(crate) fn violations(run: &Run) -> Vec<Violation> {
+    let events = run.history.events();
     let broken = invariants::broken(run).into_iter();
     let violations = broken.map(|(invariant, violation)| {
         let end = violation.event.map_or(events.len(), |event| event + 1);
@@ -132,16 +148,7 @@ fn report(seed: u64, outcome: &Outcome, trace: bool) -> Report {
             events: last.iter().map(ToString::to_string).collect(),
         }
     });
-    Report {
-        seed,
-        trace: run.history.trace_hash(),
-        counts: Counts::of(run),
-        violations: violations.collect(),
-        broken: outcome.broken.clone(),
-        figures: Vec::new(),
-        lasted_us: outcome.lasted,
-        cpu_ms: cpu_ms(),
-    }
+    violations.collect()
 }
 
 /// A channel's final log with the fences at their places.
@@ -172,29 +179,17 @@ fn cpu_ms() -> u64 {
     u64::try_from(ms).unwrap_or_default()
 }
 
-/// Runs a seed in a process of its own, with a bug injected if one is given. A bug that a scenario detects runs in it.
-pub fn run_apart(seed: u64, planted: Option<Mistake>) -> Report {
-    let scenario = planted.and_then(|mistake| scenario::named(mistake.found_by).ok());
-    report_of(child(seed, planted, scenario), seed)
+/// Runs a seed in a process of its own: of a scenario and with an injected bug, if they are named.
+pub fn run_apart(seed: u64, scenario: Option<&str>, planted: Option<&str>) -> Report {
+    let report = child(seed, scenario, planted).and_then(|child| wait(child, seed));
+    report.unwrap_or_else(|error| lost(seed, error.to_string()))
 }
 
-/// Runs a scenario in a process of its own.
-pub fn run_scenario_apart(scenario: Scenario, seed: u64) -> Report {
-    report_of(child(seed, None, Some(scenario)), seed)
-}
-
-fn report_of(child: io::Result<Child>, seed: u64) -> Report {
-    match child.and_then(|child| wait(child, seed)) {
-        Ok(report) => report,
-        Err(error) => lost(seed, error.to_string()),
-    }
-}
-
-fn child(seed: u64, planted: Option<Mistake>, scenario: Option<Scenario>) -> io::Result<Child> {
+fn child(seed: u64, scenario: Option<&str>, planted: Option<&str>) -> io::Result<Child> {
     Command::new(std::env::current_exe()?)
         .args(["--one", &seed.to_string(), "--json"])
-        .args(planted.iter().flat_map(|mistake| ["--planted", mistake.name]))
-        .args(scenario.iter().flat_map(|scenario| ["--scenario", scenario.name]))
+        .args(planted.iter().flat_map(|name| ["--planted", name]))
+        .args(scenario.iter().flat_map(|name| ["--scenario", name]))
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::hash::Hasher;
 
 use throng_protocol::cluster;
-use throng_protocol::ids::{AppId, ChannelNumber, ShardId};
+use throng_protocol::ids::{ChannelNumber, ShardId};
 use throng_raft_store::inspect;
 use throng_state::command::{Command, MessageCommand};
 use throng_state::keys;
@@ -89,10 +89,10 @@ fn is_sweep(entry: &inspect::LogEntry) -> bool {
 
 /// The fences of each group that the shard has heard of.
 fn fences(found: &inspect::Replica) -> Result<Vec<GroupFences>, String> {
-    let app = AppId::new(token::APP).map_err(|error| error.to_string())?;
+    let app = token::app();
     let mut tables = Vec::new();
     for group in world::groups() {
-        let id = group.id().map_err(|error| error.to_string())?;
+        let id = group.id();
         let ends_key = keys::fences(&app, &id);
         let Some((key, value)) = found.state.iter().find(|(key, _)| key[..] == ends_key[..]) else {
             continue;

@@ -2,13 +2,18 @@
 //!
 //! Most check latency and throughput, which need a steady load and fixed faults; the seed still decides network delays, disk
 //! latencies and jitter. `events`, `hot`, `inbox`, `lists`, `notifications`, `planes`, `push` and `scale_out` check safety under the seed's random faults.
+//! The drills check the standard invariants in scripted situations.
 
 use std::num::NonZeroU32;
 
+use crate::runner::Violation;
+
+mod drills;
 mod error_bound;
 pub(crate) mod events;
 pub(crate) mod hot;
 pub(crate) mod inbox;
+mod kit;
 pub(crate) mod lists;
 mod noisy_neighbour;
 pub(crate) mod notifications;
@@ -17,7 +22,6 @@ pub(crate) mod push;
 mod push_limits;
 pub(crate) mod scale_out;
 mod slow_mode;
-mod tallies;
 mod testbed;
 
 /// The default disk bandwidth for Raft logs. CPU time is free in the simulation, so this is the resource that requests compete for.
@@ -51,10 +55,14 @@ pub struct Scenario {
 /// The parameters of a run.
 #[derive(Debug, Clone, Copy)]
 pub struct Options {
+    /// The scenario's name, which distinguishes its random streams.
+    pub name: &'static str,
     /// The seed.
     pub seed: u64,
     /// See [`LOG_KIB_PER_S`].
     pub log_kib_per_s: NonZeroU32,
+    /// Whether the script ends at its first failed check.
+    pub fail_fast: bool,
 }
 
 /// The results of a run.
@@ -64,6 +72,8 @@ pub struct Findings {
     pub figures: Vec<String>,
     /// Those that are out of bounds.
     pub misses: Vec<String>,
+    /// The standard invariants that a drill has broken.
+    pub violations: Vec<Violation>,
 }
 
 impl Findings {
@@ -82,9 +92,10 @@ impl Findings {
 /// # Errors
 /// The names of all scenarios, if none has this one.
 pub fn named(name: &str) -> Result<Scenario, String> {
-    let found = ALL.iter().copied().find(|scenario| scenario.name == name);
+    let all = ALL.iter().copied().chain(drills::all());
+    let found = all.clone().find(|scenario| scenario.name == name);
     found.ok_or_else(|| {
-        let names: Vec<&str> = ALL.iter().map(|scenario| scenario.name).collect();
+        let names: Vec<&str> = all.map(|scenario| scenario.name).collect();
         format!("expected one of {}", names.join(", "))
     })
 }

@@ -2,7 +2,6 @@
 //! disks.
 
 use std::collections::BTreeMap;
-
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -17,7 +16,7 @@ use crate::exchange::{self, Exchange, Step};
 use crate::faults::Faults;
 use crate::history::{Client, Host as Where, Phase, What};
 use crate::host::Host;
-use crate::net::{Conditions, HostId, Network, Us};
+use crate::net::{Conditions, Network, Us};
 use crate::rate_limits::{self, Rollout};
 use crate::recorder::Recorder;
 use crate::run::Run;
@@ -32,6 +31,8 @@ pub(crate) const SAFETY: Us = 14_000_000;
 /// How long everything may take to converge once nothing goes wrong any more: links that have to be
 /// given up, elections, and requests that are tried again.
 const LIVENESS_MAX: Us = 60_000_000;
+/// Restarts of failed nodes after the last fault, beyond which they are in a crash loop that would take minutes to simulate.
+const RESTARTS_MAX: usize = 30;
 /// How long nothing happens before the disks are read: what is applied is written later.
 const QUIET: Us = 1_000_000;
 /// How often leaders are looked for.
@@ -45,7 +46,7 @@ pub struct Simulation {
     pub now: Us,
     /// The network of all hosts.
     pub net: Network,
-    recorder: Recorder,
+    pub(crate) recorder: Recorder,
     /// Core nodes, by place.
     pub cores: Vec<Core>,
     /// Edges, by place.
@@ -82,34 +83,33 @@ pub struct Outcome {
 impl Simulation {
     /// All hosts of a seed, down.
     pub fn new(seed: u64) -> Self {
-        Self::with_hosts(seed, CORES, Core::new, world::clients())
+        Self::with_hosts(seed, CORES, world::clients().collect())
     }
 
-    /// The hosts for a scenario that brings its own clients, down. `core` must found the cluster at the newest version.
-    pub(crate) fn without_workload(seed: u64, core: fn(&Network, u8, u64) -> Core) -> Self {
-        Self::with_nodes(seed, CORES, core)
-    }
-
-    /// The same with `nodes` core nodes. With more than [`CORES`], the scenario also brings its own faults.
-    pub(crate) fn with_nodes(seed: u64, nodes: u8, core: impl Fn(&Network, u8, u64) -> Core) -> Self {
-        Self {
+    /// The hosts of a scenario, down: `nodes` core nodes at the newest cluster version, and the devices of some `clients`.
+    /// With more than [`CORES`] nodes, the scenario must bring its own faults.
+    pub(crate) fn for_scenario(seed: u64, nodes: u8, clients: Vec<Client>) -> Self {
+        let mut simulation = Self {
             has_risen: true,
             recording: true,
-            ..Self::with_hosts(seed, nodes, core, std::iter::empty())
-        }
+            ..Self::with_hosts(seed, nodes, clients)
+        };
+        simulation
+            .cores
+            .iter_mut()
+            .for_each(|core| core.found_newest(nodes));
+        simulation
     }
 
-    fn with_hosts(
-        seed: u64,
-        nodes: u8,
-        core: impl Fn(&Network, u8, u64) -> Core,
-        clients: impl Iterator<Item = Client>,
-    ) -> Self {
+    fn with_hosts(seed: u64, nodes: u8, clients: Vec<Client>) -> Self {
         let net = Network::new(seed, WINDOW);
-        let mut cores: Vec<Core> = (1..=CORES).map(|id| core(&net, id, seed)).collect();
+        let mut cores: Vec<Core> = (1..=CORES).map(|id| Core::new(&net, id, seed)).collect();
         let edges = (1..=EDGES).map(|id| Edge::new(&net, id)).collect();
-        cores.extend((CORES + 1..=nodes).map(|id| core(&net, id, seed)));
-        let devices = clients.map(|client| Device::new(&net, client)).collect();
+        cores.extend((CORES + 1..=nodes).map(|id| Core::new(&net, id, seed)));
+        let devices = clients
+            .into_iter()
+            .map(|client| Device::new(&net, client))
+            .collect();
         let mut simulation = Self {
             seed,
             now: 0,
@@ -160,7 +160,7 @@ impl Simulation {
     }
 
     /// Runs under faults for [`SAFETY`], and starts raising the cluster version at `rise`.
-    pub(crate) fn inject_faults(&mut self, mut rise: Option<Us>) {
+    fn inject_faults(&mut self, mut rise: Option<Us>) {
         let mut faults = Faults::new(self.seed, self.now);
         let until = self.now + SAFETY;
         while self.now < until {
@@ -175,14 +175,31 @@ impl Simulation {
         faults.stop(self);
     }
 
+    /// Runs under the seed's faults on the seed's network, and then makes the network perfect.
+    pub(crate) fn run_random_faults(&mut self) {
+        self.net.set(|net| net.clone_from(&self.everyday));
+        self.inject_faults(None);
+        self.use_perfect_network();
+    }
+
+    /// Ends all cuts, packet loss and long delays.
+    pub(crate) fn use_perfect_network(&self) {
+        self.net.set(|net| *net = Conditions::calm(WINDOW));
+    }
+
     /// Runs until the cluster and the workload have recovered.
     pub(crate) fn converge(&mut self) {
         self.record(Where::World, What::Phase(Phase::Liveness));
-        let until = self.now + LIVENESS_MAX;
+        let (until, mut restarts) = (self.now + LIVENESS_MAX, 0);
         while self.now < until && self.unsettled().is_some() {
             self.window();
             // A node may find only now that its disk was full a moment ago.
-            self.restart_stopped();
+            restarts += self.restart_stopped();
+            if restarts > RESTARTS_MAX {
+                self.broken
+                    .get_or_insert(format!("nodes have failed {restarts} times after the last fault"));
+                return;
+            }
         }
         if let Some(reason) = self.unsettled() {
             let reason = format!(
@@ -203,23 +220,30 @@ impl Simulation {
     }
 
     fn set_up(&mut self) -> Result<(), String> {
-        let host = self.boot().map_err(|error| error.to_string())?;
+        self.start_nodes();
+        let host = self.boot_operator().map_err(|error| error.to_string())?.id;
         let made = self.spawn(setup::run(self.net.clone(), host, self.seed));
         let made = self.wait_for(made, SETUP_MAX);
         self.setup.crash();
-        made.ok_or_else(|| format!("the groups were not made within {} s", SETUP_MAX / 1_000_000))?
+        let made =
+            made.ok_or_else(|| format!("the groups were not made within {} s", SETUP_MAX / 1_000_000))?;
+        made.map_err(|error| error.to_string())
     }
 
-    /// Starts the cluster, and the operator's host, which it returns.
-    pub(crate) fn boot(&mut self) -> std::io::Result<HostId> {
+    /// Starts all core nodes and edges that are down.
+    pub(crate) fn start_nodes(&mut self) {
         for place in 0..self.cores.len() {
             self.start_core(place);
         }
         for place in 0..self.edges.len() {
             self.start_edge(place);
         }
+    }
+
+    /// Boots the operator's host, which also runs the clients of a scenario.
+    pub(crate) fn boot_operator(&mut self) -> std::io::Result<&Host> {
         self.setup.boot(self.now)?;
-        Ok(self.setup.id)
+        Ok(&self.setup)
     }
 
     /// Starts a task on the operator's host.
@@ -233,7 +257,7 @@ impl Simulation {
     }
 
     /// Runs until a task is done; `None` if that takes more than `limit`.
-    pub(crate) fn wait_for<T>(&mut self, mut result: oneshot::Receiver<T>, limit: Us) -> Option<T> {
+    fn wait_for<T>(&mut self, mut result: oneshot::Receiver<T>, limit: Us) -> Option<T> {
         (0..limit / WINDOW).find_map(|_| {
             self.window();
             result.try_recv().ok()
@@ -418,6 +442,12 @@ impl Simulation {
         self.record(Where::Core(id), What::Crash);
     }
 
+    /// Kills a core node, and starts it again at once.
+    pub fn restart_core(&mut self, place: usize) {
+        self.crash_core(place);
+        self.start_core(place);
+    }
+
     /// The places of the running core nodes that may discard their store now, by the product's rule for a damaged store.
     ///
     /// None may before the cluster is upgraded, since it admits no emptied node until then, or while an operator replaces a node.
@@ -499,17 +529,19 @@ impl Simulation {
         self.record(Where::Edge(self.edges[place].id), What::Crash);
     }
 
-    /// Starts nodes anew whose store has failed, as their operator does.
-    pub fn restart_stopped(&mut self) {
+    /// Starts nodes anew whose store has failed, as their operator does. Returns their number.
+    pub fn restart_stopped(&mut self) -> usize {
+        let mut restarts = 0;
         for place in 0..self.cores.len() {
             if self.cores[place].has_stopped() {
-                self.crash_core(place);
-                self.start_core(place);
+                self.restart_core(place);
+                restarts += 1;
             }
         }
+        restarts
     }
 
-    fn start_device(&mut self, place: usize) {
+    pub(crate) fn start_device(&mut self, place: usize) {
         let device = &mut self.devices[place];
         if let Err(error) = device.start(&self.net, &self.recorder, self.seed, self.now) {
             self.broken.get_or_insert(error.to_string());

@@ -5,11 +5,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use throng_client::{TokenError, TokenSource, token_fn};
 use throng_protocol::cluster::{AppKey, TokenAlgorithm};
-use throng_protocol::ids::{AppId, UserId};
+use throng_protocol::ids::AppId;
 
 use crate::history::User;
 use crate::host::EPOCH_MS;
 use crate::net::Network;
+use crate::world::VALID_NAME;
 
 /// The app's id.
 pub const APP: &str = "sim";
@@ -19,6 +20,11 @@ const SECRET: &[u8] = b"the secret of the simulated app, known to all";
 const ISSUED_BEFORE_S: u64 = 60;
 /// Longer than any run.
 const LIFETIME_S: u64 = 3_600;
+
+/// The app's id, as a typed name.
+pub fn app() -> AppId {
+    AppId::new(APP).expect(VALID_NAME)
+}
 
 /// The app's key.
 pub fn key() -> AppKey {
@@ -49,7 +55,7 @@ pub fn issued_at(user: User, iat: u64) -> Arc<dyn TokenSource> {
 }
 
 fn sign(app: &'static str, user: User, iat: u64) -> Result<String, TokenError> {
-    let app = AppId::new(app).map_err(|error| TokenError(error.to_string()))?;
-    let user = UserId::new(&user.to_string()).map_err(|error| TokenError(error.to_string()))?;
-    throng_server_api::token::sign(&key(), &app, &user, iat, iat + LIFETIME_S).map_err(TokenError)
+    let app = AppId::new(app).expect(VALID_NAME);
+
+    throng_server_api::token::sign(&key(), &app, &user.id(), iat, iat + LIFETIME_S).map_err(TokenError)
 }

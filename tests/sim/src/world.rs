@@ -2,10 +2,13 @@
 //! seed; what they do differs. Names are the letter and the number that `history` prints.
 
 use throng_protocol::cluster::Permissions;
-use throng_protocol::ids::{ChannelId, DeviceId, GroupId, NameError, RoleId, UserGroupId, UserId};
+use throng_protocol::ids::{ChannelId, DeviceId, GroupId, RoleId, UserGroupId, UserId};
 
 use crate::history::{Channel, Client, Group, User};
 use crate::token;
+
+/// The message for `expect` on a name that the simulation has made up.
+pub(crate) const VALID_NAME: &str = "invariant: the simulation's names are valid";
 
 /// The groups: the first holds most of the traffic, the second shows that fences of one group are
 /// none of another.
@@ -50,19 +53,13 @@ pub const APP: User = User(u8::MAX);
 pub const NOBODY: User = User(u8::MAX - 1);
 
 /// The role of each group that lets change messages of others.
-///
-/// # Errors
-/// Never: the name is short and printable.
-pub fn moderator() -> Result<RoleId, NameError> {
-    RoleId::new("moderator")
+pub fn moderator() -> RoleId {
+    RoleId::new("moderator").expect(VALID_NAME)
 }
 
 /// The user group of each group.
-///
-/// # Errors
-/// Never: the name is short and printable.
-pub fn crew() -> Result<UserGroupId, NameError> {
-    UserGroupId::new("crew")
+pub fn crew() -> UserGroupId {
+    UserGroupId::new("crew").expect(VALID_NAME)
 }
 
 /// What the role lets do.
@@ -131,11 +128,13 @@ impl Channel {
     }
 
     /// Its name.
-    ///
-    /// # Errors
-    /// Never: the name is short and printable.
-    pub fn id(self) -> Result<ChannelId, NameError> {
-        ChannelId::new(&self.to_string())
+    pub fn id(self) -> ChannelId {
+        ChannelId::new(&self.to_string()).expect(VALID_NAME)
+    }
+
+    /// The names of its group and of itself.
+    pub fn names(self) -> (GroupId, ChannelId) {
+        (self.group().id(), self.id())
     }
 
     /// The channel of a name of this world.
@@ -149,11 +148,8 @@ impl Channel {
 
 impl Group {
     /// Its name.
-    ///
-    /// # Errors
-    /// Never: the name is short and printable.
-    pub fn id(self) -> Result<GroupId, NameError> {
-        GroupId::new(&self.to_string())
+    pub fn id(self) -> GroupId {
+        GroupId::new(&self.to_string()).expect(VALID_NAME)
     }
 
     /// The group of a name of this world.
@@ -172,11 +168,8 @@ impl Group {
 
 impl User {
     /// Its name.
-    ///
-    /// # Errors
-    /// Never: the name is short and printable.
-    pub fn id(self) -> Result<UserId, NameError> {
-        UserId::new(&self.to_string())
+    pub fn id(self) -> UserId {
+        UserId::new(&self.to_string()).expect(VALID_NAME)
     }
 
     /// The user of a name of this world.
@@ -208,11 +201,8 @@ impl Client {
     }
 
     /// Its device's name.
-    ///
-    /// # Errors
-    /// Never: the name is short and printable.
-    pub fn device(self) -> Result<DeviceId, NameError> {
-        DeviceId::new(&self.to_string())
+    pub fn device(self) -> DeviceId {
+        DeviceId::new(&self.to_string()).expect(VALID_NAME)
     }
 }
 
@@ -227,13 +217,13 @@ mod tests {
     #[test]
     fn names_are_read_back_and_foreign_ones_are_not() {
         for channel in first_channels() {
-            assert_eq!(Channel::named(&channel.id().unwrap()), Some(channel));
+            assert_eq!(Channel::named(&channel.id()), Some(channel));
         }
         for group in groups() {
-            assert_eq!(Group::named(&group.id().unwrap()), Some(group));
+            assert_eq!(Group::named(&group.id()), Some(group));
         }
         for user in users() {
-            assert_eq!(User::named(&user.id().unwrap()), Some(user));
+            assert_eq!(User::named(&user.id()), Some(user));
         }
         assert_eq!(User::named(&UserId::new("u99").unwrap()), None);
         assert_eq!(Channel::named(&ChannelId::new("g0").unwrap()), None);

@@ -1,6 +1,9 @@
 //! Seeds and scenarios of the simulation, in processes of their own as `throng-sim` runs them.
 
+use std::collections::BTreeSet;
 use std::process::{Command, Output};
+
+use throng_sim::planted::MISTAKES;
 
 fn sim(args: &[&str]) -> Output {
     let program = env!("CARGO_BIN_EXE_throng-sim");
@@ -114,6 +117,12 @@ fn each_plane_fails_without_stopping_the_others() {
 #[test]
 fn an_undelivered_kick_takes_effect_when_the_grant_expires() {
     passes("grant_expiry");
+}
+
+#[test]
+fn the_invariants_hold_in_every_drill() {
+    let drills: BTreeSet<&str> = MISTAKES.iter().filter_map(|mistake| mistake.drill).collect();
+    drills.into_iter().for_each(passes);
 }
 
 #[test]

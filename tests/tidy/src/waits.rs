@@ -177,48 +177,8 @@ const ALLOWED: &[(&str, &str)] = &[
         "paces the changes of rate limits; the time is simulated",
     ),
     (
-        "tests/sim/src/scenario/events.rs",
-        "paces the back ends and the receivers of the scenario; the time is simulated",
-    ),
-    (
-        "tests/sim/src/scenario/hot.rs",
-        "paces the clients of the scenario; the time is simulated",
-    ),
-    (
-        "tests/sim/src/scenario/inbox.rs",
-        "paces the clients of the scenario; the time is simulated",
-    ),
-    (
-        "tests/sim/src/scenario/lists.rs",
-        "paces the clients of the scenario; the time is simulated",
-    ),
-    (
-        "tests/sim/src/scenario/notifications.rs",
-        "paces the clients of the scenario; the time is simulated",
-    ),
-    (
-        "tests/sim/src/scenario/planes.rs",
-        "paces the clients of the scenario; the time is simulated",
-    ),
-    (
-        "tests/sim/src/scenario/push.rs",
-        "paces the back end and the providers of the scenario; the time is simulated",
-    ),
-    (
-        "tests/sim/src/scenario/push_limits.rs",
-        "paces the script and the services of the scenario; the time is simulated",
-    ),
-    (
-        "tests/sim/src/scenario/scale_out/rounds.rs",
-        "creates channels at random moments; the time is simulated",
-    ),
-    (
-        "tests/sim/src/scenario/scale_out/traffic.rs",
-        "paces the clients of the scenario; the time is simulated",
-    ),
-    (
-        "tests/sim/src/setup.rs",
-        "waits in simulated time before what was refused is asked for again",
+        "tests/sim/src/scenario/kit.rs",
+        "paces the clients and back ends of the scenarios; the time is simulated",
     ),
     (
         "tests/cluster/src/planes.rs",

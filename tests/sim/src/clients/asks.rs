@@ -6,83 +6,73 @@ use throng_client::{
 use throng_protocol::ids::{Epoch, Position, Seq};
 use throng_protocol::message;
 
-use super::{hidden, refused, unread};
-use crate::history::{Anchor, Answer, Ask, Channel, Direction, Page, User, Way};
+use super::{Driver, hidden, refused, unread};
+use crate::history::{Anchor, Answer, Ask, Channel, Direction, Op, Page, Way};
 use crate::workload;
 use crate::{changes, qualities};
 
 /// How many places beyond the first are read at once without a page of the log.
 const READ_MAX: u64 = 40;
 
-/// Asks, and waits for the answer.
-pub(super) async fn answer(sdk: &Sdk, user: User, ask: Ask) -> Answer {
-    let answered = match ask {
-        Ask::Send { channel, key, hash } => {
-            let (Some(body), Some((group, id))) = (workload::body_of(key, hash), names(channel)) else {
-                return unnamed();
-            };
-            let draft = qualities::draft(channel, (user, key), body);
-            return sent(sdk.send_with_id(&group, &id, key, draft).await);
-        }
-        Ask::Change { channel, key, change } => {
-            let (Some(wire), Some((group, id))) = (change.wire(key), names(channel)) else {
-                return unnamed();
-            };
-            let changed = sdk.change_with_id(&group, &id, key, change.target, wire);
-            changed.await.map(acked)
-        }
-        Ask::Join { group } => {
-            let Ok(group) = group.id() else { return unnamed() };
-            sdk.join(&group).await.map(|()| Answer::Done)
-        }
-        Ask::Leave { group } => {
-            let Ok(group) = group.id() else { return unnamed() };
-            sdk.leave(&group).await.map(|()| Answer::Done)
-        }
-        Ask::Page {
-            channel,
-            anchor,
-            direction,
-            limit,
-        } => page(sdk, channel, anchor, direction, limit).await,
-        Ask::Original { channel, at } => match names(channel) {
-            Some((group, id)) => sdk
-                .messages(&group, &id, at.epoch, vec![at.seq])
+impl Driver {
+    /// Performs any operation but a subscription.
+    pub(super) async fn perform(&self, sdk: &Sdk, op: Op, ask: Ask) -> Result<Answer, RequestError> {
+        match ask {
+            Ask::Send { channel, key, hash } => {
+                let Some(body) = workload::body_of(key, hash) else {
+                    return Ok(unnamed());
+                };
+                let ((group, id), user) = (channel.names(), self.client.user());
+                let draft = qualities::draft(channel, (user, key), body);
+                Ok(sent(sdk.send_with_id(&group, &id, key, draft).await))
+            }
+            Ask::Change { channel, key, change } => {
+                let Some(wire) = change.wire(key) else {
+                    return Ok(unnamed());
+                };
+                let (group, id) = channel.names();
+                sdk.change_with_id(&group, &id, key, change.target, wire)
+                    .await
+                    .map(acked)
+            }
+            Ask::Join { group } => sdk.join(&group.id()).await.map(|()| Answer::Done),
+            Ask::Leave { group } => sdk.leave(&group.id()).await.map(|()| Answer::Done),
+            Ask::Page {
+                channel,
+                anchor,
+                direction,
+                limit,
+            } => page(sdk, channel, anchor, direction, limit).await,
+            Ask::Original { channel, at } => {
+                let (group, id) = channel.names();
+                Ok(paged(&sdk.messages(&group, &id, at.epoch, vec![at.seq]).await?))
+            }
+            Ask::Read { channel, way, from } => read(sdk, channel, way, from).await,
+            Ask::Kick { group, user } => sdk.kick(&group.id(), &user.id()).await.map(fenced),
+            Ask::Mute {
+                group,
+                user,
+                until_ms,
+            } => sdk
+                .mute_until(&group.id(), &user.id(), until_ms)
                 .await
-                .map(|page| paged(&page)),
-            None => return unnamed(),
-        },
-        Ask::Read { channel, way, from } => read(sdk, channel, way, from).await,
-        Ask::Kick { group, user } => match (group.id(), user.id()) {
-            (Ok(group), Ok(user)) => sdk.kick(&group, &user).await.map(fenced),
-            _ => return unnamed(),
-        },
-        Ask::Mute {
-            group,
-            user,
-            until_ms,
-        } => match (group.id(), user.id()) {
-            (Ok(group), Ok(user)) => sdk.mute_until(&group, &user, until_ms).await.map(fenced),
-            _ => return unnamed(),
-        },
-        Ask::Hide { channel, from, more } => hidden::hide(sdk, channel, (from, more)).await,
-        Ask::Hidden { channel } => hidden::hidden(sdk, channel).await,
-        Ask::MarkRead { channel, upto } | Ask::MarkUnread { channel, upto } => {
-            unread::mark(sdk, channel, upto, matches!(ask, Ask::MarkUnread { .. })).await
+                .map(fenced),
+            Ask::Hide { channel, from, more } => hidden::hide(sdk, channel, (from, more)).await,
+            Ask::Hidden { channel } => hidden::hidden(sdk, channel).await,
+            Ask::MarkRead { channel, upto } => unread::mark(sdk, channel, upto, false).await,
+            Ask::MarkUnread { channel, upto } => unread::mark(sdk, channel, upto, true).await,
+            Ask::Unread { channel } => unread::unread(sdk, channel).await,
+            Ask::Listed { channel } => self.listed(sdk, channel).await,
+            Ask::Live { channel, head, read } => Ok(self.live(channel, head, read).await),
+            Ask::Mentions { group, whole: true } => self.all_mentions(sdk, group).await,
+            Ask::Mentions { group, whole: false } => self.new_mentions(sdk, group).await,
+            Ask::Signal { .. } => self.signal(sdk, op, ask).await,
+            Ask::Assign { .. } | Ask::Permit { .. } | Ask::Place { .. } | Ask::Enlist { .. } => {
+                Ok(self.govern(ask).await)
+            }
+            Ask::Subscribe { .. } => Ok(unnamed()),
         }
-        Ask::Unread { channel } => unread::unread(sdk, channel).await,
-        // Their answers come from elsewhere: other parts of the driver ask, and the back end.
-        Ask::Subscribe { .. }
-        | Ask::Assign { .. }
-        | Ask::Permit { .. }
-        | Ask::Place { .. }
-        | Ask::Enlist { .. }
-        | Ask::Mentions { .. }
-        | Ask::Listed { .. }
-        | Ask::Live { .. }
-        | Ask::Signal { .. } => return unnamed(),
-    };
-    answered.unwrap_or_else(|error| refused(&error))
+    }
 }
 
 fn acked(changed: Changed) -> Answer {
@@ -120,9 +110,7 @@ async fn page(
     direction: Direction,
     limit: u32,
 ) -> Result<Answer, RequestError> {
-    let Some((group, id)) = names(channel) else {
-        return Ok(unnamed());
-    };
+    let (group, id) = channel.names();
     let direction = match direction {
         Direction::After => message::Direction::After,
         Direction::Before => message::Direction::Before,
@@ -136,9 +124,7 @@ async fn page(
 
 /// Reads messages as who shows quotes of them does, or who held them before.
 async fn read(sdk: &Sdk, channel: Channel, way: Way, from: Seq) -> Result<Answer, RequestError> {
-    let Some((group, id)) = names(channel) else {
-        return Ok(unnamed());
-    };
+    let (group, id) = channel.names();
     let (epoch, span) = (Epoch(1), from.0..=from.0 + READ_MAX);
     let page = match way {
         Way::Places => sdk.messages(&group, &id, epoch, span.map(Seq).collect()).await?,
@@ -162,10 +148,7 @@ async fn read(sdk: &Sdk, channel: Channel, way: Way, from: Seq) -> Result<Answer
 fn paged(page: &SdkPage) -> Answer {
     let closed = |entry: &Entry| entry.hole == Hole::NoPermission.number();
     if !page.entries.is_empty() && page.entries.iter().all(closed) {
-        return Answer::Refused {
-            code: Code::ChannelUnknown.number(),
-            unknown: false,
-        };
+        return Answer::refused(Code::ChannelUnknown);
     }
     let (entries, shown) = page.entries.iter().filter_map(changes::seen).unzip();
     Answer::Page(Page {
@@ -186,16 +169,7 @@ fn fenced(fenced: Fenced) -> Answer {
     }
 }
 
-pub(super) fn names(
-    channel: Channel,
-) -> Option<(throng_protocol::ids::GroupId, throng_protocol::ids::ChannelId)> {
-    Some((channel.group().id().ok()?, channel.id().ok()?))
-}
-
-/// The world has no such name: the workload and this driver do not fit.
+/// The workload and this driver disagree. The invariant `refusals` reports this answer.
 pub(super) fn unnamed() -> Answer {
-    Answer::Refused {
-        code: Code::Forbidden.number(),
-        unknown: false,
-    }
+    Answer::refused(Code::Forbidden)
 }

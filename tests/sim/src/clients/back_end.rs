@@ -9,11 +9,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use throng_protocol::cluster::{
-    self, AccessChange, FenceRequest, GroupRequest, NodeRequest, PeerId, REQUEST_LANE, Refusal, Reply,
-    Request, UserRequest,
+    self, NodeRequest, PeerId, REQUEST_LANE, Refusal, Reply, Request, UserRequest,
 };
 use throng_protocol::code::{Class, Code};
-use throng_protocol::ids::{AppId, ChannelNumber, GroupId, NodeId, UserId, UserNumber};
+use throng_protocol::ids::{ChannelNumber, NodeId, UserNumber};
 use throng_transport::cluster::node_name;
 use throng_transport::{ClusterEndpoint, ClusterPool};
 use tokio::time::{Instant, sleep};
@@ -23,6 +22,7 @@ use crate::cluster::{CLUSTER, CORES, REQUEST_DEADLINE, core_address};
 use crate::history::{Answer, Ask, Channel, Group, User};
 use crate::net::{HostId, Network};
 use crate::places::Placing;
+use crate::requests::{GroupRequests, Member};
 use crate::{token, world};
 
 /// How long one node may take: what a shard without a quorum lets an answer wait for, and an election.
@@ -64,17 +64,8 @@ impl BackEnd {
 
     /// Carries out a change of roles or of a channel.
     pub async fn govern(&self, ask: Ask) -> Answer {
-        match self.request(ask).await {
-            Ok(Some(request)) => match self.ask(&request).await {
-                Ok(reply) => fenced(&reply),
-                Err(refused) => refused,
-            },
-            Ok(None) => Answer::Refused {
-                code: 0,
-                unknown: false,
-            },
-            Err(refused) => refused,
-        }
+        let reply = async { self.ask(&self.request(ask).await?).await };
+        reply.await.map_or_else(|refused| refused, |reply| fenced(&reply))
     }
 
     /// Asks until a node answers, each in turn and each at most once without an answer.
@@ -87,12 +78,7 @@ impl BackEnd {
         while Instant::now() < until {
             let leader = match self.attempt(next, request).await {
                 Ok(reply) => return Ok(reply),
-                Err(Failed::Lost) => {
-                    return Err(Answer::Refused {
-                        code: 0,
-                        unknown: true,
-                    });
-                }
+                Err(Failed::Lost) => return Err(Answer::LOST),
                 Err(Failed::Refused(Refusal::Code { code, .. })) => {
                     // What a leader began that was lost, or whose disk filled after it, may be done.
                     return Err(Answer::Refused {
@@ -111,10 +97,7 @@ impl BackEnd {
                 .unwrap_or(next % CORES + 1);
             sleep(PAUSE).await;
         }
-        Err(Answer::Refused {
-            code: Code::Unavailable.number(),
-            unknown: false,
-        })
+        Err(Answer::refused(Code::Unavailable))
     }
 
     /// Sends a request once to one node; `None` without a reply.
@@ -157,96 +140,51 @@ impl BackEnd {
         }
     }
 
-    /// The number of a user, if a node knows it. Nothing was done yet, whatever becomes of this question.
-    async fn number(&self, app: &AppId, user: User) -> Option<UserNumber> {
-        let known = Request::User(UserRequest::KnownNumber {
-            app: app.clone(),
-            user: user.id().ok()?,
-        });
-        match self.ask(&known).await {
-            Ok(Reply::KnownUser(number)) => number,
-            _ => None,
+    /// Looks a user up. A failure has no effect, so its outcome is never unknown.
+    async fn member(&self, user: User) -> Result<Member, Answer> {
+        let (app, id) = (token::app(), user.id());
+        match self
+            .ask(&Request::User(UserRequest::KnownNumber { app, user: id }))
+            .await
+        {
+            Ok(Reply::KnownUser(Some(number))) => Ok((user.id(), number)),
+            _ => Err(Answer::ABANDONED),
         }
     }
 
-    /// The request of such a change; `None` for one of somebody who is not of this world.
-    async fn request(&self, ask: Ask) -> Result<Option<Request>, Answer> {
-        let (Ok(app), Ok(role)) = (AppId::new(token::APP), world::moderator()) else {
-            return Ok(None);
-        };
+    /// The cluster request of an operation of the back end.
+    async fn request(&self, ask: Ask) -> Result<Request, Answer> {
+        let of = |group: Group| GroupRequests::new(group.id());
         Ok(match ask {
-            Ask::Permit { group, may } => group.id().ok().map(|group| {
-                FenceRequest::PutRole {
-                    role,
-                    permissions: world::permissions(may),
-                }
-                .of(&app, &group)
-            }),
+            Ask::Permit { group, may } => of(group).put_role(world::moderator(), world::permissions(may)),
             Ask::Assign { group, user, has } => {
-                let Some((group, user, number)) = self.known(&app, group, user).await else {
-                    return Ok(None);
-                };
-                Some(
-                    FenceRequest::AssignRoles {
-                        user,
-                        number,
-                        roles: if has { vec![role] } else { Vec::new() },
-                    }
-                    .of(&app, &group),
-                )
-            }
-            Ask::Place { channel, placing } => {
-                let number = match placing.user() {
-                    Some(user) => self.number(&app, user).await,
-                    None => Some(UserNumber(0)),
-                };
-                let of = match placing {
-                    Placing::Delete => self.channel(&app, channel).await?,
-                    _ => ChannelNumber(0),
-                };
-                number.and_then(|number| placing.request(app, channel, (number, of)).ok())
+                of(group).assign_role(self.member(user).await?, has.then(world::moderator))
             }
             Ask::Enlist { group, user } => {
-                let known = self.known(&app, group, user).await;
-                let (Some((group, user, number)), Ok(user_group)) = (known, world::crew()) else {
-                    return Ok(None);
-                };
-                let change = AccessChange::Fill {
-                    user_group,
-                    members: vec![(user, number)],
-                };
-                Some(FenceRequest::ChangeAccess { change, by: None }.of(&app, &group))
+                of(group).set_in_user_group(world::crew(), self.member(user).await?, true)
             }
-            _ => None,
+            Ask::Place { channel, placing } => {
+                let user = match placing.user() {
+                    Some(user) => self.member(user).await?.1,
+                    None => UserNumber(0),
+                };
+                let number = match placing {
+                    Placing::Delete => self.channel_number(channel).await?,
+                    _ => ChannelNumber(0),
+                };
+                placing.request(channel, (user, number))
+            }
+            _ => return Err(Answer::ABANDONED),
         })
     }
 
-    /// The number of a channel. Nothing is done by it, whatever becomes of the question.
-    async fn channel(&self, app: &AppId, channel: Channel) -> Result<ChannelNumber, Answer> {
-        let (Ok(group), Ok(name)) = (channel.group().id(), channel.id()) else {
-            return Ok(ChannelNumber(0));
-        };
-        let named = GroupRequest::Channel { channel: name }.of(app, &group);
-        match self.ask(&named).await {
+    /// The same for a channel.
+    async fn channel_number(&self, channel: Channel) -> Result<ChannelNumber, Answer> {
+        let find = GroupRequests::new(channel.group().id()).find_channel(channel.id());
+        match self.ask(&find).await {
             Ok(Reply::Channel { info, .. }) => Ok(info.number),
             Err(Answer::Refused { code, .. }) => Err(Answer::Refused { code, unknown: false }),
-            _ => Err(Answer::Refused {
-                code: 0,
-                unknown: false,
-            }),
-        }
-    }
-
-    /// The names of a user and a group, and the user's number. Nothing is done by it, whatever becomes of the question.
-    async fn known(&self, app: &AppId, group: Group, user: User) -> Option<(GroupId, UserId, UserNumber)> {
-        let (group, user) = (group.id().ok()?, user.id().ok()?);
-        let known = Request::User(UserRequest::KnownNumber {
-            app: app.clone(),
-            user: user.clone(),
-        });
-        match self.ask(&known).await {
-            Ok(Reply::KnownUser(Some(number))) => Some((group, user, number)),
-            _ => None,
+            _ => Err(Answer::ABANDONED),
         }
     }
 }
@@ -268,9 +206,6 @@ fn fenced(reply: &Reply) -> Answer {
             pending: Vec::new(),
             more: 0,
         },
-        _ => Answer::Refused {
-            code: 0,
-            unknown: true,
-        },
+        _ => Answer::LOST,
     }
 }

@@ -27,10 +27,6 @@ impl Driver {
     }
 
     async fn begin(&self, sdk: &Sdk, channel: Channel, from: From) -> Result<Subscription, Answer> {
-        let unnamed = || Answer::Refused {
-            code: throng_protocol::code::Code::Forbidden.number(),
-            unknown: false,
-        };
         let from = match from {
             From::Head => SdkFrom::Head,
             From::Start => SdkFrom::Start,
@@ -38,8 +34,7 @@ impl Driver {
             From::Ts(ts) => SdkFrom::Ts(ts),
             From::Stored => SdkFrom::Stored,
         };
-        let group = channel.group().id().map_err(|_| unnamed())?;
-        let channel = channel.id().map_err(|_| unnamed())?;
+        let (group, channel) = channel.names();
         let begun = sdk.subscribe(&group, &channel, from).await;
         begun.map_err(|error| refused(&error))
     }

@@ -3,7 +3,6 @@
 use throng_client::{Client as Sdk, RequestError};
 use throng_protocol::ids::{Epoch, Seq};
 
-use super::asks::{names, unnamed};
 use crate::history::{Answer, Channel};
 
 pub(super) async fn hide(
@@ -11,18 +10,14 @@ pub(super) async fn hide(
     channel: Channel,
     (from, more): (Seq, u8),
 ) -> Result<Answer, RequestError> {
-    let Some((group, id)) = names(channel) else {
-        return Ok(unnamed());
-    };
+    let (group, id) = channel.names();
     let seqs = (from.0..=from.0 + u64::from(more)).map(Seq).collect();
     sdk.hide(&group, &id, Epoch(1), seqs).await.map(|()| Answer::Done)
 }
 
 /// Everything the user has hidden of a channel.
 pub(super) async fn hidden(sdk: &Sdk, channel: Channel) -> Result<Answer, RequestError> {
-    let Some((group, id)) = names(channel) else {
-        return Ok(unnamed());
-    };
+    let (group, id) = channel.names();
     let mut all: Vec<Seq> = Vec::new();
     loop {
         let after = all.last().copied().unwrap_or_default();

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use throng_client::{Client as Sdk, Mentioned, RequestError};
+use throng_client::{Client as Sdk, RequestError};
 use throng_protocol::cluster;
 
-use super::{Driver, refused};
+use super::Driver;
 use crate::history::{Answer, Channel, Group, Mention};
 
 /// How far a device has read in each group; kept over its restarts.
@@ -19,20 +19,11 @@ const PAGE: u32 = 12;
 const NEWS_PAGE: u32 = 4;
 
 impl Driver {
-    /// Reads one or the other.
-    pub(super) async fn mentions(&self, sdk: &Sdk, group: Group, whole: bool) -> Answer {
-        let read = match whole {
-            true => self.all_mentions(sdk, group).await,
-            false => self.new_mentions(sdk, group).await,
-        };
-        read.unwrap_or_else(|error| refused(&error))
-    }
-
     /// All there are, page by page.
-    async fn all_mentions(&self, sdk: &Sdk, group: Group) -> Result<Answer, RequestError> {
+    pub(super) async fn all_mentions(&self, sdk: &Sdk, group: Group) -> Result<Answer, RequestError> {
         let (mut found, mut since) = (Vec::new(), String::new());
         loop {
-            let page = page(sdk, group, &since, PAGE).await?;
+            let page = sdk.mentions(&group.id(), &since, PAGE).await?;
             found.extend(page.mentions.iter().filter_map(mention));
             if !page.more && page.missing == 0 {
                 return Ok(Answer::Mentioned { found, more: false });
@@ -42,9 +33,9 @@ impl Driver {
     }
 
     /// The next page after what this device has read.
-    async fn new_mentions(&self, sdk: &Sdk, group: Group) -> Result<Answer, RequestError> {
+    pub(super) async fn new_mentions(&self, sdk: &Sdk, group: Group) -> Result<Answer, RequestError> {
         let since = self.cursors.lock().get(&group).cloned().unwrap_or_default();
-        let page = page(sdk, group, &since, NEWS_PAGE).await?;
+        let page = sdk.mentions(&group.id(), &since, NEWS_PAGE).await?;
         // With the answer, or not at all: nothing is awaited in between.
         self.cursors.lock().insert(group, page.next);
         Ok(Answer::Mentioned {
@@ -52,13 +43,6 @@ impl Driver {
             more: page.more || page.missing > 0,
         })
     }
-}
-
-async fn page(sdk: &Sdk, group: Group, since: &str, limit: u32) -> Result<Mentioned, RequestError> {
-    let group = group
-        .id()
-        .expect("invariant: groups of the world have short printable names");
-    sdk.mentions(&group, since, limit).await
 }
 
 /// `None` for one in a channel that is not of this world.

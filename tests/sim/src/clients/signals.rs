@@ -1,9 +1,9 @@
 //! Signals of a client, and those it hears.
 
-use throng_client::{Client as Sdk, Signals, State};
+use throng_client::{Client as Sdk, RequestError, Signals, State};
 use throng_protocol::session::client::Signal;
 
-use super::{Driver, asks::unnamed, refused};
+use super::{Driver, asks::unnamed};
 use crate::history::{Answer, Ask, Channel, Group, Op, User, What};
 use crate::qualities;
 
@@ -12,7 +12,7 @@ const CONTENT_TYPE: &str = "cursor";
 
 impl Driver {
     /// Signals something that names the operation.
-    pub(super) async fn signal(&self, sdk: &Sdk, op: Op, ask: Ask) -> Answer {
+    pub(super) async fn signal(&self, sdk: &Sdk, op: Op, ask: Ask) -> Result<Answer, RequestError> {
         let Ask::Signal {
             group,
             channel,
@@ -20,19 +20,17 @@ impl Driver {
             low,
         } = ask
         else {
-            return unnamed();
+            return Ok(unnamed());
         };
-        let (Ok(group), Ok(channel)) = (group.id(), channel.map(Channel::id).transpose()) else {
-            return unnamed();
-        };
+        let (group, channel) = (group.id(), channel.map(Channel::id));
         let signal = Signal {
             body: qualities::signal_body(op).into(),
-            users: to.into_iter().filter_map(|user| user.id().ok()).collect(),
+            users: to.into_iter().map(User::id).collect(),
             low,
             ..Signal::new(CONTENT_TYPE)
         };
-        let signalled = sdk.signal(&group, channel.as_ref(), signal).await;
-        signalled.map_or_else(|error| refused(&error), |()| Answer::Done)
+        sdk.signal(&group, channel.as_ref(), signal).await?;
+        Ok(Answer::Done)
     }
 
     /// Records what is heard, with the session that hears it.

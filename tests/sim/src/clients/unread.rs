@@ -7,8 +7,8 @@ use throng_protocol::ids::{Epoch, Position, Seq};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use super::asks::{names, unnamed};
-use super::{AGAIN, Driver, refused};
+use super::asks::unnamed;
+use super::{AGAIN, Driver};
 use crate::history::{Answer, Channel};
 use crate::world::SECRET;
 
@@ -29,7 +29,7 @@ impl Driver {
         loop {
             match sdk.list_changed(&mut list).await {
                 Ok(()) => {
-                    if let Some(row) = names(SECRET).and_then(|(group, id)| list.get(&group, &id)) {
+                    if let Some(row) = list.get(&SECRET.group().id(), &SECRET.id()) {
                         *self.leak.lock() = Some(told(row));
                     }
                     self.live.send_replace(list.clone());
@@ -44,9 +44,7 @@ impl Driver {
         if let Some(leaked) = self.leak.lock().clone().filter(|_| channel == SECRET) {
             return leaked;
         }
-        let Some((group, id)) = names(channel) else {
-            return unnamed();
-        };
+        let (group, id) = channel.names();
         let mut lists = self.live.subscribe();
         let knows = |list: &ChannelList| {
             let row = list.get(&group, &id);
@@ -56,33 +54,19 @@ impl Driver {
             return unnamed();
         };
         // Nobody was asked, so nobody refuses.
-        let is_absent = || Answer::Refused {
-            code: 0,
-            unknown: false,
-        };
-        list.get(&group, &id).map_or_else(is_absent, told)
+        list.get(&group, &id).map_or(Answer::ABANDONED, told)
     }
 
     /// Brings the list up to date, and looks a channel up.
-    pub(super) async fn listed(&self, sdk: &Sdk, channel: Channel) -> Answer {
-        let Some((group, id)) = names(channel) else {
-            return unnamed();
-        };
+    pub(super) async fn listed(&self, sdk: &Sdk, channel: Channel) -> Result<Answer, RequestError> {
+        let (group, id) = channel.names();
         let mut list = self.list.lock().await;
-        if let Err(error) = sdk.refresh_list(&mut list).await {
-            return refused(&error);
-        }
+        sdk.refresh_list(&mut list).await?;
         let missing = match list.rows().any(|(other, _)| *other == group) {
             true => Code::ChannelUnknown,
             false => Code::NotMember,
         };
-        match list.get(&group, &id) {
-            Some(row) => told(row),
-            None => Answer::Refused {
-                code: missing.number(),
-                unknown: false,
-            },
-        }
+        Ok(list.get(&group, &id).map_or(Answer::refused(missing), told))
     }
 }
 
@@ -102,9 +86,7 @@ pub(super) async fn mark(
     upto: Seq,
     unread: bool,
 ) -> Result<Answer, RequestError> {
-    let Some((group, id)) = names(channel) else {
-        return Ok(unnamed());
-    };
+    let (group, id) = channel.names();
     let position = Position {
         epoch: Epoch(1),
         seq: upto,
@@ -123,9 +105,7 @@ pub(super) async fn mark(
 }
 
 pub(super) async fn unread(sdk: &Sdk, channel: Channel) -> Result<Answer, RequestError> {
-    let Some((group, id)) = names(channel) else {
-        return Ok(unnamed());
-    };
+    let (group, id) = channel.names();
     let found = sdk.unread(&group, None).await?;
     let found = found.channels.into_iter().find(|told| told.channel == id);
     Ok(found.map_or_else(unnamed, |told| Answer::Unread {

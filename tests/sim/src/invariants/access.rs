@@ -8,21 +8,15 @@ use std::collections::BTreeMap;
 
 use throng_protocol::ids::ClientMessageId;
 
-use super::fences::causes;
+use super::Violation;
+use super::fences::departures;
 use super::roles::{self, Switch, of};
-use super::{Invariant, Violation};
-use crate::history::{Answer, Ask, FenceKind, Group, Start, User};
+use crate::history::{Answer, Ask, Group, Start, User};
 use crate::places::Placing;
 use crate::run::Run;
 use crate::world::{self, PRIVATE, SECRET};
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "access",
-    clause: "AC-4.4-M3",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     let access: BTreeMap<User, Access<'_>> =
         world::users().map(|user| (user, Access::of(run, user))).collect();
     let is_out = |user: User, span: (u64, u64)| access.get(&user).is_some_and(|of| of.certainly_not(span));
@@ -89,13 +83,8 @@ fn check(run: &Run) -> Result<(), Violation> {
 fn nothing_kept_back(run: &Run) -> Result<(), Violation> {
     for stretch in &run.stretches {
         let user = stretch.client.user();
-        let was_out = || {
-            let ends = [FenceKind::Kick, FenceKind::Left]
-                .map(|kind| causes(run, stretch.channel.group(), user, kind));
-            ends.into_iter()
-                .flatten()
-                .any(|end| end.at_us <= stretch.began_us)
-        };
+        let was_out =
+            || departures(run, stretch.channel.group(), user).any(|end| end.at_us <= stretch.began_us);
         if stretch.start == Some(Start::FullFence) && !was_out() {
             let text = format!(
                 "{user} was never out of the group, and {:?} begins behind a fence",
@@ -193,9 +182,9 @@ fn membership(run: &Run, mine: (Group, User), (puts, takes): (Placing, Placing))
 #[cfg(test)]
 mod tests {
     use super::super::refusals;
-    use super::super::story::{D0, D1, D2, EPOCH, MESSAGE, Story, position, seen};
+    use super::super::story::{D0, D1, D2, MESSAGE, Story, seen};
     use super::*;
-    use crate::history::{Anchor, BodyHash, Client, Direction, From, Host, Page, Sub, What};
+    use crate::history::{Client, From, Host, Sub, What};
     use crate::places::PUBLIC;
     use throng_protocol::code::Code;
     use throng_protocol::ids::Seq;
@@ -210,11 +199,8 @@ mod tests {
     fn story(decided: &[Placing]) -> Story {
         let mut story = Story::new();
         story.join(D1);
-        let join = Ask::Join {
-            group: PRIVATE.group(),
-        };
-        let op = story.ask(D1, join);
-        story.answer(D1, op, Answer::Done);
+        let group = PRIVATE.group();
+        story.exchange(D1, Ask::Join { group }, Answer::Done);
         decided.iter().for_each(|placing| decide(&mut story, *placing));
         story
     }
@@ -224,25 +210,9 @@ mod tests {
         story.governed(Ask::Place { channel, placing });
     }
 
-    fn send(story: &mut Story, client: Client, seq: u64, answer: Answer) {
-        let ask = Ask::Send {
-            channel: PRIVATE,
-            key: ClientMessageId(seq),
-            hash: BodyHash(seq),
-        };
-        let op = story.ask(client, ask);
-        story.answer(client, op, answer);
-    }
-
-    fn acked(seq: u64, repeat: bool) -> Answer {
-        let (epoch, ts) = (EPOCH, seen(USER, seq).ts);
-        let seq = Seq(seq);
-        Answer::Acked {
-            epoch,
-            seq,
-            ts,
-            repeat,
-        }
+    fn sent(story: &mut Story, client: Client, seq: u64, repeat: bool) {
+        let op = story.send_in(PRIVATE, client, seq);
+        story.acked(client, op, seq, repeat);
     }
 
     #[test]
@@ -260,15 +230,15 @@ mod tests {
         ];
         for (decided, fine) in cases {
             let mut writes = story(decided);
-            send(&mut writes, D2, 1, acked(1, false));
-            assert_eq!(writes.judged(INVARIANT).is_ok(), fine, "{decided:?}");
+            sent(&mut writes, D2, 1, false);
+            assert_eq!(writes.judged(check).is_ok(), fine, "{decided:?}");
             let mut repeats = story(decided);
-            send(&mut repeats, D2, 1, acked(1, true));
-            assert_eq!(repeats.judged(INVARIANT), Ok(()));
+            sent(&mut repeats, D2, 1, true);
+            assert_eq!(repeats.judged(check), Ok(()));
             let mut refused = story(decided);
-            let (code, unknown) = (Code::ChannelUnknown.number(), false);
-            send(&mut refused, D2, 1, Answer::Refused { code, unknown });
-            assert_eq!(refused.judged(refusals::INVARIANT).is_err(), fine, "{decided:?}");
+            let op = refused.send_in(PRIVATE, D2, 1);
+            refused.refused(D2, op, Code::ChannelUnknown.number(), false);
+            assert_eq!(refused.judged(refusals::check).is_err(), fine, "{decided:?}");
         }
     }
 
@@ -285,13 +255,12 @@ mod tests {
                 true => story.governed(has),
                 false => decide(&mut story, Placing::LetIn(USER)),
             }
-            send(&mut story, D1, 1, acked(1, false));
+            sent(&mut story, D1, 1, false);
             let (group, user) = (PRIVATE.group(), USER);
             story.governed(Ask::Kick { group, user });
-            let op = story.ask(D1, Ask::Join { group });
-            story.answer(D1, op, Answer::Done);
-            send(&mut story, D1, 2, acked(2, false));
-            let violation = story.judged(INVARIANT).expect_err("the place is gone");
+            story.exchange(D1, Ask::Join { group }, Answer::Done);
+            sent(&mut story, D1, 2, false);
+            let violation = story.judged(check).expect_err("the place is gone");
             assert!(
                 violation.text.contains("ClientMessageId(2)"),
                 "{}",
@@ -305,40 +274,21 @@ mod tests {
         // Whether the user is put out before the message is sent, and let in again before it is shown.
         for (out, again, fine) in [(false, false, true), (true, false, false), (true, true, true)] {
             let mut story = story(&[Placing::LetIn(USER)]);
-            let (sub, channel, from) = (Sub(1), PRIVATE, From::Start);
-            let op = story.ask(D1, Ask::Subscribe { sub, channel, from });
-            let (at, head) = (position(0), Seq(0));
-            let start = Start::Resumed;
-            story.answer(D1, op, Answer::Subscribed { start, at, head });
+            story.subscribed_in(PRIVATE, D1, 1, From::Start, (Start::Resumed, 0));
             if out {
                 decide(&mut story, Placing::PutOut(USER));
             }
-            send(&mut story, D0, 1, acked(1, false));
+            sent(&mut story, D0, 1, false);
             if again {
                 decide(&mut story, Placing::LetIn(USER));
             }
             story.delivered(D1, 1, 0, seen(User(0), 1));
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine, "{out} {again}");
+            assert_eq!(story.judged(check).is_ok(), fine, "{out} {again}");
         }
         for (decided, fine) in [(&[Placing::LetIn(USER)][..], true), (&[], false)] {
             let mut story = story(decided);
-            let ask = Ask::Page {
-                channel: PRIVATE,
-                anchor: Anchor::Seq(Seq(0)),
-                direction: Direction::After,
-                limit: 0,
-            };
-            let op = story.ask(D1, ask);
-            let page = Page {
-                epoch: EPOCH,
-                prev: Seq(0),
-                head: Seq(1),
-                oldest: Seq(1),
-                entries: vec![seen(User(0), 1)],
-                shown: vec![MESSAGE],
-            };
-            story.answer(D1, op, Answer::Page(page));
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine);
+            story.paged_in(PRIVATE, D1, &[(seen(User(0), 1), MESSAGE)]);
+            assert_eq!(story.judged(check).is_ok(), fine);
         }
     }
 
@@ -351,7 +301,7 @@ mod tests {
             let mut story = story(decided);
             let op = story.ask(D1, ask);
             story.answer(D1, op, Answer::Unread { read, head, count });
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine);
+            assert_eq!(story.judged(check).is_ok(), fine);
         }
     }
 
@@ -364,7 +314,7 @@ mod tests {
             }
             story.subscribed(D1, 1, From::Start, (Start::FullFence, 3));
             story.event(Host::Client(D1), What::Dropped { sub: Sub(1) });
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine);
+            assert_eq!(story.judged(check).is_ok(), fine);
         }
     }
 }

@@ -1,15 +1,9 @@
 //! Every request is answered, and once.
 
-use super::{Invariant, Violation};
+use super::Violation;
 use crate::run::Run;
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "answered",
-    clause: "RQ-4.1-M3",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     if let Some((event, why)) = run.torn.first() {
         return Err(Violation::at(*event, why.clone()));
     }
@@ -38,21 +32,21 @@ mod tests {
     fn one_answer_each_is_fine() {
         let mut story = Story::new();
         story.sent(D1, 1);
-        assert_eq!(story.judged(INVARIANT), Ok(()));
+        assert_eq!(story.judged(check), Ok(()));
     }
 
     #[test]
     fn no_answer_two_answers_and_deliveries_to_nobody_are_found() {
         let mut none = Story::new();
         none.send(D1, 1);
-        assert!(none.judged(INVARIANT).is_err());
+        assert!(none.judged(check).is_err());
         let mut two = Story::new();
         let op = two.send(D1, 1);
         two.acked(D1, op, 1, false);
         two.acked(D1, op, 1, false);
-        assert!(two.judged(INVARIANT).is_err());
+        assert!(two.judged(check).is_err());
         let mut nobody = Story::new();
         nobody.delivered(D1, 5, 0, seen(User(1), 1));
-        assert!(nobody.judged(INVARIANT).is_err());
+        assert!(nobody.judged(check).is_err());
     }
 }

@@ -5,20 +5,14 @@ use std::collections::BTreeMap;
 
 use throng_protocol::code::Code;
 
+use super::Violation;
 use super::roles::{Switch, of};
-use super::{Invariant, Violation};
 use crate::history::{Answer, Ask, Channel};
 use crate::places::Placing;
 use crate::run::Run;
 use crate::world;
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "archives",
-    clause: "GR-4.2-M7",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     let archives: BTreeMap<Channel, Switch<'_>> = world::channels()
         .map(|channel| (channel, archived(run, channel)))
         .collect();
@@ -76,7 +70,7 @@ mod tests {
         archive(&mut story, true);
         let again = story.send(D1, 1);
         story.acked(D1, again, 1, true);
-        assert_eq!(story.judged(INVARIANT), Ok(()));
+        assert_eq!(story.judged(check), Ok(()));
         for (opened, fine) in [(false, false), (true, true)] {
             let mut story = Story::new();
             archive(&mut story, true);
@@ -84,7 +78,7 @@ mod tests {
                 archive(&mut story, false);
             }
             story.sent(D1, 1);
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine);
+            assert_eq!(story.judged(check).is_ok(), fine);
         }
     }
 
@@ -95,7 +89,7 @@ mod tests {
             steps.iter().for_each(|step| archive(&mut story, *step));
             let op = story.send(D1, 1);
             story.refused(D1, op, ARCHIVED, false);
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine, "{steps:?}");
+            assert_eq!(story.judged(check).is_ok(), fine, "{steps:?}");
         }
     }
 
@@ -105,7 +99,7 @@ mod tests {
         let op = overlaps.send(D1, 1);
         archive(&mut overlaps, true);
         overlaps.acked(D1, op, 1, false);
-        assert_eq!(overlaps.judged(INVARIANT), Ok(()));
+        assert_eq!(overlaps.judged(check), Ok(()));
         for code in [None, Some(ARCHIVED)] {
             let mut unknown = Story::new();
             let (channel, placing) = (C0, Placing::Archive(true));
@@ -116,7 +110,7 @@ mod tests {
                 None => unknown.acked(D1, op, 1, false),
                 Some(code) => unknown.refused(D1, op, code, false),
             }
-            assert_eq!(unknown.judged(INVARIANT), Ok(()));
+            assert_eq!(unknown.judged(check), Ok(()));
         }
     }
 }

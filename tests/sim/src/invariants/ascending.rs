@@ -2,18 +2,12 @@
 
 use throng_protocol::ids::{Seq, Ts};
 
-use super::{Invariant, Violation};
+use super::Violation;
 use crate::logs::ChannelLog;
 use crate::run::Run;
 use crate::world;
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "ascending",
-    clause: "SE-5.1-M7",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     for channel in world::channels() {
         for (replica, log) in run.logs.copies(channel) {
             ascends(log).map_err(|why| {
@@ -55,22 +49,22 @@ mod tests {
     fn a_dense_and_ascending_log_is_fine() {
         let mut story = Story::new();
         story.logged(&[seen(User(1), 1), seen(User(2), 2)]);
-        assert_eq!(story.judged(INVARIANT), Ok(()));
+        assert_eq!(story.judged(check), Ok(()));
     }
 
     #[test]
     fn a_gap_a_time_stamp_that_stands_still_and_a_wrong_end_are_found() {
         let mut gap = Story::new();
         gap.logged(&[seen(User(1), 1), seen(User(1), 3)]);
-        assert!(gap.judged(INVARIANT).is_err());
+        assert!(gap.judged(check).is_err());
         let mut still = Story::new();
         let (first, mut second) = (seen(User(1), 1), seen(User(1), 2));
         second.ts = first.ts;
         still.logged(&[first, second]);
-        assert!(still.judged(INVARIANT).is_err());
+        assert!(still.judged(check).is_err());
         let mut end = Story::new();
         end.logged(&[seen(User(1), 1)]);
         end.logs.replicas[1].channels[0].head = Seq(2);
-        assert!(end.judged(INVARIANT).is_err());
+        assert!(end.judged(check).is_err());
     }
 }

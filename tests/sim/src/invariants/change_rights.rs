@@ -1,38 +1,17 @@
 //! Nobody changes what is not theirs to change: a message's body and its being there belong to its sender and
 //! to the group's creator, deletions to the creator alone; and to whoever may have had a role that lets do them.
 
-use super::{Invariant, Violation, roles};
-use crate::changes::Deed;
-use crate::history::{Answer, Ask};
+use super::{Violation, roles};
+use crate::history::Answer;
 use crate::run::{Asked, Run};
-use crate::world;
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "change_rights",
-    clause: "CH-5.2-M2",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
-    for asked in run.ops.values() {
-        let (Ask::Change { channel, change, .. }, Some(Answer::Acked { .. })) = (asked.ask, asked.answer())
-        else {
-            continue;
-        };
-        let user = asked.client.user();
-        let may = user == world::CREATOR
-            || match change.deed {
-                Deed::Modify | Deed::Mention(_) | Deed::Recall => user == change.owner,
-                Deed::Delete => false,
-                Deed::Set(_) | Deed::Unset(_) => true,
-            };
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
+    for ((channel, user, _), change, asked) in run.changes() {
+        let is_acked = matches!(asked.answer(), Some(Answer::Acked { .. }));
         let by_role = || !roles::certainly_not(run, channel.group(), user, since_first(run, asked));
-        if !may && !by_role() {
-            let event = asked.answers.first().map_or(asked.event, |(_, event, _)| *event);
-            return Err(Violation::at(
-                event,
-                format!("{} was let do {change:?}", asked.client),
-            ));
+        if is_acked && !change.is_allowed_for(user) && !by_role() {
+            let text = format!("{} was let do {change:?}", asked.client);
+            return Err(Violation::at(asked.answer_event(), text));
         }
     }
     Ok(())
@@ -52,7 +31,9 @@ fn since_first(run: &Run, asked: &Asked) -> (u64, u64) {
 mod tests {
     use super::super::story::{D1, Story};
     use super::*;
+    use crate::changes::Deed;
     use crate::history::User;
+    use crate::world;
 
     #[test]
     fn what_belongs_to_others_is_found_and_what_may_be_done_is_not() {
@@ -71,7 +52,7 @@ mod tests {
         ] {
             let mut story = Story::new();
             story.changed(D1, 5, (owner, 1), deed);
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine, "{owner} {deed:?}");
+            assert_eq!(story.judged(check).is_ok(), fine, "{owner} {deed:?}");
         }
     }
 }

@@ -4,32 +4,21 @@ use std::collections::BTreeMap;
 
 use throng_protocol::ids::Seq;
 
-use super::{Invariant, Violation};
-use crate::history::{Answer, Ask, Channel};
+use super::Violation;
+use crate::history::{Answer, Channel};
 use crate::qualities;
 use crate::run::Run;
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "changes_fresh",
-    clause: "CH-5.2-M4",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     // By message: when each of its changes was acked, and where it lies.
     let mut acked: BTreeMap<(Channel, Seq), Vec<(u64, Seq)>> = BTreeMap::new();
-    for asked in run.ops.values() {
-        if let (Ask::Change { channel, change, .. }, Some(Answer::Acked { seq, .. })) =
-            (asked.ask, asked.answer())
-        {
+    for ((channel, ..), change, asked) in run.changes() {
+        if let Some(Answer::Acked { seq, .. }) = asked.answer() {
             let of_message = acked.entry((channel, change.target.seq)).or_default();
             of_message.push((asked.answered_us(), *seq));
         }
     }
     for (asked, channel, page) in run.pages() {
-        let Some((_, event, _)) = asked.answers.first() else {
-            continue;
-        };
         for (entry, shown) in page.entries.iter().zip(&page.shown) {
             let changes = acked.get(&(channel, entry.seq)).into_iter().flatten();
             let before = changes.filter(|(acked_us, _)| *acked_us < asked.at_us);
@@ -41,7 +30,7 @@ fn check(run: &Run) -> Result<(), Violation> {
                     "change {newest} of {} in {channel} was acked before the page was asked for, which shows {}",
                     entry.seq, shown.version
                 );
-                return Err(Violation::at(*event, text));
+                return Err(Violation::at(asked.answer_event(), text));
             }
         }
     }
@@ -63,7 +52,7 @@ mod tests {
             let (seen, shown) = spoken(User(1), 1);
             let version = Seq(version);
             story.paged(D1, &[(seen, Shown { version, ..shown })]);
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine, "{version}");
+            assert_eq!(story.judged(check).is_ok(), fine, "{version}");
         }
     }
 
@@ -72,6 +61,6 @@ mod tests {
         let mut story = Story::new();
         story.paged(D1, &[spoken(User(1), 1)]);
         story.changed(D1, 5, (User(1), 1), Deed::Modify);
-        assert_eq!(story.judged(INVARIANT), Ok(()));
+        assert_eq!(story.judged(check), Ok(()));
     }
 }

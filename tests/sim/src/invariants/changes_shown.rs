@@ -5,22 +5,16 @@ use std::collections::BTreeMap;
 
 use throng_protocol::ids::Seq;
 
-use super::{Invariant, Violation, log};
+use super::{Violation, log};
 use crate::changes::{Message, Shown};
-use crate::history::{Ask, Channel};
+use crate::history::Channel;
 use crate::run::{Key, Run};
 use crate::{qualities, workload, world};
-
-pub const INVARIANT: Invariant = Invariant {
-    name: "changes_shown",
-    clause: "CH-5.2-M4",
-    check,
-};
 
 /// How a message must be shown with each of its versions.
 type Versions = BTreeMap<Seq, Shown>;
 
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     let channels: Result<BTreeMap<Channel, BTreeMap<Seq, Versions>>, Violation> = world::channels()
         .map(|channel| Ok((channel, versions(run, channel)?)))
         .collect();
@@ -68,14 +62,7 @@ fn check(run: &Run) -> Result<(), Violation> {
 
 /// The versions of each message of a channel, from its log and what was asked for.
 fn versions(run: &Run, channel: Channel) -> Result<BTreeMap<Seq, Versions>, Violation> {
-    let asked: BTreeMap<Key, crate::changes::Deed> = run
-        .ops
-        .values()
-        .filter_map(|asked| match asked.ask {
-            Ask::Change { channel, key, change } => Some(((channel, asked.client.user(), key), change.deed)),
-            _ => None,
-        })
-        .collect();
+    let asked: BTreeMap<Key, _> = run.changes().map(|(key, change, _)| (key, change.deed)).collect();
     let mut messages = BTreeMap::new();
     let mut shown: BTreeMap<Seq, Versions> = BTreeMap::new();
     for stored in &log(run, channel)?.entries {
@@ -149,7 +136,7 @@ mod tests {
             change(&mut shown);
             story.paged(D1, &[(seen, shown)]);
         }
-        story.judged(INVARIANT)
+        story.judged(check)
     }
 
     #[test]
@@ -187,7 +174,7 @@ mod tests {
                 ..Shown::default()
             };
             story.paged(D1, &[(entry, shown)]);
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine, "{version}");
+            assert_eq!(story.judged(check).is_ok(), fine, "{version}");
         }
     }
 }

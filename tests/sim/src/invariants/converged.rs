@@ -3,19 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use super::fences::causes;
-use super::{Invariant, Violation, log};
-use crate::history::{Channel, Client, FenceKind};
+use super::fences::departures;
+use super::{Violation, log};
+use crate::history::{Channel, Client};
 use crate::run::{End, Run, Stretch};
 use crate::world;
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "converged",
-    clause: "DL-6.2-M5",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     if run.liveness_us == u64::MAX {
         return Err(Violation::in_logs("the faults never stopped"));
     }
@@ -68,11 +62,7 @@ fn replicas(run: &Run) -> Result<(), Violation> {
 
 /// Whether a kick or a leave may have taken effect while the faults were over already.
 fn out_since(run: &Run, client: Client, channel: Channel) -> bool {
-    let ends =
-        [FenceKind::Kick, FenceKind::Left].map(|kind| causes(run, channel.group(), client.user(), kind));
-    ends.into_iter()
-        .flatten()
-        .any(|end| end.ends_us() >= run.liveness_us)
+    departures(run, channel.group(), client.user()).any(|end| end.ends_us() >= run.liveness_us)
 }
 
 #[cfg(test)]
@@ -83,25 +73,25 @@ mod tests {
 
     #[test]
     fn everybody_at_the_end_is_fine() {
-        assert_eq!(good().judged(INVARIANT), Ok(()));
+        assert_eq!(good().judged(check), Ok(()));
     }
 
     #[test]
     fn a_client_that_lags_or_has_no_deliveries_is_found() {
         let mut lags = good();
         lags.logged(&[seen(User(1), 4)]);
-        assert!(lags.judged(INVARIANT).is_err());
+        assert!(lags.judged(check).is_err());
         let mut gone = good();
         let sub = Sub(100 + 10 * u32::from(D1.0));
         gone.event(Host::Client(D1), What::Ended { sub, code: 302 });
-        assert!(gone.judged(INVARIANT).is_err());
+        assert!(gone.judged(check).is_err());
     }
 
     #[test]
     fn a_replica_that_lags_and_faults_that_never_stop_are_found() {
         let mut lags = good();
         lags.logs.replicas[1].applied -= 1;
-        assert!(lags.judged(INVARIANT).is_err());
-        assert!(super::super::story::Story::new().judged(INVARIANT).is_err());
+        assert!(lags.judged(check).is_err());
+        assert!(super::super::story::Story::new().judged(check).is_err());
     }
 }

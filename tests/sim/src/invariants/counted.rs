@@ -5,19 +5,13 @@ use std::collections::BTreeMap;
 
 use throng_protocol::ids::Seq;
 
-use super::{Invariant, Violation, log};
+use super::{Violation, log};
 use crate::history::Channel;
 use crate::logs::ChannelLog;
 use crate::run::Run;
 use crate::{qualities, world};
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "counted",
-    clause: "QU-5.4-M3",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     let mut counts = BTreeMap::new();
     for channel in world::channels() {
         counts.insert(channel, counts_of(channel, log(run, channel)?));
@@ -67,7 +61,7 @@ mod tests {
             story.logged(&entries);
             let shown = Shown { counted, ..MESSAGE };
             story.paged(D1, &[(seen(User(1), 30), shown)]);
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine, "{counted}");
+            assert_eq!(story.judged(check).is_ok(), fine, "{counted}");
         }
     }
 }

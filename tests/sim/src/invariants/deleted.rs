@@ -7,19 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use throng_protocol::ids::{ClientMessageId, Epoch, Seq, Ts};
 
 use super::roles::{Switch, of};
-use super::{HEARD_US, Invariant, Violation};
+use super::{HEARD_US, Violation};
 use crate::history::{Answer, Ask, BodyHash, Page, Seen, User};
 use crate::places::Placing;
 use crate::run::{Run, Stretch};
 use crate::world::FLEETING;
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "deleted",
-    clause: "AC-4.4-M4",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     let there = there(run);
     for asked in run.ops.values().filter(|asked| names(asked.ask)) {
         let (from_us, to_us) = asked.span();
@@ -172,9 +166,10 @@ fn nothing_old(run: &Run, told: &[ShownEntry]) -> Result<(), Violation> {
         let since = since_us.entry(place.0).or_insert(*known_us);
         *since = (*known_us).min(*since);
     }
-    let done = |end: &&&crate::run::Asked| matches!(end.answer(), Some(Answer::Fenced { pending, more: 0, .. }) if pending.is_empty());
+
     let there = there(run);
-    let deleted: Vec<(u64, u64)> = there.off.iter().filter(done).map(|end| end.span()).collect();
+    let done = there.off.iter().filter(|end| end.is_fenced_everywhere());
+    let deleted: Vec<(u64, u64)> = done.map(|end| end.span()).collect();
     for ShownEntry {
         event,
         asked_us,
@@ -239,7 +234,7 @@ fn nothing_left(run: &Run) -> Result<(), Violation> {
 #[cfg(test)]
 mod tests {
     use super::super::refusals;
-    use super::super::story::{D0, D1, Story, seen};
+    use super::super::story::{D0, D1, Story, keyed, page, seen};
     use super::*;
     use crate::history::{Anchor, Direction};
     use crate::remains::Remains;
@@ -253,9 +248,7 @@ mod tests {
 
     /// A message under a key is acked as the first entry of an epoch.
     fn sent(story: &mut Story, key: u64, epoch: u32) {
-        let (key, hash) = (ClientMessageId(key), BodyHash(key));
-        let channel = FLEETING;
-        let op = story.ask(D1, Ask::Send { channel, key, hash });
+        let op = story.send_in(FLEETING, D1, key);
         let answer = Answer::Acked {
             epoch: Epoch(epoch),
             seq: Seq(1),
@@ -267,25 +260,10 @@ mod tests {
 
     /// A page with an entry of that key.
     fn paged(story: &mut Story, key: u64, epoch: u32) {
-        let ask = Ask::Page {
-            channel: FLEETING,
-            anchor: Anchor::Seq(Seq(0)),
-            direction: Direction::After,
-            limit: 0,
-        };
-        let op = story.ask(D0, ask);
-        let entry = Seen {
-            key: ClientMessageId(key),
-            hash: BodyHash(key),
-            ..seen(D1.user(), 1)
-        };
+        let op = story.ask_page(FLEETING, D0, (Anchor::Seq(Seq(0)), Direction::After));
         let page = Page {
             epoch: Epoch(epoch),
-            prev: Seq(0),
-            head: Seq(1),
-            oldest: Seq(1),
-            entries: vec![entry],
-            shown: vec![super::super::story::MESSAGE],
+            ..page(0, 1, &[keyed(D1.user(), 1, key)])
         };
         story.answer(D0, op, Answer::Page(page));
     }
@@ -309,14 +287,13 @@ mod tests {
             let mut written = story();
             steps.iter().for_each(|step| place(&mut written, *step));
             sent(&mut written, 1, 1);
-            assert_eq!(written.judged(INVARIANT).is_ok(), fine, "{steps:?}");
+            assert_eq!(written.judged(check).is_ok(), fine, "{steps:?}");
             let mut refused = story();
             refused.join(D1);
             steps.iter().for_each(|step| place(&mut refused, *step));
-            let (channel, key, hash) = (FLEETING, ClientMessageId(1), BodyHash(1));
-            let op = refused.ask(D1, Ask::Send { channel, key, hash });
+            let op = refused.send_in(FLEETING, D1, 1);
             refused.refused(D1, op, Code::ChannelUnknown.number(), false);
-            assert_eq!(refused.judged(refusals::INVARIANT).is_ok(), !fine, "{steps:?}");
+            assert_eq!(refused.judged(refusals::check).is_ok(), !fine, "{steps:?}");
         }
     }
 
@@ -329,7 +306,7 @@ mod tests {
             place(&mut story, Placing::Create);
             sent(&mut story, 2, 2);
             paged(&mut story, key, epoch);
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine, "{key} {epoch}");
+            assert_eq!(story.judged(check).is_ok(), fine, "{key} {epoch}");
         }
     }
 
@@ -357,7 +334,7 @@ mod tests {
             for replica in &mut story.logs.replicas {
                 replica.remains = remains.clone();
             }
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine, "{remains:?}");
+            assert_eq!(story.judged(check).is_ok(), fine, "{remains:?}");
         }
     }
 }

@@ -1,16 +1,10 @@
 //! What a crash leaves on a disk can always be gone on with: every record is whole, the log has no
 //! hole, the state is not ahead of the log and nothing is purged that is not in the state.
 
-use super::{Invariant, Violation};
+use super::Violation;
 use crate::run::Run;
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "durable",
-    clause: "SE-5.1-M2",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     for dump in &run.logs.dumps {
         let sound = match &dump.found {
             Ok(replica) => replica.check(),
@@ -33,7 +27,7 @@ mod tests {
     fn judged(dump: Dump) -> Result<(), Violation> {
         let mut story = Story::new();
         story.logs = logs(vec![dump]);
-        story.judged(INVARIANT)
+        story.judged(check)
     }
 
     #[test]

@@ -6,7 +6,7 @@ use throng_protocol::ids::{ClientMessageId, Seq};
 
 use super::{Violation, log};
 use crate::changes::Deed;
-use crate::history::{Ask, Channel, User};
+use crate::history::{Channel, User};
 use crate::run::{Key, Run};
 use crate::world;
 
@@ -28,16 +28,7 @@ pub(super) struct Edits(BTreeMap<(Channel, Seq), Vec<Edit>>);
 
 impl Edits {
     pub fn of(run: &Run) -> Result<Self, Violation> {
-        let asked: BTreeMap<Key, Deed> = run
-            .ops
-            .values()
-            .filter_map(|asked| match asked.ask {
-                Ask::Change { channel, key, change } => {
-                    Some(((channel, asked.client.user(), key), change.deed))
-                }
-                _ => None,
-            })
-            .collect();
+        let asked: BTreeMap<Key, _> = run.changes().map(|(key, change, _)| (key, change.deed)).collect();
         let mut edits: BTreeMap<_, Vec<Edit>> = BTreeMap::new();
         for channel in world::channels() {
             for stored in &log(run, channel)?.entries {

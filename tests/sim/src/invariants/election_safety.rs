@@ -3,17 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use super::{Invariant, Violation};
+use super::Violation;
 use crate::dumps::Dump;
 use crate::run::Run;
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "election_safety",
-    clause: "SE-5.1-M2",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     let mut winners = BTreeMap::new();
     let mut votes = BTreeMap::new();
     let mut terms = BTreeMap::new();
@@ -74,7 +68,7 @@ mod tests {
             dump(*at, replica)
         });
         story.logs = logs(dumps.collect());
-        story.judged(INVARIANT)
+        story.judged(check)
     }
 
     #[test]
@@ -121,7 +115,7 @@ mod tests {
             let mut story = Story::new();
             let later = Dump { lost, ..of(1) };
             story.logs = logs(vec![of(4), later]);
-            story.judged(INVARIANT)
+            story.judged(check)
         };
         assert!(judged(0).is_err());
         assert!(judged(1).is_ok());

@@ -1,17 +1,11 @@
 //! A kick or a mute that was answered is a fence, or below the floor, on every replica of every shard
 //! that holds channels of the group: at once where the answer says so, in the end everywhere.
 
-use super::{Invariant, Violation};
+use super::Violation;
 use crate::history::{Answer, Ask};
 use crate::run::Run;
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "fence_done",
-    clause: "RI-4.3-M2",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     for asked in run.ops.values() {
         let group = match asked.ask {
             Ask::Kick { group, .. } => group,
@@ -51,13 +45,13 @@ mod tests {
         let mut story = Story::new();
         story.kicked(User(1), 4);
         story.fence(User(1), FenceKind::Kick, 4, 0);
-        assert_eq!(story.judged(INVARIANT), Ok(()));
+        assert_eq!(story.judged(check), Ok(()));
         let mut folded = Story::new();
         folded.kicked(User(1), 4);
         for replica in &mut folded.logs.replicas {
             replica.fences[0].floor = 4;
         }
-        assert_eq!(folded.judged(INVARIANT), Ok(()));
+        assert_eq!(folded.judged(check), Ok(()));
     }
 
     #[test]
@@ -66,16 +60,16 @@ mod tests {
         story.kicked(User(1), 4);
         story.fence(User(1), FenceKind::Kick, 4, 0);
         story.logs.replicas[1].fences[0].fences.clear();
-        assert!(story.judged(INVARIANT).is_err());
+        assert!(story.judged(check).is_err());
         let mut mute = Story::new();
         mute.muted(User(1), 5_000, 4);
-        assert!(mute.judged(INVARIANT).is_err());
+        assert!(mute.judged(check).is_err());
     }
 
     #[test]
     fn an_unmute_needs_no_fence() {
         let mut story = Story::new();
         story.muted(User(1), 0, 4);
-        assert_eq!(story.judged(INVARIANT), Ok(()));
+        assert_eq!(story.judged(check), Ok(()));
     }
 }

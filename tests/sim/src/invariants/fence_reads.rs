@@ -5,18 +5,12 @@
 //! came back meanwhile; who comes back begins after it.
 
 use super::fences::{Placed, placed};
-use super::{Invariant, Violation, log};
+use super::{Violation, log};
 use crate::history::FenceKind;
 use crate::run::{Delivery, Run, Stretch};
 use crate::world;
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "fence_reads",
-    clause: "EN-6.5-M1",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     for channel in world::channels() {
         let log = log(run, channel)?;
         let all = placed(run, channel, log);
@@ -101,20 +95,20 @@ mod tests {
 
     #[test]
     fn everything_up_to_the_fence_may_come_late_and_others_go_on() {
-        assert_eq!(kicked().judged(INVARIANT), Ok(()));
+        assert_eq!(kicked().judged(check), Ok(()));
         let mut other = kicked();
         page(&mut other, D0);
-        assert_eq!(other.judged(INVARIANT), Ok(()));
+        assert_eq!(other.judged(check), Ok(()));
     }
 
     #[test]
     fn a_delivery_and_a_page_behind_the_fence_are_found() {
         let mut delivered = kicked();
         delivered.delivered(D1, 2, 1, seen(User(0), 2));
-        assert!(delivered.judged(INVARIANT).is_err());
+        assert!(delivered.judged(check).is_err());
         let mut read = kicked();
         page(&mut read, D2);
-        assert!(read.judged(INVARIANT).is_err());
+        assert!(read.judged(check).is_err());
     }
 
     #[test]
@@ -124,7 +118,7 @@ mod tests {
         page(&mut story, D1);
         story.subscribed(D2, 3, From::Head, (Start::Head, 1));
         story.delivered(D2, 3, 1, seen(User(0), 2));
-        assert_eq!(story.judged(INVARIANT), Ok(()));
+        assert_eq!(story.judged(check), Ok(()));
     }
 
     #[test]
@@ -134,7 +128,7 @@ mod tests {
             story.fence(user, FenceKind::Access, 3, 1);
             story.join(D1);
             story.delivered(D1, 2, 1, seen(User(0), 2));
-            story.judged(INVARIANT)
+            story.judged(check)
         };
         assert_eq!(put_out(User(1)), Ok(()));
         assert_eq!(put_out(world::APP), Ok(()));
@@ -146,12 +140,12 @@ mod tests {
         let mut story = kicked();
         story.join(D2);
         story.delivered(D1, 2, 1, seen(User(0), 2));
-        assert!(story.judged(INVARIANT).is_err());
+        assert!(story.judged(check).is_err());
         let mut anew = kicked();
         anew.join(D2);
         anew.subscribed(D2, 3, From::Start, (Start::Resumed, 0));
         anew.delivered(D2, 3, 0, seen(User(0), 1));
         anew.delivered(D2, 3, 1, seen(User(0), 2));
-        assert!(anew.judged(INVARIANT).is_err());
+        assert!(anew.judged(check).is_err());
     }
 }

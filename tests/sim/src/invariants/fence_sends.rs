@@ -3,19 +3,13 @@
 //! Two views of it: by the order of the shard's log, where the fence has its place; and by time,
 //! where nothing sent after a kick was answered as done, and before a return was asked for, is acked.
 
-use super::fences::{causes, first_seen, placed};
-use super::{Invariant, Violation, log};
-use crate::history::{Answer, Ask, FenceKind};
+use super::fences::{causes, first_seen, joins, placed};
+use super::{Violation, log};
+use crate::history::{Answer, FenceKind};
 use crate::run::Run;
 use crate::world;
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "fence_sends",
-    clause: "RI-4.3-M2",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     for channel in world::channels() {
         let log = log(run, channel)?;
         let seen = first_seen(run, channel);
@@ -44,16 +38,9 @@ fn acked_while_out(run: &Run) -> Result<(), Violation> {
         };
         let group = channel.group();
         for kick in causes(run, group, user, FenceKind::Kick) {
-            let done =
-                matches!(kick.answer(), Some(Answer::Fenced { pending, more: 0, .. }) if pending.is_empty());
-            let returned = run.ops.values().any(|join| {
-                join.ask == Ask::Join { group }
-                    && join.client.user() == user
-                    && join.may_have_happened()
-                    && join.ends_us() >= kick.at_us
-                    && join.at_us <= send.answered_us()
-            });
-            if done && kick.answered_us() < send.at_us && !returned {
+            let returned = joins(run, group, user)
+                .any(|join| join.ends_us() >= kick.at_us && join.at_us <= send.answered_us());
+            if kick.is_fenced_everywhere() && kick.answered_us() < send.at_us && !returned {
                 let text = format!("{user} was kicked by {:?} and {:?} was acked", kick.op, send.ask);
                 return Err(Violation::at(send.event, text));
             }
@@ -85,14 +72,14 @@ mod tests {
 
     #[test]
     fn others_and_those_who_came_back_may_send() {
-        assert_eq!(kicked(D0, false).judged(INVARIANT), Ok(()));
-        assert_eq!(kicked(D1, true).judged(INVARIANT), Ok(()));
+        assert_eq!(kicked(D0, false).judged(check), Ok(()));
+        assert_eq!(kicked(D1, true).judged(check), Ok(()));
     }
 
     #[test]
     fn a_message_of_a_kicked_user_is_found_from_any_device() {
-        assert!(kicked(D1, false).judged(INVARIANT).is_err());
-        assert!(kicked(D2, false).judged(INVARIANT).is_err());
+        assert!(kicked(D1, false).judged(check).is_err());
+        assert!(kicked(D2, false).judged(check).is_err());
     }
 
     #[test]
@@ -104,7 +91,7 @@ mod tests {
             story.acked(D1, on_its_way, 1, false);
             story.fence(User(1), FenceKind::Kick, 4, place);
             story.logged(&[seen(User(1), 1)]);
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine);
+            assert_eq!(story.judged(check).is_ok(), fine);
         }
     }
 
@@ -115,7 +102,7 @@ mod tests {
         story.acked(D1, again, 1, true);
         let refused = story.send(D1, 9);
         story.refused(D1, refused, NOT_MEMBER, false);
-        assert_eq!(story.judged(INVARIANT), Ok(()));
+        assert_eq!(story.judged(check), Ok(()));
     }
 
     #[test]
@@ -129,7 +116,7 @@ mod tests {
             }
             story.sent(D2, 1);
             story.logged(&[seen(User(1), 1)]);
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine);
+            assert_eq!(story.judged(check).is_ok(), fine);
         }
     }
 }

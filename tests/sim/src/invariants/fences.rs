@@ -72,30 +72,24 @@ fn asked_for(run: &Run, group: Group, fence: &Fence, after_us: u64) -> u64 {
 /// The operations that may have caused a fence of a user, in the order they were asked for.
 pub(super) fn causes(run: &Run, group: Group, user: User, kind: FenceKind) -> Vec<&Asked> {
     let caused = |asked: &&Asked| match (asked.ask, kind) {
-        (
-            Ask::Kick {
-                group: of,
-                user: whom,
-            },
-            FenceKind::Kick,
-        ) => (of, whom) == (group, user),
-        (Ask::Leave { group: of }, FenceKind::Left) => (of, asked.client.user()) == (group, user),
+        (ask, FenceKind::Kick) => ask == Ask::Kick { group, user },
+        (ask, FenceKind::Left) => ask == Ask::Leave { group } && asked.client.user() == user,
+        (Ask::Mute { until_ms: 0, .. }, _) => false,
         (
             Ask::Mute {
                 group: of,
                 user: whom,
-                until_ms,
+                ..
             },
             FenceKind::Mute,
-        ) => (of, whom) == (group, user) && until_ms > 0,
-        (
-            Ask::Assign {
-                group: of,
-                user: whom,
-                has: false,
-            },
-            FenceKind::Rights,
         ) => (of, whom) == (group, user),
+        (ask, FenceKind::Rights) => {
+            ask == Ask::Assign {
+                group,
+                user,
+                has: false,
+            }
+        }
         _ => false,
     };
     let mut causes: Vec<&Asked> = run
@@ -108,12 +102,22 @@ pub(super) fn causes(run: &Run, group: Group, user: User, kind: FenceKind) -> Ve
     causes
 }
 
+/// The kicks and leaves that may have ended a user's membership.
+pub(super) fn departures(run: &Run, group: Group, user: User) -> impl Iterator<Item = &Asked> {
+    let kinds = [FenceKind::Kick, FenceKind::Left].into_iter();
+    kinds.flat_map(move |kind| causes(run, group, user, kind))
+}
+
+/// The joins of a user that may have taken effect.
+pub(super) fn joins(run: &Run, group: Group, user: User) -> impl Iterator<Item = &Asked> {
+    run.ops.values().filter(move |asked| {
+        asked.ask == Ask::Join { group } && asked.client.user() == user && asked.may_have_happened()
+    })
+}
+
 /// The earliest moment at which a join was asked for that can have taken effect after `from_us`.
 fn back(run: &Run, group: Group, user: User, from_us: u64) -> u64 {
-    let joins = run.ops.values().filter(|asked| {
-        asked.ask == Ask::Join { group } && asked.client.user() == user && asked.may_have_happened()
-    });
-    let can_undo = joins.filter(|join| join.ends_us() >= from_us);
+    let can_undo = joins(run, group, user).filter(|join| join.ends_us() >= from_us);
     can_undo
         .map(|join| join.at_us.max(from_us))
         .min()

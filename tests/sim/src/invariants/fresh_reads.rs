@@ -4,18 +4,12 @@ use std::collections::BTreeMap;
 
 use throng_protocol::ids::Seq;
 
-use super::{Invariant, Violation};
+use super::Violation;
 use crate::history::{Answer, Ask, Channel, What};
 use crate::run::Run;
 use crate::world::FLEETING;
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "fresh_reads",
-    clause: "SY-6.4-M6",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     // The newest entry anybody knew to be stored, as time goes on.
     let mut known: BTreeMap<Channel, Seq> = BTreeMap::new();
     let mut asked: BTreeMap<crate::history::Op, (Channel, Seq)> = BTreeMap::new();
@@ -57,9 +51,9 @@ fn check(run: &Run) -> Result<(), Violation> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{D1, D2, EPOCH, Story};
+    use super::super::story::{C0, D1, D2, Story, page};
     use super::*;
-    use crate::history::{Anchor, Direction, Page};
+    use crate::history::{Anchor, Direction};
 
     #[test]
     fn a_page_asked_for_after_an_ack_shows_it() {
@@ -67,34 +61,16 @@ mod tests {
             let mut story = Story::new();
             story.sent(D1, 1);
             story.page(D2, (Anchor::Seq(Seq(9)), Direction::After), (1, head, &[]));
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine, "{head}");
+            assert_eq!(story.judged(check).is_ok(), fine, "{head}");
         }
     }
 
     fn ask(story: &mut Story) -> crate::history::Op {
-        let (anchor, direction) = (Anchor::Seq(Seq(9)), Direction::After);
-        let (channel, limit) = (Channel(0), 0);
-        let ask = Ask::Page {
-            channel,
-            anchor,
-            direction,
-            limit,
-        };
-        story.ask(D2, ask)
+        story.ask_page(C0, D2, (Anchor::Seq(Seq(9)), Direction::After))
     }
 
     fn shown(story: &mut Story, op: crate::history::Op, head: u64) {
-        let (epoch, prev, head) = (EPOCH, Seq(head), Seq(head));
-        let entries = Vec::new();
-        let page = Page {
-            epoch,
-            prev,
-            head,
-            oldest: Seq(1),
-            entries,
-            shown: Vec::new(),
-        };
-        story.answer(D2, op, Answer::Page(page));
+        story.answer(D2, op, Answer::Page(page(head, head, &[])));
     }
 
     #[test]
@@ -103,7 +79,7 @@ mod tests {
         let page = ask(&mut story);
         story.sent(D1, 1);
         shown(&mut story, page, 0);
-        assert_eq!(story.judged(INVARIANT), Ok(()));
+        assert_eq!(story.judged(check), Ok(()));
     }
 
     #[test]
@@ -113,6 +89,6 @@ mod tests {
             let page = ask(&mut story);
             shown(&mut story, page, head);
         }
-        assert!(story.judged(INVARIANT).is_err());
+        assert!(story.judged(check).is_err());
     }
 }

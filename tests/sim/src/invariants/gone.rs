@@ -5,18 +5,12 @@ use std::collections::BTreeMap;
 
 use throng_protocol::ids::Seq;
 
-use super::{HEARD_US, Invariant, Violation};
+use super::{HEARD_US, Violation};
 use crate::changes::Shown;
 use crate::history::{Answer, Ask, Channel, Client, Host, What};
 use crate::run::{Run, Sighting};
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "gone",
-    clause: "CH-5.2-M5",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     // By message: when it was gone for certain.
     let mut gone: BTreeMap<(Channel, Seq), u64> = BTreeMap::new();
     for asked in run.ops.values() {
@@ -105,7 +99,7 @@ mod tests {
         for (hole, fine) in [(1, true), (0, false)] {
             let (mut story, message) = recalled();
             story.paged(D2, &[(message, Shown { hole, ..MESSAGE })]);
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine);
+            assert_eq!(story.judged(check).is_ok(), fine);
             let (mut story, _) = recalled();
             let change = Shown {
                 kind: 2,
@@ -114,7 +108,7 @@ mod tests {
                 ..MESSAGE
             };
             story.paged(D2, &[(spoken(User(1), 3).0, change)]);
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine, "a change before it");
+            assert_eq!(story.judged(check).is_ok(), fine, "a change before it");
         }
     }
 
@@ -126,7 +120,7 @@ mod tests {
             later.wait(wait_us);
             follow(&mut later);
             later.delivered(D2, 1, 0, message);
-            assert_eq!(later.judged(INVARIANT).is_ok(), fine, "{wait_us}");
+            assert_eq!(later.judged(check).is_ok(), fine, "{wait_us}");
         }
         for back in [false, true] {
             let mut story = Story::new();
@@ -140,7 +134,7 @@ mod tests {
                 story.event(Host::Client(D2), What::Connected { edge, connection });
             }
             story.delivered(D2, 1, 0, message);
-            assert_eq!(story.judged(INVARIANT).is_ok(), !back, "of channel {C0}");
+            assert_eq!(story.judged(check).is_ok(), !back, "of channel {C0}");
         }
     }
 }

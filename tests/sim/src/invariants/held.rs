@@ -5,17 +5,11 @@ use std::collections::BTreeMap;
 
 use throng_protocol::ids::Position;
 
-use super::{Invariant, Violation};
+use super::Violation;
 use crate::history::{Channel, Client, From, Start};
 use crate::run::Run;
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "held",
-    clause: "CA-6.3-M1",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     let mut had: BTreeMap<(Client, Channel), Position> = BTreeMap::new();
     for stretch in &run.stretches {
         let key = (stretch.client, stretch.channel);
@@ -52,7 +46,7 @@ mod tests {
             story.delivered(D1, 1, 0, seen(User(1), 1));
             story.event(Host::Client(D1), What::Dropped { sub: Sub(1) });
             story.subscribed(D1, 2, From::Stored, (Start::Resumed, at));
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine, "{at}");
+            assert_eq!(story.judged(check).is_ok(), fine, "{at}");
         }
     }
 }

@@ -5,20 +5,14 @@ use std::collections::BTreeSet;
 use throng_protocol::code::Code;
 use throng_protocol::ids::Seq;
 
+use super::Violation;
 use super::fences::first_seen;
-use super::{Invariant, Violation};
 use crate::history::{Answer, Ask, Channel, User};
 use crate::run::{Asked, Run};
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "hidden",
-    clause: "HI-5.8-M1",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     for asked in run.ops.values() {
-        let event = asked.answers.first().map_or(asked.event, |(_, event, _)| *event);
+        let event = asked.answer_event();
         match (asked.ask, asked.answer()) {
             (Ask::Hidden { channel }, Some(Answer::Hidden(found))) => {
                 judge(run, asked, channel, found).map_err(|text| Violation::at(event, text))?;
@@ -95,7 +89,7 @@ mod tests {
         let op = story.ask(client, Ask::Hidden { channel: C0 });
         let told = told.iter().copied().map(Seq).collect();
         story.answer(client, op, Answer::Hidden(told));
-        story.judged(INVARIANT).is_ok()
+        story.judged(check).is_ok()
     }
 
     #[test]
@@ -137,7 +131,7 @@ mod tests {
             story.sent(D0, there);
             let (code, unknown) = (Code::TargetUnknown.number(), false);
             hide(&mut story, D1, Answer::Refused { code, unknown });
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine);
+            assert_eq!(story.judged(check).is_ok(), fine);
         }
     }
 }

@@ -4,17 +4,11 @@
 //! committed an entry, not the entry's own: an entry that an old leader left behind is committed with
 //! the first one of a later leader, and leaders in between may never have seen it.
 
-use super::{Invariant, Violation};
+use super::Violation;
 use crate::dumps::{Committed, Dump};
 use crate::run::Run;
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "leader_completeness",
-    clause: "SE-5.1-M2",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     let (committed, _) = Committed::of(&run.logs.dumps);
     for (dump, replica) in run.logs.dumps.iter().filter_map(Dump::readable) {
         let Some(last) = replica.last() else {
@@ -53,7 +47,7 @@ mod tests {
         other.purged = other.log.drain(..purged).next_back().map(|entry| entry.at);
         let mut story = Story::new();
         story.logs = logs(vec![dump(1, committed), dump(2, other)]);
-        story.judged(INVARIANT)
+        story.judged(check)
     }
 
     #[test]
@@ -75,7 +69,7 @@ mod tests {
             committed.committed = Some(at(3, 2));
             let mut story = Story::new();
             story.logs = logs(vec![dump(1, committed), dump(2, replica(other))]);
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine, "{other:?}");
+            assert_eq!(story.judged(check).is_ok(), fine, "{other:?}");
         }
     }
 

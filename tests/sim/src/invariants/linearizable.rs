@@ -6,19 +6,14 @@
 
 use throng_lin::{ChannelHistory, Entry, Operation, Outcome, Timed, Verdict};
 use throng_protocol::code::Code;
+use throng_protocol::ids::ClientMessageId;
 
-use super::{Invariant, Violation, log};
-use crate::history::{Answer, Ask, Channel, Seen, User};
+use super::{Violation, log};
+use crate::history::{Answer, Ask, BodyHash, Channel, Seen, User};
 use crate::run::{Asked, Run};
 use crate::world;
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "linearizable",
-    clause: "SE-5.1-M7",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     for channel in world::channels() {
         let history = history(run, channel)?;
         if history.operations.is_empty() {
@@ -96,37 +91,22 @@ fn entry(seen: Seen) -> Entry {
 /// An operation as far as it concerns a channel.
 fn timed(asked: &Asked, channel: Channel) -> Option<Timed> {
     let who = user(asked.client.user());
+    let send = |key: ClientMessageId, hash: BodyHash| Operation::Send {
+        entry: Entry {
+            user: who,
+            key: key.0,
+            body: hash.0,
+        },
+        outcome: outcome(asked, |answer| match answer {
+            Answer::Acked { seq, .. } => Some(seq.0),
+            _ => None,
+        }),
+    };
     let operation = match asked.ask {
-        Ask::Send {
-            channel: to,
-            key,
-            hash,
-        } if to == channel => Operation::Send {
-            entry: Entry {
-                user: who,
-                key: key.0,
-                body: hash.0,
-            },
-            outcome: outcome(asked, |answer| match answer {
-                Answer::Acked { seq, .. } => Some(seq.0),
-                _ => None,
-            }),
-        },
-        Ask::Change {
-            channel: to,
-            key,
-            change,
-        } if to == channel => Operation::Send {
-            entry: Entry {
-                user: who,
-                key: key.0,
-                body: change.identity().0,
-            },
-            outcome: outcome(asked, |answer| match answer {
-                Answer::Acked { seq, .. } => Some(seq.0),
-                _ => None,
-            }),
-        },
+        Ask::Send { key, hash, .. } if asked.ask.channel() == Some(channel) => send(key, hash),
+        Ask::Change { key, change, .. } if asked.ask.channel() == Some(channel) => {
+            send(key, change.identity())
+        }
         Ask::Page { channel: of, .. } if of == channel => Operation::Read {
             user: Some(who),
             outcome: outcome(asked, |answer| match answer {
@@ -195,7 +175,7 @@ mod tests {
             story.logged(&[seen(D1.user(), 1)]);
             story.sent(D1, 1);
             page(&mut story, head);
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine, "{head}");
+            assert_eq!(story.judged(check).is_ok(), fine, "{head}");
         }
     }
 
@@ -203,11 +183,11 @@ mod tests {
     fn a_lost_ack_and_a_message_that_nobody_sent_have_no_order() {
         let mut story = Story::new();
         story.sent(D1, 1);
-        assert!(story.judged(INVARIANT).is_err());
+        assert!(story.judged(check).is_err());
         let mut story = Story::new();
         story.logged(&[seen(D1.user(), 1)]);
         page(&mut story, 1);
-        assert!(story.judged(INVARIANT).is_err());
+        assert!(story.judged(check).is_err());
     }
 
     #[test]
@@ -227,7 +207,7 @@ mod tests {
             };
             story.answer(D0, op, fenced);
             story.sent(D1, 1);
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine);
+            assert_eq!(story.judged(check).is_ok(), fine);
         }
     }
 
@@ -237,6 +217,6 @@ mod tests {
         story.join(D1);
         let op = story.send(D1, 1);
         story.refused(D1, op, NOT_MEMBER, false);
-        assert!(story.judged(INVARIANT).is_err());
+        assert!(story.judged(check).is_err());
     }
 }

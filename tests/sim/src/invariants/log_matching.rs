@@ -4,17 +4,11 @@
 
 use std::collections::BTreeMap;
 
-use super::{Invariant, Violation};
+use super::Violation;
 use crate::dumps::Dump;
 use crate::run::Run;
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "log_matching",
-    clause: "SE-5.1-M2",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     let mut known = BTreeMap::new();
     for (dump, replica) in run.logs.dumps.iter().filter_map(Dump::readable) {
         // What stands before the first entry is known only if it was purged.
@@ -50,7 +44,7 @@ mod tests {
         let mut other = replica(second);
         change(&mut other);
         story.logs = logs(vec![dump(1, replica(&[1, 1, 2, 3])), dump(2, other)]);
-        story.judged(INVARIANT)
+        story.judged(check)
     }
 
     #[test]

@@ -14,23 +14,17 @@ use throng_protocol::ids::{ClientMessageId, Seq};
 use super::access::Access;
 use super::edits::{Edit, Edits};
 use super::fences::first_seen;
-use super::{Invariant, Violation, log, roles};
+use super::{Violation, log, roles};
 use crate::history::{Answer, Ask, Channel, Group, Mention, User};
 use crate::qualities::{self, SimQualities};
 use crate::run::{Asked, Run};
 use crate::world::{self, PRIVATE};
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "mentions",
-    clause: "MI-6.6-M1",
-    check,
-};
-
 /// A send that is acked within this time was not passed on without an answer of management, for which an edge waits
 /// longer.
 const PROMPT_US: u64 = 1_000_000;
 
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     let edits = Edits::of(run)?;
     let messages = messages(run, &edits)?;
     for asked in run.ops.values() {
@@ -43,7 +37,7 @@ fn check(run: &Run) -> Result<(), Violation> {
             .iter()
             .map(|mention| ((mention.channel, mention.seq), mention.how))
             .collect();
-        let event = asked.answers.first().map_or(asked.event, |(_, event, _)| *event);
+        let event = asked.answer_event();
         if told.len() != found.len() {
             let text = format!("{} was told of a mention twice: {found:?}", asked.client);
             return Err(Violation::at(event, text));

@@ -2,17 +2,11 @@
 //! unless another word about the user came in between. Leaving and coming back changes nothing.
 
 use super::fences::{first_seen, silences};
-use super::{Invariant, Violation, log};
+use super::{Violation, log};
 use crate::run::Run;
 use crate::world;
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "mutes",
-    clause: "RI-4.3-M3",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     for channel in world::channels() {
         let log = log(run, channel)?;
         let seen = first_seen(run, channel);
@@ -53,7 +47,7 @@ mod tests {
     fn a_message_from_the_end_of_the_mute_on_is_fine() {
         let mut story = muted(seen(User(1), 2).ts.millis());
         story.sent(D2, 2);
-        assert_eq!(story.judged(INVARIANT), Ok(()));
+        assert_eq!(story.judged(check), Ok(()));
     }
 
     #[test]
@@ -61,7 +55,7 @@ mod tests {
         let mut story = muted(seen(User(1), 2).ts.millis() + 1);
         story.join(D2);
         story.sent(D2, 2);
-        assert!(story.judged(INVARIANT).is_err());
+        assert!(story.judged(check).is_err());
     }
 
     #[test]
@@ -69,7 +63,7 @@ mod tests {
         let mut story = muted(9_000);
         story.muted(User(1), 0, 5);
         story.sent(D1, 2);
-        assert_eq!(story.judged(INVARIANT), Ok(()));
+        assert_eq!(story.judged(check), Ok(()));
     }
 
     #[test]
@@ -80,7 +74,7 @@ mod tests {
             story.event(Host::Edge(1), What::Clock { jump_ms });
             story.join(D2);
             story.sent(D2, 2);
-            assert_eq!(story.judged(INVARIANT).is_ok(), fits, "{jump_ms}");
+            assert_eq!(story.judged(check).is_ok(), fits, "{jump_ms}");
         }
     }
 }

@@ -1,15 +1,9 @@
 //! No entry reaches an application twice through one subscription, over all its connections.
 
-use super::{Invariant, Violation};
+use super::Violation;
 use crate::run::Run;
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "no_duplicate",
-    clause: "DL-6.2-M3",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     for stretch in &run.stretches {
         let mut last = stretch.at;
         for delivery in &stretch.deliveries {
@@ -44,7 +38,7 @@ mod tests {
             story.delivered(D1, 1, 0, seen(User(1), 1));
             story.delivered(D1, 1, 1, seen(User(1), 2));
             story.delivered(D1, 1, 2, seen(User(1), again));
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine, "{again}");
+            assert_eq!(story.judged(check).is_ok(), fine, "{again}");
         }
     }
 
@@ -53,6 +47,6 @@ mod tests {
         let mut story = Story::new();
         story.subscribed(D1, 1, From::Head, (Start::Head, 4));
         story.delivered(D1, 1, 3, seen(User(1), 4));
-        assert!(story.judged(INVARIANT).is_err());
+        assert!(story.judged(check).is_err());
     }
 }

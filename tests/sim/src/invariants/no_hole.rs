@@ -1,16 +1,10 @@
 //! Deliveries are complete: from where a subscription began, every entry of the log comes, each
 //! with the one before it as `prev`, over all connections, edges and resumes.
 
-use super::{Invariant, Violation, log};
+use super::{Violation, log};
 use crate::run::Run;
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "no_hole",
-    clause: "DL-6.2-M4",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     for stretch in &run.stretches {
         let log = log(run, stretch.channel)?;
         let mut expected = log.behind(stretch.at.seq).iter();
@@ -48,7 +42,7 @@ mod tests {
         for (prev, seq) in entries {
             story.delivered(D1, 1, *prev, seen(User(1), *seq));
         }
-        story.judged(INVARIANT)
+        story.judged(check)
     }
 
     #[test]

@@ -3,17 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use super::{Invariant, Violation};
+use super::Violation;
 use crate::run::Run;
 use crate::world;
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "nothing_invented",
-    clause: "SE-5.1-M3",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     let asked: BTreeSet<_> = run
         .sends()
         .map(|((channel, user, key), hash, _)| (channel, user, key, hash.0))
@@ -49,7 +43,7 @@ mod tests {
         let mut story = Story::new();
         story.send(D1, 7);
         story.logged(&[keyed(User(1), 1, 7)]);
-        assert_eq!(story.judged(INVARIANT), Ok(()));
+        assert_eq!(story.judged(check), Ok(()));
     }
 
     #[test]
@@ -58,11 +52,11 @@ mod tests {
             let mut story = Story::new();
             story.send(D1, 7);
             story.logged(&[keyed(user, 1, key)]);
-            assert!(story.judged(INVARIANT).is_err());
+            assert!(story.judged(check).is_err());
         }
         let mut body = Story::new();
         body.send_body(D2, 7, 70);
         body.logged(&[keyed(User(1), 1, 7)]);
-        assert!(body.judged(INVARIANT).is_err());
+        assert!(body.judged(check).is_err());
     }
 }

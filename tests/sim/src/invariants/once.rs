@@ -5,17 +5,11 @@ use std::collections::BTreeMap;
 
 use throng_protocol::limits::IDEMPOTENCY_WINDOW_MS;
 
-use super::{Invariant, Violation};
+use super::Violation;
 use crate::run::Run;
 use crate::world;
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "once",
-    clause: "SE-5.1-M3",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     for channel in world::channels() {
         for (replica, log) in run.logs.copies(channel) {
             let mut known = BTreeMap::new();
@@ -48,18 +42,18 @@ mod tests {
     fn keys_of_different_senders_are_different_messages() {
         let mut story = Story::new();
         story.logged(&[keyed(User(1), 1, 7), keyed(User(2), 2, 7), keyed(User(1), 3, 8)]);
-        assert_eq!(story.judged(INVARIANT), Ok(()));
+        assert_eq!(story.judged(check), Ok(()));
     }
 
     #[test]
     fn a_second_entry_of_a_key_is_found_within_the_window_only() {
         let mut story = Story::new();
         story.logged(&[keyed(User(1), 1, 7), keyed(User(2), 2, 9), keyed(User(1), 3, 7)]);
-        assert!(story.judged(INVARIANT).is_err());
+        assert!(story.judged(check).is_err());
         let mut late = Story::new();
         let mut again = keyed(User(1), 2, 7);
         again.ts = Ts::from_millis(again.ts.millis() + IDEMPOTENCY_WINDOW_MS + 1);
         late.logged(&[keyed(User(1), 1, 7), again]);
-        assert_eq!(late.judged(INVARIANT), Ok(()));
+        assert_eq!(late.judged(check), Ok(()));
     }
 }

@@ -3,17 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use super::{Invariant, Violation};
+use super::Violation;
 use crate::history::What;
 use crate::run::Run;
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "one_leader",
-    clause: "SE-5.1-M2",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     let mut leaders = BTreeMap::new();
     for (event, at) in run.history.events().iter().enumerate() {
         let What::LeaderChanged { shard, term, node } = at.what else {
@@ -41,7 +35,7 @@ mod tests {
             let shard = ShardId(shard);
             story.event(Host::Core(node), What::LeaderChanged { shard, term, node });
         }
-        story.judged(INVARIANT)
+        story.judged(check)
     }
 
     #[test]

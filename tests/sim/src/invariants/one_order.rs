@@ -1,17 +1,11 @@
 //! A channel has one order everywhere: every entry anybody was shown, at whatever moment and through
 //! whichever edge, is the entry that every replica has at that place in the end.
 
-use super::{Invariant, Violation, log};
+use super::{Violation, log};
 use crate::run::Run;
 use crate::world;
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "one_order",
-    clause: "SE-5.1-M7",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     for channel in world::channels() {
         let reference = log(run, channel)?;
         for (replica, copy) in run.logs.copies(channel) {
@@ -65,7 +59,7 @@ mod tests {
             (Anchor::Seq(Seq(1)), Direction::After),
             (1, 2, &[seen(User(2), 2)]),
         );
-        assert_eq!(story.judged(INVARIANT), Ok(()));
+        assert_eq!(story.judged(check), Ok(()));
     }
 
     #[test]
@@ -73,23 +67,23 @@ mod tests {
         let mut delivered = logged();
         delivered.subscribed(D1, 1, From::Start, (Start::Resumed, 0));
         delivered.delivered(D1, 1, 0, keyed(User(1), 1, 9));
-        assert!(delivered.judged(INVARIANT).is_err());
+        assert!(delivered.judged(check).is_err());
         let mut read = logged();
         read.page(
             D1,
             (Anchor::Seq(Seq(1)), Direction::After),
             (1, 2, &[seen(User(1), 2)]),
         );
-        assert!(read.judged(INVARIANT).is_err());
+        assert!(read.judged(check).is_err());
     }
 
     #[test]
     fn a_replica_with_another_entry_is_found_and_a_shorter_one_is_not() {
         let mut short = logged();
         short.logs.replicas[2].channels[0].entries.pop();
-        assert_eq!(short.judged(INVARIANT), Ok(()));
+        assert_eq!(short.judged(check), Ok(()));
         let mut other = logged();
         other.logs.replicas[0].channels[0].entries[1].seen = seen(User(3), 2);
-        assert!(other.judged(INVARIANT).is_err());
+        assert!(other.judged(check).is_err());
     }
 }

@@ -1,18 +1,12 @@
 //! Who shows a quote finds its original: a message that is asked for by its place is given, it alone, unless it was
 //! taken back or retention has removed it.
 
-use super::{Invariant, Violation, log};
+use super::{Violation, log};
 use crate::history::{Ask, Channel};
 use crate::run::Run;
 use throng_protocol::ids::Position;
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "originals",
-    clause: "QT-5.5-M4",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     for (asked, channel, page) in run.originals() {
         let Ask::Original { at, .. } = asked.ask else {
             continue;
@@ -37,21 +31,16 @@ fn check(run: &Run) -> Result<(), Violation> {
 
 /// Whether somebody asked for the message to be recalled or deleted.
 fn may_be_ended(run: &Run, channel: Channel, at: Position) -> bool {
-    run.ops.values().any(|asked| match asked.ask {
-        Ask::Change {
-            channel: of, change, ..
-        } => (of, change.target) == (channel, at) && change.deed.ends(),
-        _ => false,
-    })
+    run.changes()
+        .any(|((of, ..), change, _)| (of, change.target) == (channel, at) && change.deed.ends())
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{C0, D1, EPOCH, MESSAGE, Story, position, seen};
+    use super::super::story::{C0, D1, MESSAGE, Story, page, position, seen};
     use super::*;
     use crate::changes::Deed;
-    use crate::history::{Answer, Page, User};
-    use throng_protocol::ids::Seq;
+    use crate::history::{Answer, User};
 
     #[test]
     fn a_message_that_is_there_is_found_and_no_other() {
@@ -69,16 +58,9 @@ mod tests {
             }
             let (channel, at) = (C0, position(1));
             let op = story.ask(D1, Ask::Original { channel, at });
-            let page = Page {
-                epoch: EPOCH,
-                prev: Seq(0),
-                head: Seq(2),
-                oldest: Seq(1),
-                entries: given.iter().map(|seq| seen(User(1), *seq)).collect(),
-                shown: vec![MESSAGE; given.len()],
-            };
-            story.answer(D1, op, Answer::Page(page));
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine, "{given:?} {ended}");
+            let entries: Vec<_> = given.iter().map(|seq| seen(User(1), *seq)).collect();
+            story.answer(D1, op, Answer::Page(page(0, 2, &entries)));
+            assert_eq!(story.judged(check).is_ok(), fine, "{given:?} {ended}");
         }
     }
 }

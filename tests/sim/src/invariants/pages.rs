@@ -3,18 +3,12 @@
 
 use throng_protocol::ids::Seq;
 
-use super::{Invariant, Violation, log};
+use super::{Violation, log};
 use crate::history::{Anchor, Ask, Direction, Page};
 use crate::logs::ChannelLog;
 use crate::run::Run;
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "pages",
-    clause: "SY-6.4-M1",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     for (asked, channel, page) in run.pages() {
         let Ask::Page {
             anchor: Anchor::Seq(anchor),
@@ -27,7 +21,7 @@ fn check(run: &Run) -> Result<(), Violation> {
         };
         let log = log(run, channel)?;
         judge(log, page, (anchor, direction)).map_err(|why| {
-            let event = asked.answers.first().map_or(asked.event, |(_, event, _)| *event);
+            let event = asked.answer_event();
             let text = format!(
                 "{} asked {channel} for {direction:?} {anchor} and got {page:?}: {why}",
                 asked.client
@@ -90,7 +84,7 @@ mod tests {
         story.logged(&entries);
         let page: Vec<_> = seqs.iter().map(|seq| seen(User(1), *seq)).collect();
         story.page(D1, (Anchor::Seq(Seq(anchor)), direction), (prev, head, &page));
-        story.judged(INVARIANT).is_ok()
+        story.judged(check).is_ok()
     }
 
     #[test]

@@ -1,18 +1,12 @@
 //! What a message is beside its body is shown as it was said, and once the message is gone only for whom it was and that
 //! it does not count.
 
+use super::Violation;
 use super::edits::Edits;
-use super::{Invariant, Violation};
 use crate::run::Run;
 use crate::{qualities, world};
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "qualities_shown",
-    clause: "QU-5.4-M4",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     let edits = Edits::of(run)?;
     for sighting in run.sightings() {
         let (seen, shown) = (sighting.entry, sighting.shown);
@@ -66,7 +60,7 @@ mod tests {
             let mut story = Story::new();
             story.stored(&[(entry, shown)]);
             story.paged(D1, &[(entry, shown)]);
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine, "{hole} {beside:?}");
+            assert_eq!(story.judged(check).is_ok(), fine, "{hole} {beside:?}");
         }
     }
 }

@@ -5,18 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use throng_protocol::ids::{ClientMessageId, Seq};
 
-use super::{Invariant, Violation, log};
+use super::{Violation, log};
 use crate::history::Channel;
 use crate::run::Run;
 use crate::{qualities, quotes, world};
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "quotes_told",
-    clause: "QT-5.5-M3",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     let mut changes: BTreeMap<(Channel, Seq), Vec<Seq>> = BTreeMap::new();
     for channel in world::channels() {
         for stored in &log(run, channel)?.entries {
@@ -111,7 +105,7 @@ mod tests {
             entries.push((news, shown));
         }
         story.stored_in(Channel(1), &entries);
-        story.judged(INVARIANT)
+        story.judged(check)
     }
 
     #[test]

@@ -1,10 +1,10 @@
 //! What is refused for good has a reason in what happened: nobody is told that they are no member
 //! who certainly are one, that they are muted who never were, or that a key is taken which is not.
 
-use super::fences::causes;
-use super::{Invariant, Violation};
+use super::Violation;
+use super::fences::{causes, departures, joins};
 use super::{access, deleted, retention, roles};
-use crate::changes::{Changing, Deed};
+use crate::changes::Changing;
 use crate::history::{Answer, Ask, Channel, FenceKind, Group, User};
 use crate::places::Placing;
 use crate::qualities;
@@ -12,16 +12,10 @@ use crate::run::{Asked, Run};
 use crate::{quotes, world};
 use throng_protocol::code::Code;
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "refusals",
-    clause: "GR-4.2-M5",
-    check,
-};
-
 /// `muted` of the client wire.
 const MUTED: u16 = 307;
 
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     for asked in run.ops.values() {
         for (_, event, answer) in &asked.answers {
             let Answer::Refused { code, .. } = *answer else {
@@ -40,19 +34,6 @@ fn check(run: &Run) -> Result<(), Violation> {
 fn concerns(asked: &Asked) -> (Group, User) {
     let user = asked.client.user();
     match asked.ask {
-        Ask::Send { channel, .. }
-        | Ask::Change { channel, .. }
-        | Ask::Subscribe { channel, .. }
-        | Ask::Page { channel, .. }
-        | Ask::Original { channel, .. }
-        | Ask::Read { channel, .. }
-        | Ask::Hide { channel, .. }
-        | Ask::MarkRead { channel, .. }
-        | Ask::MarkUnread { channel, .. }
-        | Ask::Unread { channel }
-        | Ask::Listed { channel }
-        | Ask::Live { channel, .. }
-        | Ask::Hidden { channel } => (channel.group(), user),
         Ask::Kick { group, user } | Ask::Mute { group, user, .. } | Ask::Assign { group, user, .. } => {
             (group, user)
         }
@@ -60,6 +41,12 @@ fn concerns(asked: &Asked) -> (Group, User) {
         Ask::Permit { group, .. } | Ask::Mentions { group, .. } | Ask::Signal { group, .. } => (group, user),
         Ask::Join { group } | Ask::Leave { group } => (group, user),
         Ask::Place { channel, placing } => (channel.group(), placing.user().unwrap_or(user)),
+        ask => (
+            ask.channel()
+                .expect("invariant: all other requests name a channel")
+                .group(),
+            user,
+        ),
     }
 }
 
@@ -79,7 +66,7 @@ fn reason(run: &Run, asked: &Asked, code: u16) -> Result<(), &'static str> {
             Some(Code::Forbidden | Code::TargetGone | Code::ExpansionFull) if !readable => {
                 return Err("there is no such message for them");
             }
-            Some(Code::Forbidden) if may(user, &change) => return Err("they may"),
+            Some(Code::Forbidden) if change.is_allowed_for(user) => return Err("they may"),
             Some(Code::Forbidden) if roles::certainly(run, group, user, asked.span()) => {
                 return Err("they have a role that lets them");
             }
@@ -152,68 +139,30 @@ fn names_private(ask: Ask) -> bool {
             let quoted = quotes::of(channel, key).map(|(channel, _)| channel);
             channel == world::PRIVATE || quoted == Some(world::PRIVATE)
         }
-        Ask::Change { channel, .. }
-        | Ask::Subscribe { channel, .. }
-        | Ask::Page { channel, .. }
-        | Ask::Original { channel, .. }
-        | Ask::Read { channel, .. }
-        | Ask::Hide { channel, .. }
-        | Ask::MarkRead { channel, .. }
-        | Ask::MarkUnread { channel, .. }
-        | Ask::Unread { channel }
-        | Ask::Listed { channel }
-        | Ask::Live { channel, .. }
-        | Ask::Hidden { channel } => channel == world::PRIVATE,
+
         Ask::Signal { channel, .. } => channel == Some(world::PRIVATE),
-        _ => false,
+        _ => ask.channel() == Some(world::PRIVATE),
     }
 }
 
 /// Whether the user was a member from the question to the answer, however what overlaps is ordered.
 fn certainly_member(run: &Run, group: Group, user: User, asked: &Asked) -> bool {
-    let ends = [FenceKind::Kick, FenceKind::Left].map(|kind| causes(run, group, user, kind));
-    let ends: Vec<&Asked> = ends
-        .into_iter()
-        .flatten()
+    let ends: Vec<&Asked> = departures(run, group, user)
         .filter(|end| end.at_us <= asked.answered_us())
         .collect();
-    let joined = run.ops.values().filter(|join| {
-        join.ask == Ask::Join { group }
-            && join.client.user() == user
-            && matches!(join.answer(), Some(Answer::Done))
-            && join.answered_us() < asked.at_us
-    });
+    let joined = joins(run, group, user)
+        .filter(|join| join.answer() == Some(&Answer::Done) && join.answered_us() < asked.at_us);
     // A join that began after every end had been answered, and was answered before the question.
     joined
         .max_by_key(|join| join.at_us)
         .is_some_and(|join| ends.iter().all(|end| end.ends_us() < join.at_us))
 }
 
-/// Whether somebody may do this to the message, whatever has become of it.
-fn may(user: User, change: &Changing) -> bool {
-    user == world::CREATOR
-        || match change.deed {
-            Deed::Modify | Deed::Mention(_) | Deed::Recall => user == change.owner,
-            Deed::Delete => false,
-            Deed::Set(_) | Deed::Unset(_) => true,
-        }
-}
-
 /// Whether the message may have been recalled or deleted when the question was answered.
 fn was_ended(run: &Run, channel: Channel, change: &Changing, asked: &Asked) -> bool {
-    run.ops.values().any(|other| match other.ask {
-        Ask::Change {
-            channel: of,
-            change: end,
-            ..
-        } => {
-            of == channel
-                && end.target == change.target
-                && end.deed.ends()
-                && other.may_have_happened()
-                && other.at_us <= asked.answered_us()
-        }
-        _ => false,
+    run.changes().any(|((of, ..), end, other)| {
+        let ends_it = (of, end.target) == (channel, change.target) && end.deed.ends();
+        ends_it && other.may_have_happened() && other.at_us <= asked.answered_us()
     })
 }
 
@@ -231,11 +180,9 @@ fn key_was_used(run: &Run, asked: &Asked) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use throng_protocol::ids::ClientMessageId;
 
     use super::super::story::{D0, D1, D2, NOT_MEMBER, Story, UNAVAILABLE};
     use super::*;
-    use crate::history::BodyHash;
 
     fn refused(story: &mut Story, code: u16) {
         let op = story.send(D1, 7);
@@ -246,46 +193,46 @@ mod tests {
     fn not_member_needs_a_kick_or_a_leave_since_the_join() {
         let mut stranger = Story::new();
         refused(&mut stranger, NOT_MEMBER);
-        assert_eq!(stranger.judged(INVARIANT), Ok(()));
+        assert_eq!(stranger.judged(check), Ok(()));
         let mut member = Story::new();
         member.join(D1);
         refused(&mut member, NOT_MEMBER);
-        assert!(member.judged(INVARIANT).is_err());
+        assert!(member.judged(check).is_err());
         let mut kicked = Story::new();
         kicked.join(D1);
         kicked.kicked(User(1), 3);
         refused(&mut kicked, NOT_MEMBER);
-        assert_eq!(kicked.judged(INVARIANT), Ok(()));
+        assert_eq!(kicked.judged(check), Ok(()));
         let mut back = Story::new();
         back.kicked(User(1), 3);
         back.join(D2);
         refused(&mut back, NOT_MEMBER);
-        assert!(back.judged(INVARIANT).is_err());
+        assert!(back.judged(check).is_err());
     }
 
     #[test]
     fn a_conflict_needs_another_message_of_the_key() {
         let mut none = Story::new();
         refused(&mut none, 401);
-        assert!(none.judged(INVARIANT).is_err());
+        assert!(none.judged(check).is_err());
         let mut other = Story::new();
         other.send_body(D2, 7, 70);
         refused(&mut other, 401);
-        assert_eq!(other.judged(INVARIANT), Ok(()));
+        assert_eq!(other.judged(check), Ok(()));
     }
 
     #[test]
     fn muted_needs_a_mute_and_unavailable_needs_nothing() {
         let mut never = Story::new();
         refused(&mut never, MUTED);
-        assert!(never.judged(INVARIANT).is_err());
+        assert!(never.judged(check).is_err());
         let mut muted = Story::new();
         muted.muted(User(1), 9_000, 3);
         refused(&mut muted, MUTED);
-        assert_eq!(muted.judged(INVARIANT), Ok(()));
+        assert_eq!(muted.judged(check), Ok(()));
         let mut unavailable = Story::new();
         refused(&mut unavailable, UNAVAILABLE);
-        assert_eq!(unavailable.judged(INVARIANT), Ok(()));
+        assert_eq!(unavailable.judged(check), Ok(()));
     }
 
     #[test]
@@ -293,7 +240,7 @@ mod tests {
         for code in [300, 301, 303, 308, 105, 402] {
             let mut story = Story::new();
             refused(&mut story, code);
-            assert!(story.judged(INVARIANT).is_err(), "{code}");
+            assert!(story.judged(check).is_err(), "{code}");
         }
     }
 
@@ -318,11 +265,9 @@ mod tests {
                     more,
                 },
             );
-            let (key, hash) = (ClientMessageId(1), BodyHash(1));
-            let op = story.ask(D0, Ask::Send { channel, key, hash });
-            let (code, unknown) = (Code::ChannelUnknown.number(), false);
-            story.answer(D0, op, Answer::Refused { code, unknown });
-            assert_eq!(story.judged(INVARIANT).is_ok(), may_be_unknown);
+            let op = story.send_in(channel, D0, 1);
+            story.refused(D0, op, Code::ChannelUnknown.number(), false);
+            assert_eq!(story.judged(check).is_ok(), may_be_unknown);
         }
     }
 }

@@ -3,16 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use super::{Invariant, Violation};
+use super::Violation;
 use crate::run::Run;
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "replicas",
-    clause: "SE-5.1-M7",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     let mut known = BTreeMap::new();
     for replica in &run.logs.replicas {
         let first = *known
@@ -36,13 +30,13 @@ mod tests {
 
     #[test]
     fn records_may_differ_while_one_replica_is_behind_only() {
-        assert_eq!(Story::new().judged(INVARIANT), Ok(()));
+        assert_eq!(Story::new().judged(check), Ok(()));
         let mut behind = Story::new();
         behind.logs.replicas[2].records += 1;
         behind.logs.replicas[2].applied -= 1;
-        assert_eq!(behind.judged(INVARIANT), Ok(()));
+        assert_eq!(behind.judged(check), Ok(()));
         let mut different = Story::new();
         different.logs.replicas[2].records += 1;
-        assert!(different.judged(INVARIANT).is_err());
+        assert!(different.judged(check).is_err());
     }
 }

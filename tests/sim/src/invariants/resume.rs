@@ -4,17 +4,11 @@
 
 use throng_protocol::ids::{Position, Seq};
 
-use super::{Invariant, Violation, log};
+use super::{Violation, log};
 use crate::history::{From, Start};
 use crate::run::{Run, Stretch};
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "resume",
-    clause: "SU-6.1-M1",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     for stretch in &run.stretches {
         let (Some(from), Some(start)) = (stretch.from, stretch.start) else {
             continue;
@@ -77,7 +71,7 @@ mod tests {
         let mut story = Story::new();
         story.logged(&[seen(User(1), 1), seen(User(1), 2), seen(User(1), 3)]);
         story.subscribed(D1, 1, from, (start, at));
-        story.judged(INVARIANT).is_ok()
+        story.judged(check).is_ok()
     }
 
     #[test]

@@ -7,11 +7,9 @@ use std::collections::BTreeMap;
 use throng_protocol::cluster::EntryKind;
 use throng_protocol::ids::{ClientMessageId, Seq, Ts};
 
-use super::fences::causes;
-use super::{Invariant, Violation, log};
-use crate::history::{
-    Anchor, Answer, Ask, BodyHash, Channel, Direction, FenceKind, From, Page, Seen, Start, User,
-};
+use super::fences::departures;
+use super::{Violation, log};
+use crate::history::{Anchor, Answer, Ask, BodyHash, Channel, Direction, From, Page, Seen, Start, User};
 use crate::logs::ChannelLog;
 use crate::places::{KEPT, Placing};
 use crate::run::{Asked, Run, Stretch};
@@ -21,19 +19,13 @@ mod rules;
 
 use rules::{Rule, not_too_early};
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "retention",
-    clause: "RT-5.7-M2",
-    check,
-};
-
 /// How long a run goes on at most after its last event.
 const QUIET_US: u64 = 3_000_000;
 
 /// The hole of a change whose message is gone.
 const GONE: u8 = 3;
 
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     let log = log(run, RETAINED)?;
     let entries = entries(run, log)?;
     keys_stay_used(run)?;
@@ -45,7 +37,7 @@ fn check(run: &Run) -> Result<(), Violation> {
         let judged = judge_page(asked.ask, page)
             .and_then(|()| not_too_early(&rules, &entries, (page.oldest, page.head), asked.answered_us()));
         judged.map_err(|why| {
-            let event = asked.answers.first().map_or(asked.event, |(_, event, _)| *event);
+            let event = asked.answer_event();
             Violation::at(event, format!("{} was given {page:?}: {why}", asked.client))
         })?;
         if page.oldest > log.oldest || page.head > log.head {
@@ -204,13 +196,8 @@ fn judge_stretch(run: &Run, log: &ChannelLog, stretch: &Stretch) -> Result<(), V
         last = delivery.entry.seq;
     }
     let is_gone = stretch.at.seq < log.oldest;
-    let was_out = || {
-        let user = stretch.client.user();
-        let ends = [FenceKind::Kick, FenceKind::Left].map(|kind| causes(run, RETAINED.group(), user, kind));
-        ends.into_iter()
-            .flatten()
-            .any(|end| end.at_us <= stretch.began_us)
-    };
+    let user = stretch.client.user();
+    let was_out = || departures(run, RETAINED.group(), user).any(|end| end.at_us <= stretch.began_us);
     let asked = match stretch.from {
         Some(From::Start) => Some(Seq(0)),
         Some(From::Position(position)) => Some(position.seq),
@@ -315,20 +302,8 @@ mod tests {
     }
 
     fn sent(story: &mut Story, key: u64, seq: u64) {
-        let ask = Ask::Send {
-            channel: RETAINED,
-            key: ClientMessageId(key),
-            hash: BodyHash(key),
-        };
-        let op = story.ask(D1, ask);
-        let (epoch, ts) = (EPOCH, seen(User(1), seq).ts);
-        let answer = Answer::Acked {
-            epoch,
-            seq: Seq(seq),
-            ts,
-            repeat: false,
-        };
-        story.answer(D1, op, answer);
+        let op = story.send_in(RETAINED, D1, key);
+        story.acked(D1, op, seq, false);
     }
 
     fn number(entries: u64) -> Placing {
@@ -337,15 +312,15 @@ mod tests {
 
     #[test]
     fn what_is_to_be_kept_is_there_and_nothing_else_in_the_end() {
-        assert_eq!(story(&[], 1).judged(INVARIANT), Ok(()));
-        assert_eq!(story(&[number(3)], 4).judged(INVARIANT), Ok(()));
-        assert!(story(&[], 2).judged(INVARIANT).is_err(), "nobody let it go");
-        assert!(story(&[number(3)], 5).judged(INVARIANT).is_err(), "one too many");
+        assert_eq!(story(&[], 1).judged(check), Ok(()));
+        assert_eq!(story(&[number(3)], 4).judged(check), Ok(()));
+        assert!(story(&[], 2).judged(check).is_err(), "nobody let it go");
+        assert!(story(&[number(3)], 5).judged(check).is_err(), "one too many");
         assert!(
-            story(&[number(2), number(4)], 4).judged(INVARIANT).is_err(),
+            story(&[number(2), number(4)], 4).judged(check).is_err(),
             "two were enough before there were any"
         );
-        assert_eq!(story(&[KEPT], 1).judged(INVARIANT), Ok(()));
+        assert_eq!(story(&[KEPT], 1).judged(check), Ok(()));
         let mut left = story(&[KEPT], 1);
         for replica in &mut left.logs.replicas {
             let log = &mut replica.channels[usize::from(RETAINED.0)];
@@ -357,7 +332,7 @@ mod tests {
             log.entries.extend(more);
             log.head = Seq(9);
         }
-        assert!(left.judged(INVARIANT).is_err(), "a ninth entry is left");
+        assert!(left.judged(check).is_err(), "a ninth entry is left");
     }
 
     #[test]
@@ -365,7 +340,7 @@ mod tests {
         for (seq, fine) in [(1, true), (6, false)] {
             let mut story = story(&[number(3)], 4);
             sent(&mut story, 1, seq);
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine, "{seq}");
+            assert_eq!(story.judged(check).is_ok(), fine, "{seq}");
         }
     }
 
@@ -389,13 +364,7 @@ mod tests {
             (5, 5, MESSAGE, false),
         ] {
             let mut story = story(&[number(3)], 4);
-            let ask = Ask::Page {
-                channel: RETAINED,
-                anchor: Anchor::Seq(Seq(1)),
-                direction: Direction::After,
-                limit: 0,
-            };
-            let op = story.ask(D0, ask);
+            let op = story.ask_page(RETAINED, D0, (Anchor::Seq(Seq(1)), Direction::After));
             let page = Page {
                 epoch: EPOCH,
                 prev: Seq(first - 1),
@@ -405,11 +374,7 @@ mod tests {
                 shown: (first..=6).map(|_| shown).collect(),
             };
             story.answer(D0, op, Answer::Page(page));
-            assert_eq!(
-                story.judged(INVARIANT).is_ok(),
-                fine,
-                "{oldest} {first} {shown:?}"
-            );
+            assert_eq!(story.judged(check).is_ok(), fine, "{oldest} {first} {shown:?}");
         }
     }
 
@@ -432,7 +397,7 @@ mod tests {
             if first <= 6 {
                 story.delivered(D0, 1, first - 1, seen(User(1), first));
             }
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine, "{start:?} {at:?} {first}");
+            assert_eq!(story.judged(check).is_ok(), fine, "{start:?} {at:?} {first}");
         }
         for (to, fine) in [(3, true), (4, false)] {
             let mut story = story(&[number(3)], 4);
@@ -442,7 +407,7 @@ mod tests {
             story.answer(D0, op, Answer::Subscribed { start, at, head });
             let (from, to) = (at, position(to));
             story.event(Host::Client(D0), What::Reset { sub, from, to });
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine, "{to:?}");
+            assert_eq!(story.judged(check).is_ok(), fine, "{to:?}");
         }
     }
 }

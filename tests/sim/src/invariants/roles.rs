@@ -34,7 +34,7 @@ impl Switch<'_> {
 /// knows it.
 fn is_done(asked: &Asked, on: bool) -> bool {
     let gain = on && !matches!(asked.ask, Ask::Place { .. });
-    matches!(asked.answer(), Some(Answer::Fenced { pending, more, .. }) if gain || (pending.is_empty() && *more == 0))
+    asked.is_fenced_everywhere() || (gain && matches!(asked.answer(), Some(Answer::Fenced { .. })))
 }
 
 /// When it can no longer be carried out. The back end repeats nothing by itself.
@@ -113,13 +113,13 @@ mod tests {
 
     const GROUP: Group = Group(0);
 
+    fn assignment(has: bool) -> Ask {
+        let (group, user) = (GROUP, D1.user());
+        Ask::Assign { group, user, has }
+    }
+
     fn assign(story: &mut Story, has: bool) {
-        let user = D1.user();
-        story.governed(Ask::Assign {
-            group: GROUP,
-            user,
-            has,
-        });
+        story.governed(assignment(has));
     }
 
     /// User 1 has the role.
@@ -139,7 +139,7 @@ mod tests {
             .find(|user| *user != D1.user())
             .unwrap_or(D0.user());
         story.changed(D1, 5, (owner, 1), Deed::Recall);
-        story.judged(change_rights::INVARIANT).is_err()
+        story.judged(change_rights::check).is_err()
     }
 
     #[test]
@@ -178,25 +178,11 @@ mod tests {
     fn what_is_unknown_or_pending_takes_nothing_for_certain() {
         let mut unknown = Story::new();
         assign(&mut unknown, true);
-        let op = unknown.ask(
-            D0,
-            Ask::Assign {
-                group: GROUP,
-                user: D1.user(),
-                has: false,
-            },
-        );
+        let op = unknown.ask(D0, assignment(false));
         unknown.refused(D0, op, 0, true);
         assert!(!is_found(unknown));
         let mut maybe = Story::new();
-        let op = maybe.ask(
-            D0,
-            Ask::Assign {
-                group: GROUP,
-                user: D1.user(),
-                has: true,
-            },
-        );
+        let op = maybe.ask(D0, assignment(true));
         maybe.refused(D0, op, 0, true);
         assign(&mut maybe, false);
         // The gift may arrive after the loss.

@@ -3,17 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use super::{Invariant, Violation};
+use super::Violation;
 use crate::history::Answer;
 use crate::run::{Key, Run};
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "same_answer",
-    clause: "SE-5.1-M3",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     let mut acks: BTreeMap<Key, Vec<Ack>> = BTreeMap::new();
     for (key, hash, asked) in run.sends() {
         for (answered_us, event, answer) in &asked.answers {
@@ -93,7 +87,7 @@ mod tests {
         story.acked(D1, first, 1, false);
         let later = story.send(D1, 7);
         story.acked(D1, later, 1, true);
-        assert_eq!(story.judged(INVARIANT), Ok(()));
+        assert_eq!(story.judged(check), Ok(()));
     }
 
     #[test]
@@ -104,7 +98,7 @@ mod tests {
             story.acked(D1, first, 1, false);
             let again = story.send(D2, 7);
             story.acked(D2, again, place, repeat);
-            assert!(story.judged(INVARIANT).is_err(), "{place} {repeat}");
+            assert!(story.judged(check).is_err(), "{place} {repeat}");
         }
     }
 
@@ -114,11 +108,11 @@ mod tests {
         let (one, two) = (firsts.send(D1, 7), firsts.send(D2, 7));
         firsts.acked(D1, one, 1, false);
         firsts.acked(D2, two, 1, false);
-        assert!(firsts.judged(INVARIANT).is_err());
+        assert!(firsts.judged(check).is_err());
         let mut bodies = Story::new();
         let (one, two) = (bodies.send_body(D1, 7, 70), bodies.send_body(D1, 7, 71));
         bodies.acked(D1, one, 1, false);
         bodies.acked(D1, two, 1, true);
-        assert!(bodies.judged(INVARIANT).is_err());
+        assert!(bodies.judged(check).is_err());
     }
 }

@@ -3,17 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::fences::causes;
-use super::{Invariant, Violation};
-use crate::history::{Answer, Ask, BodyHash, Channel, Client, FenceKind, Group, Host, Op, User, What};
+use super::Violation;
+use super::fences::{departures, joins};
+use crate::history::{Answer, Ask, BodyHash, Channel, Client, Group, Host, Op, User, What};
 use crate::run::{Asked, Run};
 use crate::{qualities, world};
-
-pub const INVARIANT: Invariant = Invariant {
-    name: "signals",
-    clause: "SG-5.6-M4",
-    check,
-};
 
 /// The longest way of a signal. An edge tries for 1.5 s to have it passed on, it waits for up to 2 s at the core and as long
 /// at the edge of whoever hears it; in between, a connection between them may hang for 5 s before it is given up, and a
@@ -36,7 +30,7 @@ struct Heard {
     connection: u32,
 }
 
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     let (mut known, mut sessions) = (BTreeSet::new(), BTreeMap::new());
     // The session from which each signal was sent.
     let mut from: BTreeMap<Op, u32> = BTreeMap::new();
@@ -161,17 +155,14 @@ fn follows(run: &Run, (group, channel): (Group, Option<Channel>), (asked, heard)
 /// Whether a user was certainly no member of a group from one moment to another: never let in, or out by an end that was
 /// answered before, with no join that may have come after it.
 fn is_out(run: &Run, group: Group, user: User, (from_us, to_us): (u64, u64)) -> bool {
-    let joins = run.ops.values().filter(|asked| {
-        asked.ask == Ask::Join { group } && asked.client.user() == user && asked.may_have_happened()
-    });
-    let joined_us = joins.filter(|join| join.at_us <= to_us).map(Asked::ends_us).max();
+    let joined_us = joins(run, group, user)
+        .filter(|join| join.at_us <= to_us)
+        .map(Asked::ends_us)
+        .max();
     let ended =
         |end: &&Asked| end.answered_us() < from_us && !matches!(end.answer(), Some(Answer::Refused { .. }));
-    let ends = [FenceKind::Kick, FenceKind::Left].map(|kind| causes(run, group, user, kind));
-    let ended_us = ends
-        .iter()
-        .flatten()
-        .filter(|end| ended(end))
+    let ended_us = departures(run, group, user)
+        .filter(ended)
         .map(|end| end.at_us)
         .max();
     user != world::CREATOR
@@ -190,15 +181,10 @@ fn started_us(run: &Run, heard: &Heard) -> u64 {
 /// a join may have been under way since.
 fn out_since(run: &Run, group: Group, user: User, at_us: u64) -> Option<u64> {
     let kicks = run.ops.values().filter(|asked| {
-        let done =
-            matches!(asked.answer(), Some(Answer::Fenced { pending, more: 0, .. }) if pending.is_empty());
-        asked.ask == Ask::Kick { group, user } && done && asked.answered_us() < at_us
+        asked.ask == Ask::Kick { group, user } && asked.is_fenced_everywhere() && asked.answered_us() < at_us
     });
-    let joins: Vec<&Asked> = run
-        .ops
-        .values()
-        .filter(|asked| asked.ask == Ask::Join { group } && asked.client.user() == user)
-        .filter(|join| join.may_have_happened() && join.at_us <= at_us)
+    let joins: Vec<&Asked> = joins(run, group, user)
+        .filter(|join| join.at_us <= at_us)
         .collect();
     let lasting = kicks.filter(|kick| joins.iter().all(|join| join.ends_us() < kick.at_us));
     lasting.map(Asked::answered_us).min()
@@ -298,7 +284,7 @@ mod tests {
     fn is_fine(to: Option<User>, tell: impl Fn(&mut Story, Op)) -> bool {
         let (mut story, op) = sent(to);
         tell(&mut story, op);
-        story.judged(INVARIANT).is_ok()
+        story.judged(check).is_ok()
     }
 
     #[test]
@@ -357,7 +343,7 @@ mod tests {
                 connection: 1,
             };
             story.event(Host::Client(D1), what);
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine, "{joins} {kicked}");
+            assert_eq!(story.judged(check).is_ok(), fine, "{joins} {kicked}");
         }
     }
 
@@ -373,7 +359,7 @@ mod tests {
             }
             let op = story.ask(D0, signal(None));
             hears(&mut story, D1, Some(op), 1);
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine, "{back}");
+            assert_eq!(story.judged(check).is_ok(), fine, "{back}");
             let mut sends = Story::new();
             sends.kicked(D1.user(), 3);
             if back {
@@ -381,7 +367,7 @@ mod tests {
             }
             let op = sends.ask(D1, signal(None));
             sends.answer(D1, op, Answer::Done);
-            assert_eq!(sends.judged(INVARIANT).is_ok(), fine, "{back}");
+            assert_eq!(sends.judged(check).is_ok(), fine, "{back}");
         }
     }
 
@@ -392,6 +378,6 @@ mod tests {
         entry.hash = BodyHash::of(&qualities::signal_body(op));
         entry.key = ClientMessageId(0);
         story.logged(&[entry]);
-        assert!(story.judged(INVARIANT).is_err());
+        assert!(story.judged(check).is_err());
     }
 }

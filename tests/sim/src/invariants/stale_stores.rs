@@ -2,17 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use super::{Invariant, Violation};
+use super::Violation;
 use crate::history::{Host, What};
 use crate::run::Run;
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "stale_stores",
-    clause: "SE-5.1-M2",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     let mut undetected = BTreeMap::new();
     for (place, event) in run.history.events().iter().enumerate() {
         let Host::Core(node) = event.host else { continue };
@@ -47,7 +41,7 @@ mod tests {
         events
             .into_iter()
             .for_each(|what| story.event(Host::Core(1), what));
-        story.judged(INVARIANT)
+        story.judged(check)
     }
 
     #[test]

@@ -4,17 +4,11 @@
 
 use std::collections::BTreeMap;
 
-use super::{Invariant, Violation};
+use super::Violation;
 use crate::dumps::{Committed, Dump};
 use crate::run::Run;
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "state_machine_safety",
-    clause: "SE-5.1-M7",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     if let (_, Some(((one, at_one), (two, at_two)))) = Committed::of(&run.logs.dumps) {
         let text = format!(
             "shard {}: node {} has committed {one:?}, node {} has committed {two:?}",
@@ -58,7 +52,7 @@ mod tests {
     fn judged(one: Replica, two: Replica) -> Result<(), Violation> {
         let mut story = Story::new();
         story.logs = logs(vec![dump(1, one), dump(2, two)]);
-        story.judged(INVARIANT)
+        story.judged(check)
     }
 
     fn applied(terms: &[u64], upto: u64, value: &'static [u8]) -> Replica {

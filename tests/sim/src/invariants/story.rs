@@ -12,7 +12,7 @@ use crate::history::{
     Anchor, Answer, Ask, BodyHash, Channel, Client, Direction, FenceKind, From, Group, History, Host, Op,
     Page, Phase, Seen, Start, Sub, User, What,
 };
-use crate::invariants::{Invariant, Violation, counted};
+use crate::invariants::{Check, Violation, counted};
 use crate::logs::{ChannelLog, Fence, FinalLogs, GroupFences, Replica, Stored};
 use crate::remains::Remains;
 use crate::run::Run;
@@ -83,6 +83,18 @@ pub(super) fn position(seq: u64) -> Position {
     }
 }
 
+/// A page of unchanged messages.
+pub(super) fn page(prev: u64, head: u64, entries: &[Seen]) -> Page {
+    Page {
+        epoch: EPOCH,
+        prev: Seq(prev),
+        head: Seq(head),
+        oldest: Seq(1),
+        entries: entries.to_vec(),
+        shown: vec![MESSAGE; entries.len()],
+    }
+}
+
 impl Story {
     /// Three replicas of one shard, every channel with an empty log.
     pub fn new() -> Self {
@@ -144,17 +156,24 @@ impl Story {
         self.event(Host::Client(client), What::Answered(op, answer));
     }
 
+    /// A request and its answer.
+    pub fn exchange(&mut self, client: Client, ask: Ask, answer: Answer) {
+        let op = self.ask(client, ask);
+        self.answer(client, op, answer);
+    }
+
     pub fn send(&mut self, client: Client, key: u64) -> Op {
         self.send_body(client, key, key)
     }
 
     pub fn send_body(&mut self, client: Client, key: u64, body: u64) -> Op {
-        let ask = Ask::Send {
-            channel: C0,
-            key: ClientMessageId(key),
-            hash: BodyHash(body),
-        };
-        self.ask(client, ask)
+        let (channel, key, hash) = (C0, ClientMessageId(key), BodyHash(body));
+        self.ask(client, Ask::Send { channel, key, hash })
+    }
+
+    pub fn send_in(&mut self, channel: Channel, client: Client, key: u64) -> Op {
+        let (key, hash) = (ClientMessageId(key), BodyHash(key));
+        self.ask(client, Ask::Send { channel, key, hash })
     }
 
     pub fn acked(&mut self, client: Client, op: Op, seq: u64, repeat: bool) {
@@ -225,22 +244,11 @@ impl Story {
 
     /// The same of another channel.
     pub fn paged_in(&mut self, channel: Channel, client: Client, entries: &[(Seen, Shown)]) {
-        let (anchor, direction, limit) = (Anchor::Seq(Seq(0)), Direction::After, 0);
-        let ask = Ask::Page {
-            channel,
-            anchor,
-            direction,
-            limit,
-        };
-        let op = self.ask(client, ask);
-        let (entries, shown) = entries.iter().copied().unzip();
+        let op = self.ask_page(channel, client, (Anchor::Seq(Seq(0)), Direction::After));
+        let (entries, shown): (Vec<Seen>, _) = entries.iter().copied().unzip();
         let page = Page {
-            epoch: EPOCH,
-            prev: Seq(0),
-            head: Seq(99),
-            oldest: Seq(1),
-            entries,
             shown,
+            ..page(0, 99, &entries)
         };
         self.answer(client, op, Answer::Page(page));
     }
@@ -250,24 +258,17 @@ impl Story {
     }
 
     pub fn join(&mut self, client: Client) {
-        let op = self.ask(client, Ask::Join { group: Group(0) });
-        self.answer(client, op, Answer::Done);
+        self.exchange(client, Ask::Join { group: Group(0) }, Answer::Done);
     }
 
     pub fn leave(&mut self, client: Client) {
-        let op = self.ask(client, Ask::Leave { group: Group(0) });
-        self.answer(client, op, Answer::Done);
+        self.exchange(client, Ask::Leave { group: Group(0) }, Answer::Done);
     }
 
     /// The creator kicks `user`, and is told that it is done.
     pub fn kicked(&mut self, user: User, version: u64) {
-        let op = self.ask(
-            D0,
-            Ask::Kick {
-                group: Group(0),
-                user,
-            },
-        );
+        let group = Group(0);
+        let op = self.ask(D0, Ask::Kick { group, user });
         self.fenced(op, version);
     }
 
@@ -296,20 +297,21 @@ impl Story {
         self.answer(D0, op, answer);
     }
 
-    pub fn subscribed(&mut self, client: Client, sub: u32, from: From, (start, at): (Start, u64)) {
-        let sub = Sub(sub);
-        let ask = Ask::Subscribe {
-            sub,
-            channel: C0,
-            from,
-        };
-        let op = self.ask(client, ask);
-        let answer = Answer::Subscribed {
-            start,
-            at: position(at),
-            head: Seq(at),
-        };
-        self.answer(client, op, answer);
+    pub fn subscribed(&mut self, client: Client, sub: u32, from: From, began: (Start, u64)) {
+        self.subscribed_in(C0, client, sub, from, began);
+    }
+
+    pub fn subscribed_in(
+        &mut self,
+        channel: Channel,
+        client: Client,
+        sub: u32,
+        from: From,
+        (start, at): (Start, u64),
+    ) {
+        let (sub, head, at) = (Sub(sub), Seq(at), position(at));
+        let op = self.ask(client, Ask::Subscribe { sub, channel, from });
+        self.answer(client, op, Answer::Subscribed { start, at, head });
     }
 
     pub fn delivered(&mut self, client: Client, sub: u32, prev: u64, entry: Seen) {
@@ -328,26 +330,26 @@ impl Story {
     pub fn page(
         &mut self,
         client: Client,
-        (anchor, direction): (Anchor, Direction),
-        page: (u64, u64, &[Seen]),
+        from: (Anchor, Direction),
+        (prev, head, entries): (u64, u64, &[Seen]),
     ) {
+        let op = self.ask_page(C0, client, from);
+        self.answer(client, op, Answer::Page(page(prev, head, entries)));
+    }
+
+    pub fn ask_page(
+        &mut self,
+        channel: Channel,
+        client: Client,
+        (anchor, direction): (Anchor, Direction),
+    ) -> Op {
         let ask = Ask::Page {
-            channel: C0,
+            channel,
             anchor,
             direction,
             limit: 0,
         };
-        let op = self.ask(client, ask);
-        let (prev, head, entries) = page;
-        let page = Page {
-            epoch: EPOCH,
-            prev: Seq(prev),
-            head: Seq(head),
-            oldest: Seq(1),
-            entries: entries.to_vec(),
-            shown: vec![MESSAGE; entries.len()],
-        };
-        self.answer(client, op, Answer::Page(page));
+        self.ask(client, ask)
     }
 
     /// Puts entries into every replica's log of the first channel; entry `n` at Raft index `10 n`.
@@ -405,8 +407,8 @@ impl Story {
     }
 
     /// What `invariant` says of the story.
-    pub fn judged(self, invariant: Invariant) -> Result<(), Violation> {
-        (invariant.check)(&self.run())
+    pub fn judged(self, invariant: Check) -> Result<(), Violation> {
+        invariant(&self.run())
     }
 }
 
@@ -416,15 +418,8 @@ pub(super) fn good() -> Story {
     story.join(D1);
     for client in world::clients() {
         for channel in world::channels() {
-            let sub = Sub(100 + 10 * u32::from(client.0) + u32::from(channel.0));
-            if channel == C0 {
-                story.subscribed(client, sub.0, From::Head, (Start::Head, 0));
-                continue;
-            }
-            let from = From::Head;
-            let op = story.ask(client, Ask::Subscribe { sub, channel, from });
-            let (start, at, head) = (Start::Head, position(0), Seq(0));
-            story.answer(client, op, Answer::Subscribed { start, at, head });
+            let sub = 100 + 10 * u32::from(client.0) + u32::from(channel.0);
+            story.subscribed_in(channel, client, sub, From::Head, (Start::Head, 0));
         }
     }
     let (first, second, third) = (seen(User(1), 1), seen(User(0), 2), seen(User(1), 3));

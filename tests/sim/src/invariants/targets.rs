@@ -7,20 +7,14 @@ use std::collections::BTreeMap;
 use throng_protocol::block::Block;
 use throng_protocol::ids::Seq;
 
-use super::{Invariant, Violation, log};
+use super::{Violation, log};
 use crate::history::{Answer, Ask, Channel, Page, User, Way};
 use crate::logs::{ChannelLog, Stored};
 use crate::qualities;
 use crate::run::{Asked, Run};
 use crate::world;
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "targets",
-    clause: "QU-5.4-M5",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     for sighting in run.sightings() {
         let log = log(run, sighting.channel)?;
         // What is not in the log is judged by `one_order`.
@@ -62,7 +56,7 @@ fn check(run: &Run) -> Result<(), Violation> {
                 _ => Ok(()),
             };
             judged.map_err(|why| {
-                let event = asked.answers.first().map_or(asked.event, |(_, event, _)| *event);
+                let event = asked.answer_event();
                 let text = format!("{} read {channel} from {from} on by {way:?}: {why}", asked.client);
                 Violation::at(event, text)
             })?;
@@ -187,7 +181,7 @@ mod tests {
         let mut story = Story::new();
         story.stored_in(qualities::FOR_SOME, &[(seen, whole)]);
         story.paged_in(qualities::FOR_SOME, clients[client], &[(seen, shown(whole))]);
-        story.judged(INVARIANT)
+        story.judged(check)
     }
 
     #[test]
@@ -217,7 +211,7 @@ mod tests {
         story.changed_in(channel, clients[0], change.0, (SENDER, from.0), Deed::Modify);
         let op = story.ask(clients[client], Ask::Read { channel, way, from });
         story.answer(clients[client], op, answer);
-        story.judged(INVARIANT)
+        story.judged(check)
     }
 
     /// A page with the message, the change, or both.
@@ -267,7 +261,7 @@ mod tests {
             let mut story = Story::new();
             let channel = qualities::FOR_SOME;
             story.changed_in(channel, client, 9, (SENDER, seen.seq.0), Deed::Set(1));
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine, "{client}");
+            assert_eq!(story.judged(check).is_ok(), fine, "{client}");
         }
     }
 }

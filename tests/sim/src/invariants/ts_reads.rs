@@ -2,17 +2,11 @@
 
 use throng_protocol::ids::Seq;
 
-use super::{Invariant, Violation, log};
+use super::{Violation, log};
 use crate::history::{Anchor, Ask, Direction};
 use crate::run::Run;
 
-pub const INVARIANT: Invariant = Invariant {
-    name: "ts_reads",
-    clause: "SY-6.4-M7",
-    check,
-};
-
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     for (asked, channel, page) in run.pages() {
         let Ask::Page {
             anchor: Anchor::Ts(ts),
@@ -39,7 +33,7 @@ fn check(run: &Run) -> Result<(), Violation> {
             }
         };
         if !dense || !beside {
-            let event = asked.answers.first().map_or(asked.event, |(_, event, _)| *event);
+            let event = asked.answer_event();
             let text = format!(
                 "{} asked {channel} for {direction:?} {ts:?} and got {seqs:?} of {}; up to the stamp the log has {}",
                 asked.client,
@@ -66,7 +60,7 @@ mod tests {
         let page: Vec<_> = seqs.iter().map(|seq| seen(User(1), *seq)).collect();
         let prev = seqs.first().map_or(0, |first| first - 1);
         story.page(D1, (Anchor::Ts(ts), direction), (prev, 4, &page));
-        story.judged(INVARIANT).is_ok()
+        story.judged(check).is_ok()
     }
 
     #[test]

@@ -15,18 +15,11 @@ use std::collections::BTreeSet;
 use throng_protocol::ids::Seq;
 
 use super::hidden::hidden;
-use super::{Invariant, Violation, log};
-use crate::changes::Deed;
+use super::{Violation, log};
 use crate::history::{Answer, Ask, Channel, User};
 use crate::logs::Stored;
 use crate::run::{Asked, Run};
 use crate::{qualities, world};
-
-pub const INVARIANT: Invariant = Invariant {
-    name: "unread",
-    clause: "UN-5.9-M1",
-    check,
-};
 
 /// What a user was told of a channel.
 struct UnreadAnswer<'a> {
@@ -37,13 +30,9 @@ struct UnreadAnswer<'a> {
     count: u64,
 }
 
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     for told in all(run) {
-        let event = told
-            .asked
-            .answers
-            .first()
-            .map_or(told.asked.event, |(_, event, _)| *event);
+        let event = told.asked.answer_event();
         let judged = told.judge_places(run).and_then(|()| {
             let log = log(run, told.channel).map_err(|violation| violation.text)?;
             told.judge_count(run, &log.entries)
@@ -209,15 +198,10 @@ impl UnreadAnswer<'_> {
 
     /// Messages that some changes were to take away.
     fn removed(&self, run: &Run, which: impl Fn(&Asked) -> bool) -> BTreeSet<Seq> {
-        let removes = run.ops.values().filter_map(|asked| match asked.ask {
-            Ask::Change { channel, change, .. }
-                if channel == self.channel && matches!(change.deed, Deed::Recall | Deed::Delete) =>
-            {
-                which(asked).then_some(change.target.seq)
-            }
-            _ => None,
+        let removes = run.changes().filter(|((channel, ..), change, asked)| {
+            *channel == self.channel && change.deed.ends() && which(asked)
         });
-        removes.collect()
+        removes.map(|(_, change, _)| change.target.seq).collect()
     }
 
     /// Where the first count ended: what was written after that, was written when its shard knew what is unread.
@@ -255,7 +239,7 @@ mod tests {
             story.answer(D1, op, Answer::ReadUpTo(upto));
             marked(&mut story, D2, 7);
             told(&mut story, D1, read, 20, 0);
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine, "{read}");
+            assert_eq!(story.judged(check).is_ok(), fine, "{read}");
         }
     }
 
@@ -279,13 +263,13 @@ mod tests {
         for (count, fine) in [(all, true), (all - 1, false), (all + 1, false), (0, false)] {
             let (mut story, _) = written();
             told(&mut story, D0, 0, 20, count);
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine, "{count} of {all}");
+            assert_eq!(story.judged(check).is_ok(), fine, "{count} of {all}");
         }
         // One's own never count.
         for (count, fine) in [(0, true), (1, false)] {
             let (mut story, _) = written();
             told(&mut story, D2, 0, 20, count);
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine, "{count}");
+            assert_eq!(story.judged(check).is_ok(), fine, "{count}");
         }
     }
 
@@ -296,7 +280,7 @@ mod tests {
             marked(&mut story, D1, 7);
             marked(&mut story, D1, 4);
             told(&mut story, D2, read, 20, 0);
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine, "{read}");
+            assert_eq!(story.judged(check).is_ok(), fine, "{read}");
         }
     }
 
@@ -314,7 +298,7 @@ mod tests {
             let op = story.ask(D0, ask);
             let head = Seq(head);
             story.answer(D0, op, Answer::Unread { read, head, count });
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine, "{count} up to {head}");
+            assert_eq!(story.judged(check).is_ok(), fine, "{count} up to {head}");
         }
     }
 
@@ -325,7 +309,7 @@ mod tests {
             story.logged(&[spoken(User(1), 20).0]);
             story.sent(D1, 20);
             told(&mut story, D2, 0, head, 0);
-            assert_eq!(story.judged(INVARIANT).is_ok(), fine, "{head}");
+            assert_eq!(story.judged(check).is_ok(), fine, "{head}");
         }
     }
 }

@@ -8,18 +8,12 @@ use std::collections::BTreeMap;
 use throng_protocol::rate_limit::Kind;
 use throng_protocol::sort;
 
-use super::{Invariant, Violation};
+use super::Violation;
 use crate::history::{Answer, Ask, User, What};
 use crate::net::Us;
 use crate::rate_limits::Fixed;
 use crate::run::{Key, Run};
 use crate::world;
-
-pub const INVARIANT: Invariant = Invariant {
-    name: "within_limits",
-    clause: "RL-8.2-M1",
-    check,
-};
 
 /// The time that a node may take to load a limit that it has applied.
 const LOADED_US: Us = 500_000;
@@ -39,7 +33,7 @@ struct Admitted {
     event: usize,
 }
 
-fn check(run: &Run) -> Result<(), Violation> {
+pub(super) fn check(run: &Run) -> Result<(), Violation> {
     for event in run.history.events() {
         let What::RateLimited(limit) = event.what else {
             continue;
@@ -167,7 +161,7 @@ mod tests {
             story.wait(wait_us);
             story.event(Host::World, what.clone());
             story.sent(D0, 2);
-            assert_eq!(story.judged(INVARIANT).is_ok(), is_fine, "{wait_us} {what:?}");
+            assert_eq!(story.judged(check).is_ok(), is_fine, "{wait_us} {what:?}");
         }
     }
 
@@ -178,9 +172,9 @@ mod tests {
         story.sent(Client(5), 2);
         story.sent(D0, 3);
         story.sent(D0, 4);
-        assert_eq!(story.judged(INVARIANT), Ok(()));
+        assert_eq!(story.judged(check), Ok(()));
         let mut story = limited(Kind::SlowMode);
         story.sent(D2, 2);
-        assert!(story.judged(INVARIANT).is_err());
+        assert!(story.judged(check).is_err());
     }
 }

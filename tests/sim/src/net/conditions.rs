@@ -70,6 +70,16 @@ impl Conditions {
         self.cuts.insert((from, to));
     }
 
+    /// Cuts both directions between each host of one side and each other host of the second.
+    pub fn separate(&mut self, side: &[HostId], others: &[HostId]) {
+        for &one in side {
+            for &other in others.iter().filter(|other| **other != one) {
+                self.cut(one, other);
+                self.cut(other, one);
+            }
+        }
+    }
+
     /// Everything reaches everybody.
     pub fn heal(&mut self) {
         self.cuts.clear();

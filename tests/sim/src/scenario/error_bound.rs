@@ -14,6 +14,7 @@ use throng_protocol::cluster::NamedRule;
 use throng_protocol::rate_limit::{Kind, Limit, Rule, Scope, Target};
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
+use super::kit::SECOND;
 use super::testbed::{App, Testbed};
 use super::{Findings, Options, Scenario};
 use crate::cluster::{CORES, EDGES};
@@ -37,8 +38,6 @@ const TOLERANCE: f64 = 0.1;
 /// A step that a node's wall clock follows at once, and one that it ignores for some minutes.
 const CLOCK_STEP_MS: i64 = 900;
 const CLOCK_LEAP_MS: i64 = 3_600_000;
-
-const SECOND: Duration = Duration::from_secs(1);
 
 /// The load of one app.
 struct Load {
@@ -91,34 +90,26 @@ fn run(options: Options, findings: &mut Findings) -> Result<()> {
     script.judge("steady", &EXACT);
 
     for jump_ms in [CLOCK_STEP_MS, CLOCK_STEP_MS, -CLOCK_LEAP_MS] {
-        script
-            .testbed
-            .cores
-            .iter_mut()
-            .for_each(|core| core.host.jump(jump_ms));
+        script.jump(jump_ms);
         script.testbed.run_for(2 * SECOND);
     }
-    script
-        .testbed
-        .cores
-        .iter_mut()
-        .for_each(|core| core.host.jump(CLOCK_LEAP_MS));
+    script.jump(CLOCK_LEAP_MS);
     script.judge("clock jumps", &EXACT);
 
     // Both ends of the link still commit through the third node, which is debited by both.
-    script.cut(0, &[1]);
+    script.testbed.cut(0, 1);
     script.testbed.run_for(6 * SECOND);
     script.judge("one link cut", &faulty(2.0, 0.0));
     script.heal()?;
 
-    script.cut(0, &[1, 2]);
+    script.testbed.isolate(script.testbed.cores[0].host.id);
     script.testbed.run_for(4 * SECOND);
     script.judge("one node isolated", &faulty(1.0, 1.0));
     script.heal()?;
 
-    script.testbed.cores[0].crash();
+    script.testbed.crash_core(0);
     script.testbed.run_for(2 * SECOND);
-    script.testbed.restart(0)?;
+    script.testbed.start_core(0);
     script.testbed.await_ready()?;
     script.testbed.spread_leaders()?;
     script.testbed.run_for(3 * SECOND);
@@ -147,9 +138,7 @@ impl<'a> Script<'a> {
             testbed.set_limit(&app, NamedRule { rule, names: None })?;
             loads.push(load);
         }
-        senders
-            .into_iter()
-            .for_each(|sender| testbed.clients.spawn(sender));
+        senders.into_iter().for_each(|sender| drop(testbed.spawn(sender)));
         let began = testbed.net.now();
         Ok(Self {
             testbed,
@@ -160,20 +149,14 @@ impl<'a> Script<'a> {
         })
     }
 
-    /// Cuts the links between one core node and others, in both directions. The edges still reach all.
-    fn cut(&self, place: usize, others: &[usize]) {
-        let host = |place: usize| self.testbed.cores[place].host.id;
-        self.testbed.net.set(|net| {
-            for other in others {
-                net.cut(host(place), host(*other));
-                net.cut(host(*other), host(place));
-            }
-        });
+    /// Moves the wall clocks of all core nodes.
+    fn jump(&mut self, ms: i64) {
+        self.testbed.cores.iter_mut().for_each(|core| core.host.jump(ms));
     }
 
     /// Heals the partition, and checks that the limit holds again, with no leader locked out.
     fn heal(&mut self) -> Result<()> {
-        self.testbed.net.set(|net| net.heal());
+        self.testbed.heal();
         self.testbed.await_ready()?;
         self.testbed.spread_leaders()?;
         // Links resume at their next retransmission.
@@ -212,7 +195,7 @@ impl Load {
         testbed: &mut Testbed,
         app: &App,
     ) -> Result<Vec<impl Future<Output = ()> + Send + use<>>> {
-        let sessions = testbed.connect(app, CREATOR, SESSIONS as usize)?;
+        let sessions = testbed.connect(app.name, CREATOR, SESSIONS as usize)?;
         let mut senders = Vec::new();
         for (place, shard) in testbed.message_shards().into_iter().enumerate() {
             let channel = testbed.add_channels(app, shard, 1)?.remove(0);

@@ -10,25 +10,19 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
-use anyhow::{Result, bail};
+use anyhow::Result;
 use parking_lot::Mutex;
-use rand::rngs::StdRng;
+use throng_protocol::placement::DataPlane;
 use tokio::sync::mpsc;
-use tokio::time::sleep;
 
 use self::consumers::{Consumer, Health};
 use self::hosting::{ApiCall, Hosting};
 use self::journal::Journal;
-use self::script::Stage;
+use self::workload::Workload;
+use super::kit::{Env, MS, SECOND, Stage, extend, wait};
 use super::{Findings, Options, Scenario};
-use crate::cluster::Core;
-use crate::invariants::replicas;
-use crate::net::{Network, Us};
-use crate::rng;
-use crate::simulation::Simulation;
-use crate::summary::Counts;
+use crate::net::Us;
 
 mod consumers;
 mod hosting;
@@ -38,14 +32,13 @@ mod workload;
 
 pub(crate) const SCENARIO: Scenario = Scenario { name: "events", run };
 
-const MS: Us = 1_000;
-const SECOND: Us = 1_000 * MS;
+/// The longest that one step of the script may take.
+const STEP_MAX: Us = 120 * SECOND;
 
 /// The state that outlives crashes: that of the apps' back ends.
 #[derive(Debug)]
 struct World {
-    net: Network,
-    seed: u64,
+    env: Env,
     /// The Server API of each core node that has started, by its id.
     nodes: Mutex<BTreeMap<u8, mpsc::Sender<ApiCall>>>,
     /// A consumer without an entry is healthy.
@@ -53,61 +46,33 @@ struct World {
     /// The time by which all wall clocks were advanced.
     skipped_ms: Mutex<u64>,
     journal: Mutex<Journal>,
+    /// Locked by the step that writes.
+    workload: tokio::sync::Mutex<Workload>,
 }
 
-fn run(Options { seed, .. }: Options, findings: &mut Findings) -> Result<()> {
-    let mut simulation = Simulation::without_workload(seed, Core::with_fewest_shards);
+extend!(World, env: Env);
+
+fn run(options: Options, findings: &mut Findings) -> Result<()> {
+    let mut stage = Stage::new(options, STEP_MAX)?.with_shards(DataPlane::Message, 1);
     let world = Arc::new(World {
-        net: simulation.net.clone(),
-        seed,
+        env: stage.env.clone(),
         nodes: Mutex::default(),
         health: Mutex::default(),
         skipped_ms: Mutex::default(),
-        journal: Mutex::default(),
+        journal: Mutex::new(Journal::new(stage.env.tallies.clone())),
+        workload: Default::default(),
     });
-    for core in &mut simulation.cores {
+    for core in &mut stage.cores {
         let (world, node) = (Arc::clone(&world), core.id);
         core.guest = Some(Arc::new(Hosting { world, node }));
     }
-    let ran = Stage::new(&mut simulation, &world).and_then(Stage::play);
-    simulation.flush();
-    let outcome = simulation.finish();
-
-    let journal = std::mem::take(&mut *world.journal.lock());
-    let digest = journal.digest();
-    journal.report(outcome.lasted, findings);
-    let Counts {
-        crashes, partitions, ..
-    } = Counts::of(&outcome.run);
-    let equal = (replicas::INVARIANT.check)(&outcome.run).map_err(|violation| violation.text);
-    let figure = format!(
-        "equal replicas after {} s, {crashes} crashes, {partitions} partitions and deliveries with the digest {digest:016x}: {equal:?}",
-        outcome.lasted / SECOND
-    );
-    findings.check(equal.is_ok(), figure);
-    match outcome.broken {
-        Some(reason) => bail!(reason),
-        None => ran,
-    }
-}
-
-impl World {
-    fn now(&self) -> Us {
-        self.net.now()
-    }
-
-    /// A random stream for an activity that starts now.
-    fn random(&self, activity: &str) -> StdRng {
-        rng::stream(self.seed, &format!("events: {activity} at {}", self.now()))
-    }
-
-    async fn wait(&self, time: Us) {
-        sleep(Duration::from_micros(time)).await;
-    }
-
-    /// Counts a check. `seen` describes it if it fails.
-    fn check(&self, subject: &'static str, holds: bool, seen: impl FnOnce() -> String) {
-        let now = self.now();
-        self.journal.lock().tallies.check(subject, now, holds, seen);
-    }
+    let played = script::play(&mut stage, &world);
+    stage.flush();
+    let (outcome, journal) = (stage.finish(), world.journal.lock());
+    journal.compare(outcome.lasted);
+    findings
+        .figures
+        .push(format!("digest of the deliveries: {:016x}", journal.digest()));
+    world.check_invariants(&outcome, &["replicas"]);
+    world.conclude(findings, outcome, played)
 }

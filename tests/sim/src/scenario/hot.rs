@@ -12,26 +12,20 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::Result;
 use parking_lot::Mutex;
-use rand::rngs::StdRng;
 use throng_client::{ChannelId, Client as Sdk, Entry, GroupId, Seq, UserId};
-use throng_protocol::ids::{AppId, ShardId};
-use tokio::time::sleep;
+use throng_protocol::ids::ShardId;
+use throng_protocol::placement::DataPlane;
 
 use self::access::Access;
 use self::device::Device;
 use self::traffic::Journal;
-use super::tallies::Tallies;
+use super::kit::{Env, MS, SECOND, Stage, extend, wait};
 use super::{Findings, Options, Scenario};
-use crate::clients::BackEnd;
-use crate::cluster::Core;
 use crate::history::User;
-use crate::net::{Network, Us};
-use crate::rng;
-use crate::simulation::Simulation;
+use crate::net::Us;
 
 mod access;
 mod device;
@@ -43,9 +37,6 @@ mod views;
 mod wire;
 
 pub(crate) const SCENARIO: Scenario = Scenario { name: "hot", run };
-
-const MS: Us = 1_000;
-const SECOND: Us = 1_000 * MS;
 
 /// The longest that one step of the script may take.
 const STEP_MAX: Us = 120 * SECOND;
@@ -64,14 +55,11 @@ const USERS: [User; 6] = [OWNER, ALICE, BOB, GUEST, MUTED, OUTCAST];
 /// The app's back end and all clients, which share one host and so one clock.
 #[derive(Debug)]
 struct World {
-    net: Network,
-    seed: u64,
-    app: AppId,
+    env: Env,
     group: GroupId,
     channel: ChannelId,
     /// The channel's shard.
     shard: ShardId,
-    back_end: BackEnd,
     /// One session per user that subscribes to nothing, by user.
     sessions: Vec<Sdk>,
     devices: Vec<Arc<Device>>,
@@ -79,60 +67,27 @@ struct World {
     access: tokio::sync::Mutex<Access>,
     journal: Mutex<Journal>,
     log: Mutex<Log>,
-    tallies: Mutex<Tallies>,
 }
 
 /// The entries as the owner's stream has received them, including those that retention has removed since.
 #[derive(Debug, Default)]
 struct Log(BTreeMap<Seq, Entry>);
 
-fn run(Options { seed, .. }: Options, findings: &mut Findings) -> Result<()> {
-    let mut simulation = Simulation::without_workload(seed, Core::with_fewest_shards);
-    let (host, net) = (simulation.boot()?, simulation.net.clone());
-    let set_up = simulation.spawn(setup::run(net, host, seed));
-    let world = simulation.wait_for(set_up, STEP_MAX);
-    let world = world.context("the setup hangs")??;
-    let ran = rounds::play(&mut simulation, &world);
-    let outcome = simulation.finish();
+extend!(World, env: Env);
 
-    let cases = frames::check(&world)?;
-    std::mem::take(&mut *world.tallies.lock()).report(findings);
-    for (case, count) in cases {
-        findings.check(count > 0, format!("{case}: {count}"));
-    }
-    let (entries, seconds) = (world.log.lock().0.len(), outcome.lasted / SECOND);
-    findings.check(entries > 0, format!("entries in {seconds} s: {entries}"));
-    match outcome.broken {
-        Some(reason) => bail!(reason),
-        None => ran,
-    }
-}
-
-async fn wait(time: Us) {
-    sleep(Duration::from_micros(time)).await;
-}
-
-fn user_id(user: User) -> UserId {
-    user.id().expect("invariant: the scenario's names are valid")
+fn run(options: Options, findings: &mut Findings) -> Result<()> {
+    let mut stage = Stage::new(options, STEP_MAX)?.with_shards(DataPlane::Message, 1);
+    let world = stage.set_up(setup::run)?;
+    let played = rounds::play(&mut stage, &world);
+    let outcome = stage.finish();
+    frames::check(&world)?;
+    world.tallies.count("entries", world.log.lock().0.len());
+    world.conclude(findings, outcome, played)
 }
 
 impl World {
-    fn now(&self) -> Us {
-        self.net.now()
-    }
-
     fn session(&self, user: User) -> &Sdk {
         &self.sessions[usize::from(user.0)]
-    }
-
-    /// A random stream for an activity that starts now.
-    fn random(&self, activity: &str) -> StdRng {
-        rng::stream(self.seed, &format!("hot: {activity} at {}", self.now()))
-    }
-
-    /// Counts a check. `seen` describes it if it fails.
-    fn check(&self, subject: &'static str, holds: bool, seen: impl FnOnce() -> String) {
-        self.tallies.lock().check(subject, self.now(), holds, seen);
     }
 }
 
@@ -143,7 +98,7 @@ impl Log {
             change if change.target != Seq(0) => self.0.get(&change.target)?,
             message => message,
         };
-        let (user, targets) = (user_id(user), targets(message));
+        let (user, targets) = (user.id(), targets(message));
         Some(targets.is_empty() || targets.contains(&user) || message.sender == user)
     }
 }

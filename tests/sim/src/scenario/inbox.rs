@@ -11,26 +11,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::Result;
 use parking_lot::Mutex;
-use rand::rngs::StdRng;
-use throng_client::{ChannelList, Client as Sdk, GroupId, Seq, UserNumber};
-use throng_protocol::ids::AppId;
-use throng_protocol::placement::ClusterMap;
+use throng_client::{ChannelList, Client as Sdk, GroupId, Seq};
+use throng_protocol::placement::{ClusterMap, DataPlane};
 
-use self::device::{Device, Dialer};
-use self::faults::Stage;
+use self::device::Device;
 use self::model::{Group, Model};
-use super::tallies::Tallies;
+use super::kit::{Env, MS, RETRY_PAUSE, SECOND, Stage, extend, wait};
 use super::{Findings, Options, Scenario};
-use crate::clients::BackEnd;
-use crate::cluster::Core;
 use crate::history::User;
 use crate::net::Us;
-use crate::rng;
-use crate::simulation::Simulation;
+use crate::requests::Member;
 
 mod audit;
 mod changes;
@@ -44,24 +37,16 @@ mod traffic;
 
 pub(crate) const SCENARIO: Scenario = Scenario { name: "inbox", run };
 
-const MS: Us = 1_000;
-const SECOND: Us = 1_000 * MS;
-
-/// Before a failed request is repeated.
-const RETRY_PAUSE: Us = 100 * MS;
-
 /// The longest that one step of the script may take.
 const STEP_MAX: Us = 120 * SECOND;
 
 /// The app's back end and all clients, which share one host and so one clock.
 #[derive(Debug)]
 struct World {
-    dialer: Dialer,
-    app: AppId,
-    back_end: BackEnd,
+    env: Env,
     map: ClusterMap,
     /// By user.
-    numbers: Vec<UserNumber>,
+    members: Vec<Member>,
     /// The sessions that write and read fresh lists, by user.
     sessions: Vec<Sdk>,
     devices: Vec<Arc<Device>>,
@@ -74,33 +59,20 @@ struct World {
     /// The groups that take no random change: one is in flight, or a lost attempt may still arrive and undo the next.
     busy: Mutex<BTreeSet<Group>>,
     model: Mutex<Model>,
-    tallies: Mutex<Tallies>,
 }
 
-fn run(Options { seed, .. }: Options, findings: &mut Findings) -> Result<()> {
-    let mut simulation = Simulation::without_workload(seed, Core::with_two_shards_per_plane);
-    let (host, net) = (simulation.boot()?, simulation.net.clone());
-    let set_up = simulation.spawn(setup::run(Dialer { net, host, seed }));
-    let world = simulation
-        .wait_for(set_up, STEP_MAX)
-        .context("the setup hangs")??;
-    let ran = Stage::new(&mut simulation, &world).play();
-    simulation.flush();
-    let audited = audit::run(&world, &simulation.cores);
-    let outcome = simulation.finish();
+extend!(World, env: Env);
 
-    std::mem::take(&mut *world.tallies.lock()).report(findings);
-    for (case, count) in audit::cases(&world) {
-        findings.check(count > 0, format!("{case}: {count}"));
-    }
-    match outcome.broken {
-        Some(reason) => bail!(reason),
-        None => ran.and(audited),
-    }
-}
-
-async fn wait(time: Us) {
-    tokio::time::sleep(Duration::from_micros(time)).await;
+fn run(options: Options, findings: &mut Findings) -> Result<()> {
+    let mut stage = Stage::new(options, STEP_MAX)?
+        .with_shards(DataPlane::Management, 2)
+        .with_shards(DataPlane::Session, 2);
+    let world = stage.set_up(setup::run)?;
+    let played = faults::play(&mut stage, &world);
+    stage.flush();
+    let audited = audit::run(&world, &stage.cores);
+    audit::count_cases(&world);
+    world.conclude(findings, stage.finish(), played.and(audited))
 }
 
 /// Whether the session shards stay down for a whole minute.
@@ -114,21 +86,7 @@ fn has_many_chats(seed: u64) -> bool {
 }
 
 impl World {
-    fn now(&self) -> Us {
-        self.dialer.net.now()
-    }
-
     fn session(&self, user: User) -> &Sdk {
         &self.sessions[usize::from(user.0)]
-    }
-
-    /// A random stream for an activity that starts now.
-    fn random(&self, activity: &str) -> StdRng {
-        rng::stream(self.dialer.seed, &format!("inbox: {activity} at {}", self.now()))
-    }
-
-    /// Counts a check. `seen` describes it if it fails.
-    fn check(&self, subject: &'static str, holds: bool, seen: impl FnOnce() -> String) {
-        self.tallies.lock().check(subject, self.now(), holds, seen);
     }
 }

@@ -11,8 +11,10 @@ use throng_client::SendError;
 use throng_protocol::ids::ChannelId;
 use tokio::time::{Instant, sleep_until};
 
+use super::kit::MS;
 use super::testbed::{App, Testbed};
 use super::{Findings, Options, Scenario};
+use crate::net::Us;
 use crate::world::CREATOR;
 
 pub(super) const SCENARIO: Scenario = Scenario {
@@ -25,7 +27,7 @@ const FLOOD_SESSIONS: usize = 80;
 const FLOOD_CHANNELS: usize = 50;
 
 /// The time that the flood gets to fill all queues.
-const RAMP_UP: Duration = Duration::from_millis(600);
+const RAMP_UP: Us = 600 * MS;
 
 /// The quiet app's sends, and the interval between them. Each has its own channel, so that none waits for another.
 const PROBES: u32 = 60;
@@ -43,7 +45,7 @@ fn run(options: Options, findings: &mut Findings) -> Result<()> {
     let (noisy, quiet) = (testbed.add_app("noisy")?, testbed.add_app("quiet")?);
     let flooded = testbed.add_channels(&noisy, shard, FLOOD_CHANNELS)?;
     let probed = testbed.add_channels(&quiet, shard, PROBES as usize)?;
-    let sessions = testbed.connect(&noisy, CREATOR, FLOOD_SESSIONS)?;
+    let sessions = testbed.connect(noisy.name, CREATOR, FLOOD_SESSIONS)?;
     // Fills the edge's caches of channels and grants.
     testbed.call(probe(quiet.clone(), probed.clone(), 1))??;
     let alone = testbed.call(probe(quiet.clone(), probed.clone(), PROBE_ROUNDS))??;
@@ -62,11 +64,11 @@ fn run(options: Options, findings: &mut Findings) -> Result<()> {
             channel.clone(),
             Arc::clone(&acks),
         );
-        testbed.clients.spawn(async move {
+        drop(testbed.spawn(async move {
             while sdk.send(&group, &channel, BODY).await.is_ok() {
                 acks.fetch_add(1, Ordering::Relaxed);
             }
-        });
+        }));
     }
     testbed.run_for(RAMP_UP);
     acks.store(0, Ordering::Relaxed);

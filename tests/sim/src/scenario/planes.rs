@@ -10,7 +10,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use rand::rngs::StdRng;
@@ -19,13 +18,12 @@ use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::placement::{ClusterMap, DataPlane, META_SHARD};
 
 use self::clients::Clients;
-use super::tallies::Tallies;
-use super::{Findings, Scenario};
+use super::kit::{MS, SECOND, Stage, wait};
+use super::{Findings, Options, Scenario};
 use crate::clients::BackEnd;
-use crate::cluster::{self, Core};
+use crate::cluster::{self};
 use crate::net::Us;
 use crate::rng;
-use crate::simulation::Simulation;
 
 mod clients;
 mod monitor;
@@ -35,17 +33,14 @@ mod rounds;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "planes",
-    run: |options, findings| run(options.seed, None, World::play_outages, findings),
+    run: |options, findings| run(options, None, World::play_outages, findings),
 };
 
 /// The same cluster with grants that expire during an outage of management.
 pub(crate) const GRANT_EXPIRY: Scenario = Scenario {
     name: "grant_expiry",
-    run: |options, findings| run(options.seed, Some(SHORT_GRANT_S), World::play_expiry, findings),
+    run: |options, findings| run(options, Some(SHORT_GRANT_S), World::play_expiry, findings),
 };
-
-const MS: Us = 1_000;
-const SECOND: Us = 1_000 * MS;
 
 /// The longest that one step of the script may take.
 const STEP_MAX: Us = 60 * SECOND;
@@ -57,10 +52,8 @@ const SHORT_GRANT_S: u32 = 60;
 
 /// The cluster and the state of the script.
 struct World {
-    seed: u64,
-    simulation: Simulation,
+    stage: Stage,
     random: StdRng,
-    operator: BackEnd,
     map: ClusterMap,
     clients: Arc<Clients>,
     /// The shards that are down, and since when.
@@ -69,37 +62,22 @@ struct World {
     adapted_at: BTreeMap<ShardId, Us>,
     /// The current round, for error messages.
     round: String,
-    tallies: Tallies,
 }
 
 fn run(
-    seed: u64,
+    options: Options,
     grant_lifetime_s: Option<u32>,
     script: fn(&mut World) -> Result<()>,
     findings: &mut Findings,
 ) -> Result<()> {
-    let mut world = World::start(seed, grant_lifetime_s)?;
-    let ran = script(&mut world).and_then(|()| world.audit());
-    let outcome = world.simulation.finish();
-    world.tallies.report(findings);
-    let acked: usize = world
-        .clients
-        .channels
-        .iter()
-        .map(|channel| channel.journal.lock().acked.len())
-        .sum();
-    findings.check(
-        acked > 0,
-        format!("{acked} messages in {} s", outcome.lasted / SECOND),
-    );
-    match outcome.broken {
-        Some(reason) => bail!(reason),
-        None => ran.context(world.round),
+    let mut world = World::start(options, grant_lifetime_s)?;
+    let played = script(&mut world).and_then(|()| world.audit());
+    let env = world.stage.env.clone();
+    for channel in &world.clients.channels {
+        env.tallies
+            .count("acked messages", channel.journal.lock().acked.len());
     }
-}
-
-async fn wait(time: Us) {
-    tokio::time::sleep(Duration::from_micros(time)).await;
+    env.conclude(findings, world.stage.finish(), played.context(world.round))
 }
 
 /// Whether management stays down for six minutes, which takes most of a run's CPU time.
@@ -132,29 +110,23 @@ async fn balance(operator: BackEnd) -> ClusterMap {
 }
 
 impl World {
-    fn start(seed: u64, grant_lifetime_s: Option<u32>) -> Result<Self> {
-        let mut simulation = Simulation::with_nodes(seed, NODES, |net, id, seed| {
-            let mut core = Core::of_plane(plane_of(id), NODES, net, id, seed);
-            core.grant_lifetime_s = grant_lifetime_s;
-            if is_long(seed) {
+    fn start(options: Options, grant_lifetime_s: Option<u32>) -> Result<Self> {
+        let mut stage = Stage::with_nodes(options, NODES, 2 * STEP_MAX)?
+            .with_shards(DataPlane::Management, 2)
+            .with_shards(DataPlane::Session, 2);
+        for core in &mut stage.cores {
+            (core.plane, core.grant_lifetime_s) = (Some(plane_of(core.id)), grant_lifetime_s);
+            if is_long(options.seed) {
                 core.slow_down();
             }
-            core
-        });
+        }
         // The seed's packet loss stays, but a far region would need looser latency bounds.
-        simulation.net.set(|net| net.far = None);
-        let (host, net) = (simulation.boot()?, simulation.net.clone());
-        simulation.converge();
-        let set_up = simulation.spawn(async move {
-            let operator = BackEnd::new(&net, host)?;
-            let map = balance(operator.clone()).await;
-            let clients = Clients::start(net, host, seed, &operator, &map).await?;
-            anyhow::Ok((operator, map, clients))
-        });
-        let (operator, map, clients) = simulation
-            .wait_for(set_up, 2 * STEP_MAX)
-            .context("the setup hangs")??;
-        tracing::debug!("{} us: {:?}", simulation.now, map.shards);
+        stage.net.set(|net| net.far = None);
+        stage.start_nodes();
+        stage.converge();
+        let map = stage.call(balance(stage.env.back_end.clone()))?;
+        let clients = stage.call(Clients::start(stage.env.clone(), map.clone()))??;
+        tracing::debug!("{} us: {:?}", stage.now, map.shards);
         for shard in map.shards.iter().filter(|shard| shard.id != META_SHARD) {
             let mut planes = shard.voters.iter().map(|node| plane_of(node.0 as u8));
             ensure!(
@@ -163,26 +135,23 @@ impl World {
             );
         }
         Ok(Self {
-            seed,
-            simulation,
-            random: rng::stream(seed, "planes"),
-            operator,
+            stage,
+            random: rng::stream(options.seed, "planes"),
             map,
             clients,
             down: BTreeMap::new(),
             adapted_at: BTreeMap::new(),
             round: "the start".to_owned(),
-            tallies: Tallies::default(),
         })
     }
 
     fn now(&self) -> Us {
-        self.simulation.now
+        self.stage.now
     }
 
     fn run_until(&mut self, time: Us) {
         while self.now() < time {
-            self.simulation.window();
+            self.stage.window();
             if self.now().is_multiple_of(MONITOR_EVERY) {
                 self.monitor();
             }
@@ -195,7 +164,7 @@ impl World {
 
     /// Runs a task on the clients' host until it is done.
     fn call<T: Send + 'static>(&mut self, task: impl Future<Output = T> + Send + 'static) -> Result<T> {
-        let (mut result, deadline) = (self.simulation.spawn(task), self.now() + STEP_MAX);
+        let (mut result, deadline) = (self.stage.spawn(task), self.now() + STEP_MAX);
         while self.now() < deadline {
             self.run_for(MS);
             if let Ok(result) = result.try_recv() {
@@ -206,13 +175,13 @@ impl World {
     }
 
     fn leader(&self, shard: ShardId) -> Option<u8> {
-        cluster::leader(&self.simulation.cores, shard)
+        cluster::leader(&self.stage.cores, shard)
     }
 
     /// Counts a check. `seen` describes it if it fails.
-    fn check(&mut self, subject: &'static str, holds: bool, seen: impl FnOnce() -> String) {
+    fn check(&self, subject: &'static str, holds: bool, seen: impl FnOnce() -> String) {
         let seen = || format!("in {}, {}", self.round, seen());
-        self.tallies.check(subject, self.simulation.now, holds, seen);
+        self.stage.env.check(subject, holds, seen);
     }
 
     /// Checks that a task succeeds.

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, bail};
+use anyhow::Result;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use throng_client::{Ack, Client as Sdk};
-use throng_protocol::cluster::{ChannelNames, GroupRequest, NamedRule, Reply};
+use throng_protocol::cluster::{ChannelNames, GroupRequest, NamedRule};
 use throng_protocol::ids::ClientMessageId;
 use throng_protocol::rate_limit::{Kind, Limit, Rule, SLOW_MODE_SECONDS_MAX, Target};
 use tokio::time::timeout;
@@ -30,13 +30,12 @@ fn run(options: Options, findings: &mut Findings) -> Result<()> {
     let app = testbed.add_app("slow")?;
     let shard = testbed.message_shards()[0];
     let (group, channel) = (app.group.clone(), testbed.add_channels(&app, shard, 1)?.remove(0));
-    let lookup = GroupRequest::Channel {
+    let find = GroupRequest::Channel {
         channel: channel.clone(),
     }
     .of(&app.id, &group);
-    let Reply::Channel { info, .. } = testbed.ask(lookup)? else {
-        bail!("the channel is unknown");
-    };
+    let operator = testbed.env.back_end.clone();
+    let info = testbed.call(async move { operator.channel(&find).await })??;
     let rule = Rule {
         target: Target::Channel(info.number),
         kind: Kind::SlowMode,
@@ -53,7 +52,7 @@ fn run(options: Options, findings: &mut Findings) -> Result<()> {
             names: Some(names.clone()),
         },
     )?;
-    let devices = testbed.connect(&app, User(1), 2)?;
+    let devices = testbed.connect(app.name, User(1), 2)?;
     let member = devices[0].clone();
     testbed.call(async move { member.join(&group).await })??;
 
@@ -81,7 +80,7 @@ fn run(options: Options, findings: &mut Findings) -> Result<()> {
     // From the first device only: its abandoned send may hold up the channel there.
     expect(&mut testbed, "a second message", &devices[..1], 2, None)?;
     expect(&mut testbed, "a retry after a refusal", &devices[1..], 1, Some(1))?;
-    testbed.cores[0].crash();
+    testbed.crash_core(0);
     expect(&mut testbed, "a retry at a new leader", &devices[1..], 1, Some(1))
 }
 

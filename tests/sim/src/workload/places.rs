@@ -7,7 +7,7 @@ use rand::seq::IndexedRandom;
 use super::known::Known;
 use super::player::Player;
 use super::{Numbers, Step};
-use crate::history::{Ask, Channel, Op, User};
+use crate::history::{Ask, Channel, Op};
 use crate::places::{PUBLIC, Placing};
 use crate::world;
 
@@ -91,8 +91,7 @@ impl Player {
     /// Lets somebody into the private channel or out of it, or changes what it is open to.
     pub(super) fn admit(&mut self, now_us: u64, numbers: &mut Numbers<'_>) -> Step {
         let channel = world::PRIVATE;
-        let users: Vec<User> = world::users().filter(|user| *user != world::CREATOR).collect();
-        let user = users.choose(&mut self.rng).copied().unwrap_or(User(1));
+        let user = self.member();
         let placing = match self.rng.random_range(0..12) {
             0..2 => Placing::LetIn(user),
             2..7 => {

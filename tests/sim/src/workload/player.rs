@@ -199,6 +199,12 @@ impl Player {
         }
     }
 
+    /// Any user but the creator.
+    pub fn member(&mut self) -> User {
+        let users: Vec<User> = world::users().filter(|user| *user != world::CREATOR).collect();
+        users.choose(&mut self.rng).copied().unwrap_or(User(1))
+    }
+
     /// The first channel is the busiest: a log that grows fast is snapshotted and purged.
     fn channel(&mut self) -> Channel {
         let channels: Vec<Channel> = world::all_channels().collect();
@@ -296,8 +302,7 @@ impl Player {
     }
 
     fn moderate(&mut self, known: &Known, numbers: &mut Numbers<'_>) -> Step {
-        let users: Vec<User> = world::users().filter(|user| *user != world::CREATOR).collect();
-        let user = users.choose(&mut self.rng).copied().unwrap_or(User(1));
+        let user = self.member();
         let group = self.channel().group();
         let until_ms = match self.rng.random_range(0..10) {
             0..6 => return self.ask(numbers, Ask::Kick { group, user }),
@@ -316,20 +321,12 @@ impl Player {
 
     /// A role is given or taken, or changed for all who have it.
     fn govern(&mut self, numbers: &mut Numbers<'_>) -> Step {
-        let users: Vec<User> = world::users().filter(|user| *user != world::CREATOR).collect();
-        let user = users.choose(&mut self.rng).copied().unwrap_or(User(1));
+        let user = self.member();
         let group = self.channel().group();
-        let ask = match self.rng.random_range(0..10) {
-            0..6 => Ask::Assign {
-                group,
-                user,
-                has: true,
-            },
-            6..8 => Ask::Assign {
-                group,
-                user,
-                has: false,
-            },
+        let roll = self.rng.random_range(0..10);
+        let has = roll < 6;
+        let ask = match roll {
+            0..8 => Ask::Assign { group, user, has },
             8 => Ask::Permit { group, may: false },
             _ => Ask::Permit { group, may: true },
         };
@@ -498,20 +495,13 @@ impl Player {
                 },
                 Answer::Fenced { .. },
             ) => self.write_secretly(at_us, placing),
-            (
-                Ask::Send { channel, .. }
-                | Ask::Change { channel, .. }
-                | Ask::Subscribe { channel, .. }
-                | Ask::Page { channel, .. }
-                | Ask::Original { channel, .. }
-                | Ask::Read { channel, .. }
-                | Ask::MarkRead { channel, .. }
-                | Ask::MarkUnread { channel, .. }
-                | Ask::Unread { channel }
-                | Ask::Listed { channel }
-                | Ask::Hide { channel, .. },
-                Answer::Refused { code, unknown: false },
-            ) if *code == Code::NotMember.number() => self.stay_out(at_us, channel.group()),
+            (_, Answer::Refused { code, unknown: false })
+                if *code == Code::NotMember.number() && !matches!(ask, Ask::Hidden { .. }) =>
+            {
+                if let Some(channel) = ask.channel() {
+                    self.stay_out(at_us, channel.group());
+                }
+            }
             (
                 Ask::Send { .. }
                 | Ask::Change { .. }

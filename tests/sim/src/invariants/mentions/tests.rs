@@ -39,7 +39,7 @@ fn asks(story: &mut Story, client: Client, whole: bool, told: &[(u64, u8)]) {
 
 fn is_fine(mut story: Story, told: &[(u64, u8)]) -> bool {
     asks(&mut story, D1, true, told);
-    story.judged(INVARIANT).is_ok()
+    story.judged(check).is_ok()
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn news_come_once_and_in_the_end_all_of_them() {
         before.iter().for_each(|page| asks(&mut story, D1, false, page));
         story.liveness();
         asks(&mut story, D1, false, last);
-        story.judged(INVARIANT).is_ok()
+        story.judged(check).is_ok()
     };
     assert!(story(&[&[(1, ALL)], &[]]));
     assert!(story(&[&[], &[(1, ALL)]]));

@@ -51,7 +51,7 @@ impl Rule {
         }
         let rule = |(asked, entries, age_ms): &(&Asked, u64, u64)| {
             let later = decided.iter().map(|(later, ..)| *later);
-            let later = later.filter(|later| is_done(later) && later.at_us > ends_us(asked));
+            let later = later.filter(|later| later.is_fenced_everywhere() && later.at_us > ends_us(asked));
             let until_us = later.map(Asked::answered_us).min().unwrap_or(u64::MAX);
             let next = sent_us.iter().find(|(_, at_us)| **at_us > until_us);
             Self {
@@ -74,10 +74,6 @@ impl Rule {
         let by_age = self.age_ms > 0 && ts.is_none_or(old);
         self.from_us <= at_us && (by_number || by_age)
     }
-}
-
-fn is_done(asked: &Asked) -> bool {
-    matches!(asked.answer(), Some(Answer::Fenced { pending, more: 0, .. }) if pending.is_empty())
 }
 
 /// Whether something that was decided until a moment lets the entry go that went last.

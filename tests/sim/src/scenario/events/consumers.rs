@@ -13,8 +13,7 @@ use throng_protocol::ids::{AppId, GroupId};
 use throng_server_api::events::{ReadError, Reader};
 use throng_server_api::webhooks::{ReceiverResponse, Transport};
 
-use super::{MS, SECOND, World};
-use crate::clients::BackEnd;
+use super::{MS, SECOND, World, wait};
 use crate::cluster::CORES;
 use crate::host::spawn;
 use crate::net::Us;
@@ -115,15 +114,15 @@ impl Transport for Receivers {
             let events = payload["events"].as_array().ok_or("no events")?;
             let health = world.health(webhook);
             world.journal.lock().inspect(webhook, world.now(), events);
-            world.wait(ONE_WAY).await;
+            wait(ONE_WAY).await;
             let status = match health {
                 Health::Hanging => {
-                    world.wait(TIMEOUT).await;
+                    wait(TIMEOUT).await;
                     return Err("the receiver has not responded".to_owned());
                 }
                 Health::Away => StatusCode::SERVICE_UNAVAILABLE,
                 Health::Limited(most) if events.len() > most => {
-                    world.journal.lock().count("batches that were too large");
+                    world.tallies.count("batches that were too large", 1);
                     StatusCode::PAYLOAD_TOO_LARGE
                 }
                 Health::Healthy | Health::Slow(_) | Health::Limited(_) => {
@@ -135,7 +134,7 @@ impl Transport for Receivers {
                 Health::Slow(delay) => delay,
                 _ => ONE_WAY,
             };
-            world.wait(delay).await;
+            wait(delay).await;
             let retry_after = None;
             Ok(ReceiverResponse { status, retry_after })
         })
@@ -150,7 +149,7 @@ impl World {
     }
 
     /// Starts a consumer at the end of its app's stream.
-    pub(super) async fn subscribe(self: &Arc<Self>, back_end: &BackEnd, consumer: Consumer) -> Result<()> {
+    pub(super) async fn subscribe(self: &Arc<Self>, consumer: Consumer) -> Result<()> {
         let app = AppId::new(consumer.app)?;
         let start = self.on_node(1, &app, |reader| async move { reader.start("now").await });
         let cursor = start.await.context("node 1 is down")?;
@@ -176,7 +175,7 @@ impl World {
         };
         let name = format!("{:?}", consumer.kind);
         let request = EventsRequest::ChangeWebhook { app, name, change };
-        back_end.insist(&request.into()).await;
+        self.back_end.insist(&request.into()).await;
         Ok(())
     }
 
@@ -193,9 +192,9 @@ impl World {
                     _ => Health::Limited(random.random_range(1..10)),
                 };
                 self.set_health(&[webhook], health);
-                self.wait(random.random_range(200 * MS..SECOND)).await;
+                wait(random.random_range(200 * MS..SECOND)).await;
                 self.set_health(&[webhook], Health::Healthy);
-                self.wait(random.random_range(SECOND..3 * SECOND)).await;
+                wait(random.random_range(SECOND..3 * SECOND)).await;
             }
         };
         join_all(WEBHOOKS.map(disturb)).await;
@@ -240,7 +239,7 @@ impl World {
                 }
                 Some(Err(ReadError::Refused(_))) | None => {}
             }
-            self.wait(random.random_range(50 * MS..400 * MS)).await;
+            wait(random.random_range(50 * MS..400 * MS)).await;
         }
     }
 }

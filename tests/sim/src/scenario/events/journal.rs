@@ -9,8 +9,7 @@ use serde_json::Value;
 use super::consumers::{BETA, CONSUMERS, Consumer, Kind};
 use super::{MS, SECOND};
 use crate::net::Us;
-use crate::scenario::Findings;
-use crate::scenario::tallies::Tallies;
+use crate::scenario::kit::Tallies;
 
 /// The longest time between the read of a message and its webhook request: a round trip to the other shards.
 const READ_TO_POST: Us = 100 * MS;
@@ -61,11 +60,10 @@ pub(super) struct Journal {
     /// The channels on a shard that is younger than all cursors.
     pub on_added_shard: BTreeSet<Scope>,
     pub has_faults: bool,
-    pub tallies: Tallies,
+    tallies: Tallies,
     /// The change and the time that each id has named.
     ids: BTreeMap<String, (Change, Value)>,
     received: BTreeMap<Consumer, Received>,
-    cases: BTreeMap<&'static str, usize>,
     hasher: DefaultHasher,
 }
 
@@ -90,6 +88,14 @@ pub(super) fn message_name(scope: &Scope, place: &str) -> String {
 }
 
 impl Journal {
+    pub fn new(tallies: Tallies) -> Self {
+        tallies.require(&CASES);
+        Self {
+            tallies,
+            ..Self::default()
+        }
+    }
+
     /// Checks a webhook request that is posted at `at`, or a page whose read began then.
     pub fn inspect(&mut self, consumer: Consumer, at: Us, events: &[Value]) {
         self.received.entry(consumer).or_default().batches += 1;
@@ -119,7 +125,7 @@ impl Journal {
                 self.tallies.check("no repeats in a stream", at, is_new, seen);
             }
             if !is_new {
-                self.count("repeated deliveries");
+                self.tallies.count("repeated deliveries", 1);
             } else if is_gap(event) {
                 self.gap(consumer, &event["data"]["reason"]);
             } else {
@@ -127,7 +133,7 @@ impl Journal {
                 let is_on_added_shard = self.on_added_shard.contains(&change.scope);
                 received.changes.push(change);
                 if is_on_added_shard {
-                    self.count("events of an added shard");
+                    self.tallies.count("events of an added shard", 1);
                 }
             }
         }
@@ -137,11 +143,6 @@ impl Journal {
     pub fn gap(&mut self, consumer: Consumer, reason: &Value) {
         let received = self.received.entry(consumer).or_default();
         received.gaps.push((received.changes.len(), text(reason)));
-    }
-
-    /// Counts one of [`CASES`].
-    pub fn count(&mut self, case: &'static str) {
-        *self.cases.entry(case).or_default() += 1;
     }
 
     /// The number of requests or pages that a consumer has seen.
@@ -163,13 +164,12 @@ impl Journal {
         self.hasher.finish()
     }
 
-    /// Compares the events of each consumer with the changes, and reports all checks.
-    pub fn report(mut self, at: Us, findings: &mut Findings) {
-        let mut tallies = std::mem::take(&mut self.tallies);
-        self.cases
-            .insert("events that expired unread", self.expired.len());
+    /// Compares the events of each consumer with the changes.
+    pub fn compare(&self, at: Us) {
+        let (tallies, nothing) = (&self.tallies, Received::default());
+        tallies.count("events that expired unread", self.expired.len());
         for consumer in CONSUMERS {
-            let received = self.received.remove(&consumer).unwrap_or_default();
+            let received = self.received.get(&consumer).unwrap_or(&nothing);
             let mut scopes: BTreeMap<&Scope, [Vec<&Change>; 2]> = BTreeMap::new();
             for change in self.due(consumer) {
                 scopes.entry(&change.scope).or_default()[0].push(change);
@@ -203,11 +203,6 @@ impl Journal {
                 },
             );
         }
-        tallies.report(findings);
-        for case in CASES {
-            let count = self.cases.get(case).copied().unwrap_or_default();
-            findings.check(count > 0, format!("{case}: {count}"));
-        }
     }
 
     /// The changes that a consumer must receive.
@@ -225,12 +220,13 @@ impl Journal {
             text(&message["text"]),
         );
         let is_right = if message.is_null() {
-            self.count("events whose channel was deleted");
+            self.tallies.count("events whose channel was deleted", 1);
             self.deleted.contains(scope)
         } else if message["hole"].is_null() {
             body.starts_with(&name)
         } else {
-            self.count("events whose message was recalled or deleted");
+            self.tallies
+                .count("events whose message was recalled or deleted", 1);
             self.removed.contains(&name) && body.is_empty() && message["body"] == ""
         };
         self.tallies.check("messages of events", at, is_right, seen);
@@ -248,7 +244,7 @@ impl Journal {
         let texts = &mut self.received.entry(consumer).or_default().texts;
         let before = texts.insert(text(&event["id"]), body.clone());
         if before.is_some_and(|before| before != body) {
-            self.count("requests that replaced a stale body");
+            self.tallies.count("requests that replaced a stale body", 1);
         }
     }
 }

@@ -7,20 +7,15 @@ use futures_util::future::{try_join, try_join_all};
 use rand::Rng as _;
 use rand::rngs::StdRng;
 use throng_protocol::cluster::{
-    self, AccessChange, AppSettingsUpdate, Append, AppendChange, By, ChannelInfo, FenceRequest, GroupRequest,
-    MetaRequest, ProfileRequest, Reply, Request, ShardRequest, UserRequest,
+    self, AccessChange, AppSettingsUpdate, ChannelInfo, GroupRequest, Reply, Request,
 };
-use throng_protocol::ids::{
-    AppId, ChannelId, ClientMessageId, GroupId, Position, ShardId, UserId, UserNumber,
-};
+use throng_protocol::ids::{AppId, ChannelId, GroupId, Position, ShardId, UserId};
 
 use super::consumers::{ALPHA, BETA, CONSUMERS};
 use super::journal::{Change, Scope, message_name};
-use super::{MS, World};
-use crate::clients::BackEnd;
-use crate::host::EPOCH_MS;
+use super::{MS, World, wait};
 use crate::net::Us;
-use crate::token;
+use crate::requests::{AppendKey, GroupRequests, Member, app_settings, by_app};
 
 /// The members that a group gets before any fault. Only they are kicked, because a delayed retry of a join could undo a kick.
 const FIRST_MEMBERS: usize = 8;
@@ -38,7 +33,7 @@ pub(super) struct Group {
     writer: Writer,
     /// The number of users so far. None joins twice.
     users: usize,
-    first_members: Vec<(UserId, UserNumber)>,
+    first_members: Vec<Member>,
 }
 
 /// The writer of a channel.
@@ -63,24 +58,22 @@ pub(super) enum Revision {
 #[derive(Debug, Clone)]
 struct Writer {
     world: Arc<World>,
-    back_end: BackEnd,
-    app: AppId,
-    group: GroupId,
+    requests: GroupRequests,
     scope: Scope,
 }
 
 impl Workload {
     /// Creates both apps with their consumers, and two groups of each with one channel.
-    pub async fn set_up(world: &Arc<World>, back_end: &BackEnd) -> Result<Self> {
+    pub async fn set_up(world: &Arc<World>) -> Result<Self> {
         for app in [ALPHA, BETA] {
-            enable_events(world, back_end, AppId::new(app)?).await?;
+            enable_events(world, AppId::new(app)?).await?;
         }
         for consumer in CONSUMERS {
-            world.subscribe(back_end, consumer).await?;
+            world.subscribe(consumer).await?;
         }
         let mut workload = Self::default();
         for (app, name) in [(ALPHA, "team"), (ALPHA, "side"), (BETA, "team"), (BETA, "side")] {
-            let group = Group::create(world, back_end, app, name).await?;
+            let group = Group::create(world, app, name).await?;
             workload.channels.push(group.create_channel("first").await?);
             workload.groups.push(group);
         }
@@ -112,13 +105,14 @@ impl Workload {
 }
 
 impl Group {
-    pub async fn create(world: &Arc<World>, back_end: &BackEnd, app: &str, name: &str) -> Result<Self> {
+    pub async fn create(world: &Arc<World>, app: &str, name: &str) -> Result<Self> {
         let name = format!("{app}-{name}");
         let writer = Writer {
             world: Arc::clone(world),
-            back_end: back_end.clone(),
-            app: AppId::new(app)?,
-            group: GroupId::new(&name)?,
+            requests: GroupRequests {
+                app: AppId::new(app)?,
+                group: GroupId::new(&name)?,
+            },
             scope: Scope {
                 group: name,
                 channel: None,
@@ -129,27 +123,21 @@ impl Group {
             users: 0,
             first_members: Vec::new(),
         };
-        let (user, number) = group.new_users(1).await?.remove(0);
-        let creator = user.to_string();
-        group
-            .writer
-            .manage(GroupRequest::CreateGroup { user, number })
+        let creator = group.new_users(1).await?.remove(0);
+        let name = creator.0.to_string();
+        world
+            .back_end
+            .insist(&group.writer.requests.create(creator))
             .await;
         group.writer.record("group.created", "");
-        group.writer.record("member.joined", &creator);
+        group.writer.record("member.joined", &name);
         group.first_members = group.join(FIRST_MEMBERS).await?;
         Ok(group)
     }
 
     pub async fn create_channel(&self, name: &str) -> Result<Channel> {
-        let create = GroupRequest::CreateChannel {
-            channel: ChannelId::new(name)?,
-            by: None,
-            private: false,
-        };
-        let Reply::Channel { info, .. } = self.writer.manage(create).await else {
-            bail!("expected a channel");
-        };
+        let create = self.writer.requests.create_channel(ChannelId::new(name)?, false);
+        let info = self.writer.world.back_end.channel(&create).await?;
         self.writer.record("channel.created", name);
         let mut writer = self.writer.clone();
         writer.scope.channel = Some(name.to_owned());
@@ -162,12 +150,12 @@ impl Group {
     }
 
     pub async fn delete_channel(&self, channel: Channel) {
-        let (name, number) = (channel.info.channel.clone(), channel.info.number);
-        let change = AccessChange::DeleteChannel {
-            channel: name.clone(),
-            number,
-        };
-        self.delete_with(change, channel).await;
+        let name = channel.info.channel.clone();
+        let request = self
+            .writer
+            .requests
+            .delete_channel(name.clone(), channel.info.number);
+        self.delete_with(&request, channel).await;
         self.writer.record("channel.deleted", name.as_str());
     }
 
@@ -177,17 +165,16 @@ impl Group {
             bail!("expected a group");
         };
         let change = AccessChange::DeleteGroup { since: info.since };
-        self.delete_with(change, channel).await;
+        self.delete_with(&self.writer.requests.change_access(change), channel)
+            .await;
         self.writer.record("group.deleted", "");
         Ok(())
     }
 
-    async fn delete_with(&self, change: AccessChange, channel: Channel) {
+    async fn delete_with(&self, request: &Request, channel: Channel) {
         let world = &self.writer.world;
         world.journal.lock().deleted.insert(channel.writer.scope);
-        self.writer
-            .fence(FenceRequest::ChangeAccess { change, by: None })
-            .await;
+        world.back_end.insist(request).await;
         let bodies = channel.messages.into_iter().map(|(_, body)| (body, world.now()));
         world.journal.lock().stale_bodies.extend(bodies);
     }
@@ -197,27 +184,24 @@ impl Group {
         let (until, mut random) = (world.now() + duration, self.writer.random());
         while world.now() < until {
             match self.first_members.pop_if(|_| random.random_bool(0.4)) {
-                Some((user, number)) => {
-                    let name = user.to_string();
-                    let kick = FenceRequest::Kick {
-                        user,
-                        number,
-                        by: None,
-                        since: None,
-                    };
-                    self.writer.fence(kick).await;
+                Some(member) => {
+                    let name = member.0.to_string();
+                    world
+                        .back_end
+                        .insist(&self.writer.requests.set_member(member, false))
+                        .await;
                     self.writer.record("member.removed", &name);
                 }
                 None => drop(self.join(random.random_range(1..=4)).await?),
             }
             let pause = random.random_range(200 * MS..2_000 * MS);
-            world.wait(pause.min(until.saturating_sub(world.now()))).await;
+            wait(pause.min(until.saturating_sub(world.now()))).await;
         }
         Ok(())
     }
 
     /// Adds new users with one command.
-    async fn join(&mut self, count: usize) -> Result<Vec<(UserId, UserNumber)>> {
+    async fn join(&mut self, count: usize) -> Result<Vec<Member>> {
         let members = self.new_users(count).await?;
         let join = match members.as_slice() {
             [(user, number)] => GroupRequest::Join {
@@ -235,39 +219,30 @@ impl Group {
         Ok(members)
     }
 
-    async fn new_users(&mut self, count: usize) -> Result<Vec<(UserId, UserNumber)>> {
-        let (writer, first) = (&self.writer, self.users);
+    async fn new_users(&mut self, count: usize) -> Result<Vec<Member>> {
+        let (GroupRequests { app, group }, first) = (&self.writer.requests, self.users);
         self.users += count;
-        let register = |index: usize| async move {
-            let user = UserId::new(&format!("{}-{index}", writer.group))?;
-            let request = Request::User(UserRequest::Number {
-                app: writer.app.clone(),
-                user: user.clone(),
-            });
-            match writer.back_end.insist(&request).await {
-                Reply::User(number) => Ok((user, number)),
-                other => bail!("expected a user's number, got {other:?}"),
-            }
-        };
-        try_join_all((first..first + count).map(register)).await
+        let users = (first..first + count).map(|index| UserId::new(&format!("{group}-{index}")));
+        self.writer
+            .world
+            .back_end
+            .register(app, users.collect::<Result<_, _>>()?)
+            .await
     }
 }
 
 impl Channel {
     pub async fn send(&mut self) -> Result<()> {
-        let (client_message_id, first_attempt_ms) = self.next_key();
+        let key = self.next_key();
         // It is the only writer, and no channel is created twice.
         let body = message_name(&self.writer.scope, &format!("1-{}", self.entries));
-        let append = ShardRequest::Append(Append {
-            channel: self.info.number,
-            by: self.writer.by(),
-            client_message_id,
-            first_attempt_ms,
-            body: body.clone().into(),
-            qualities: None,
-            expansion: Vec::new(),
-        });
-        let position = self.append(append).await?;
+        let append = key.send(
+            &self.info,
+            by_app(&self.info),
+            body.clone().into(),
+            Default::default(),
+        );
+        let position = self.append(&append).await?;
         let subject = format!("{} of {}", position.seq.0, place(position));
         self.writer.record("message.created", &subject);
         self.messages.push((position, body));
@@ -277,7 +252,7 @@ impl Channel {
     /// Changes the newest message, whose event is the most likely to be waiting.
     pub async fn revise(&mut self, revision: Revision) -> Result<()> {
         let (target, former) = self.messages.pop().context("no message")?;
-        let (client_message_id, first_attempt_ms) = self.next_key();
+        let key = self.next_key();
         let name = message_name(&self.writer.scope, &place(target));
         let (kind, change) = match revision {
             Revision::Edit => {
@@ -293,15 +268,10 @@ impl Channel {
         if !matches!(revision, Revision::Edit) {
             world.journal.lock().removed.insert(name);
         }
-        let append = ShardRequest::Change(AppendChange {
-            channel: self.info.number,
-            by: self.writer.by(),
-            client_message_id,
-            first_attempt_ms,
-            target,
-            change: change.into(),
-        });
-        let seq = self.append(append).await?.seq;
+        let seq = self
+            .append(&key.change(&self.info, target, change.into()))
+            .await?
+            .seq;
         world.journal.lock().stale_bodies.insert(former, world.now());
         self.writer
             .record(kind, &format!("{} of {}", seq.0, place(target)));
@@ -320,13 +290,13 @@ impl Channel {
                 _ => self.send().await,
             }?;
             let pause = random.random_range(0..600 * MS);
-            world.wait(pause.min(until.saturating_sub(world.now()))).await;
+            wait(pause.min(until.saturating_sub(world.now()))).await;
         }
         Ok(())
     }
 
-    async fn append(&self, request: ShardRequest) -> Result<Position> {
-        match self.writer.back_end.insist(&request.to(self.info.shard)).await {
+    async fn append(&self, request: &Request) -> Result<Position> {
+        match self.writer.world.back_end.insist(request).await {
             Reply::Appended { epoch, seq, .. } | Reply::Changed { epoch, seq, .. } => {
                 Ok(Position { epoch, seq })
             }
@@ -334,27 +304,18 @@ impl Channel {
         }
     }
 
-    /// The idempotency key of the next entry, and the time of its first attempt.
-    fn next_key(&mut self) -> (ClientMessageId, u64) {
+    /// The idempotency key of the next entry.
+    fn next_key(&mut self) -> AppendKey {
         self.entries += 1;
-        let world = &self.writer.world;
-        let now_ms = EPOCH_MS + world.now() / MS + *world.skipped_ms.lock();
-        (ClientMessageId::new(now_ms, self.entries), now_ms)
+        let mut key = self.writer.world.append_key(self.entries);
+        key.first_attempt_ms += *self.writer.world.skipped_ms.lock();
+        key
     }
 }
 
 impl Writer {
     async fn manage(&self, request: GroupRequest) -> Reply {
-        self.back_end.insist(&request.of(&self.app, &self.group)).await
-    }
-
-    async fn fence(&self, request: FenceRequest) {
-        self.back_end.insist(&request.of(&self.app, &self.group)).await;
-    }
-
-    fn by(&self) -> By {
-        let (app, group) = (self.app.clone(), self.group.clone());
-        By::App { app, group }
+        self.world.back_end.insist(&self.requests.manage(request)).await
     }
 
     fn random(&self) -> StdRng {
@@ -372,20 +333,13 @@ impl Writer {
     }
 }
 
-async fn enable_events(world: &World, back_end: &BackEnd, app: AppId) -> Result<()> {
-    let create = MetaRequest::PutApp {
-        app: app.clone(),
-        keys: vec![token::key()],
+async fn enable_events(world: &World, app: AppId) -> Result<()> {
+    world.back_end.create_app(&app).await;
+    let update = AppSettingsUpdate {
+        events: Some(true),
+        ..AppSettingsUpdate::default()
     };
-    back_end.insist(&create.into()).await;
-    let enable = ProfileRequest::SetSettings {
-        app: app.clone(),
-        update: AppSettingsUpdate {
-            events: Some(true),
-            ..AppSettingsUpdate::default()
-        },
-    };
-    back_end.insist(&Request::Profile(enable)).await;
+    world.back_end.insist(&app_settings(&app, update)).await;
     let recording = world.on_node(
         1,
         &app,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 
-use super::{GUEST, MS, MUTED, OUTCAST, OWNER, World, user_id};
+use super::{GUEST, MS, MUTED, OUTCAST, OWNER, World};
 use crate::net::Us;
 
 /// A slower request may have been retried, and its first attempt may still take effect.
@@ -30,8 +30,8 @@ pub(super) struct Access {
 impl World {
     pub(super) async fn silence(&self) -> Result<()> {
         let (mut access, owner) = (self.access.lock().await, self.session(OWNER));
-        let muted = owner.mute(&self.group, &user_id(MUTED), MUTE).await?;
-        let kicked = owner.kick(&self.group, &user_id(OUTCAST)).await?;
+        let muted = owner.mute(&self.group, &MUTED.id(), MUTE).await?;
+        let kicked = owner.kick(&self.group, &OUTCAST.id()).await?;
         ensure!(
             muted.is_done() && kicked.is_done(),
             "a fence is pending without faults"
@@ -59,7 +59,7 @@ impl World {
 
     async fn kick(&self, access: &mut Access) -> Option<()> {
         let began = self.now();
-        let fenced = self.session(OWNER).kick(&self.group, &user_id(GUEST)).await;
+        let fenced = self.session(OWNER).kick(&self.group, &GUEST.id()).await;
         tracing::debug!("{began} to {} us: kick: {fenced:?}", self.now());
         access.is_guest_kicked = true;
         access.is_doubtful |= fenced.is_err() || self.now() > began + PROMPT;

@@ -12,8 +12,10 @@ use super::device::{Device, Style};
 use super::traffic::{Journal, Kind};
 use super::views::is_withheld;
 use super::wire::Received;
-use super::{GUEST, Log, MS, MUTED, OUTCAST, World, targets, user_id};
+use super::{GUEST, Log, MS, MUTED, OUTCAST, World, targets};
+use crate::history::User;
 use crate::host::EPOCH_MS;
+use crate::scenario::kit::Operations as _;
 
 /// Before the random faults, no node's clock is further ahead.
 const CLOCK_SKEW_MS: u64 = 200;
@@ -38,18 +40,20 @@ struct Checker<'a> {
     access: &'a Access,
     journal: &'a Journal,
     log: &'a Log,
-    cases: BTreeMap<&'static str, usize>,
 }
 
-/// Checks all recorded frames, and returns the counts of the cases that a run must include.
-pub(super) fn check(world: &World) -> Result<BTreeMap<&'static str, usize>> {
+/// Checks all recorded frames, and counts the cases that a run must include.
+pub(super) fn check(world: &World) -> Result<()> {
+    world.tallies.require(&CASES);
+    OPERATIONS
+        .into_iter()
+        .for_each(|kind| world.count_successes(kind, 0));
     let (access, journal, log) = (world.access.try_lock()?, world.journal.lock(), world.log.lock());
-    let mut checker = Checker {
+    let checker = Checker {
         world,
         access: &access,
         journal: &journal,
         log: &log,
-        cases: CASES.map(|case| (case, 0)).into(),
     };
     for device in &world.devices {
         let received = device.wire.received.lock();
@@ -57,10 +61,7 @@ pub(super) fn check(world: &World) -> Result<BTreeMap<&'static str, usize>> {
         checker.fences(device, &received);
     }
     checker.refusals();
-    let successes = OPERATIONS.map(|kind| journal.succeeded.get(&kind).copied().unwrap_or(0));
-    let rarest = successes.into_iter().min().unwrap_or(0);
-    checker.cases.insert("successes of the rarest write", rarest);
-    Ok(checker.cases)
+    Ok(())
 }
 
 /// After the guest's first kick: she could not fetch the rest, so her devices have received it (EN-6.5-M1).
@@ -104,11 +105,7 @@ fn describe(device: &Device, frame: &Received) -> String {
 }
 
 impl Checker<'_> {
-    fn count(&mut self, case: &'static str, more: usize) {
-        *self.cases.entry(case).or_default() += more;
-    }
-
-    fn frame(&mut self, device: &Device, frame: &Received) {
+    fn frame(&self, device: &Device, frame: &Received) {
         let (world, seen) = (self.world, || describe(device, frame));
         match &frame.message {
             Message::Deliver(deliver) => {
@@ -139,16 +136,10 @@ impl Checker<'_> {
     }
 
     /// SK-6.8-M3 and M4.
-    fn skip(&mut self, device: &Device, skipped: &Skipped, seen: impl Fn() -> String + Copy) {
+    fn skip(&self, device: &Device, skipped: &Skipped, seen: impl Fn() -> String + Copy) {
         let (world, log) = (self.world, self.log);
-        self.count(
-            if skipped.reason == SkipReason::Slow {
-                SLOW
-            } else {
-                BUSY
-            },
-            1,
-        );
+        let is_slow = skipped.reason == SkipReason::Slow;
+        world.tallies.count(if is_slow { SLOW } else { BUSY }, 1);
         let entries: Vec<&Entry> = log
             .0
             .range(skipped.prev.next()..=skipped.seq)
@@ -190,17 +181,17 @@ impl Checker<'_> {
         let recalls = visible
             .iter()
             .filter(|change| change.kind == EntryKind::Recall.number());
-        self.count(RECALLS, recalls.count());
-        self.count(SECRETS, secret.len());
+        self.world.tallies.count(RECALLS, recalls.count());
+        self.world.tallies.count(SECRETS, secret.len());
     }
 
     /// SK-6.8-M2, by the edge's own `Ended` and by the acks of kicks.
-    fn fences(&mut self, device: &Device, received: &[Received]) {
+    fn fences(&self, device: &Device, received: &[Received]) {
         const SUBJECT: &str = "nothing past a fence";
         let mut reached: BTreeMap<Option<usize>, &Received> = BTreeMap::new();
         for frame in received {
             if let Some(fence) = fence_of(frame) {
-                self.count(FENCES, 1);
+                self.world.tallies.count(FENCES, 1);
                 let last = reached.remove(&frame.lane);
                 let holds = last.and_then(reach).is_none_or(|last| last <= fence);
                 self.world.check(SUBJECT, holds, || {
@@ -223,10 +214,10 @@ impl Checker<'_> {
     }
 
     /// AU-6.9-M2.
-    fn typist(&mut self, case: &'static str, user: &UserId, sent_ms: u64, seen: impl FnOnce() -> String) {
-        self.count(case, 1);
+    fn typist(&self, case: &'static str, user: &UserId, sent_ms: u64, seen: impl FnOnce() -> String) {
+        self.world.tallies.count(case, 1);
         if let Some(since) = self.access.silenced
-            && [MUTED, OUTCAST].map(user_id).contains(user)
+            && [MUTED, OUTCAST].map(User::id).contains(user)
         {
             let was_allowed = sent_ms <= EPOCH_MS + since / MS + CLOCK_SKEW_MS;
             self.world.check("no typist without the right", was_allowed, seen);
@@ -234,11 +225,11 @@ impl Checker<'_> {
     }
 
     /// SG-5.6-M1.
-    fn refusals(&mut self) {
+    fn refusals(&self) {
         let (journal, silenced) = (self.journal, self.access.silenced);
         for (began, accepted) in &journal.silenced_signals {
             if silenced.is_some_and(|since| *began >= since) {
-                self.count(REFUSED, 1);
+                self.world.tallies.count(REFUSED, 1);
                 let seen = || format!("a signal of {began} us was accepted");
                 self.world
                     .check("typing without the right is refused", !accepted, seen);

@@ -7,12 +7,12 @@ use rand::Rng as _;
 use throng_protocol::cluster::{FenceRequest, Retention};
 use tokio::join;
 
-use super::traffic::{Kind, Traffic};
+use super::traffic::Kind;
 use super::views::{PROPAGATION, RECOVERY};
-use super::{MS, MUTED, OUTCAST, OWNER, SECOND, STEP_MAX, World, frames, wait};
-use crate::cluster;
-use crate::net::{Conditions, Us};
-use crate::simulation::{SAFETY, Simulation, WINDOW};
+use super::{MS, MUTED, OUTCAST, OWNER, SECOND, World, frames, wait};
+use crate::net::Us;
+use crate::scenario::kit::{Stage, Traffic};
+use crate::simulation::SAFETY;
 
 /// The operations that append an entry, as often as they are chosen.
 const WRITES: [Kind; 10] = [
@@ -34,38 +34,28 @@ const STALL: Us = 3_500 * MS;
 /// Fewer than a stalled reader lacks.
 const RETAINED: u64 = 20;
 
-pub(super) fn play(simulation: &mut Simulation, world: &Arc<World>) -> Result<()> {
-    // The seed's network applies during the random faults. Otherwise it is perfect.
-    let mut everyday = Conditions::calm(WINDOW);
-    simulation.net.set(|net| std::mem::swap(net, &mut everyday));
-    call(simulation, first_notices(Arc::clone(world)))??;
-    call(simulation, kick_while_stalled(Arc::clone(world)))??;
-    let traffic = steady(&[Kind::Type], 3 * SECOND);
-    faulty_round(
-        simulation,
-        world,
-        "a killed edge and leader",
-        traffic,
-        |simulation| kill_edge_and_leader(simulation, world),
-    )?;
+pub(super) fn play(stage: &mut Stage, world: &Arc<World>) -> Result<()> {
+    stage.use_perfect_network();
+    stage.call_on(world, first_notices)??;
+    stage.call_on(world, kick_while_stalled)??;
+    let traffic = steady(&[Kind::Type], 3 * SECOND).run(world);
+    stage.during(traffic, &|stage| kill_edge_and_leader(stage, world))?;
+    recover(stage, world, "a killed edge and leader")?;
     // Half of the pace, for a channel that is hot only at times.
     let traffic = Traffic {
         pause: 5 * MS..=150 * MS,
         ..steady(&[Kind::Type, Kind::Scroll, Kind::ToggleGuest], SAFETY)
     };
-    faulty_round(simulation, world, "random faults", traffic, |simulation| {
-        simulation.net.set(|net| net.clone_from(&everyday));
-        simulation.inject_faults(None);
-        simulation.net.set(|net| *net = Conditions::calm(WINDOW));
-        Ok(())
-    })?;
-    call(simulation, retention_while_stalled(Arc::clone(world)))?
+    stage.during(traffic.run(world), &Stage::random_faults)?;
+    recover(stage, world, "random faults")?;
+    stage.call_on(world, retention_while_stalled)?
 }
 
 /// About 27 operations/s: writes, and some of other kinds.
-fn steady(others: &[Kind], duration: Us) -> Traffic {
+fn steady(others: &[Kind], duration: Us) -> Traffic<World> {
     Traffic {
         kinds: [&WRITES[..], others].concat(),
+        channels: vec![()],
         pause: 5 * MS..=70 * MS,
         duration,
     }
@@ -86,7 +76,7 @@ async fn first_notices(world: Arc<World>) -> Result<()> {
         let calm = Traffic {
             kinds: vec![Kind::Send, Kind::Send, Kind::Targeted],
             pause: 300 * MS..=400 * MS,
-            duration: SECOND,
+            ..steady(&[], SECOND)
         };
         calm.run(&world).await;
         steady(&[Kind::Recall, Kind::Scroll, Kind::TypeSilenced], 4 * SECOND)
@@ -146,48 +136,25 @@ async fn retention_while_stalled(world: Arc<World>) -> Result<()> {
     Ok(())
 }
 
-fn faulty_round(
-    simulation: &mut Simulation,
-    world: &Arc<World>,
-    name: &'static str,
-    traffic: Traffic,
-    fault: impl FnOnce(&mut Simulation) -> Result<()>,
-) -> Result<()> {
-    let (writing, settling) = (Arc::clone(world), Arc::clone(world));
-    let traffic = simulation.spawn(async move { traffic.run(&writing).await });
-    fault(simulation)?;
-    simulation.converge();
-    let done = simulation.wait_for(traffic, STEP_MAX);
-    done.with_context(|| format!("a client hangs after {name}"))?;
-    call(
-        simulation,
-        async move { settling.settle(name, RECOVERY, false).await },
-    )
+fn recover(stage: &mut Stage, world: &Arc<World>, round: &'static str) -> Result<()> {
+    stage.call_on(world, |world| async move {
+        world.settle(round, RECOVERY, false).await
+    })
 }
 
 /// The edge dies while it skips, and comes back with an empty ring. The other one loses its feed.
-fn kill_edge_and_leader(simulation: &mut Simulation, world: &World) -> Result<()> {
+fn kill_edge_and_leader(stage: &mut Stage, world: &World) -> Result<()> {
     let mut random = world.random("kills");
-    let edge = random.random_range(0..simulation.edges.len());
-    call(simulation, wait(random.random_range(SECOND..1_500 * MS)))?;
-    simulation.crash_edge(edge);
-    call(simulation, wait(random.random_range(100 * MS..500 * MS)))?;
-    simulation.start_edge(edge);
-    let leader = cluster::leader(&simulation.cores, world.shard).context("a shard without a leader")?;
-    let place = usize::from(leader) - 1;
-    simulation.crash_core(place);
-    call(simulation, wait(random.random_range(100 * MS..SECOND)))?;
-    simulation.start_core(place);
+    let edge = random.random_range(0..stage.edges.len());
+    stage.run_for(random.random_range(SECOND..1_500 * MS));
+    stage.crash_edge(edge);
+    stage.run_for(random.random_range(100 * MS..500 * MS));
+    stage.start_edge(edge);
+    let place = stage.leader(world.shard)?;
+    stage.crash_core(place);
+    stage.run_for(random.random_range(100 * MS..SECOND));
+    stage.start_core(place);
     Ok(())
-}
-
-/// Runs a task on the clients' host until it is done.
-fn call<T: Send + 'static>(
-    simulation: &mut Simulation,
-    task: impl Future<Output = T> + Send + 'static,
-) -> Result<T> {
-    let result = simulation.spawn(task);
-    simulation.wait_for(result, STEP_MAX).context("a client hangs")
 }
 
 impl World {

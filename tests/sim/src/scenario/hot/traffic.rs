@@ -3,22 +3,19 @@
 //! Any client may try any operation, so refusals are normal. A run fails if one kind of operation has never succeeded.
 
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
 use throng_client::{Draft, Position, Seq, Signal};
-use tokio::task::JoinSet;
 
-use super::{ALICE, BOB, GUEST, MUTED, OUTCAST, OWNER, USERS, World, user_id, wait};
+use super::{ALICE, BOB, GUEST, MUTED, OUTCAST, OWNER, USERS, World};
 use crate::history::User;
 use crate::net::Us;
+use crate::scenario::kit::{Operations, pick_recent};
 
 /// Half of the changes pick one of so many newest messages, and the others any.
-const RECENT: usize = 8;
+const RECENT: usize = 9;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
@@ -36,16 +33,6 @@ pub(super) enum Kind {
     ToggleGuest,
 }
 
-/// Random operations for some time.
-#[derive(Debug, Clone)]
-pub(super) struct Traffic {
-    /// As often as they are chosen.
-    pub kinds: Vec<Kind>,
-    /// Between the starts of two operations.
-    pub pause: RangeInclusive<Us>,
-    pub duration: Us,
-}
-
 #[derive(Debug, Default)]
 pub(super) struct Journal {
     /// When the request of each acked entry began.
@@ -54,50 +41,13 @@ pub(super) struct Journal {
     messages: Vec<(Position, User)>,
     /// The typing signals of the muted user and the outcast: their start, and whether they were accepted.
     pub silenced_signals: Vec<(Us, bool)>,
-    pub succeeded: BTreeMap<Kind, usize>,
 }
 
-impl Traffic {
-    /// Starts the operations, and waits for their responses.
-    pub async fn run(self, world: &Arc<World>) {
-        let (mut random, mut tasks) = (world.random("traffic"), JoinSet::new());
-        let end = world.now() + self.duration;
-        while world.now() < end
-            && let Some(&kind) = self.kinds.choose(&mut random)
-        {
-            let (world, mut own) = (Arc::clone(world), StdRng::from_rng(&mut random));
-            tasks.spawn(async move {
-                if world.perform(kind, &mut own).await.is_some() {
-                    *world.journal.lock().succeeded.entry(kind).or_default() += 1;
-                }
-            });
-            wait(random.random_range(self.pause.clone())).await;
-        }
-        tasks.join_all().await;
-    }
-}
+impl Operations for World {
+    type Kind = Kind;
+    type Channel = ();
 
-impl Journal {
-    /// Picks a message with its sender. With `removes`, it is never picked again.
-    fn pick(&mut self, removes: bool, random: &mut StdRng) -> Option<(Position, User)> {
-        let last = self.messages.len().checked_sub(1)?;
-        let first = if random.random() {
-            last.saturating_sub(RECENT)
-        } else {
-            0
-        };
-        let index = random.random_range(first..=last);
-        Some(if removes {
-            self.messages.remove(index)
-        } else {
-            self.messages[index]
-        })
-    }
-}
-
-impl World {
-    /// `None` if the operation was not possible, was refused or timed out.
-    async fn perform(&self, kind: Kind, random: &mut StdRng) -> Option<()> {
+    async fn perform(&self, kind: Kind, (): (), random: &mut StdRng) -> Option<()> {
         match kind {
             Kind::Send | Kind::Targeted => self.send(kind, random).await,
             Kind::Edit | Kind::React | Kind::Recall => self.change(kind, random).await,
@@ -111,7 +61,9 @@ impl World {
             Kind::ToggleGuest => self.toggle_guest().await,
         }
     }
+}
 
+impl World {
     pub(super) async fn signal_typing(&self, user: User) -> Option<()> {
         let (began, sdk) = (self.now(), self.session(user));
         let done = sdk
@@ -129,7 +81,7 @@ impl World {
         let mut draft = Draft::from(Bytes::from(format!("at {began}")));
         if kind == Kind::Targeted {
             let other = *[ALICE, BOB, GUEST].choose(random)?;
-            draft = draft.only_for(vec![user_id(OWNER), user_id(other)]);
+            draft = draft.only_for(vec![OWNER.id(), other.id()]);
         }
         let sent = device.sdk.send(&self.group, &self.channel, draft).await;
         let position = sent.map(|ack| Position {
@@ -149,7 +101,8 @@ impl World {
 
     async fn change(&self, kind: Kind, random: &mut StdRng) -> Option<()> {
         let (began, group, channel) = (self.now(), &self.group, &self.channel);
-        let (target, sender) = self.journal.lock().pick(kind == Kind::Recall, random)?;
+        let removes = kind == Kind::Recall;
+        let (target, sender) = pick_recent(&mut self.journal.lock().messages, RECENT, removes, random)?;
         let (author, any) = (self.session(sender), &self.devices.choose(random)?.sdk);
         let changed = match kind {
             Kind::React => any.react(group, channel, target, "+1").await,

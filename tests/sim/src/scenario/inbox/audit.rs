@@ -14,7 +14,7 @@ use throng_state::record::{EntryRecord, FenceRecord, Record as _};
 
 use super::World;
 use super::device::{Device, Receipt};
-use super::model::{Action, Channel, Fact, Model, Write, user_id};
+use super::model::{Action, Channel, Fact, Model, Write};
 use super::traffic::body;
 use crate::cluster::Core;
 
@@ -23,20 +23,15 @@ type Records = BTreeMap<Bytes, Bytes>;
 
 pub(super) fn run(world: &World, cores: &[Core]) -> Result<()> {
     let mut shards = BTreeMap::new();
-    for shard in world
-        .map
-        .shards
-        .iter()
-        .filter(|shard| shard.plane == Plane::Message)
-    {
+    for shard in world.map.shard_ids(Plane::Message) {
         for core in cores {
-            let records = Records::from_iter(inspect::shard(&*core.disk.durable(), shard.id)?.state);
+            let records = Records::from_iter(inspect::shard(&*core.disk.durable(), shard)?.state);
             let (from, to) = keys::journal_after(JournalPosition::default());
             let left = records.range(from..to).count();
             world.check("journals drain", left == 0, || {
-                format!("node {} has {left} records of shard {}", core.id, shard.id)
+                format!("node {} has {left} records of shard {shard}", core.id)
             });
-            shards.insert(shard.id, records);
+            shards.insert(shard, records);
         }
     }
     let model = world.model.lock();
@@ -93,44 +88,30 @@ fn check_jumps(world: &World, model: &Model, device: &Device) {
     }
 }
 
-/// The counts of the cases that a run must include.
-pub(super) fn cases(world: &World) -> [(&'static str, usize); 6] {
+/// Counts the cases that a run must include.
+pub(super) fn count_cases(world: &World) {
     let model = world.model.lock();
     let streams: Vec<_> = world.devices.iter().map(|device| device.stream.lock()).collect();
-    let count = |is_case: fn(&Write) -> bool| {
+    let count = |case: &str, is_case: fn(&Write) -> bool| {
         let receipts = streams.iter().flat_map(|stream| &stream.receipts);
-        receipts
-            .filter(|receipt| {
-                model
-                    .writes
-                    .get(&receipt.entry.client_message_id)
-                    .is_some_and(is_case)
-            })
-            .count()
+        let writes = receipts.filter_map(|receipt| model.writes.get(&receipt.entry.client_message_id));
+        world
+            .tallies
+            .count(case, writes.filter(|write| is_case(write)).count());
     };
-    [
-        (
-            "received edits",
-            count(|write| matches!(write.action, Action::Edit(_))),
-        ),
-        (
-            "received recalls",
-            count(|write| matches!(write.action, Action::Recall(_))),
-        ),
-        (
-            "received large messages",
-            count(|write| write.action == Action::SendLarge),
-        ),
-        ("received targeted entries", count(|write| write.only.is_some())),
-        (
-            "received entries of direct chats",
-            count(|write| write.channel.0.peer(write.sender).is_some()),
-        ),
-        (
-            "returns with a cursor",
-            streams.iter().map(|stream| stream.returns).sum(),
-        ),
-    ]
+    count("received edits", |write| matches!(write.action, Action::Edit(_)));
+    count("received recalls", |write| {
+        matches!(write.action, Action::Recall(_))
+    });
+    count("received large messages", |write| {
+        write.action == Action::SendLarge
+    });
+    count("received targeted entries", |write| write.only.is_some());
+    count("received entries of direct chats", |write| {
+        write.channel.0.peer(write.sender).is_some()
+    });
+    let returns = streams.iter().map(|stream| stream.returns).sum();
+    world.tallies.count("returns with a cursor", returns);
 }
 
 /// A received entry, and the write with its key.
@@ -172,7 +153,7 @@ impl Audit<'_> {
             Action::Edit(target) | Action::Recall(target) => target,
             Action::Send | Action::SendLarge => *position,
         };
-        let is_same = (write.channel, &user_id(write.sender)) == (*channel, &entry.sender);
+        let is_same = (write.channel, &write.sender.id()) == (*channel, &entry.sender);
         self.check(
             "entries match their acks",
             is_same && write.ack.is_none_or(|(_, acked)| acked == *position),
@@ -224,9 +205,8 @@ impl Audit<'_> {
         let mut kicks = 0;
         for (key, value) in records.range(from..to) {
             let fence = FenceRecord::decode(key, value)?;
-            kicks += usize::from(
-                fence.kind == FenceKind::Kick && fence.index < index && fence.user == user_id(user),
-            );
+            kicks +=
+                usize::from(fence.kind == FenceKind::Kick && fence.index < index && fence.user == user.id());
         }
         let states = self.model.during(group, 0..=*self.write.period().end());
         let mut memberships: Vec<bool> = states.map(|state| state.has(Fact::Member(user))).collect();
@@ -241,6 +221,6 @@ impl Audit<'_> {
     fn check(&self, subject: &'static str, holds: bool) {
         let Receipt { at, position, .. } = self.receipt;
         let seen = || format!("{} receives {position:?} of {:?}", self.device.name, self.write);
-        self.world.tallies.lock().check(subject, *at, holds, seen);
+        self.world.tallies.check(subject, *at, holds, seen);
     }
 }

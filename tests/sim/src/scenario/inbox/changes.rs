@@ -1,12 +1,13 @@
 //! Changes of kind, membership, access and channels; direct chats and blocks.
 
 use futures_util::future::join_all;
-use throng_client::{ChannelId, Class, Code, GroupId, RoleId, UserId, UserNumber};
-use throng_protocol::cluster::{AccessChange, CappedRequest, FenceRequest, GroupRequest, Reply, Request};
+use throng_client::{ChannelId, Class, Code, GroupId, RoleId};
+use throng_protocol::cluster::{CappedRequest, Permissions, Reply};
 
-use super::model::{Action, Channel, Fact, Group, Room, USERS, user_id};
+use super::model::{Action, Channel, Fact, Group, Room, USERS};
 use super::{RETRY_PAUSE, World, wait};
 use crate::history::{Answer, User};
+use crate::requests::{GroupRequests, Member};
 
 /// The groups are full, so a rejoin needs the seat that the kick has freed.
 pub(super) const CAP: u32 = USERS.len() as u32;
@@ -16,18 +17,18 @@ pub(super) fn role() -> RoleId {
 }
 
 impl World {
-    pub(super) fn member(&self, user: User) -> (UserId, UserNumber) {
-        (user_id(user), self.numbers[usize::from(user.0)])
+    pub(super) fn member(&self, user: User) -> Member {
+        self.members[usize::from(user.0)].clone()
     }
 
     pub(super) fn group_id(&self, group: Group) -> GroupId {
         let name = match group {
             Group::Direct(one, other) => {
-                let [one, other] = [one, other].map(|user| self.numbers[usize::from(user.0)].0);
+                let [one, other] = [one, other].map(|user| self.member(user).1.0);
                 format!("~direct~{}~{}", one.min(other), one.max(other))
             }
             // The seed varies the shards of the channels.
-            _ => format!("{group:?}{}", self.dialer.seed),
+            _ => format!("{group:?}{}", self.seed),
         };
         GroupId::new(&name).expect("invariant: a valid name")
     }
@@ -62,7 +63,7 @@ impl World {
 
     async fn open_side(&self, group: Group, user: User, peer: User) {
         let opened = loop {
-            match self.session(user).open_direct(&user_id(peer)).await {
+            match self.session(user).open_direct(&peer.id()).await {
                 Err(error) if error.class != Class::Fatal => wait(RETRY_PAUSE).await,
                 opened => break opened,
             }
@@ -96,76 +97,23 @@ impl World {
     }
 
     async fn attempt(&self, group: Group, fact: Fact, holds: bool) -> Result<Reply, Answer> {
-        let (app, id) = (&self.app, &self.group_id(group));
-        let request = match (fact, holds) {
-            (Fact::Capped, _) => CappedRequest::SetCap(holds.then_some(CAP)).of(app, id),
-            (Fact::Member(user), true) => {
-                let members = vec![self.member(user)];
-                GroupRequest::JoinAll { members }.of(app, id)
-            }
-            (Fact::Member(user), false) => {
-                let ((user, number), by, since) = (self.member(user), None, None);
-                FenceRequest::Kick {
-                    user,
-                    number,
-                    by,
-                    since,
+        let requests = GroupRequests::new(self.group_id(group));
+        let request = match fact {
+            Fact::Capped => CappedRequest::SetCap(holds.then_some(CAP)).of(&self.app, &requests.group),
+            Fact::Member(user) => requests.set_member(self.member(user), holds),
+            Fact::Role(user) => requests.assign_role(self.member(user), holds.then(role)),
+            Fact::Listed(user) => requests.set_listed(Room::Staff.id(), self.member(user), holds),
+            Fact::Private(room) => requests.set_access_list(room.id(), holds, vec![role()], None),
+            Fact::Exists(room) if holds => requests.create_channel(room.id(), room == Room::Staff),
+            Fact::Exists(room) => match self.back_end.ask(&requests.find_channel(room.id())).await {
+                Ok(Reply::Channel { info, .. }) => requests.delete_channel(room.id(), info.number),
+                // An earlier attempt has deleted it. A repeated change waits for all earlier ones.
+                Err(Answer::Refused { code, .. }) if code == Code::ChannelUnknown.number() => {
+                    requests.put_role(role(), Permissions::EVERYONE)
                 }
-                .of(app, id)
-            }
-            (Fact::Role(user), _) => {
-                let ((user, number), roles) = (self.member(user), holds.then(role).into_iter().collect());
-                FenceRequest::AssignRoles { user, number, roles }.of(app, id)
-            }
-            (Fact::Listed(user), true) => {
-                let (channel, members) = (Room::Staff.id(), vec![self.member(user)]);
-                self.of_access(id, AccessChange::LetIn { channel, members })
-            }
-            (Fact::Listed(user), false) => {
-                let (channel, (user, number)) = (Room::Staff.id(), self.member(user));
-                self.of_access(
-                    id,
-                    AccessChange::PutOut {
-                        channel,
-                        user,
-                        number,
-                    },
-                )
-            }
-            (Fact::Private(room), private) => {
-                let (channel, roles, user_groups) = (room.id(), vec![role()], Vec::new());
-                self.of_access(
-                    id,
-                    AccessChange::SetList {
-                        channel,
-                        private,
-                        roles,
-                        user_groups,
-                    },
-                )
-            }
-            (Fact::Exists(room), true) => {
-                let (channel, by, private) = (room.id(), None, room == Room::Staff);
-                GroupRequest::CreateChannel { channel, by, private }.of(app, id)
-            }
-            (Fact::Exists(room), false) => return self.delete_channel(id, room).await,
-            (Fact::Blocked(user), _) => return self.set_block(group, user, holds).await,
-        };
-        self.back_end.ask(&request).await
-    }
-
-    async fn delete_channel(&self, group: &GroupId, room: Room) -> Result<Reply, Answer> {
-        let find = GroupRequest::Channel { channel: room.id() }.of(&self.app, group);
-        let request = match self.back_end.ask(&find).await {
-            Ok(Reply::Channel { info, .. }) => {
-                let (channel, number) = (room.id(), info.number);
-                self.of_access(group, AccessChange::DeleteChannel { channel, number })
-            }
-            // An earlier attempt has deleted it. A repeated change waits for all earlier ones.
-            Err(Answer::Refused { code, .. }) if code == Code::ChannelUnknown.number() => {
-                self.put_role(group)
-            }
-            other => return other,
+                other => return other,
+            },
+            Fact::Blocked(user) => return self.set_block(group, user, holds).await,
         };
         self.back_end.ask(&request).await
     }
@@ -173,16 +121,12 @@ impl World {
     async fn set_block(&self, group: Group, user: User, blocked: bool) -> Result<Reply, Answer> {
         let blocker = self.session(group.peer(user).expect("invariant: only chats have blocks"));
         let done = match blocked {
-            true => blocker.block(&user_id(user)).await,
-            false => blocker.unblock(&user_id(user)).await,
+            true => blocker.block(&user.id()).await,
+            false => blocker.unblock(&user.id()).await,
         };
         done.map(|()| Reply::Done).map_err(|error| Answer::Refused {
             code: error.number,
             unknown: error.outcome_unknown,
         })
-    }
-
-    fn of_access(&self, group: &GroupId, change: AccessChange) -> Request {
-        FenceRequest::ChangeAccess { change, by: None }.of(&self.app, group)
     }
 }

@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 use throng_client::{ChannelList, ListRow, RequestError};
 
 use super::device::{Device, Style};
-use super::model::{Action, Channel, LOBBY, USERS, user_id};
+use super::model::{Action, Channel, LOBBY, USERS};
 use super::{MS, SECOND, World, wait};
 use crate::history::User;
 use crate::net::Us;
@@ -153,7 +153,7 @@ impl World {
             else {
                 return Some(format!("has the closed {group} {row:?}"));
             };
-            if list.peer(group) != channel.0.peer(user).map(user_id).as_ref() {
+            if list.peer(group) != channel.0.peer(user).map(User::id).as_ref() {
                 return Some(format!("has the peer {:?} in {channel:?}", list.peer(group)));
             }
             let last = (row.epoch, row.last.as_ref().map(|last| last.seq));

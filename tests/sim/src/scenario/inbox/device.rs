@@ -5,22 +5,21 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result, bail};
 use parking_lot::Mutex;
-use rand::Rng as _;
+use rand::seq::SliceRandom as _;
 use throng_client::{
-    ChannelList, ChannelNumber, Class, Client as Sdk, ClientEndpoint, DeviceId, Entry, Epoch, From,
-    InboxCursor, InboxEvent, InboxStart, Position, Seq,
+    ChannelList, ChannelNumber, Class, Client as Sdk, Entry, Epoch, From, InboxCursor, InboxEvent,
+    InboxStart, Position, Seq,
 };
 use tokio::sync::watch;
 
 use super::model::{Channel, LOBBY, OWNER};
 use super::{RETRY_PAUSE, World, wait};
-use crate::carrier::{Role, SimCarrier};
-use crate::cluster::{EDGES, REQUEST_DEADLINE, edge_address};
+use crate::carrier::Role;
 use crate::history::User;
 use crate::host::spawn;
-use crate::net::{HostId, Network, Us};
+use crate::net::Us;
+use crate::scenario::kit::{ANY_EDGE, Env, home_edge};
 use crate::scenario::lists::list_tracer;
-use crate::{rng, setup, token};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Style {
@@ -75,36 +74,17 @@ pub(super) struct Receipt {
     pub entry: Entry,
 }
 
-/// Opens sessions from one host.
-#[derive(Debug)]
-pub(super) struct Dialer {
-    pub net: Network,
-    pub host: HostId,
-    pub seed: u64,
-}
-
-impl Dialer {
-    /// Tries until it is connected, to the given edge or to any.
-    pub async fn connect(&self, user: User, name: String, edge: Option<u8>) -> Result<Sdk> {
-        loop {
-            let seed = rng::stream(self.seed, &format!("{name} at {}", self.net.now())).random();
-            let tokens = token::source(&self.net, user);
-            let config = setup::client_config(&self.net, self.host, tokens, DeviceId::new(&name)?, seed);
-            let mut config = config.map_err(anyhow::Error::msg)?;
-            match edge {
-                Some(edge) => config.edges = vec![edge_address(edge).to_string()],
-                None => config.edges.rotate_left((seed % u64::from(EDGES)) as usize),
-            }
-            config.request_deadline = REQUEST_DEADLINE;
-            let carrier = SimCarrier::bind(&self.net, self.host, None, Role::Client, Vec::new())?;
-            let carrier = carrier.tapped(list_tracer(self.net.clone(), name.clone()));
-            config.endpoint = Some(Arc::new(ClientEndpoint::over(Arc::new(carrier))));
-            match Sdk::connect(config).await {
-                Ok(sdk) => return Ok(sdk),
-                Err(error) => tracing::debug!("{} us: {name} cannot connect: {error}", self.net.now()),
-            }
-            wait(RETRY_PAUSE).await;
+/// Tries until it is connected, to the given edge or to any.
+pub(super) async fn connect(env: &Env, user: User, name: String, edge: Option<u8>) -> Sdk {
+    loop {
+        let mut edges = edge.map_or(ANY_EDGE.to_vec(), |edge| vec![edge]);
+        edges.shuffle(&mut env.random(&name));
+        let tap = list_tracer(env.net.clone(), name.clone());
+        match env.connect_tapped(user, &name, &edges, Role::Client, tap).await {
+            Ok(sdk) => return sdk,
+            Err(error) => tracing::debug!("{} us: {name} cannot connect: {error}", env.now()),
         }
+        wait(RETRY_PAUSE).await;
     }
 }
 
@@ -146,8 +126,8 @@ impl Device {
     async fn visit(&self, world: &World) -> Result<()> {
         let mut present = self.present.subscribe();
         present.wait_for(|present| *present).await?;
-        let edge = (self.style == Style::Steady).then_some(self.user.0 % EDGES + 1);
-        let sdk = world.dialer.connect(self.user, self.name.clone(), edge).await?;
+        let edge = (self.style == Style::Steady).then_some(home_edge(self.user));
+        let sdk = connect(world, self.user, self.name.clone(), edge).await;
         tracing::debug!("{} us: {} has connected", world.now(), self.name);
         tokio::select! {
             _ = present.changed() => {}

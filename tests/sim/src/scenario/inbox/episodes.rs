@@ -11,11 +11,12 @@ use super::check::PROPAGATION;
 use super::device::Style;
 use super::model::Fact::{Blocked, Capped, Exists, Listed, Member, Private, Role};
 use super::model::Group::{Club, Direct, Team, Town};
-use super::model::{Action, CUSTOMERS, Channel, Fact, Group, LOBBY, MEMBERS, OWNER, Room, USERS, user_id};
-use super::traffic::{Kind, Traffic};
+use super::model::{Action, CUSTOMERS, Channel, Fact, Group, LOBBY, MEMBERS, OWNER, Room, USERS};
+use super::traffic::Kind;
 use super::{MS, SECOND, World, wait};
 use crate::history::User;
 use crate::net::Us;
+use crate::scenario::kit::Traffic;
 
 /// Starts with the role, and gets the many chats.
 const ANN: User = MEMBERS[0];
@@ -44,14 +45,14 @@ pub(super) async fn run(world: Arc<World>) -> Result<()> {
     losses(&world).await;
     absence(&world).await;
     for _ in 0..2 {
-        mixed(1_500 * MS).run(Arc::clone(&world)).await;
+        mixed(1_500 * MS).run(&world).await;
         world.settle("all operations", PROPAGATION).await;
     }
     Ok(())
 }
 
 /// About 40 operations/s of all kinds in all channels.
-pub(super) fn mixed(duration: Us) -> Traffic {
+pub(super) fn mixed(duration: Us) -> Traffic<World> {
     use Kind::{Convert, Manage, Pin, Read, Refresh, Roam};
     let pairs = USERS.into_iter().flat_map(|one| USERS.map(|other| (one, other)));
     let chats = pairs
@@ -69,17 +70,17 @@ pub(super) fn mixed(duration: Us) -> Traffic {
             .chain(chats)
             .flat_map(Group::channels)
             .collect(),
-        pause: 25 * MS,
+        pause: 0..=50 * MS,
         duration,
     }
 }
 
 /// About 60 operations/s in one group.
-pub(super) fn within(group: Group, kinds: &[Kind], duration: Us) -> Traffic {
+pub(super) fn within(group: Group, kinds: &[Kind], duration: Us) -> Traffic<World> {
     Traffic {
         kinds: kinds.into(),
         channels: group.channels().collect(),
-        pause: 16 * MS,
+        pause: 0..=32 * MS,
         duration,
     }
 }
@@ -89,7 +90,7 @@ async fn direct_chat(world: &World) -> Result<()> {
     world.open_chat(ANN, BOB).await;
     world.set(CHAT.0, Blocked(BOB), true).await;
     world.write(BOB, CHAT, Action::Send, None).await;
-    let opened = world.session(BOB).open_direct(&user_id(ANN)).await;
+    let opened = world.session(BOB).open_direct(&ANN.id()).await;
     let is_refused = opened
         .as_ref()
         .is_err_and(|error| error.code == Some(Code::Forbidden));
@@ -150,10 +151,7 @@ async fn losses(world: &Arc<World>) {
             world.now(),
             within(Team, &[Kind::Send, Kind::Send, Kind::Targeted], SECOND),
         );
-        join!(
-            traffic.run(Arc::clone(world)),
-            change_between_writes(world, Team, &changes)
-        );
+        join!(traffic.run(world), change_between_writes(world, Team, &changes));
         world.settle(name, PROPAGATION).await;
         world.check_live_delivery(began);
     }
@@ -197,7 +195,7 @@ pub(super) async fn rejoin(world: &World) {
 /// A new device, and in some seeds passes of several pages over chats that change meanwhile.
 pub(super) async fn new_device(world: Arc<World>) {
     let mut traffic = within(Team, WRITES, SECOND);
-    if super::has_many_chats(world.dialer.seed) {
+    if super::has_many_chats(world.seed) {
         world.set_present(Style::Roaming, false);
         join_all(CUSTOMERS.map(|customer| world.open_chat(ANN, User(customer)))).await;
         traffic.channels = CUSTOMERS
@@ -206,7 +204,7 @@ pub(super) async fn new_device(world: Arc<World>) {
     }
     world.set_present(Style::Roaming, true);
     world.set_present(Style::Late, true);
-    traffic.run(Arc::clone(&world)).await;
+    traffic.run(&world).await;
     world.settle("a new device", PROPAGATION).await;
 }
 

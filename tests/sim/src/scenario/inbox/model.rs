@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use throng_client::{ChannelId, ClientMessageId, Position, UserId};
+use throng_client::{ChannelId, ClientMessageId, Position};
 
 use crate::history::User;
 use crate::net::Us;
@@ -96,10 +96,6 @@ pub(super) enum Action {
 pub(super) struct Model {
     states: BTreeMap<Group, Vec<State>>,
     pub writes: BTreeMap<ClientMessageId, Write>,
-}
-
-pub(super) fn user_id(user: User) -> UserId {
-    user.id().expect("invariant: a valid name")
 }
 
 impl Group {

@@ -2,48 +2,31 @@
 
 use std::sync::Arc;
 
-use anyhow::{Result, bail};
-use futures_util::future::{join_all, try_join_all};
+use anyhow::Result;
+use futures_util::future::join_all;
 use parking_lot::Mutex;
-use throng_client::{GroupId, UserNumber};
-use throng_protocol::cluster::{
-    AppSettingsUpdate, CappedRequest, FenceRequest, GroupRequest, MetaRequest, Permissions, ProfileRequest,
-    Reply, Request, UserRequest,
-};
-use throng_protocol::ids::AppId;
+use throng_protocol::cluster::{AppSettingsUpdate, CappedRequest, Permissions};
 
 use super::changes::{CAP, role};
-use super::device::{Device, Dialer, Style};
+use super::device::{Device, Style, connect};
 use super::model::{CUSTOMERS, Fact, Group, MEMBERS, OWNER, Room, USERS};
 use super::{RETRY_PAUSE, World, has_many_chats, wait};
-use crate::clients::BackEnd;
 use crate::history::User;
 use crate::host::spawn;
-use crate::token;
+use crate::requests::{GroupRequests, app_settings};
+use crate::scenario::kit::Env;
 
-pub(super) async fn run(dialer: Dialer) -> Result<Arc<World>> {
-    let (back_end, app) = (BackEnd::new(&dialer.net, dialer.host)?, AppId::new(token::APP)?);
-    let put_app = MetaRequest::PutApp {
-        app: app.clone(),
-        keys: vec![token::key()],
-    };
-    back_end.insist(&put_app.into()).await;
+pub(super) async fn run(env: Env) -> Result<Arc<World>> {
+    let map = env.create_app().await?;
     let update = AppSettingsUpdate {
         direct_chats: Some(true),
         ..AppSettingsUpdate::default()
     };
-    let settings = ProfileRequest::SetSettings {
-        app: app.clone(),
-        update,
-    };
-    back_end.insist(&Request::Profile(settings)).await;
-    let Reply::Map(map) = back_end.insist(&MetaRequest::Map.into()).await else {
-        bail!("expected the cluster map");
-    };
-    let customers = CUSTOMERS.filter(|_| has_many_chats(dialer.seed)).map(User);
+    env.back_end.insist(&app_settings(&env.app, update)).await;
+    let customers = CUSTOMERS.filter(|_| has_many_chats(env.seed)).map(User);
     let users: Vec<User> = USERS.into_iter().chain(customers).collect();
-    let numbers = try_join_all(users.into_iter().map(|user| number(&back_end, &app, user))).await?;
-    let sessions = try_join_all(USERS.map(|user| dialer.connect(user, user.to_string(), None))).await?;
+    let members = env.register(&users).await?;
+    let sessions = join_all(USERS.map(|user| connect(&env, user, user.to_string(), None))).await;
     let mut devices = Vec::from(USERS.map(|user| Device::new(user, Style::Steady)));
     devices.extend(MEMBERS.map(|user| Device::new(user, Style::Roaming)));
     devices.extend([
@@ -51,11 +34,9 @@ pub(super) async fn run(dialer: Dialer) -> Result<Arc<World>> {
         Device::new(MEMBERS[1], Style::ListOnly),
     ]);
     let world = Arc::new(World {
-        dialer,
-        app,
-        back_end,
+        env,
         map,
-        numbers,
+        members,
         sessions,
         devices,
         incremental: USERS.map(|user| (user, Default::default())).into(),
@@ -63,7 +44,6 @@ pub(super) async fn run(dialer: Dialer) -> Result<Arc<World>> {
         groups: Mutex::default(),
         busy: Mutex::default(),
         model: Mutex::default(),
-        tallies: Mutex::default(),
     });
     join_all([Group::Team, Group::Club, Group::Town].map(|group| world.create(group))).await;
     for device in &world.devices {
@@ -79,37 +59,22 @@ pub(super) async fn run(dialer: Dialer) -> Result<Arc<World>> {
     Ok(world)
 }
 
-async fn number(back_end: &BackEnd, app: &AppId, user: User) -> Result<UserNumber> {
-    let (app, user) = (app.clone(), user.id()?);
-    match back_end
-        .insist(&Request::User(UserRequest::Number { app, user }))
-        .await
-    {
-        Reply::User(number) => Ok(number),
-        other => bail!("expected a user's number, got {other:?}"),
-    }
-}
-
 impl World {
-    pub(super) fn put_role(&self, group: &GroupId) -> Request {
-        let (role, permissions) = (role(), Permissions::EVERYONE);
-        FenceRequest::PutRole { role, permissions }.of(&self.app, group)
-    }
-
     async fn create(&self, group: Group) {
-        let (id, (user, number), is_capped) =
-            (self.group_id(group), self.member(OWNER), group == Group::Team);
+        let (requests, is_capped) = (GroupRequests::new(self.group_id(group)), group == Group::Team);
+        let (user, number) = self.member(OWNER);
         let create = match is_capped {
             true => CappedRequest::Create {
                 user,
                 number,
                 members_max: CAP,
             }
-            .of(&self.app, &id),
-            false => GroupRequest::CreateGroup { user, number }.of(&self.app, &id),
+            .of(&self.app, &requests.group),
+            false => requests.create((user, number)),
         };
-        self.back_end.insist(&create).await;
-        self.back_end.insist(&self.put_role(&id)).await;
+        for request in [create, requests.put_role(role(), Permissions::EVERYONE)] {
+            self.back_end.insist(&request).await;
+        }
         self.add_group(
             group,
             is_capped

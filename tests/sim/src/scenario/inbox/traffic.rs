@@ -1,20 +1,17 @@
 //! The random operations of users and of the back end. Refusals are normal, because rights change meanwhile.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
+use rand::Rng as _;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, IteratorRandom as _};
-use rand::{Rng as _, SeedableRng as _};
 use throng_client::{Change, Class, ClientMessageId, Code, OutgoingMessage, Position, RequestError};
 use throng_protocol::limits::BODY_BYTES_MAX;
-use tokio::task::JoinSet;
 
 use super::device::Style;
-use super::model::{Action, Channel, Fact, Group, MEMBERS, Room, USERS, Write, user_id};
+use super::model::{Action, Channel, Fact, Group, MEMBERS, Room, USERS, Write};
 use super::{RETRY_PAUSE, World, wait};
 use crate::history::User;
-use crate::net::Us;
+use crate::scenario::kit::Operations;
 
 /// Edits, recalls and reads pick one of so many newest messages.
 const RECENT: usize = 4;
@@ -37,17 +34,6 @@ pub(super) enum Kind {
     Convert,
 }
 
-/// Random operations for some time.
-#[derive(Debug, Clone)]
-pub(super) struct Traffic {
-    /// As often as they are chosen.
-    pub kinds: Vec<Kind>,
-    pub channels: Vec<Channel>,
-    /// The mean time between the starts of two operations.
-    pub pause: Us,
-    pub duration: Us,
-}
-
 /// The body of a write, which starts with its key.
 pub(super) fn body(key: ClientMessageId, action: Action) -> Bytes {
     let key = key.0.to_be_bytes();
@@ -59,20 +45,70 @@ pub(super) fn body(key: ClientMessageId, action: Action) -> Bytes {
     key.repeat(repeats).into()
 }
 
-impl Traffic {
-    /// Starts the operations, and waits for their responses.
-    pub async fn run(self, world: Arc<World>) {
-        let (mut random, mut tasks) = (world.random("traffic"), JoinSet::new());
-        let end = world.now() + self.duration;
-        while world.now() < end
-            && let (Some(&kind), Some(&channel)) =
-                (self.kinds.choose(&mut random), self.channels.choose(&mut random))
-        {
-            let (world, mut own) = (Arc::clone(&world), StdRng::from_rng(&mut random));
-            tasks.spawn(async move { world.perform(kind, channel, &mut own).await });
-            wait(random.random_range(0..=2 * self.pause)).await;
+impl Operations for World {
+    type Kind = Kind;
+    type Channel = Channel;
+
+    async fn perform(&self, kind: Kind, channel: Channel, random: &mut StdRng) -> Option<()> {
+        let Channel(group, room) = channel;
+        let has_access = |user: &User| {
+            self.model
+                .lock()
+                .currently(group, |state| state.admits(*user, room))
+        };
+        let user = USERS.into_iter().filter(has_access).choose(random);
+        let (id, name) = (self.group_id(group), room.id());
+        match kind {
+            Kind::Send => self.write(user?, channel, Action::Send, None).await.map(drop),
+            Kind::Targeted => {
+                let target = USERS
+                    .into_iter()
+                    .filter(|other| Some(*other) != user)
+                    .choose(random)?;
+                self.write(user?, channel, Action::Send, Some(vec![user?, target]))
+                    .await
+                    .map(drop)
+            }
+            Kind::Edit | Kind::Recall => {
+                let (target, message) = self.recent_message(channel, random)?;
+                let action = if kind == Kind::Edit {
+                    Action::Edit(target)
+                } else {
+                    Action::Recall(target)
+                };
+                self.write(message.sender, channel, action, message.only)
+                    .await
+                    .map(drop)
+            }
+            Kind::Read => {
+                let (position, _) = self.recent_message(channel, random)?;
+                tracing::debug!("{} us: {user:?} reads {channel:?} to {position:?}", self.now());
+                // Other devices show a position before it is stored, and keep it if its reporter gives up.
+                loop {
+                    match self.session(user?).mark_read_to(&id, &name, position).await {
+                        Err(error) if error.class != Class::Fatal => wait(RETRY_PAUSE).await,
+                        marked => return marked.ok(),
+                    }
+                }
+            }
+            Kind::Pin => {
+                let pinned = random.random();
+                tracing::debug!("{} us: {user:?} pins {channel:?}: {pinned}", self.now());
+                self.session(user?).pin(&id, &name, pinned).await.ok()
+            }
+            Kind::Refresh => self.refresh(user?).await.ok().map(drop),
+            Kind::Roam => {
+                let roaming = self
+                    .devices
+                    .iter()
+                    .filter(|device| device.style == Style::Roaming);
+                roaming
+                    .choose(random)
+                    .map(|device| device.present.send_modify(|present| *present = !*present))
+            }
+            Kind::Manage => self.toggle(group, self.any_fact(channel, random)?).await,
+            Kind::Convert => self.toggle(Group::Club, Fact::Capped).await,
         }
-        tasks.join_all().await;
     }
 }
 
@@ -140,7 +176,7 @@ impl World {
                             .iter()
                             .copied()
                             .filter(|user| *user != write.sender)
-                            .map(user_id),
+                            .map(User::id),
                     );
                 }
                 let ack = sdk.send_message(&group, &channel, message).await?;
@@ -154,69 +190,6 @@ impl World {
             .change_with_id(&group, &channel, key, target, change)
             .await?
             .position)
-    }
-
-    /// `None` if the operation was not possible, was refused or timed out.
-    async fn perform(&self, kind: Kind, channel: Channel, random: &mut StdRng) -> Option<()> {
-        let Channel(group, room) = channel;
-        let has_access = |user: &User| {
-            self.model
-                .lock()
-                .currently(group, |state| state.admits(*user, room))
-        };
-        let user = USERS.into_iter().filter(has_access).choose(random);
-        let (id, name) = (self.group_id(group), room.id());
-        match kind {
-            Kind::Send => self.write(user?, channel, Action::Send, None).await.map(drop),
-            Kind::Targeted => {
-                let target = USERS
-                    .into_iter()
-                    .filter(|other| Some(*other) != user)
-                    .choose(random)?;
-                self.write(user?, channel, Action::Send, Some(vec![user?, target]))
-                    .await
-                    .map(drop)
-            }
-            Kind::Edit | Kind::Recall => {
-                let (target, message) = self.recent_message(channel, random)?;
-                let action = if kind == Kind::Edit {
-                    Action::Edit(target)
-                } else {
-                    Action::Recall(target)
-                };
-                self.write(message.sender, channel, action, message.only)
-                    .await
-                    .map(drop)
-            }
-            Kind::Read => {
-                let (position, _) = self.recent_message(channel, random)?;
-                tracing::debug!("{} us: {user:?} reads {channel:?} to {position:?}", self.now());
-                // Other devices show a position before it is stored, and keep it if its reporter gives up.
-                loop {
-                    match self.session(user?).mark_read_to(&id, &name, position).await {
-                        Err(error) if error.class != Class::Fatal => wait(RETRY_PAUSE).await,
-                        marked => return marked.ok(),
-                    }
-                }
-            }
-            Kind::Pin => {
-                let pinned = random.random();
-                tracing::debug!("{} us: {user:?} pins {channel:?}: {pinned}", self.now());
-                self.session(user?).pin(&id, &name, pinned).await.ok()
-            }
-            Kind::Refresh => self.refresh(user?).await.ok().map(drop),
-            Kind::Roam => {
-                let roaming = self
-                    .devices
-                    .iter()
-                    .filter(|device| device.style == Style::Roaming);
-                roaming
-                    .choose(random)
-                    .map(|device| device.present.send_modify(|present| *present = !*present))
-            }
-            Kind::Manage => self.toggle(group, self.any_fact(channel, random)?).await,
-            Kind::Convert => self.toggle(Group::Club, Fact::Capped).await,
-        }
     }
 
     fn recent_message(&self, channel: Channel, random: &mut StdRng) -> Option<(Position, Write)> {

@@ -5,9 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use throng_protocol::cluster::{AccessChange, FenceRequest, GroupRequest, Reply, Request};
+use throng_protocol::cluster::{FenceRequest, Reply};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{UserId, UserNumber};
 
 use super::layout::{self, Channel, Group, HOLDERS, Style, User};
 use super::{RETRY_PAUSE, World, wait};
@@ -189,113 +188,54 @@ impl World {
     }
 
     async fn attempt(&self, change: Change) -> Result<Reply, Answer> {
-        let member = |user: User| (layout::user_id(user), self.numbers[usize::from(user.0)]);
         let request = match change {
             Change::Leave(group, user) => {
                 let left = self.sessions[usize::from(user.0)].sdk.leave(&group.id()).await;
-                let (code, unknown) = (0, true);
-                return left
-                    .map(|()| Reply::Done)
-                    .map_err(|_| Answer::Refused { code, unknown });
+                return left.map(|()| Reply::Done).map_err(|_| Answer::LOST);
             }
-            Change::Member(group, user, true) => {
-                let members = vec![member(user)];
-                GroupRequest::JoinAll { members }.of(&self.app, &group.id())
+            Change::Member(group, user, false) if user.0 % 2 == 1 => {
+                group.requests().fence(FenceRequest::Remove {
+                    members: vec![self.member(user)],
+                    joined_after_ms: None,
+                })
             }
-            Change::Member(group, user, false) if user.0 % 2 == 1 => FenceRequest::Remove {
-                members: vec![member(user)],
-                joined_after_ms: None,
+            Change::Member(group, user, is_member) => {
+                group.requests().set_member(self.member(user), is_member)
             }
-            .of(&self.app, &group.id()),
-            Change::Member(group, user, false) => {
-                let ((user, number), by, since) = (member(user), None, None);
-                FenceRequest::Kick {
-                    user,
-                    number,
-                    by,
-                    since,
-                }
-                .of(&self.app, &group.id())
-            }
-            Change::Role(group, user, has) => {
-                let ((user, number), roles) = (member(user), has.then(layout::role).into_iter().collect());
-                FenceRequest::AssignRoles { user, number, roles }.of(&self.app, &group.id())
-            }
+            Change::Role(group, user, has) => group
+                .requests()
+                .assign_role(self.member(user), has.then(layout::role)),
             Change::UserGroup(group, user, has) => {
-                self.of_access(group, user_group_change(member(user), has))
+                group
+                    .requests()
+                    .set_in_user_group(layout::user_group(), self.member(user), has)
             }
             Change::Listed(channel, user, has) => {
-                self.of_access(channel.0, list_change(channel, member(user), has))
+                channel
+                    .0
+                    .requests()
+                    .set_listed(channel.id(), self.member(user), has)
             }
-            Change::Public(channel, public) => self.of_access(channel.0, access_list(channel, public)),
-            Change::Delete(Channel(group, room)) => {
-                let channel = Channel(group, room).id();
-                let find = GroupRequest::Channel {
-                    channel: channel.clone(),
-                };
-                match self.back_end.ask(&find.of(&self.app, &group.id())).await {
-                    Ok(Reply::Channel { info, .. }) => {
-                        let number = info.number;
-                        self.of_access(group, AccessChange::DeleteChannel { channel, number })
-                    }
+            Change::Public(channel @ Channel(group, room), public) => {
+                let mut roles = vec![layout::owner_role()];
+                roles.extend(room.admits_role().then(layout::role));
+                let user_group = room.admits_user_group().then(layout::user_group);
+                group
+                    .requests()
+                    .set_access_list(channel.id(), !public, roles, user_group)
+            }
+            Change::Delete(channel) => {
+                let group = channel.0.requests();
+                match self.back_end.ask(&group.find_channel(channel.id())).await {
+                    Ok(Reply::Channel { info, .. }) => group.delete_channel(channel.id(), info.number),
                     Err(Answer::Refused { code, .. }) if code == Code::ChannelUnknown.number() => {
                         return Ok(Reply::Done);
                     }
                     other => return other,
                 }
             }
-            Change::Create { channel, public } => {
-                let (group, channel, by, private) = (channel.0.id(), channel.id(), None, !public);
-                GroupRequest::CreateChannel { channel, by, private }.of(&self.app, &group)
-            }
+            Change::Create { channel, public } => channel.0.requests().create_channel(channel.id(), !public),
         };
         self.back_end.ask(&request).await
-    }
-
-    pub(super) fn of_access(&self, group: Group, change: AccessChange) -> Request {
-        FenceRequest::ChangeAccess { change, by: None }.of(&self.app, &group.id())
-    }
-}
-
-fn user_group_change((user, number): (UserId, UserNumber), has: bool) -> AccessChange {
-    let user_group = layout::user_group();
-    if !has {
-        return AccessChange::TakeOut {
-            user_group,
-            user,
-            number,
-        };
-    }
-    let members = vec![(user, number)];
-    AccessChange::Fill { user_group, members }
-}
-
-fn list_change(channel: Channel, (user, number): (UserId, UserNumber), has: bool) -> AccessChange {
-    let channel = channel.id();
-    if !has {
-        return AccessChange::PutOut {
-            channel,
-            user,
-            number,
-        };
-    }
-    let members = vec![(user, number)];
-    AccessChange::LetIn { channel, members }
-}
-
-fn access_list(channel: Channel, public: bool) -> AccessChange {
-    let room = channel.1;
-    AccessChange::SetList {
-        channel: channel.id(),
-        private: !public,
-        roles: [layout::owner_role()]
-            .into_iter()
-            .chain(room.admits_role().then(layout::role))
-            .collect(),
-        user_groups: room
-            .admits_user_group()
-            .then(layout::user_group)
-            .into_iter()
-            .collect(),
     }
 }

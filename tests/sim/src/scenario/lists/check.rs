@@ -15,6 +15,7 @@ use super::layout::{Channel, HOLDERS, Style};
 use super::traffic::{Entry, Kind};
 use super::{MS, SECOND, World, wait};
 use crate::net::Us;
+use crate::scenario::kit::Operations as _;
 
 /// Without faults, a change reaches a live list within 2 s, plus the round trips of a list request.
 pub(super) const PROPAGATION: Us = 2 * SECOND + 200 * MS;
@@ -134,8 +135,8 @@ fn difference(live: &ChannelList, fresh: &ChannelList) -> Option<String> {
     })
 }
 
-/// Checks all recorded updates, and returns the counts of the cases that a run must include.
-pub(super) fn frames(world: &World) -> Result<Vec<(&'static str, usize)>> {
+/// Checks all recorded updates, and counts the cases that a run must include.
+pub(super) fn frames(world: &World) -> Result<()> {
     let (access, journal) = (world.access.try_lock()?, world.journal.lock());
     let (mut summaries, mut private) = (0, 0);
     for device in &world.devices {
@@ -171,16 +172,12 @@ pub(super) fn frames(world: &World) -> Result<Vec<(&'static str, usize)>> {
             }
         }
     }
-    let rarest = Kind::ALL.map(|kind| journal.succeeded.get(&kind).copied().unwrap_or(0));
-    tracing::debug!("{:?}", journal.succeeded);
-    Ok(vec![
-        ("summaries of busy channels", summaries),
-        ("updates of private channels", private),
-        (
-            "successes of the rarest operation",
-            rarest.into_iter().min().unwrap_or(0),
-        ),
-    ])
+    Kind::ALL
+        .into_iter()
+        .for_each(|kind| world.count_successes(kind, 0));
+    world.tallies.count("summaries of busy channels", summaries);
+    world.tallies.count("updates of private channels", private);
+    Ok(())
 }
 
 fn is_released(update: &Message) -> bool {

@@ -4,19 +4,14 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use parking_lot::Mutex;
-use rand::Rng as _;
 use throng_client::{ChannelList, Client as Sdk, ListRow};
-use throng_protocol::ids::DeviceId;
-use throng_transport::ClientEndpoint;
 use tokio::sync::watch;
 
 use super::layout::{Channel, Style, User};
 use super::wire::Wire;
 use super::{RETRY_PAUSE, wait};
-use crate::carrier::{Role, SimCarrier};
-use crate::cluster::{REQUEST_DEADLINE, edge_address};
-use crate::net::{HostId, Network};
-use crate::{rng, setup, token};
+use crate::carrier::Role;
+use crate::scenario::kit::{Env, home_edge};
 
 #[derive(Debug, Clone)]
 pub(super) struct Session {
@@ -37,24 +32,23 @@ pub(super) struct Device {
     pub paused: watch::Sender<bool>,
 }
 
-/// Opens sessions from one host, each pinned to one edge.
-#[derive(Debug)]
-pub(super) struct Dialer {
-    pub net: Network,
-    pub host: HostId,
-    pub seed: u64,
+impl Session {
+    pub async fn open(env: &Env, user: User) -> Result<Self> {
+        let sdk = env.connect(user, &user.to_string(), &[home_edge(user)]).await?;
+        Ok(Self { user, sdk })
+    }
 }
 
-impl Dialer {
-    pub async fn session(&self, user: User, edge: u8) -> Result<Session> {
-        self.connect(user, edge, &user.to_string(), None).await
-    }
-
-    pub async fn device(&self, user: User, edge: u8, style: Style) -> Result<Arc<Device>> {
+impl Device {
+    /// Opens a session that stays on one edge.
+    pub async fn open(env: &Env, user: User, edge: u8, style: Style) -> Result<Arc<Self>> {
         let name = format!("{user}-{style:?}-{edge}");
-        let wire = Arc::new(Wire::new(self.net.clone(), name.clone(), style));
-        Ok(Arc::new(Device {
-            session: self.connect(user, edge, &name, Some(Arc::clone(&wire))).await?,
+        let wire = Arc::new(Wire::new(env.net.clone(), name.clone(), style));
+        let sdk = env
+            .connect_tapped(user, &name, &[edge], Role::Client, wire.clone())
+            .await?;
+        Ok(Arc::new(Self {
+            session: Session { user, sdk },
             name,
             style,
             wire,
@@ -63,25 +57,6 @@ impl Dialer {
         }))
     }
 
-    async fn connect(&self, user: User, edge: u8, name: &str, wire: Option<Arc<Wire>>) -> Result<Session> {
-        let (tokens, seed) = (
-            token::source(&self.net, user),
-            rng::stream(self.seed, name).random(),
-        );
-        let config = setup::client_config(&self.net, self.host, tokens, DeviceId::new(name)?, seed);
-        let mut config = config.map_err(anyhow::Error::msg)?;
-        config.edges = vec![edge_address(edge).to_string()];
-        config.request_deadline = REQUEST_DEADLINE;
-        if let Some(wire) = wire {
-            let carrier = SimCarrier::bind(&self.net, self.host, None, Role::Client, Vec::new())?;
-            config.endpoint = Some(Arc::new(ClientEndpoint::over(Arc::new(carrier.tapped(wire)))));
-        }
-        let sdk = Sdk::connect(config).await?;
-        Ok(Session { user, sdk })
-    }
-}
-
-impl Device {
     /// Keeps the list current until the run ends.
     pub async fn follow(self: Arc<Self>) {
         let (mut list, mut paused) = (ChannelList::default(), self.paused.subscribe());

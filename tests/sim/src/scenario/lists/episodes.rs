@@ -12,9 +12,10 @@ use super::check::Requests::{Allowed, Forbidden};
 use super::check::{AFTER_BURST, PROPAGATION};
 use super::layout::Group::{Slow, Town};
 use super::layout::{self, BYSTANDER, CREW, Channel, INSIDER, LISTED, Room, SLOW_INTERVAL_S, STAFF, Style};
-use super::traffic::{Kind, Traffic};
+use super::traffic::Kind;
 use super::{MS, SECOND, World, setup, wait};
 use crate::net::Us;
+use crate::scenario::kit::Traffic;
 
 const LOBBY: Channel = Channel(Town, Room::Lobby);
 const CHANGING: Channel = Channel(Town, Room::Changing);
@@ -45,7 +46,7 @@ pub(super) async fn run(world: Arc<World>) -> Result<()> {
 }
 
 /// All kinds of operations, half of them messages.
-pub(super) fn mixed(channels: Vec<Channel>, duration: Us) -> Traffic {
+pub(super) fn mixed(channels: Vec<Channel>, duration: Us) -> Traffic<World> {
     let kinds = [&Kind::ALL[..], &MESSAGES.repeat(4), &[Kind::ChangeAccess]].concat();
     Traffic {
         channels,
@@ -54,7 +55,7 @@ pub(super) fn mixed(channels: Vec<Channel>, duration: Us) -> Traffic {
 }
 
 /// About 30 operations/s in the whole group.
-fn steady(kinds: &[Kind], duration: Us) -> Traffic {
+fn steady(kinds: &[Kind], duration: Us) -> Traffic<World> {
     Traffic {
         kinds: kinds.into(),
         channels: Town.channels().into(),
@@ -64,7 +65,7 @@ fn steady(kinds: &[Kind], duration: Us) -> Traffic {
 }
 
 /// About 110 operations/s in one channel.
-pub(super) fn burst(kinds: &[Kind], channel: Channel, duration: Us) -> Traffic {
+pub(super) fn burst(kinds: &[Kind], channel: Channel, duration: Us) -> Traffic<World> {
     Traffic {
         kinds: kinds.into(),
         channels: vec![channel],
@@ -237,7 +238,7 @@ async fn slow_group(world: &Arc<World>) -> Result<()> {
         }
         .run(world)
         .await;
-        let users = vec![layout::user_id(LISTED)];
+        let users = vec![LISTED.id()];
         let sent = mention(
             world,
             channel,

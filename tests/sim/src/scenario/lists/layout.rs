@@ -1,10 +1,10 @@
 //! The users, groups and channels of the scenario.
 
-use throng_protocol::ids::{ChannelId, GroupId, RoleId, UserGroupId, UserId};
+use throng_protocol::ids::{ChannelId, GroupId, RoleId, UserGroupId};
 
 pub(super) use crate::history::User;
-
-const VALID: &str = "invariant: the scenario's names are valid";
+use crate::requests::GroupRequests;
+use crate::world::VALID_NAME;
 
 /// Creates the groups, and never loses access to a channel.
 pub(super) const OWNER: User = User(0);
@@ -59,7 +59,11 @@ impl Group {
     pub const ALL: [Self; 2] = [Self::Town, Self::Slow];
 
     pub fn id(self) -> GroupId {
-        GroupId::new(&format!("{self:?}")).expect(VALID)
+        GroupId::new(&format!("{self:?}")).expect(VALID_NAME)
+    }
+
+    pub fn requests(self) -> GroupRequests {
+        GroupRequests::new(self.id())
     }
 
     pub fn channels(self) -> [Channel; 7] {
@@ -92,23 +96,19 @@ impl Channel {
     }
 
     pub fn id(self) -> ChannelId {
-        ChannelId::new(&format!("{:?}", self.1)).expect(VALID)
+        ChannelId::new(&format!("{:?}", self.1)).expect(VALID_NAME)
     }
 }
 
-pub(super) fn user_id(user: User) -> UserId {
-    user.id().expect(VALID)
-}
-
 pub(super) fn role() -> RoleId {
-    RoleId::new("staff").expect(VALID)
+    RoleId::new("staff").expect(VALID_NAME)
 }
 
 /// The owner's role, which is on every access list.
 pub(super) fn owner_role() -> RoleId {
-    RoleId::new("keeper").expect(VALID)
+    RoleId::new("keeper").expect(VALID_NAME)
 }
 
 pub(super) fn user_group() -> UserGroupId {
-    UserGroupId::new("crew").expect(VALID)
+    UserGroupId::new("crew").expect(VALID_NAME)
 }

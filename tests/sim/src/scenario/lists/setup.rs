@@ -2,69 +2,38 @@
 
 use std::sync::Arc;
 
-use anyhow::{Result, bail};
+use anyhow::Result;
 use futures_util::future::try_join_all;
 use parking_lot::Mutex;
 use throng_client::{NotifyLevel, NotifyScope};
-use throng_protocol::cluster::{
-    AccessChange, FenceRequest, MetaRequest, Permissions, Reply, Request, UserRequest,
-};
-use throng_protocol::ids::{AppId, RoleId};
+use throng_protocol::cluster::{FenceRequest, Permissions};
+use throng_protocol::ids::RoleId;
 
 use super::World;
 use super::access::{Access, Change};
-use super::device::Dialer;
-use super::layout::{
-    self, CREW, Channel, Group, HOLDERS, INSIDER, LISTED, OWNER, Room, STAFF, Style, USERS, User,
-};
-use crate::clients::BackEnd;
+use super::device::{Device, Session};
+use super::layout::{self, CREW, Channel, Group, HOLDERS, INSIDER, LISTED, OWNER, Room, STAFF, Style, USERS};
 use crate::cluster::EDGES;
 use crate::host::spawn;
-use crate::net::{HostId, Network};
-use crate::token;
+use crate::scenario::kit::{Env, home_edge};
 
-pub(super) async fn run(net: Network, host: HostId, seed: u64) -> Result<World> {
-    let (back_end, app) = (BackEnd::new(&net, host)?, AppId::new(token::APP)?);
-    let put_app = MetaRequest::PutApp {
-        app: app.clone(),
-        keys: vec![token::key()],
-    };
-    back_end.insist(&put_app.into()).await;
-    let Reply::Map(map) = back_end.insist(&MetaRequest::Map.into()).await else {
-        bail!("expected the cluster map");
-    };
-    let mut numbers = Vec::new();
-    for user in USERS {
-        let (app, user) = (app.clone(), user.id()?);
-        match back_end
-            .insist(&Request::User(UserRequest::Number { app, user }))
-            .await
-        {
-            Reply::User(number) => numbers.push(number),
-            other => bail!("expected a user's number, got {other:?}"),
-        }
-    }
-    let dialer = Dialer { net, host, seed };
-    let edge = |user: User| user.0 % EDGES + 1;
-    let sessions = try_join_all(USERS.map(|user| dialer.session(user, edge(user)))).await?;
+pub(super) async fn run(env: Env) -> Result<World> {
+    let (map, members) = (env.create_app().await?, env.register(&USERS).await?);
+    let sessions = try_join_all(USERS.map(|user| Session::open(&env, user))).await?;
     let mut devices = Vec::new();
     for user in HOLDERS {
-        devices.extend((1..=EDGES).map(|edge| dialer.device(user, edge, Style::Personal)));
-        devices.push(dialer.device(user, edge(user), Style::Released));
+        devices.extend((1..=EDGES).map(|edge| Device::open(&env, user, edge, Style::Personal)));
+        devices.push(Device::open(&env, user, home_edge(user), Style::Released));
     }
     let devices = try_join_all(devices).await?;
     let world = World {
-        net: dialer.net,
-        seed,
-        app,
-        back_end,
+        env,
         map,
-        numbers,
+        members,
         sessions,
         devices,
         access: Access::new().into(),
         journal: Mutex::default(),
-        tallies: Mutex::default(),
     };
     for group in Group::ALL {
         world.create(group).await?;
@@ -82,20 +51,16 @@ impl World {
     async fn create(&self, group: Group) -> Result<()> {
         let id = group.id();
         self.sessions[usize::from(OWNER.0)].sdk.create_group(&id).await?;
-        let put_role = |role, permissions| FenceRequest::PutRole { role, permissions }.of(&self.app, &id);
-        let moderating = Permissions::MENTION_ALL.with(Permissions::DELETE);
-        let assign = FenceRequest::AssignRoles {
-            user: OWNER.id()?,
-            number: self.numbers[usize::from(OWNER.0)],
-            roles: vec![layout::owner_role()],
-        };
-        let user_group = layout::user_group();
+        let (requests, moderating) = (
+            group.requests(),
+            Permissions::MENTION_ALL.with(Permissions::DELETE),
+        );
         for request in [
-            put_role(RoleId::new("everyone")?, Permissions::EVERYONE.with(moderating)),
-            put_role(layout::role(), Permissions::EVERYONE),
-            put_role(layout::owner_role(), Permissions::EVERYONE),
-            assign.of(&self.app, &id),
-            self.of_access(group, AccessChange::PutUserGroup { user_group }),
+            requests.put_role(RoleId::new("everyone")?, Permissions::EVERYONE.with(moderating)),
+            requests.put_role(layout::role(), Permissions::EVERYONE),
+            requests.put_role(layout::owner_role(), Permissions::EVERYONE),
+            requests.assign_role(self.member(OWNER), Some(layout::owner_role())),
+            requests.put_user_group(layout::user_group()),
         ] {
             self.back_end.insist(&request).await;
         }

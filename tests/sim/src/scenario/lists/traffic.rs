@@ -3,21 +3,19 @@
 //! Any client may try any operation, so refusals are normal. A run fails if one kind of operation has never succeeded.
 
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
-use std::sync::Arc;
 
 use bytes::Bytes;
+use rand::Rng as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
 use throng_client::{Draft, Mentions, Position, ReadUpTo, Seq, UserId};
-use tokio::task::JoinSet;
 
 use super::access::Change;
 use super::device::{Device, Session};
 use super::layout::{self, Channel, HOLDERS, OWNER, Room, Style, User};
-use super::{MS, World, wait};
+use super::{MS, World};
 use crate::net::Us;
+use crate::scenario::kit::{Operations, pick_recent};
 
 /// Half of the operations on a message pick one of the newest ones, and the others any.
 const RECENT: usize = 6;
@@ -53,17 +51,6 @@ pub(super) enum Kind {
     ChangeAccess,
 }
 
-/// Random operations for some time.
-#[derive(Debug, Clone)]
-pub(super) struct Traffic {
-    /// As often as they are chosen.
-    pub kinds: Vec<Kind>,
-    pub channels: Vec<Channel>,
-    /// Between the starts of two operations.
-    pub pause: RangeInclusive<Us>,
-    pub duration: Us,
-}
-
 #[derive(Debug, Default)]
 pub(super) struct Journal {
     /// The acked entries of each channel name, in the order of their acks.
@@ -72,7 +59,6 @@ pub(super) struct Journal {
     messages: BTreeMap<Channel, Vec<(Position, User)>>,
     /// The start of the last [`Kind::ReadUpdate`].
     reads: BTreeMap<(User, Channel), Us>,
-    pub succeeded: BTreeMap<Kind, usize>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -123,42 +109,46 @@ impl Journal {
         }
         is_stored
     }
-
-    /// Picks a message with its sender. With `removes`, it is never picked again.
-    fn pick(&mut self, channel: Channel, removes: bool, random: &mut StdRng) -> Option<(Position, User)> {
-        let messages = self.messages.get_mut(&channel).filter(|all| !all.is_empty())?;
-        let first = if random.random() {
-            messages.len().saturating_sub(RECENT)
-        } else {
-            0
-        };
-        let index = random.random_range(first..messages.len());
-        Some(if removes {
-            messages.remove(index)
-        } else {
-            messages[index]
-        })
-    }
 }
 
-impl Traffic {
-    /// Starts the operations, and waits for their responses.
-    pub async fn run(self, world: &Arc<World>) {
-        let (mut random, mut tasks) = (world.random("traffic"), JoinSet::new());
-        let end = world.now() + self.duration;
-        while world.now() < end
-            && let (Some(&kind), Some(&channel)) =
-                (self.kinds.choose(&mut random), self.channels.choose(&mut random))
-        {
-            let (world, mut own) = (Arc::clone(world), StdRng::from_rng(&mut random));
-            tasks.spawn(async move {
-                if world.perform(kind, channel, &mut own).await.is_some() {
-                    *world.journal.lock().succeeded.entry(kind).or_default() += 1;
-                }
-            });
-            wait(random.random_range(self.pause.clone())).await;
-        }
-        tasks.join_all().await;
+impl Operations for World {
+    type Kind = Kind;
+    type Channel = Channel;
+
+    async fn perform(&self, kind: Kind, channel: Channel, random: &mut StdRng) -> Option<()> {
+        let with_row = self.devices.iter().filter(|device| device.row(channel).is_some());
+        let device = with_row.collect::<Vec<_>>().choose(random).copied();
+        let writer = device.filter(|_| random.random_bool(0.8));
+        let writer = writer.map_or(self.owner(), |device| &device.session);
+        let plain = Draft::from(Bytes::from(format!("at {}", self.now())));
+        let draft = match kind {
+            Kind::Send => plain,
+            Kind::Mention => plain.mentioning(any_mentions(random)),
+            Kind::Uncounted => plain.mentioning(any_mentions(random)).uncounted(),
+            Kind::Targeted => {
+                let users = any_users(random);
+                let mentions = Mentions {
+                    users,
+                    ..Mentions::default()
+                };
+                plain.mentioning(mentions).only_for(any_users(random))
+            }
+            Kind::React | Kind::Edit | Kind::Recall | Kind::Delete => {
+                return self.change_message(kind, writer, channel, random).await;
+            }
+            Kind::ChangeAccess => return self.change_any_access(channel, random).await,
+            _ => {
+                let (began, device) = (self.now(), device?);
+                let done = self.change_row(kind, device, channel, random).await;
+                tracing::debug!(
+                    "{began} to {} us: {kind:?} of {} in {channel:?}: {done:?}",
+                    self.now(),
+                    device.name
+                );
+                return done.map(drop);
+            }
+        };
+        self.send(writer, channel, draft).await.map(drop)
     }
 }
 
@@ -197,43 +187,6 @@ impl World {
         Some(position)
     }
 
-    /// `None` if the operation was not possible, was refused or timed out.
-    async fn perform(&self, kind: Kind, channel: Channel, random: &mut StdRng) -> Option<()> {
-        let with_row = self.devices.iter().filter(|device| device.row(channel).is_some());
-        let device = with_row.collect::<Vec<_>>().choose(random).copied();
-        let writer = device.filter(|_| random.random_bool(0.8));
-        let writer = writer.map_or(self.owner(), |device| &device.session);
-        let plain = Draft::from(Bytes::from(format!("at {}", self.now())));
-        let draft = match kind {
-            Kind::Send => plain,
-            Kind::Mention => plain.mentioning(any_mentions(random)),
-            Kind::Uncounted => plain.mentioning(any_mentions(random)).uncounted(),
-            Kind::Targeted => {
-                let users = any_users(random);
-                let mentions = Mentions {
-                    users,
-                    ..Mentions::default()
-                };
-                plain.mentioning(mentions).only_for(any_users(random))
-            }
-            Kind::React | Kind::Edit | Kind::Recall | Kind::Delete => {
-                return self.change_message(kind, writer, channel, random).await;
-            }
-            Kind::ChangeAccess => return self.change_any_access(channel, random).await,
-            _ => {
-                let (began, device) = (self.now(), device?);
-                let done = self.change_row(kind, device, channel, random).await;
-                tracing::debug!(
-                    "{began} to {} us: {kind:?} of {} in {channel:?}: {done:?}",
-                    self.now(),
-                    device.name
-                );
-                return done.map(drop);
-            }
-        };
-        self.send(writer, channel, draft).await.map(drop)
-    }
-
     async fn change_message(
         &self,
         kind: Kind,
@@ -243,7 +196,12 @@ impl World {
     ) -> Option<()> {
         let (began, group, id) = (self.now(), channel.0.id(), channel.id());
         let removes = matches!(kind, Kind::Recall | Kind::Delete);
-        let (target, sender) = self.journal.lock().pick(channel, removes, random)?;
+        let (target, sender) = pick_recent(
+            self.journal.lock().messages.get_mut(&channel)?,
+            RECENT,
+            removes,
+            random,
+        )?;
         let author = &self.sessions[usize::from(sender.0)].sdk;
         let changed = match kind {
             Kind::React => any.sdk.react(&group, &id, target, "+1").await,
@@ -365,7 +323,7 @@ fn any_users(random: &mut StdRng) -> Vec<UserId> {
     HOLDERS
         .choose_multiple(random, count)
         .copied()
-        .map(layout::user_id)
+        .map(User::id)
         .collect()
 }
 

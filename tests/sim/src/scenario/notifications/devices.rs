@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
-use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
 use futures_util::future::{join_all, try_join_all};
@@ -16,7 +15,7 @@ use throng_state::keys;
 use throng_state::record::{DeviceRecord, Record as _};
 use tokio::join;
 
-use super::World;
+use super::Env;
 use super::owners::{Owners, Registration};
 use super::registers::Registers;
 use crate::dumps::Dump;
@@ -49,7 +48,7 @@ pub(super) struct Slot {
 
 /// The clients, and the model of their devices.
 pub(super) struct Devices {
-    world: Arc<World>,
+    env: Env,
     members: Vec<(User, Sdk)>,
     /// The token that each device was last registered with. It may have lost it since.
     pub tokens: Registers<Slot, Token>,
@@ -61,9 +60,9 @@ pub(super) struct Devices {
 }
 
 impl Devices {
-    pub fn new(world: Arc<World>, members: Vec<(User, Sdk)>) -> Self {
+    pub fn new(env: Env, members: Vec<(User, Sdk)>) -> Self {
         Self {
-            world,
+            env,
             members,
             tokens: Registers::new(),
             owners: Mutex::default(),
@@ -86,7 +85,7 @@ impl Devices {
         for token in (0..SHARED + CONTESTED).map(Token) {
             let owners = owners_of(&listed, token);
             let least = usize::from(token.0 >= SHARED && claimed.contains(&token));
-            self.world.check(
+            self.env.check(
                 "final owners of tokens",
                 (least..=1).contains(&owners.len()),
                 || format!("{token:?} has {owners:?}"),
@@ -97,7 +96,7 @@ impl Devices {
             let registered = self.register(sdk, slot, token).await;
             registered.with_context(|| format!("{token:?} cannot be claimed"))?;
             let owners = owners_of(&self.list_all().await?, token);
-            self.world.check("final owners of tokens", owners == [slot], || {
+            self.env.check("final owners of tokens", owners == [slot], || {
                 format!("{token:?} has {owners:?} after the claim of {slot:?}")
             });
         }
@@ -107,8 +106,8 @@ impl Devices {
     /// Changes and lists the devices of a user until `end`.
     pub async fn use_devices(&self, user: User, sdk: &Sdk, end: Us) {
         let change = async {
-            let mut random = self.world.random(&format!("devices until {end}"), user);
-            while self.world.pace(&mut random, CHANGE_PAUSE, end).await {
+            let mut random = self.env.random_of(&format!("devices until {end}"), user);
+            while self.env.pace(&mut random, CHANGE_PAUSE, end).await {
                 let slot = Slot {
                     user,
                     name: random.random_range(0..CHANGING),
@@ -124,8 +123,8 @@ impl Devices {
             }
         };
         let list = async {
-            let mut random = self.world.random("device lists", user);
-            while self.world.pace(&mut random, LIST_PAUSE, end).await {
+            let mut random = self.env.random_of("device lists", user);
+            while self.env.pace(&mut random, LIST_PAUSE, end).await {
                 let _ = self.list(user, sdk).await;
             }
         };
@@ -134,9 +133,9 @@ impl Devices {
 
     /// Has all members claim one token after another, some of them twice.
     async fn contest(&self, end: Us) {
-        let mut random = self.world.random("contests", User(0));
+        let mut random = self.env.random_of("contests", User(0));
         for number in 0..CONTESTED {
-            if !self.world.pace(&mut random, CONTEST_PAUSE, end).await {
+            if !self.env.pace(&mut random, CONTEST_PAUSE, end).await {
                 return;
             }
             let claims = self.members.iter().map(|(user, sdk)| {
@@ -164,7 +163,7 @@ impl Devices {
             device: Device::new("apns", format!("push-token-of-the-simulation-{:04}", token.0)),
         };
         self.tokens
-            .write(&self.world, (&[slot], Some(token)), sdk.ask(request))
+            .write(&self.env, (&[slot], Some(token)), sdk.ask(request))
             .await?;
         self.claimed.lock().insert(token);
         Ok(())
@@ -176,7 +175,7 @@ impl Devices {
             name: Some(slot.id()?),
         };
         self.tokens
-            .write(&self.world, (&[slot], None), sdk.ask(request))
+            .write(&self.env, (&[slot], None), sdk.ask(request))
             .await
             .map(drop)
     }
@@ -189,21 +188,21 @@ impl Devices {
 
     /// Lists a user's devices and checks them.
     async fn list(&self, user: User, sdk: &Sdk) -> Result<Vec<Registration>> {
-        let began = self.world.now();
+        let began = self.env.now();
         let devices = sdk.ask(ReadDevices { request: UNSENT }).await?.devices;
         let listed: Vec<Registration> = devices
             .iter()
             .map(|device| parse(user, device))
             .collect::<Result<_>>()?;
-        tracing::debug!("{began} to {} us: {user} lists {listed:?}", self.world.now());
+        tracing::debug!("{began} to {} us: {user} lists {listed:?}", self.env.now());
         for seen in &listed {
             let possible = self.tokens.possible(seen.slot, began);
-            self.world
+            self.env
                 .check("listed devices", possible.contains(&Some(seen.token)), || {
                     format!("{seen:?} is none of {possible:?}")
                 });
-            let rival = self.owners.lock().observe(*seen, (began, self.world.now()));
-            self.world.check("single owners of tokens", rival.is_none(), || {
+            let rival = self.owners.lock().observe(*seen, (began, self.env.now()));
+            self.env.check("single owners of tokens", rival.is_none(), || {
                 format!("{seen:?} overlaps {rival:?}")
             });
         }

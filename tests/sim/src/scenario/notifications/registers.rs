@@ -6,7 +6,7 @@ use std::fmt::Debug;
 
 use parking_lot::Mutex;
 
-use super::World;
+use super::Env;
 use crate::net::Us;
 use crate::run::LATE_US;
 
@@ -37,14 +37,14 @@ impl<K: Copy + PartialEq + Debug, V: Copy + PartialEq + Debug> Registers<K, V> {
     /// Runs a request that writes `value` to all `keys`.
     pub async fn write<T, E>(
         &self,
-        world: &World,
+        env: &Env,
         (keys, value): (&[K], Option<V>),
         request: impl Future<Output = Result<T, E>>,
     ) -> Result<T, E> {
-        let began = world.now();
+        let began = env.now();
         let writes: Vec<usize> = keys.iter().map(|key| self.begin(*key, value, began)).collect();
         let result = request.await;
-        let (now, is_acked) = (world.now(), result.is_ok());
+        let (now, is_acked) = (env.now(), result.is_ok());
         tracing::debug!("{began} to {now} us: {keys:?} = {value:?}, acked: {is_acked}");
         for write in writes {
             self.end(write, now, is_acked);

@@ -1,7 +1,6 @@
 //! Members who set and read notification levels, while defaults change and a group and a channel are deleted and created again.
 
 use std::ops::RangeInclusive;
-use std::sync::Arc;
 
 use anyhow::{Context as _, Result, bail};
 use futures_util::future::{join_all, try_join_all};
@@ -9,7 +8,7 @@ use rand::Rng as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use throng_client::{ChannelList, Client as Sdk};
-use throng_protocol::cluster::{AppSettingsUpdate, ProfileRequest, Request};
+use throng_protocol::cluster::AppSettingsUpdate;
 use throng_protocol::message::{ReadNotifications, SetNotifications, SetQuietHours, UNSENT};
 use throng_protocol::notify::{NotifyLevel, NotifySetting, QuietHours};
 use tokio::sync::watch;
@@ -18,10 +17,12 @@ use tokio::{join, try_join};
 use self::groups::{CHANNELS, Place};
 use super::levels::outcomes;
 use super::registers::Registers;
-use super::{MEMBERS, PROPAGATION, World};
+use super::{Env, MEMBERS, PROPAGATION};
 use crate::history::User;
 use crate::host::{EPOCH_MS, spawn};
 use crate::net::Us;
+use crate::requests::app_settings;
+use crate::scenario::kit::wait;
 use crate::world::CREATOR;
 
 mod groups;
@@ -55,7 +56,7 @@ enum Key {
 
 /// The clients, and the model of the settings.
 pub(super) struct Settings {
-    world: Arc<World>,
+    env: Env,
     creator: Sdk,
     members: Vec<(User, Sdk)>,
     live_lists: Vec<watch::Receiver<ChannelList>>,
@@ -64,17 +65,17 @@ pub(super) struct Settings {
 
 impl Settings {
     /// Creates the groups, and starts the live lists of the members.
-    pub async fn set_up(world: Arc<World>, members: Vec<(User, Sdk)>) -> Result<Self> {
-        try_join!(groups::create(&world, 0), groups::create(&world, 1))?;
+    pub async fn set_up(env: Env, members: Vec<(User, Sdk)>) -> Result<Self> {
+        try_join!(groups::create(&env, 0), groups::create(&env, 1))?;
         let live_lists = members.iter().map(|(_, sdk)| {
             let (lists, live) = watch::channel(ChannelList::default());
-            spawn(keep_live(Arc::clone(&world), sdk.clone(), lists));
+            spawn(keep_live(sdk.clone(), lists));
             live
         });
         Ok(Self {
             live_lists: live_lists.collect(),
-            creator: world.sign_in(CREATOR).await?,
-            world,
+            creator: env.sign_in(CREATOR).await?,
+            env,
             members,
             values: Registers::new(),
         })
@@ -82,26 +83,26 @@ impl Settings {
 
     pub async fn under_faults(&self, end: Us) -> Result<()> {
         let writers = self.writers().map(async |(user, sdk)| {
-            let mut random = self.world.random("settings", user);
-            while self.world.pace(&mut random, WRITE_PAUSE, end).await {
+            let mut random = self.env.random_of("settings", user);
+            while self.env.pace(&mut random, WRITE_PAUSE, end).await {
                 // The model has recorded a failure.
                 let _ = self.write_any(&mut random, user, sdk, end).await;
             }
         });
         let readers = self.members.iter().map(async |(user, sdk)| {
-            let (mut random, mut list) = (self.world.random("reads", *user), ChannelList::default());
-            while self.world.pace(&mut random, READ_PAUSE, end).await {
+            let (mut random, mut list) = (self.env.random_of("reads", *user), ChannelList::default());
+            while self.env.pace(&mut random, READ_PAUSE, end).await {
                 let place = CHANNELS[random.random_range(0..CHANNELS.len())];
                 let _ = self.read(*user, sdk, place, ANY_AGE).await;
-                let began = self.world.now();
+                let began = self.env.now();
                 if sdk.refresh_list(&mut list).await.is_ok() {
                     self.check_rows("levels in lists", *user, &list, (began, ANY_AGE));
                 }
             }
         });
         let back_end = async {
-            let mut random = self.world.random("deletions", CREATOR);
-            while self.world.pace(&mut random, RECREATE_PAUSE, end).await {
+            let mut random = self.env.random_of("deletions", CREATOR);
+            while self.env.pace(&mut random, RECREATE_PAUSE, end).await {
                 let channel = random.random_bool(0.3).then_some(0);
                 self.recreate(Place { group: 1, channel }).await?;
             }
@@ -113,7 +114,7 @@ impl Settings {
     /// Checks all settings and the live lists after the faults, and after each of a few rounds of changes.
     pub async fn without_faults(&self) -> Result<()> {
         self.check_all().await?;
-        let mut random = self.world.random("rounds", CREATOR);
+        let mut random = self.env.random_of("rounds", CREATOR);
         for round in 1..=ROUNDS {
             if round == ROUNDS {
                 self.recreate(Place {
@@ -129,7 +130,7 @@ impl Settings {
             {
                 self.write_any(&mut random, user, sdk, 0).await?;
             }
-            self.world.wait(PROPAGATION).await;
+            wait(PROPAGATION).await;
             self.check_all().await?;
         }
         Ok(())
@@ -151,7 +152,7 @@ impl Settings {
             (false, 1..3) => Key::Global(user),
             (false, _) => Key::Own(user, place),
         };
-        let until = self.world.now() + random.random_range(LIFETIME);
+        let until = self.env.now() + random.random_range(LIFETIME);
         let expires =
             matches!(key, Key::Own(..) | Key::Global(_)) && until < expiry_max && random.random_bool(0.3);
         let until_ms = if expires { unix_ms(until) } else { 0 };
@@ -160,7 +161,7 @@ impl Settings {
             .filter(|_| random.random_bool(0.75));
         let setting = level.map(|level| NotifySetting::until(*level, until_ms));
         self.values
-            .write(&self.world, (&[key], setting), self.send(sdk, key, setting))
+            .write(&self.env, (&[key], setting), self.send(sdk, key, setting))
             .await
     }
 
@@ -187,9 +188,8 @@ impl Settings {
                     notification_level: Some(level),
                     ..Default::default()
                 };
-                let app = self.world.app.clone();
-                let request = Request::Profile(ProfileRequest::SetSettings { app, update });
-                return match self.world.back_end.ask(&request).await {
+                let request = app_settings(&self.env.app, update);
+                return match self.env.back_end.ask(&request).await {
                     Ok(_) => Ok(()),
                     Err(refusal) => bail!("{refusal:?}"),
                 };
@@ -220,9 +220,9 @@ impl Settings {
         };
         let keys: Vec<Key> = within.chain([deleted]).flat_map(keys_of).collect();
         self.values
-            .write(&self.world, (&keys, None), groups::delete(&self.world, deleted))
+            .write(&self.env, (&keys, None), groups::delete(&self.env, deleted))
             .await?;
-        groups::create(&self.world, deleted.group).await
+        groups::create(&self.env, deleted.group).await
     }
 
     /// Reads every setting, and requires each live list to have had exactly the resulting levels before.
@@ -235,15 +235,14 @@ impl Settings {
                     .await
                     .context("settings cannot be read")?;
                 for (key, value) in keys(*user, place).into_iter().zip(values) {
-                    self.values.pin(key, value, self.world.now());
+                    self.values.pin(key, value, self.env.now());
                 }
             }
             let rows = list.rows().count();
-            self.world
-                .check("rows of live lists", rows == CHANNELS.len(), || {
-                    format!("{user} has {rows}")
-                });
-            self.check_rows("levels in live lists", *user, list, (self.world.now() + 1, 0));
+            self.env.check("rows of live lists", rows == CHANNELS.len(), || {
+                format!("{user} has {rows}")
+            });
+            self.check_rows("levels in live lists", *user, list, (self.env.now() + 1, 0));
             anyhow::Ok(())
         });
         try_join_all(members).await.map(drop)
@@ -257,7 +256,7 @@ impl Settings {
         place: Place,
         cached: Us,
     ) -> Result<[Option<NotifySetting>; 7]> {
-        let (began, group, channel) = (self.world.now(), Some(place.group()?), place.channel()?);
+        let (began, group, channel) = (self.env.now(), Some(place.group()?), place.channel()?);
         let read = sdk
             .ask(ReadNotifications {
                 request: UNSENT,
@@ -277,13 +276,13 @@ impl Settings {
         ];
         for (key, value) in keys(user, place).into_iter().zip(values) {
             let possible = self.possible(key, (began, cached));
-            self.world.check("settings", possible.contains(&value), || {
+            self.env.check("settings", possible.contains(&value), || {
                 format!("{key:?} is {value:?}, none of {possible:?}")
             });
         }
         let expected = outcomes(&values.map(|value| levels([value])));
         let current = (read.current.level, read.current.rule);
-        self.world.check("current levels", expected == [current], || {
+        self.env.check("current levels", expected == [current], || {
             format!("{values:?} give {current:?}, not {expected:?}")
         });
         Ok(values)
@@ -296,7 +295,7 @@ impl Settings {
             };
             let [without_quiet_hours @ .., _] = keys(user, place);
             let expected = outcomes(&without_quiet_hours.map(|key| levels(self.possible(key, read))));
-            self.world.check(subject, expected.contains(&listed), || {
+            self.env.check(subject, expected.contains(&listed), || {
                 format!("{user} has {listed:?} in {place:?}, none of {expected:?}")
             });
         }
@@ -311,7 +310,7 @@ impl Settings {
         };
         if values
             .iter()
-            .any(|value| has_expired(value, self.world.now() + SKEW))
+            .any(|value| has_expired(value, self.env.now() + SKEW))
         {
             values.push(None);
         }
@@ -345,12 +344,12 @@ fn unix_ms(time: Us) -> u64 {
     EPOCH_MS + time / 1_000
 }
 
-async fn keep_live(world: Arc<World>, sdk: Sdk, lists: watch::Sender<ChannelList>) {
+async fn keep_live(sdk: Sdk, lists: watch::Sender<ChannelList>) {
     let mut list = ChannelList::default();
     loop {
         match sdk.list_changed(&mut list).await {
             Ok(()) => drop(lists.send_replace(list.clone())),
-            Err(_) => world.wait(*READ_PAUSE.start()).await,
+            Err(_) => wait(*READ_PAUSE.start()).await,
         }
     }
 }

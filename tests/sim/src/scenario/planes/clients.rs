@@ -14,21 +14,19 @@ use futures_util::future::try_join_all;
 use parking_lot::Mutex;
 use rand::Rng as _;
 use throng_client::{
-    ChannelId, Client as Sdk, DeviceId, Epoch, Event, From, GroupId, ListRow, LiveList, Position,
-    RequestError, Seq,
+    ChannelId, Client as Sdk, Epoch, Event, From, GroupId, ListRow, LiveList, Position, RequestError, Seq,
 };
-use throng_protocol::cluster::MetaRequest;
 use throng_protocol::ids::{AppId, ShardId};
 use throng_protocol::placement::{ClusterMap, PlacementKey, Plane};
 use tokio::sync::watch;
 
 use super::{MS, wait};
-use crate::clients::BackEnd;
-use crate::cluster::{EDGES, REQUEST_DEADLINE, edge_address};
+use crate::cluster::{EDGES, REQUEST_DEADLINE};
 use crate::history::User;
 use crate::host::spawn;
-use crate::net::{HostId, Network, Us};
-use crate::{rng, setup, token, world};
+use crate::net::{Network, Us};
+use crate::scenario::kit::{Env, SDK_DEADLINE};
+use crate::{rng, world};
 
 /// The mean pause between two messages of a member.
 pub(super) const PAUSE: Us = 700 * MS;
@@ -36,8 +34,6 @@ pub(super) const PAUSE: Us = 700 * MS;
 const OWNER_EDGE: u8 = 1;
 /// The edge of all guests, which therefore does not see the owner's kicks pass.
 pub(super) const GUEST_EDGE: u8 = 2;
-/// The SDK's default request deadline.
-const PATIENT: Duration = Duration::from_secs(120);
 /// Members have lower numbers.
 const FIRST_GUEST: u8 = 100;
 
@@ -55,9 +51,7 @@ pub(super) struct Clients {
 
 #[derive(Debug)]
 pub(super) struct Dialer {
-    net: Network,
-    host: HostId,
-    seed: u64,
+    env: Env,
     next_guest: AtomicU8,
 }
 
@@ -122,25 +116,13 @@ pub(super) struct View {
 }
 
 impl Clients {
-    pub async fn start(
-        net: Network,
-        host: HostId,
-        seed: u64,
-        operator: &BackEnd,
-        map: &ClusterMap,
-    ) -> Result<Arc<Self>> {
-        let (app, keys) = (AppId::new(token::APP)?, vec![token::key()]);
-        let (channels, users) = (channels(map, &app)?, users(map, &app)?);
-        operator.insist(&MetaRequest::PutApp { app, keys }.into()).await;
+    pub async fn start(env: Env, map: ClusterMap) -> Result<Arc<Self>> {
+        let (channels, users) = (channels(&map, &env.app)?, users(&map, &env.app)?);
+        env.back_end.create_app(&env.app).await;
         let next_guest = AtomicU8::new(FIRST_GUEST);
-        let dialer = Dialer {
-            net,
-            host,
-            seed,
-            next_guest,
-        };
+        let dialer = Dialer { env, next_guest };
         let owner = dialer
-            .connect(world::CREATOR, OWNER_EDGE, "main", PATIENT)
+            .connect(world::CREATOR, OWNER_EDGE, "main", SDK_DEADLINE)
             .await?;
         for channel in &channels {
             owner.sdk.create_group(&channel.group).await?;
@@ -178,7 +160,7 @@ impl Clients {
             let view = View::of(&list);
             tracing::trace!(
                 "{} us: {} has {view:?}",
-                self.dialer.net.now(),
+                self.dialer.env.now(),
                 member.session.user
             );
             *member.list.lock() = view;
@@ -187,10 +169,10 @@ impl Clients {
 
     async fn write(self: Arc<Self>, place: usize) {
         let (member, channel) = (&self.members[place], &self.channels[place]);
-        let mut random = rng::stream(self.dialer.seed, &format!("writer {place}"));
+        let mut random = rng::stream(self.dialer.env.seed, &format!("writer {place}"));
         loop {
             self.idle(random.random_range(50..=150)).await;
-            channel.journal.lock().sending_since = Some(self.dialer.net.now());
+            channel.journal.lock().sending_since = Some(self.dialer.env.now());
             if let Err(error) = member.session.send(channel).await {
                 self.fail(member, "a send", &error);
             }
@@ -201,7 +183,7 @@ impl Clients {
     async fn mark_read(self: Arc<Self>, place: usize) {
         let member = &self.members[place];
         let Session { user, sdk, net, .. } = &member.session;
-        let mut random = rng::stream(self.dialer.seed, &format!("reader {place}"));
+        let mut random = rng::stream(self.dialer.env.seed, &format!("reader {place}"));
         loop {
             self.idle(random.random_range(200..=600)).await;
             let chosen = random.random_range(0..self.channels.len());
@@ -251,17 +233,7 @@ impl Dialer {
     }
 
     async fn connect(&self, user: User, edge: u8, device: &str, deadline: Duration) -> Result<Session> {
-        let net = self.net.clone();
-        let seed = rng::stream(self.seed, &format!("{user} at {}", net.now())).random();
-        let config = setup::client_config(
-            &net,
-            self.host,
-            token::source(&net, user),
-            DeviceId::new(device)?,
-            seed,
-        );
-        let mut config = config.map_err(anyhow::Error::msg)?;
-        config.edges = vec![edge_address(edge).to_string()];
+        let (net, mut config) = (self.env.net.clone(), self.env.client(user, device, &[edge])?);
         (config.request_deadline, config.connect_timeout) = (deadline, deadline);
         let sdk = Sdk::connect(config).await?;
         Ok(Session { user, edge, sdk, net })
@@ -274,7 +246,7 @@ impl Dialer {
         session_shard: ShardId,
         channels: &[Arc<Channel>],
     ) -> Result<(Arc<Member>, LiveList)> {
-        let session = self.connect(user, edge, "main", PATIENT).await?;
+        let session = self.connect(user, edge, "main", SDK_DEADLINE).await?;
         let mut inboxes = Vec::new();
         for channel in channels {
             session.sdk.join(&channel.group).await?;
@@ -420,10 +392,7 @@ fn users(map: &ClusterMap, app: &AppId) -> Result<Vec<(User, u8, ShardId)>> {
     let (mut users, mut unused) = (Vec::new(), (1..FIRST_GUEST).map(User));
     for edge in 1..=EDGES {
         for shard in map.shard_ids(Plane::Session) {
-            let fits = |user: &User| {
-                user.id()
-                    .is_ok_and(|id| is_on(map, PlacementKey::Session(app, &id), shard))
-            };
+            let fits = |user: &User| is_on(map, PlacementKey::Session(app, &user.id()), shard);
             users.push((unused.find(fits).context("no user name fits")?, edge, shard));
         }
     }

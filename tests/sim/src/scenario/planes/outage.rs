@@ -3,12 +3,11 @@
 use anyhow::{Context as _, Result, ensure};
 use rand::Rng as _;
 use rand::seq::IteratorRandom as _;
-use throng_protocol::cluster::NodeRequest;
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::placement::{DataPlane, META_SHARD};
 
 use super::{MS, NODES, SECOND, STEP_MAX, World, plane_of};
-use crate::net::{Conditions, HostId, Us};
+use crate::net::{HostId, Us};
 
 /// The time in which edges and clients must notice that a shard is down.
 const DETECTION: Us = 8 * SECOND;
@@ -62,12 +61,12 @@ impl World {
         tracing::debug!("{} us: {outage:?} begins", self.now());
         self.note_down(&self.affected(outage));
         self.allow(&self.affected(outage), DETECTION);
-        self.simulation.net.set(Conditions::heal);
+        self.stage.heal();
         match outage.fault {
-            Fault::Kill => nodes(outage.plane).for_each(|node| self.simulation.crash_core(place(node))),
+            Fault::Kill => nodes(outage.plane).for_each(|node| self.stage.crash_core(place(node))),
             Fault::Partition => {
                 let inside = self.hosts(outage.plane);
-                let all = self.simulation.hosts_mut().map(|host| host.id);
+                let all = self.stage.hosts_mut().map(|host| host.id);
                 let outside: Vec<HostId> = all.filter(|host| !inside.contains(host)).collect();
                 self.cut(&inside, &outside);
             }
@@ -80,8 +79,8 @@ impl World {
     pub(super) fn end(&mut self, outage: Outage) {
         tracing::debug!("{} us: {outage:?} ends", self.now());
         match outage.fault {
-            Fault::Kill => nodes(outage.plane).for_each(|node| self.simulation.start_core(place(node))),
-            Fault::Partition => self.simulation.net.set(Conditions::heal),
+            Fault::Kill => nodes(outage.plane).for_each(|node| self.stage.start_core(place(node))),
+            Fault::Partition => self.stage.heal(),
             Fault::Stop(shard) => self.set_replicas(outage.plane, shard, true),
         }
         let returned = Vec::from_iter(std::mem::take(&mut self.down).into_keys());
@@ -100,7 +99,7 @@ impl World {
     /// Checks that the edges and the nodes of the other planes are ready.
     pub(super) fn check_readiness(&mut self, outage: Outage) {
         let cores = self
-            .simulation
+            .stage
             .cores
             .iter()
             .filter(|core| plane_of(core.id) != outage.plane);
@@ -112,7 +111,7 @@ impl World {
             Some(format!("node {}: {reason}", core.id))
         });
         let edges = self
-            .simulation
+            .stage
             .edges
             .iter()
             .filter_map(|edge| Some(format!("edge {}: {}", edge.id, edge.unready()?)));
@@ -138,11 +137,7 @@ impl World {
                 self.now() < deadline,
                 "node {target} does not take over shard {shard}"
             );
-            if let Some(leader) = self.leader(shard) {
-                let hand_over = Some((vec![shard], NodeId(target.into())));
-                let (operator, request) = (self.operator.clone(), NodeRequest::Leaders { hand_over }.into());
-                self.call(async move { operator.ask_node(leader, &request).await })?;
-            }
+            self.call(self.stage.hand_over(shard, target))?;
             self.run_for(100 * MS);
         }
         let (before, down) = (
@@ -151,9 +146,9 @@ impl World {
         );
         self.run_for(before);
         self.allow(&shards, FAILOVER);
-        self.simulation.crash_core(place(target));
+        self.stage.crash_core(place(target));
         self.run_for(down);
-        self.simulation.start_core(place(target));
+        self.stage.start_core(place(target));
         self.run_for(FAILOVER - down);
         Ok(())
     }
@@ -181,23 +176,16 @@ impl World {
     }
 
     fn set_replicas(&self, plane: DataPlane, shard: ShardId, runs: bool) {
-        nodes(plane).for_each(|node| self.simulation.cores[place(node)].set_replica(shard, runs));
+        nodes(plane).for_each(|node| self.stage.cores[place(node)].set_replica(shard, runs));
     }
 
     fn hosts(&self, plane: DataPlane) -> Vec<HostId> {
         nodes(plane)
-            .map(|node| self.simulation.cores[place(node)].host.id)
+            .map(|node| self.stage.cores[place(node)].host.id)
             .collect()
     }
 
     fn cut(&self, side: &[HostId], others: &[HostId]) {
-        self.simulation.net.set(|net| {
-            for &one in side {
-                for &other in others {
-                    net.cut(one, other);
-                    net.cut(other, one);
-                }
-            }
-        });
+        self.stage.net.set(|net| net.separate(side, others));
     }
 }

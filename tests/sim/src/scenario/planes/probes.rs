@@ -8,7 +8,6 @@ use futures_util::future::try_join_all;
 use parking_lot::Mutex;
 use rand::Rng as _;
 use throng_client::{ChannelId, Code, GroupId, MemberQuery, RequestError, Seq};
-use throng_protocol::ids::AppId;
 use throng_protocol::placement::PlacementKey;
 
 use super::clients::{Channel, GUEST_EDGE, Inbox, Session};
@@ -72,9 +71,7 @@ impl World {
     pub(super) fn kick(&mut self, guest: &Guest, is_delivered: bool) {
         let (owner, guest) = (self.clients.owner.sdk.clone(), guest.clone());
         self.probe("a kick names its pending channels", async move {
-            let fenced = owner
-                .kick(&guest.channel.group, &guest.session.user.id()?)
-                .await?;
+            let fenced = owner.kick(&guest.channel.group, &guest.session.user.id()).await?;
             ensure!(
                 fenced.pending.contains(&guest.channel.id) != is_delivered,
                 "{fenced:?}"
@@ -150,7 +147,7 @@ impl World {
             let (dialer, owner) = (&clients.dialer, &clients.owner);
             let (known, stranger) = (
                 dialer.visit(owner.user, owner.edge).await?,
-                dialer.new_user().id()?,
+                dialer.new_user().id(),
             );
             let new_user = async {
                 match dialer.visit(dialer.new_user(), GUEST_EDGE).await {
@@ -190,7 +187,7 @@ impl World {
                 .await?;
             let group = GroupId::new(&format!("club-of-{user}"))?;
             sdk.create_group(&group).await.context("creating a group")?;
-            let (app, channel) = (AppId::new(token::APP)?, ChannelId::new("lobby")?);
+            let (app, channel) = (token::app(), ChannelId::new("lobby")?);
             let lacks_shard = map
                 .shard_of(PlacementKey::Channel(&app, &group, &channel))
                 .is_some_and(|shard| down.contains_key(&shard.id));

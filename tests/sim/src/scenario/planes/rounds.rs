@@ -97,7 +97,7 @@ impl World {
         self.kick(&pending, false);
         let began = self.now();
         self.begin(outage);
-        if is_long(self.seed) && !matches!(outage.fault, Fault::Stop(_)) {
+        if is_long(self.stage.env.seed) && !matches!(outage.fault, Fault::Stop(_)) {
             self.disturb(outage)?;
             self.clients.pause.send_replace(Some(LONG_PAUSE));
             self.run_until(began + LONG_OUTAGE - 2 * LONG_PAUSE);
@@ -134,7 +134,7 @@ impl World {
 
     /// Makes edges and clients rebuild their feeds, subscriptions and lists during an outage.
     fn disturb(&mut self, outage: Outage) -> Result<()> {
-        if !is_long(self.seed) && self.random.random_bool(0.2) {
+        if !is_long(self.stage.env.seed) && self.random.random_bool(0.2) {
             self.run_for(EXTENSION);
         }
         self.check_readiness(outage);

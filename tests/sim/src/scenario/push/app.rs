@@ -2,23 +2,18 @@
 
 use anyhow::{Context as _, Result, bail};
 use bytes::Bytes;
-use throng_protocol::cluster::push::{PushReply, PushRequest, WorkerState, WorkerStatus};
+use throng_protocol::cluster::push::{WorkerState, WorkerStatus};
 use throng_protocol::cluster::{
-    AccessChange, Append, AppendChange, By, Change, DeviceOperation, DeviceRequest, FenceRequest, Found,
-    GroupRequest, KeptChange, KeptQualities, Mentions, NotifyChange, NotifyRequest, Qualities, ReadUpTo,
-    Reply, Request, ShardRequest, UserRead,
+    AccessChange, By, Change, Found, GroupRequest, KeptChange, KeptQualities, Mentions, NotifyChange,
+    NotifyRequest, Qualities, ReadUpTo, Reply, Request, ShardRequest, UserRead,
 };
-use throng_protocol::ids::{ClientMessageId, Position, ShardId, UserId, UserNumber};
+use throng_protocol::ids::{Position, ShardId, UserId, UserNumber};
 use throng_protocol::placement::PlacementKey;
 
 use super::journal::{Content, Draft, Mentioned, Message, Op, Standing};
 use super::layout::{self, Channel, Group, Provider, Room, User};
-use super::{MS, SECOND, World};
-use crate::host::EPOCH_MS;
+use super::{MS, RETRY_PAUSE, SECOND, World, wait};
 use crate::net::Us;
-
-/// Before a failed request is repeated, and between two queries of the status.
-const RETRY_PAUSE: Us = 100 * MS;
 
 /// A worker that has had no round for this long has polled all shards and stored its progress.
 const QUIET: Us = 2_500 * MS;
@@ -61,18 +56,8 @@ impl World {
             qualities.push_text = push_text;
         }
         qualities.found = self.found(draft.channel.0, &draft.mentioned).await;
-        let (client_message_id, first_attempt_ms) = self.key(2 * id);
-        let append = |by| {
-            ShardRequest::Append(Append {
-                channel: self.channels[&draft.channel].number,
-                by,
-                client_message_id,
-                first_attempt_ms,
-                body: body.clone(),
-                qualities: qualities.clone().boxed(),
-                expansion: Vec::new(),
-            })
-        };
+        let (key, channel) = (self.append_key(2 * id as u32), &self.channels[&draft.channel]);
+        let append = |by| key.send(channel, by, body.clone(), qualities.clone());
         if let Reply::Appended { epoch, seq, ts, .. } = self.write(draft.channel, draft.sender, append).await
         {
             let message = &mut self.journal.lock().messages[id];
@@ -113,18 +98,10 @@ impl World {
                 found: self.found(channel.0, edited).await,
             },
         };
-        let (client_message_id, first_attempt_ms) = self.key(2 * id + 1);
-        let append = |by| {
-            ShardRequest::Change(AppendChange {
-                channel: self.channels[&channel].number,
-                by,
-                client_message_id,
-                first_attempt_ms,
-                target,
-                change: change.clone(),
-            })
-        };
-        self.write(channel, None, append).await;
+        let key = self.append_key(2 * id as u32 + 1);
+        self.back_end
+            .insist(&key.change(&self.channels[&channel], target, change))
+            .await;
         let message = &mut self.journal.lock().messages[id];
         op(message, edited.is_some()).acked = self.now();
         tracing::debug!("{message:?}");
@@ -179,21 +156,18 @@ impl World {
 
     /// Deletes a channel; that of [`Group::Doomed`] with its group. It waits for the writes in flight, so that each has its ack.
     pub(super) async fn delete(&self, channel: Channel) {
-        let (change, channels) = match channel.0 {
+        let requests = channel.0.requests();
+        let (request, channels) = match channel.0 {
             group @ Group::Doomed => {
-                let since = self.groups[&group];
-                (AccessChange::DeleteGroup { since }, group.channels().into())
+                let change = AccessChange::DeleteGroup {
+                    since: self.groups[&group],
+                };
+                (requests.change_access(change), group.channels().into())
             }
-            _ => {
-                let (name, number) = (channel.id(), self.channels[&channel].number);
-                (
-                    AccessChange::DeleteChannel {
-                        channel: name,
-                        number,
-                    },
-                    vec![channel],
-                )
-            }
+            _ => (
+                requests.delete_channel(channel.id(), self.channels[&channel].number),
+                vec![channel],
+            ),
         };
         let record = |op: Op| {
             tracing::debug!("deletion of {channels:?}: {op:?}");
@@ -209,32 +183,26 @@ impl World {
                     .any(|op| op.is_pending())
         };
         loop {
-            self.wait(RETRY_PAUSE).await;
+            wait(RETRY_PAUSE).await;
             if !self.journal.lock().messages.iter().any(is_written) {
                 break;
             }
         }
-        self.back_end.insist(&self.of_access(channel.0, change)).await;
+        self.back_end.insist(&request).await;
         let acked = self.now();
         record(Op { began, acked });
     }
 
     /// The status of the only worker.
     pub(super) async fn status(&self) -> Result<WorkerStatus> {
-        let request = PushRequest::Status { app: None }.into();
-        if let Reply::Push(reply) = self.back_end.insist(&request).await
-            && let PushReply::Status(mut workers) = *reply
-        {
-            return workers.pop().context("no worker");
-        }
-        bail!("expected the status")
+        self.back_end.push_status().await?.pop().context("no worker")
     }
 
     /// Waits until some providers have no rounds left. From then on, all messages so far count as missed if they were not pushed.
     pub(super) async fn drain(&self, providers: &[Provider]) -> Result<()> {
         let (began, mut busy_at) = (self.now(), self.now());
         while self.now() < busy_at + QUIET {
-            self.wait(RETRY_PAUSE).await;
+            wait(RETRY_PAUSE).await;
             let status = self.status().await?;
             let is_idle = |provider: &Provider| {
                 let listed = status
@@ -258,58 +226,27 @@ impl World {
 
     /// The requests that turn one standing into another.
     pub(super) fn changes(&self, group: Group, user: User, from: Standing, to: Standing) -> Vec<Request> {
-        let (user, number) = self.named(user);
-        let (id, members, mut requests) = (group.id(), vec![(user.clone(), number)], Vec::new());
+        let (of_group, member, mut requests) = (group.requests(), || self.named(user), Vec::new());
         if from.member != to.member {
-            let (user, members) = (user.clone(), members.clone());
-            let (by, since) = (None, None);
-            requests.push(match to.member {
-                true => GroupRequest::JoinAll { members }.of(&self.app, &id),
-                false => FenceRequest::Kick {
-                    user,
-                    number,
-                    by,
-                    since,
-                }
-                .of(&self.app, &id),
-            });
+            requests.push(of_group.set_member(member(), to.member));
         }
         if from.role != to.role {
-            let (user, roles) = (user.clone(), to.role.then(layout::role).into_iter().collect());
-            requests.push(FenceRequest::AssignRoles { user, number, roles }.of(&self.app, &id));
+            requests.push(of_group.assign_role(member(), to.role.then(layout::role)));
         }
         if from.user_group != to.user_group {
-            let (user_group, user, members) = (layout::user_group(), user.clone(), members.clone());
-            let change = match to.user_group {
-                true => AccessChange::Fill { user_group, members },
-                false => AccessChange::TakeOut {
-                    user_group,
-                    user,
-                    number,
-                },
-            };
-            requests.push(self.of_access(group, change));
+            requests.push(of_group.set_in_user_group(layout::user_group(), member(), to.user_group));
         }
         if from.listed != to.listed {
-            let (channel, user) = (Channel(group, Room::Private).id(), user.clone());
-            let change = match to.listed {
-                true => AccessChange::LetIn { channel, members },
-                false => AccessChange::PutOut {
-                    channel,
-                    user,
-                    number,
-                },
-            };
-            requests.push(self.of_access(group, change));
+            requests.push(of_group.set_listed(Channel(group, Room::Private).id(), member(), to.listed));
         }
         if from.level != to.level {
             let change = NotifyChange::Level {
-                group: id,
+                group: group.id(),
                 since: self.groups[&group],
                 channel: None,
                 setting: to.level.map(Into::into),
             };
-            let app = self.app.clone();
+            let (app, (user, number)) = (self.app.clone(), member());
             requests.push(Request::Notify(NotifyRequest::Change {
                 app,
                 user,
@@ -329,45 +266,17 @@ impl World {
         Ok(shard.context("no session shard")?.id)
     }
 
-    pub(super) fn of_access(&self, group: Group, change: AccessChange) -> Request {
-        FenceRequest::ChangeAccess { change, by: None }.of(&self.app, &group.id())
-    }
-
-    pub(super) fn of_devices(&self, user: User, operation: DeviceOperation) -> Request {
-        let (app, (user, number)) = (self.app.clone(), self.named(user));
-        Request::Devices(Box::new(DeviceRequest {
-            app,
-            user,
-            number,
-            operation,
-        }))
-    }
-
-    /// An idempotency key, and the time of the first attempt.
-    fn key(&self, unique: usize) -> (ClientMessageId, u64) {
-        let now_ms = EPOCH_MS + self.now() / MS;
-        (ClientMessageId::new(now_ms, unique as u32), now_ms)
-    }
-
     /// The group version that mentions refer to.
     async fn found(&self, group: Group, mentioned: &Mentioned) -> Found {
-        let (mut found, extent) = (Found::default(), GroupRequest::Extent { user: None });
-        if *mentioned != Mentioned::default()
-            && let Reply::Extent { version, .. } =
-                self.back_end.insist(&extent.of(&self.app, &group.id())).await
-        {
-            found.as_of = version;
+        let mut found = Found::default();
+        if *mentioned != Mentioned::default() {
+            found.as_of = self.back_end.group_version(&group.requests()).await;
         }
         found
     }
 
     /// Appends to a channel as a member or the app.
-    async fn write(
-        &self,
-        channel: Channel,
-        sender: Option<User>,
-        append: impl Fn(By) -> ShardRequest,
-    ) -> Reply {
+    async fn write(&self, channel: Channel, sender: Option<User>, append: impl Fn(By) -> Request) -> Reply {
         loop {
             let (app, group) = (self.app.clone(), channel.0.id());
             let grant = sender.map(|sender| {
@@ -381,13 +290,9 @@ impl World {
                     other => return other,
                 },
             };
-            match self
-                .back_end
-                .ask(&append(by).to(self.channels[&channel].shard))
-                .await
-            {
+            match self.back_end.ask(&append(by)).await {
                 Ok(reply) => return reply,
-                Err(_) => self.wait(RETRY_PAUSE).await,
+                Err(_) => wait(RETRY_PAUSE).await,
             }
         }
     }

@@ -13,7 +13,7 @@ use super::{MS, SECOND, World};
 use crate::history::What;
 use crate::net::Us;
 use crate::run::Run;
-use crate::scenario::tallies::Tallies;
+use crate::scenario::kit::Tallies;
 
 mod forbidden;
 mod missed;
@@ -29,9 +29,6 @@ const ACK_MAX: Us = 1_500 * MS;
 /// A new leader's worker claims the progress within this time.
 const CLAIM_MAX: Us = 3 * SECOND;
 
-/// How often each case has occurred. A run in which one has not proves nothing about it.
-pub(super) type Cases = BTreeMap<String, u64>;
-
 /// A push with the message that it shows.
 #[derive(Clone, Copy)]
 struct Shown<'a> {
@@ -43,12 +40,12 @@ struct Shown<'a> {
 /// The pushes by device, [thread](Channel::thread) and kind, each in the order of time.
 type Streams<'a> = BTreeMap<(usize, Channel, RoundKind), Vec<Shown<'a>>>;
 
-pub(super) fn run(world: &World, journal: &Journal, run: &Run, tallies: &mut Tallies) -> Cases {
+pub(super) fn run(world: &World, journal: &Journal, run: &Run, tallies: &Tallies) {
     let streams = streams(world, journal, tallies);
     forbidden::check(journal, &streams, tallies);
-    let mut cases = missed::check(journal, &world.devices, &streams, tallies);
-    cases.extend(pace::check(journal, &streams, tallies));
-    cases.extend(withdrawn::check(journal, &streams, tallies));
+    missed::check(journal, &world.devices, &streams, tallies);
+    pace::check(journal, &streams, tallies);
+    withdrawn::check(journal, &streams, tallies);
     for message in &journal.messages {
         let Op { began, acked } = message.sent;
         if !journal.had_faults(began..began + ACK_MAX) {
@@ -66,10 +63,9 @@ pub(super) fn run(world: &World, journal: &Journal, run: &Run, tallies: &mut Tal
         let has_cause = elected || journal.had_faults(*at..*at);
         tallies.check("causes of takeovers", *at, has_cause, || "none".to_owned());
     }
-    cases
 }
 
-fn streams<'a>(world: &World, journal: &'a Journal, tallies: &mut Tallies) -> Streams<'a> {
+fn streams<'a>(world: &World, journal: &'a Journal, tallies: &Tallies) -> Streams<'a> {
     let channels = world.channels.iter();
     let channels: BTreeMap<_, _> = channels
         .map(|(channel, info)| ((&info.group, &info.channel), *channel))

@@ -7,7 +7,6 @@ use anyhow::{Context as _, Result, bail, ensure};
 use throng_client::Client as Sdk;
 use throng_protocol::cluster::push::PushRequest;
 use throng_protocol::cluster::{DeviceOperation, DeviceReply, Reply};
-use throng_protocol::ids::DeviceId;
 use throng_protocol::notify::NotifyLevel;
 use throng_protocol::sort;
 use tokio::{join, try_join};
@@ -18,9 +17,10 @@ use super::layout::{
     CROWD, Channel, Device, EVICTED, Group, KICKED, LEAVING, MUTED, NEWCOMER, OFFLINE, Provider, READING,
     Room, SPEAKERS, Token, User, WITHDRAWING, WORKING, has_many_devices,
 };
-use super::{MS, SECOND, World, workload};
+use super::{MS, SECOND, World, wait, workload};
 use crate::net::Us;
-use crate::{history, setup, token};
+use crate::scenario::kit::{ANY_EDGE, SDK_DEADLINE};
+use crate::{history, requests};
 
 /// A pause reaches a worker within 2 s, and a page that it has begun by then may still leave.
 pub(super) const PAUSE_APPLIES: Us = 2_300 * MS;
@@ -77,18 +77,18 @@ async fn rechecks(world: &World) -> Result<()> {
     for sdk in [&working, &leaving, &reading] {
         sdk.set_active(true);
     }
-    world.wait(2 * SECOND).await;
+    wait(2 * SECOND).await;
     let users = [WORKING, LEAVING, READING, OFFLINE];
     let draft = Draft::new(Channel(Group::Desk, Room::Open), Mentioned::users(&users));
     let id = world.send(draft).await;
     let sent = world.now();
-    world.wait(10 * SECOND).await;
+    wait(10 * SECOND).await;
     leaving.set_active(false);
     reading.close().await;
     world.read(READING, id).await?;
     while world.now() < sent + RECHECK_AFTER + 2 * AT_ONCE {
         working.set_active(true);
-        world.wait(SECOND).await;
+        wait(SECOND).await;
     }
     let checked = world.devices.iter().filter(|device| users.contains(&device.user));
     for device in checked.filter(|device| device.provider == Provider::Alpha) {
@@ -118,10 +118,9 @@ async fn rechecks(world: &World) -> Result<()> {
 }
 
 async fn connect(world: &World, user: User) -> Result<Sdk> {
-    let tokens = token::source(&world.net, history::User(user.0.try_into()?));
-    let seed = world.seed << 16 ^ u64::from(user.0);
-    let config = setup::client_config(&world.net, world.host, tokens, DeviceId::new("desktop")?, seed);
-    Ok(Sdk::connect(config.map_err(anyhow::Error::msg)?).await?)
+    let mut config = world.client(history::User(user.0.try_into()?), "desktop", ANY_EDGE)?;
+    config.request_deadline = SDK_DEADLINE;
+    Ok(Sdk::connect(config).await?)
 }
 
 /// Pauses the app or one provider, so that changes overtake the rounds of earlier messages.
@@ -137,7 +136,7 @@ async fn pause(world: &Arc<World>) -> Result<()> {
     };
     world.back_end.insist(&request(true).into()).await;
     let from = world.now();
-    world.wait(PAUSE_APPLIES + 50 * MS).await;
+    wait(PAUSE_APPLIES + 50 * MS).await;
     one_of_each(world).await?;
     workload::run(Arc::clone(world), 3_500 * MS).await?;
     let pauses: Vec<_> = paused
@@ -186,7 +185,7 @@ async fn one_of_each(world: &World) -> Result<()> {
         }),
     );
     // A join counts as later than a message only beyond the skew of the clocks.
-    world.wait(500 * MS).await;
+    wait(500 * MS).await;
     let (has_read, ..) = join!(
         world.read(listener, read),
         world.change(recalled, None),
@@ -204,10 +203,8 @@ async fn one_of_each(world: &World) -> Result<()> {
 /// The speakers have had pushes by now, so exactly their unregistered devices are gone.
 async fn dead_tokens(world: &World) -> Result<()> {
     for user in SPEAKERS {
-        let reply = world
-            .back_end
-            .insist(&world.of_devices(user, DeviceOperation::List))
-            .await;
+        let list = requests::devices(world.named(user), DeviceOperation::List);
+        let reply = world.back_end.insist(&list).await;
         let Reply::Devices(DeviceReply::Devices { devices: listed, .. }) = reply else {
             bail!("expected devices, got {reply:?}");
         };
@@ -337,7 +334,7 @@ async fn await_journal(world: &World, subject: &str, has_arrived: impl Fn(&Journ
     let until = world.now() + PAGE_MAX;
     while !has_arrived(&world.journal.lock()) {
         ensure!(world.now() < until, "at {until} us {subject} has not arrived");
-        world.wait(LATENCY / 2).await;
+        wait(LATENCY / 2).await;
     }
     Ok(())
 }

@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
-use anyhow::{Context as _, Result, bail};
-use throng_protocol::cluster::NodeRequest;
-use throng_protocol::cluster::push::WorkerState;
-use throng_protocol::ids::{NodeId, ShardId};
+use anyhow::Result;
+use throng_protocol::cluster::push::{WorkerState, WorkerStatus};
+use throng_protocol::ids::ShardId;
 use throng_protocol::placement::Plane;
 use tokio::join;
 
@@ -13,60 +12,45 @@ use super::episodes::{self, await_push, last_device};
 use super::hosting::{Health, PushSection};
 use super::journal::{Draft, Mentioned};
 use super::layout::{self, Channel, Group, Provider, Room, SPEAKERS};
-use super::{MS, SECOND, STEP_MAX, World, workload};
+use super::{MS, SECOND, Stage, World, wait, workload};
 use crate::cluster::{self, CORES};
-use crate::net::{Conditions, Us};
-use crate::simulation::{SAFETY, Simulation, WINDOW};
+use crate::simulation::SAFETY;
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
 
-/// The attempts to transfer a leadership, and the time that each gets.
-const TRANSFERS_MAX: usize = 50;
-const TRANSFER: Us = 200 * MS;
-
-/// The cluster and its back end.
-pub(super) struct Stage<'a> {
-    simulation: &'a mut Simulation,
+struct Script<'a> {
+    stage: &'a mut Stage,
     world: &'a Arc<World>,
-    /// The seed's network, which applies during the random faults. Otherwise it is perfect.
-    everyday: Conditions,
 }
 
-impl<'a> Stage<'a> {
-    /// Sends a message that must never be pushed, and then restarts all nodes with an engine.
-    pub fn new(simulation: &'a mut Simulation, world: &'a Arc<World>) -> Result<Self> {
-        let mut everyday = Conditions::calm(WINDOW);
-        simulation.net.set(|net| std::mem::swap(net, &mut everyday));
-        let mut stage = Self {
-            simulation,
-            world,
-            everyday,
-        };
-        stage.mention()?;
-        world.journal.lock().first_start = stage.simulation.now;
-        stage.with_faults(|stage| {
-            for place in 0..CORES.into() {
-                stage.restart(place, true);
-            }
-            Ok(())
-        })?;
-        Ok(stage)
-    }
+pub(super) fn play(stage: &mut Stage, world: &Arc<World>) -> Result<()> {
+    stage.use_perfect_network();
+    let mut script = Script { stage, world };
+    script.start_engines()?;
+    script.stage.call_on(world, episodes::run)??;
+    script.with_faults(Script::crash_during_walk)?;
+    script.session_shard_without_leader()?;
+    script.with_faults(Script::leader_without_engine)?;
+    script.with_faults(Script::isolated_leader)?;
+    script.with_faults(Script::random_faults)?;
+    script.with_faults(Script::clock_set_by_a_day)
+}
 
-    pub fn play(mut self) -> Result<()> {
-        self.call(episodes::run)?;
-        self.with_faults(Self::crash_during_walk)?;
-        self.session_shard_without_leader()?;
-        self.with_faults(Self::leader_without_engine)?;
-        self.with_faults(Self::isolated_leader)?;
-        self.with_faults(Self::random_faults)?;
-        self.with_faults(Self::clock_set_by_a_day)
+impl Script<'_> {
+    /// Sends a message that must never be pushed, and then restarts all nodes with an engine.
+    fn start_engines(&mut self) -> Result<()> {
+        self.mention()?;
+        self.world.journal.lock().first_start = self.stage.now;
+        self.with_faults(|script| {
+            (0..CORES.into()).for_each(|place| script.restart(place, true));
+            Ok(())
+        })
     }
 
     /// The worker's node crashes, and with it the last batch of a walk. Either the walk has sent more pushes at full speed than a
     /// crash may repeat, or the batch has been in flight for longer than a save takes.
     fn crash_during_walk(&mut self) -> Result<()> {
-        self.call(|world| async move {
+        self.stage.call_on(self.world, |world| async move {
             let is_slow = !layout::has_many_devices(world.seed);
             if is_slow {
                 world.set_health(&[Provider::Beta], Health::Slow(2 * SECOND));
@@ -76,11 +60,12 @@ impl<'a> Stage<'a> {
             await_push(&world, id, |attempt| attempt.device.index == last.index).await?;
             world.set_health(&[Provider::Beta], Health::Healthy);
             if is_slow {
-                world.wait(1_500 * MS).await;
+                wait(1_500 * MS).await;
             }
-            Ok(())
-        })?;
-        self.restart(self.leader()?, true);
+            anyhow::Ok(())
+        })??;
+        let place = self.leader()?;
+        self.restart(place, true);
         Ok(())
     }
 
@@ -88,15 +73,15 @@ impl<'a> Stage<'a> {
     fn session_shard_without_leader(&mut self) -> Result<()> {
         let shard = self.world.session_shard(SPEAKERS[0])?;
         for runs in [false, true] {
-            for core in &self.simulation.cores[1..] {
+            for core in &self.stage.cores[1..] {
                 core.set_replica(shard, runs);
             }
             if !runs {
-                self.wait(SECOND)?;
+                self.stage.run_for(SECOND);
                 self.mention()?;
-                self.wait(4 * SECOND)?;
-                let has_leader = cluster::leader(&self.simulation.cores[1..], shard).is_some();
-                let status = self.call(|world| async move { world.status().await })?;
+                self.stage.run_for(4 * SECOND);
+                let has_leader = cluster::leader(&self.stage.cores[1..], shard).is_some();
+                let status = self.status()?;
                 let waits = status
                     .providers
                     .iter()
@@ -106,18 +91,20 @@ impl<'a> Stage<'a> {
                     .check("waiting for a session shard", waits && !has_leader, seen);
             }
         }
-        self.call(|world| async move { world.drain(&Provider::ALL).await })
+        self.drain()
     }
 
     /// A node without an engine leads. Nothing is sent, and nothing is lost.
     fn leader_without_engine(&mut self) -> Result<()> {
         let place = (self.leader()? + 1) % usize::from(CORES);
         self.restart(place, false);
-        self.simulation.converge();
-        self.transfer_to(place)?;
+        self.stage.converge();
+        self.stage.transfer(self.world.management_shard(), place)?;
+        // The former worker notices its loss.
+        self.stage.run_for(SECOND);
         let id = self.mention()?;
-        self.wait(2 * SECOND)?;
-        let status = self.call(|world| async move { world.status().await })?;
+        self.stage.run_for(2 * SECOND);
+        let status = self.status()?;
         let pushes = self.world.journal.lock().attempts_of(id).count();
         let waits = status.state == WorkerState::NotConfigured && pushes == 0;
         self.world.check("waiting for an engine", waits, || {
@@ -129,139 +116,91 @@ impl<'a> Stage<'a> {
 
     /// The worker's node loses its peers under traffic, with batches in flight, while its successor starts.
     fn isolated_leader(&mut self) -> Result<()> {
-        let world = Arc::clone(self.world);
-        let traffic = self.simulation.spawn(async move {
+        let (world, shard) = (Arc::clone(self.world), self.world.management_shard());
+        let traffic = async move {
             let traffic = workload::run(Arc::clone(&world), 6 * SECOND);
             join!(traffic, workload::disturb_providers(&world, 6 * SECOND)).0
-        });
-        self.wait(2 * SECOND)?;
-        let isolated = self.simulation.cores[self.leader()?].host.id;
-        let peers = self.simulation.cores.iter().map(|core| core.host.id);
-        self.simulation.net.set(|net| {
-            for peer in peers.filter(|peer| *peer != isolated) {
-                net.cut(isolated, peer);
-                net.cut(peer, isolated);
-            }
-        });
-        self.wait(3 * SECOND)?;
-        self.simulation.net.set(Conditions::heal);
-        let done = self.simulation.wait_for(traffic, STEP_MAX);
-        done.context("the back end hangs after a partition")?
+        };
+        self.stage.during(traffic, &|stage| {
+            stage.run_for(2 * SECOND);
+            stage.isolate_leader(shard, 3 * SECOND)
+        })?
     }
 
     fn random_faults(&mut self) -> Result<()> {
-        self.world.journal.lock().skewed_from = Some(self.simulation.now);
+        self.world.journal.lock().skewed_from = Some(self.stage.now);
         let world = Arc::clone(self.world);
-        let traffic = self.simulation.spawn(async move {
+        let traffic = async move {
             let deletion = async {
-                world.wait(SAFETY / 2).await;
+                wait(SAFETY / 2).await;
                 world.delete(Channel(Group::Team, Room::Doomed)).await;
             };
             let traffic = workload::run(Arc::clone(&world), SAFETY);
             join!(traffic, deletion, workload::disturb_providers(&world, SAFETY)).0
-        });
-        self.simulation.net.set(|net| net.clone_from(&self.everyday));
-        self.simulation.inject_faults(None);
-        self.simulation.net.set(|net| *net = Conditions::calm(WINDOW));
-        self.simulation.converge();
-        let done = self.simulation.wait_for(traffic, STEP_MAX);
-        done.context("the back end hangs after the faults")?
+        };
+        self.stage.during(traffic, &Stage::random_faults)?
     }
 
     /// The clock of the worker's node is set by a day. The node then restarts with it, and once more with the right time.
     fn clock_set_by_a_day(&mut self) -> Result<()> {
         let (place, world) = (self.leader()?, Arc::clone(self.world));
         let by = if world.seed % 4 < 2 { DAY_MS } else { -DAY_MS };
-        let traffic = self.simulation.spawn(workload::run(world, 6 * SECOND));
-        self.simulation.cores[place].host.jump(by);
-        self.wait(2 * SECOND)?;
+        let traffic = self.stage.spawn(workload::run(world, 6 * SECOND));
+        self.stage.cores[place].host.jump(by);
+        self.stage.run_for(2 * SECOND);
         self.restart(place, true);
-        let done = self.simulation.wait_for(traffic, STEP_MAX);
-        self.simulation.cores[place].host.jump(-by);
+        let done = self.stage.join(traffic);
+        self.stage.cores[place].host.jump(-by);
         self.restart(place, true);
-        done.context("the back end hangs with a wrong clock")?
+        done?
     }
 
     /// Runs an episode with faults, and then until the cluster has recovered and all rounds have drained.
     fn with_faults(&mut self, episode: impl FnOnce(&mut Self) -> Result<()>) -> Result<()> {
-        let from = self.simulation.now;
+        let from = self.stage.now;
         let ran = episode(self).and_then(|()| {
-            self.simulation.converge();
-            self.call(|world| async move { world.drain(&Provider::ALL).await })
+            self.stage.converge();
+            self.drain()
         });
-        self.world.journal.lock().faults.push(from..self.simulation.now);
+        self.world.journal.lock().faults.push(from..self.stage.now);
         ran
     }
 
     /// Sends a mention by name of both speakers, and returns its id.
     fn mention(&mut self) -> Result<usize> {
         let draft = Draft::new(Channel(Group::Team, Room::Open), Mentioned::users(&SPEAKERS));
-        self.call(|world| async move { Ok(world.send(draft).await) })
+        self.stage
+            .call_on(self.world, |world| async move { world.send(draft).await })
+    }
+
+    fn status(&mut self) -> Result<WorkerStatus> {
+        self.stage
+            .call_on(self.world, |world| async move { world.status().await })?
+    }
+
+    fn drain(&mut self) -> Result<()> {
+        self.stage.call_on(
+            self.world,
+            |world| async move { world.drain(&Provider::ALL).await },
+        )?
     }
 
     fn restart(&mut self, place: usize, has_engine: bool) {
-        self.simulation.crash_core(place);
+        self.stage.crash_core(place);
         let section = PushSection(Arc::clone(self.world));
-        self.simulation.cores[place].guest = has_engine.then(|| Arc::new(section) as _);
-        self.simulation.start_core(place);
+        self.stage.cores[place].guest = has_engine.then(|| Arc::new(section) as _);
+        self.stage.start_core(place);
     }
 
     /// The place of the worker's node.
-    fn leader(&self) -> Result<usize> {
-        let leader = cluster::leader(&self.simulation.cores, self.world.management_shard());
-        Ok(usize::from(leader.context("the management shard has no leader")?) - 1)
-    }
-
-    fn transfer_to(&mut self, place: usize) -> Result<()> {
-        let (shard, target) = (self.world.management_shard(), self.simulation.cores[place].id);
-        for _ in 0..TRANSFERS_MAX {
-            let leader = cluster::leader(&self.simulation.cores, shard);
-            if leader == Some(target) {
-                // The former worker notices its loss.
-                return self.wait(SECOND);
-            }
-            let hand_over = Some((vec![shard], NodeId(target.into())));
-            self.call(|world| async move {
-                if let Some(leader) = leader {
-                    world
-                        .back_end
-                        .ask_node(leader, &NodeRequest::Leaders { hand_over }.into())
-                        .await;
-                }
-                world.wait(TRANSFER).await;
-                Ok(())
-            })?;
-        }
-        bail!("node {target} does not become the leader of shard {shard}")
-    }
-
-    fn wait(&mut self, time: Us) -> Result<()> {
-        self.call(|world| async move {
-            world.wait(time).await;
-            Ok(())
-        })
-    }
-
-    /// Runs a task of the back end until it is done.
-    fn call<T, F>(&mut self, task: impl FnOnce(Arc<World>) -> F) -> Result<T>
-    where
-        T: Send + 'static,
-        F: Future<Output = Result<T>> + Send + 'static,
-    {
-        let result = self.simulation.spawn(task(Arc::clone(self.world)));
-        self.simulation
-            .wait_for(result, STEP_MAX)
-            .context("the back end hangs")?
+    fn leader(&mut self) -> Result<usize> {
+        self.stage.leader(self.world.management_shard())
     }
 }
 
 impl World {
     pub(super) fn management_shard(&self) -> ShardId {
-        let shard = self
-            .map
-            .shards
-            .iter()
-            .find(|shard| shard.plane == Plane::Management);
-        shard.expect("invariant: a cluster has a management shard").id
+        let shard = self.map.shard_ids(Plane::Management).next();
+        shard.expect("invariant: a cluster has a management shard")
     }
 }

@@ -5,18 +5,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use throng_core::{BackEnds, CoreNode, HostedPush};
-use throng_protocol::cluster::push::{PushReply, PushRequest};
-use throng_protocol::cluster::{Answer, Reply, Request};
-use throng_protocol::ids::ShardId;
-use throng_push::{Engine, Failure, Options, ProviderEntry, Push, Verdict, Withdrawal};
+use throng_core::CoreNode;
+use throng_push::{Failure, Options, ProviderEntry, Push, Verdict, Withdrawal};
 
 use super::World;
 use super::journal::{Attempt, Journal, Outcome};
 use super::layout::{Provider, Token, WITHDRAWING};
 use crate::cluster::Guest;
-use crate::host::spawn;
 use crate::net::Us;
+use crate::scenario::kit::{Claim, host_push, wait};
 
 /// The response time of a healthy provider.
 pub(super) const LATENCY: Us = 30_000;
@@ -36,31 +33,18 @@ pub(super) enum Health {
 #[derive(Debug)]
 pub(super) struct PushSection(pub Arc<World>);
 
-/// The engine's view of its node.
-#[derive(Debug)]
-struct Node {
-    world: Arc<World>,
-    back_ends: BackEnds,
-    /// The generation of its last claim.
-    generation: AtomicU64,
-}
-
-struct Hosted(Engine);
-
 /// A provider that records its pushes. A batch counts as delivered only with the response, so it is lost if the node crashes before.
 #[derive(Debug)]
 struct Recorder {
-    node: Arc<Node>,
+    world: Arc<World>,
+    /// The generation of its node's last claim.
+    worker: Arc<AtomicU64>,
     provider: Provider,
 }
 
 impl Guest for PushSection {
     fn start(&self, core: &CoreNode) {
-        let node = Arc::new(Node {
-            world: Arc::clone(&self.0),
-            back_ends: core.back_ends(),
-            generation: AtomicU64::new(0),
-        });
+        let (world, worker) = (Arc::clone(&self.0), Arc::new(AtomicU64::new(0)));
         let providers = Provider::ALL.map(|provider| ProviderEntry {
             app: self.0.app.clone(),
             name: provider.name().to_owned(),
@@ -70,57 +54,33 @@ impl Guest for PushSection {
                 ..Options::default()
             },
             provider: Arc::new(Recorder {
-                node: Arc::clone(&node),
+                world: Arc::clone(&world),
+                worker: Arc::clone(&worker),
                 provider,
             }),
         });
-        let engine = Engine::new(node, providers.into());
-        core.host_push(Arc::new(Hosted(engine.clone())));
-        spawn(async move { engine.run(Default::default()).await });
-    }
-}
-
-impl HostedPush for Hosted {
-    fn answer(&self, request: PushRequest) -> BoxFuture<'_, Answer> {
-        Box::pin(self.0.answer(request))
-    }
-}
-
-impl throng_push::Cluster for Node {
-    fn ask(&self, request: Request) -> BoxFuture<'_, Answer> {
-        Box::pin(async move {
-            let answer = self.back_ends.ask_for_push(&request).await;
-            if let Ok(Reply::Push(reply)) = &answer
-                && let PushReply::Claimed { generation, .. } = **reply
-            {
-                tracing::debug!("{} us: worker {generation} takes over", self.world.now());
-                self.generation.store(generation, Ordering::Relaxed);
-                self.world.journal.lock().claims.push(self.world.now());
+        let on_claim = move |claim| {
+            if let Claim::Granted { generation } = claim {
+                tracing::debug!("{} us: worker {generation} takes over", world.now());
+                worker.store(generation, Ordering::Relaxed);
+                world.journal.lock().claims.push(world.now());
             }
-            answer
-        })
-    }
-
-    fn leads(&self) -> Vec<ShardId> {
-        self.back_ends.leads()
-    }
-
-    fn now_ms(&self) -> u64 {
-        self.back_ends.now_ms()
+        };
+        host_push(core, providers.into(), Box::new(on_claim));
     }
 }
 
 impl throng_push::Provider for Recorder {
     fn send<'a>(&'a self, pushes: &'a [Push]) -> BoxFuture<'a, Result<Vec<Verdict>, Failure>> {
         Box::pin(async move {
-            let world = &self.node.world;
+            let world = &self.world;
             let health = world.health.lock().get(&self.provider).copied();
             let recorded: Vec<usize> = pushes.iter().map(|push| self.record(push)).collect();
             let latency = match health {
                 Some(Health::Slow(latency)) => latency,
                 _ => LATENCY,
             };
-            world.wait(latency).await;
+            wait(latency).await;
             let mut journal = world.journal.lock();
             let mut verdicts = Vec::new();
             for (push, index) in pushes.iter().zip(recorded) {
@@ -151,7 +111,7 @@ impl throng_push::Provider for Recorder {
 impl Recorder {
     /// Adds a push to the journal, and returns its index there.
     fn record(&self, push: &Push) -> usize {
-        let world = &self.node.world;
+        let world = &self.world;
         let index = push.target.device.as_str().parse::<usize>();
         let device = world.devices[index.expect("invariant: devices are named by their index")];
         let is_addressed =
@@ -160,7 +120,7 @@ impl Recorder {
         let attempt = Attempt {
             at: world.now(),
             answered: Us::MAX,
-            worker: self.node.generation.load(Ordering::Relaxed),
+            worker: self.worker.load(Ordering::Relaxed),
             device,
             collapse_id: Arc::clone(&push.target.collapse_id),
             notification: Arc::clone(&push.notification),

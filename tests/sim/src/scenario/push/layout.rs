@@ -7,9 +7,9 @@ use throng_protocol::ids::{ChannelId, GroupId, RoleId, UserGroupId, UserId};
 use throng_protocol::notify::NotifyLevel;
 use throng_protocol::push::RoundKind;
 
+use crate::requests::GroupRequests;
 use crate::rng;
-
-const VALID: &str = "invariant: the scenario's names are valid";
+use crate::world::VALID_NAME;
 
 /// Members who send. Their rights never change, and they chose `all` everywhere.
 pub(super) const SPEAKERS: [User; 2] = [User(0), User(1)];
@@ -104,7 +104,7 @@ impl User {
     }
 
     pub fn id(self) -> UserId {
-        UserId::new(&format!("u{}", self.0)).expect(VALID)
+        UserId::new(&format!("u{}", self.0)).expect(VALID_NAME)
     }
 }
 
@@ -112,7 +112,11 @@ impl Group {
     pub const ALL: [Self; 5] = [Self::Team, Self::Forum, Self::Crowd, Self::Doomed, Self::Desk];
 
     pub fn id(self) -> GroupId {
-        GroupId::new(&format!("{self:?}")).expect(VALID)
+        GroupId::new(&format!("{self:?}")).expect(VALID_NAME)
+    }
+
+    pub fn requests(self) -> GroupRequests {
+        GroupRequests::new(self.id())
     }
 
     pub fn is_large(self) -> bool {
@@ -135,7 +139,7 @@ impl Group {
 
 impl Channel {
     pub fn id(self) -> ChannelId {
-        ChannelId::new(&format!("{:?}", self.1)).expect(VALID)
+        ChannelId::new(&format!("{:?}", self.1)).expect(VALID_NAME)
     }
 
     /// The level of members without a setting.
@@ -170,11 +174,11 @@ impl Provider {
 }
 
 pub(super) fn role() -> RoleId {
-    RoleId::new("staff").expect(VALID)
+    RoleId::new("staff").expect(VALID_NAME)
 }
 
 pub(super) fn user_group() -> UserGroupId {
-    UserGroupId::new("crew").expect(VALID)
+    UserGroupId::new("crew").expect(VALID_NAME)
 }
 
 /// Whether the crowd has 3,000 devices instead of 120, so that a crash could repeat more than 2,000 pushes.

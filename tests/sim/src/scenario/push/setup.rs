@@ -3,17 +3,15 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Result, bail};
-use futures_util::future::join_all;
 use parking_lot::Mutex;
 use rand::Rng as _;
 use rand::rngs::StdRng;
 use throng_protocol::cluster::push::PushRequest;
 use throng_protocol::cluster::{
-    AccessChange, DeviceOperation, FenceRequest, GroupRequest, MEMBERS_PAGE_MAX, MetaRequest, NotifyReply,
-    NotifyRequest, Permissions, Reply, Request, UserRequest,
+    DeviceOperation, MEMBERS_PAGE_MAX, NotifyReply, NotifyRequest, Permissions, Reply, Request,
 };
 use throng_protocol::device::Device as Registration;
-use throng_protocol::ids::{AppId, DeviceId};
+use throng_protocol::ids::DeviceId;
 use throng_protocol::notify::NotifyLevel;
 use throng_protocol::push::{Grouping, PushPolicy};
 
@@ -24,70 +22,39 @@ use super::layout::{
     SPEAKERS, User,
 };
 use super::workload::any_level;
-use crate::clients::BackEnd;
-use crate::net::{HostId, Network};
-use crate::token;
+use crate::requests;
+use crate::scenario::kit::Env;
 
-/// The most requests in flight.
-const CONCURRENCY: usize = 250;
-
-pub(super) async fn run(net: Network, host: HostId, seed: u64) -> Result<World> {
-    let (back_end, app) = (BackEnd::new(&net, host)?, AppId::new(token::APP)?);
-    let put_app = MetaRequest::PutApp {
-        app: app.clone(),
-        keys: vec![token::key()],
-    };
-    back_end.insist(&put_app.into()).await;
-    let Reply::Map(map) = back_end.insist(&MetaRequest::Map.into()).await else {
-        bail!("expected the cluster map");
-    };
+pub(super) async fn run(env: Env) -> Result<World> {
     let mut world = World {
-        net,
-        host,
-        seed,
-        app,
-        back_end,
-        map,
+        map: env.create_app().await?,
         numbers: BTreeMap::new(),
         groups: BTreeMap::new(),
         channels: BTreeMap::new(),
-        devices: layout::devices(seed),
+        devices: layout::devices(env.seed),
+        env,
         health: Mutex::default(),
         journal: Mutex::default(),
-        tallies: Mutex::default(),
     };
     world.register_users().await?;
     for group in Group::ALL {
         world.create(group).await?;
         world.fill(group).await;
     }
-    let policies = world.policies();
-    world.insist_all(policies).await;
+    world.back_end.insist_all(&world.policies()).await;
     Ok(world)
 }
 
 impl World {
-    async fn insist_all(&self, requests: Vec<Request>) -> Vec<Reply> {
-        let mut replies = Vec::new();
-        for chunk in requests.chunks(CONCURRENCY) {
-            replies.extend(join_all(chunk.iter().map(|request| self.back_end.insist(request))).await);
-        }
-        replies
-    }
-
     async fn register_users(&mut self) -> Result<()> {
-        let number = |user: User| {
-            let (app, user) = (self.app.clone(), user.id());
-            Request::User(UserRequest::Number { app, user })
-        };
-        let requests = User::all().map(number).collect();
-        let replies = self.insist_all(requests).await;
-        for (user, reply) in User::all().zip(replies) {
-            let Reply::User(number) = reply else {
-                bail!("expected a user's number, got {reply:?}");
-            };
-            self.numbers.insert(user, number);
-        }
+        let members = self
+            .back_end
+            .register(&self.app, User::all().map(User::id).collect())
+            .await?;
+        self.numbers = User::all()
+            .zip(members)
+            .map(|(user, (_, number))| (user, number))
+            .collect();
         let mut requests = Vec::new();
         for device in &self.devices {
             let mut registration =
@@ -98,35 +65,23 @@ impl World {
                 device: registration,
                 issued_ms: None,
             };
-            requests.push(self.of_devices(device.user, register));
+            requests.push(requests::devices(self.named(device.user), register));
         }
-        self.insist_all(requests).await;
+        self.back_end.insist_all(&requests).await;
         Ok(())
     }
 
     /// Creates a group with its channels, role, user group and defaults.
     async fn create(&mut self, group: Group) -> Result<()> {
-        let (user, number) = self.named(SPEAKERS[0]);
-        let create = GroupRequest::CreateGroup { user, number };
-        self.back_end.insist(&create.of(&self.app, &group.id())).await;
-        let create = |channel: Channel| GroupRequest::CreateChannel {
-            channel: channel.id(),
-            by: None,
-            private: channel.1 == Room::Private,
-        };
-        let mut requests = Vec::from(
-            group
-                .channels()
-                .map(|channel| create(channel).of(&self.app, &group.id())),
-        );
-        let role = FenceRequest::PutRole {
-            role: layout::role(),
-            permissions: Permissions::EVERYONE,
-        };
-        let user_group = layout::user_group();
-        requests.push(role.of(&self.app, &group.id()));
-        requests.push(self.of_access(group, AccessChange::PutUserGroup { user_group }));
-        let replies = self.insist_all(requests).await;
+        let of_group = group.requests();
+        self.back_end
+            .insist(&of_group.create(self.named(SPEAKERS[0])))
+            .await;
+        let create = |channel: Channel| of_group.create_channel(channel.id(), channel.1 == Room::Private);
+        let mut requests = Vec::from(group.channels().map(create));
+        requests.push(of_group.put_role(layout::role(), Permissions::EVERYONE));
+        requests.push(of_group.put_user_group(layout::user_group()));
+        let replies = self.back_end.insist_all(&requests).await;
         for (channel, reply) in group.channels().into_iter().zip(replies) {
             let Reply::Channel { info, .. } = reply else {
                 bail!("expected a channel, got {reply:?}");
@@ -142,19 +97,13 @@ impl World {
                 level,
             })
         };
-        let list = AccessChange::SetList {
-            channel: Channel(group, Room::Private).id(),
-            private: true,
-            roles: vec![layout::role()],
-            user_groups: Vec::new(),
-        };
-        let special = Channel(group, Room::Special);
-        let requests = vec![
-            self.of_access(group, list),
+        let [_, special, private, _] = group.channels();
+        let requests = [
+            of_group.set_access_list(private.id(), true, vec![layout::role()], None),
             default(Some(special), Some(special.default_level())),
             default(None, (group == Group::Forum).then_some(NotifyLevel::Mentions)),
         ];
-        if let Some(Reply::Notify(reply)) = self.insist_all(requests).await.pop()
+        if let Some(Reply::Notify(reply)) = self.back_end.insist_all(&requests).await.pop()
             && let NotifyReply::Defaults { defaults, .. } = *reply
         {
             self.groups.insert(group, defaults.since);
@@ -183,12 +132,9 @@ impl World {
             }
         }
         for page in members.chunks(MEMBERS_PAGE_MAX as usize) {
-            let join = GroupRequest::JoinAll {
-                members: page.to_vec(),
-            };
-            self.back_end.insist(&join.of(&self.app, &group.id())).await;
+            self.back_end.insist(&group.requests().join(page.to_vec())).await;
         }
-        self.insist_all(rights).await;
+        self.back_end.insist_all(&rights).await;
     }
 
     fn policies(&self) -> Vec<Request> {

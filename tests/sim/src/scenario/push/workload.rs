@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use super::hosting::Health;
 use super::journal::{Content, Draft, Mentioned, Op, Standing};
 use super::layout::{Channel, Group, Provider, RANDOM, SPEAKERS, User};
-use super::{MS, SECOND, World};
+use super::{MS, SECOND, World, wait};
 use crate::net::Us;
 
 /// The groups with traffic, as often as they are chosen.
@@ -46,7 +46,7 @@ pub(super) async fn run(world: Arc<World>, duration: Us) -> Result<()> {
         if let Some(action) = action {
             tasks.spawn(perform(Arc::clone(&world), action));
         }
-        world.wait(random.random_range(20 * MS..=220 * MS)).await;
+        wait(random.random_range(20 * MS..=220 * MS)).await;
     }
     tasks.join_all().await.into_iter().collect()
 }
@@ -62,7 +62,7 @@ pub(super) async fn disturb_providers(world: &World, duration: Us) {
             _ => Health::Down(Some(Duration::from_secs(2))),
         };
         world.set_health(&[Provider::ALL[random.random_range(0..2)]], health);
-        world.wait(random.random_range(300 * MS..=1_500 * MS)).await;
+        wait(random.random_range(300 * MS..=1_500 * MS)).await;
     }
     world.set_health(&Provider::ALL, Health::Healthy);
 }

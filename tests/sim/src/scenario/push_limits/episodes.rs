@@ -15,7 +15,7 @@ use throng_push::Verdict;
 use super::app::MEMBERS;
 use super::services::Service::{self, Metered, Rated};
 use super::services::{QUOTA, REQUEST_SIZE};
-use super::stage::{GROUPS, Stage};
+use super::steps::{GROUPS, Script};
 use super::{MS, SECOND};
 use crate::net::Us;
 use crate::rng;
@@ -28,13 +28,14 @@ const REQUESTS: u64 = (ALL * REQUEST_SIZE) as u64;
 /// A worker that has lost its shard may still send for this long after the takeover.
 const OVERLAP: Us = 3 * SECOND;
 
-impl Stage<'_> {
+impl Script<'_> {
     pub fn play(&mut self, seed: u64) -> Result<()> {
         let random = &mut rng::stream(seed, "push limits");
         for group in GROUPS {
-            self.transfer(group, group)?;
+            self.stage.transfer(self.shard(group), group)?;
         }
-        self.call(|app| async move { app.register(Rated).await })?;
+        self.stage
+            .call_on(&self.app, |app| async move { app.add_devices(Rated).await })??;
         self.drain()?;
         self.one_busy_worker()?;
         self.mention_under_load()?;
@@ -47,8 +48,7 @@ impl Stage<'_> {
             self.check_rate(service);
             self.check_repeats(service);
         }
-        let figure = format!("simulated time: {} s", self.now() / SECOND);
-        self.findings.figures.push(figure);
+
         Ok(())
     }
 
@@ -71,8 +71,9 @@ impl Stage<'_> {
     fn mention_under_load(&mut self) -> Result<()> {
         self.traffic(ALL, 3 * SECOND)?;
         let user = self.app.users[MEMBERS - 1].0.clone();
-        self.call(|app| async move { app.send(1, vec![user]).await })?;
-        let acked = self.now();
+        self.stage
+            .call_on(&self.app, |app| async move { app.send(1, vec![user]).await })??;
+        let acked = self.stage.now;
         self.traffic(ALL, 2 * SECOND)?;
         let batches = self.services.batches(Rated, 0);
         let mut named = batches
@@ -86,7 +87,7 @@ impl Stage<'_> {
     }
 
     fn retry_after(&mut self) -> Result<()> {
-        let (from, delay) = (self.now(), 3 * SECOND);
+        let (from, delay) = (self.stage.now, 3 * SECOND);
         self.services.faults.lock().retry_after = Some(Duration::from_micros(delay));
         self.traffic(ALL, delay + SECOND)?;
         let batches = self.services.batches(Rated, from);
@@ -103,19 +104,21 @@ impl Stage<'_> {
     }
 
     fn takeovers(&mut self, random: &mut StdRng) -> Result<()> {
-        let group = random.random_range(GROUPS);
-        self.transfer(group, (self.leader(group)? + 1) % ALL)?;
+        let shard = self.shard(random.random_range(GROUPS));
+        let next = (self.stage.leader(shard)? + 1) % ALL;
+        self.stage.transfer(shard, next)?;
         self.traffic(ALL, 3 * SECOND)?;
-        self.crash(self.leader(random.random_range(GROUPS))?);
+        self.crash_worker(random.random_range(GROUPS))?;
         self.traffic(ALL, 4 * SECOND)?;
-        self.isolate(self.leader(random.random_range(GROUPS))?, 3 * SECOND)?;
+        self.stage
+            .isolate_leader(self.shard(random.random_range(GROUPS)), 3 * SECOND)?;
         self.drain()?;
         self.check("pushes missed across takeovers", self.missed(), ..=0);
         Ok(())
     }
 
     fn partial_failures(&mut self) -> Result<()> {
-        let from = self.now();
+        let from = self.stage.now;
         self.services.faults.lock().failures = 0.015;
         self.send(ALL)?;
         self.drain()?;
@@ -137,8 +140,8 @@ impl Stage<'_> {
         let dead: BTreeSet<UserId> = dead.map(|index| self.app.users[index].0.clone()).collect();
         self.services.faults.lock().dead.clone_from(&dead);
         self.send(ALL)?;
-        self.wait(random.random_range(1_000..2_000) * MS)?;
-        let from = self.now();
+        self.stage.run_for(random.random_range(1_000..2_000) * MS);
+        let from = self.stage.now;
         self.services.faults.lock().wrong_credentials = true;
         self.send(ALL)?;
         self.until(Rated, |status| {
@@ -147,7 +150,7 @@ impl Stage<'_> {
                 .as_ref()
                 .is_some_and(|error| error.contains("credentials"))
         })?;
-        self.wait(2 * SECOND)?;
+        self.stage.run_for(2 * SECOND);
         self.services.faults.lock().wrong_credentials = false;
         let batches = self.services.batches(Rated, from);
         let verdicts = batches.iter().flat_map(|batch| &batch.verdicts);
@@ -158,7 +161,9 @@ impl Stage<'_> {
             REQUESTS..,
         );
         self.drain()?;
-        let removed = self.call(|app| async move { app.removed().await })?;
+        let removed = self
+            .stage
+            .call_on(&self.app, |app| async move { app.removed().await })??;
         self.check(
             "valid tokens removed",
             removed.difference(&dead).count() as u64,
@@ -173,10 +178,11 @@ impl Stage<'_> {
     fn quota(&mut self, random: &mut StdRng) -> Result<()> {
         let second = u64::from(Metered.rate().per_second);
         let unreserved = QUOTA.per_day * u64::from(100 - QUOTA.reserve_percent) / 100;
-        self.call(|app| async move { app.register(Metered).await })?;
+        self.stage
+            .call_on(&self.app, |app| async move { app.add_devices(Metered).await })??;
         self.send(ALL)?;
-        self.wait(random.random_range(4_000..6_000) * MS)?;
-        self.crash(self.leader(random.random_range(GROUPS))?);
+        self.stage.run_for(random.random_range(4_000..6_000) * MS);
+        self.crash_worker(random.random_range(GROUPS))?;
         self.until(Metered, |status| status.limits.quota == QuotaState::Reserved)?;
         let bounds = unreserved..=unreserved + 2 * second;
         self.check(
@@ -189,18 +195,19 @@ impl Stage<'_> {
             for users in [0..50, 50..100] {
                 let users = self.app.users[users].iter().map(|(user, _)| user.clone());
                 let users: Vec<_> = users.collect();
-                self.call(|app| async move { app.send(group, users).await })?;
+                self.stage
+                    .call_on(&self.app, |app| async move { app.send(group, users).await })??;
             }
         }
         self.until(Metered, |status| status.limits.quota == QuotaState::Exhausted)?;
-        let total = |stage: &Self| stage.metered(RoundKind::Ordinary) + stage.metered(RoundKind::Named);
+        let total = |script: &Self| script.metered(RoundKind::Ordinary) + script.metered(RoundKind::Named);
         let used = total(self);
         let bounds = QUOTA.per_day..=QUOTA.per_day + 2 * second;
         self.check("pushes within the quota and its reserve", used, bounds);
 
         // The usage is stored by now, so the rounds that wait must go on waiting.
-        self.wait(1_500 * MS)?;
-        GROUPS.for_each(|place| self.crash(place));
+        self.stage.run_for(1_500 * MS);
+        GROUPS.for_each(|place| self.stage.restart_core(place));
         self.until(Metered, |status| status.limits.quota == QuotaState::Exhausted)?;
         self.check(
             "pushes beyond the quota after a restart",

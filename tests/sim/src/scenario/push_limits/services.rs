@@ -9,17 +9,15 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use rand::Rng as _;
 use rand::rngs::StdRng;
-use throng_core::{BackEnds, CoreNode, HostedPush};
-use throng_protocol::cluster::push::PushRequest;
-use throng_protocol::cluster::{Answer, Request};
-use throng_protocol::ids::{AppId, ShardId, UserId};
+use throng_core::CoreNode;
+use throng_protocol::ids::UserId;
 use throng_protocol::sort;
-use throng_push::{Engine, Failure, Options, ProviderEntry, Push, Quota, Rate, Verdict};
+use throng_push::{Failure, Options, ProviderEntry, Push, Quota, Rate, Verdict};
 
 use super::{MS, wait};
 use crate::cluster::Guest;
-use crate::host::spawn;
 use crate::net::{Network, Us};
+use crate::scenario::kit::{Claim, host_push};
 use crate::{rng, token};
 
 /// The devices in one request, for both services.
@@ -66,7 +64,7 @@ pub(super) struct Batch {
 #[derive(Debug)]
 pub(super) struct Services {
     net: Network,
-    app: AppId,
+
     random: Mutex<StdRng>,
     pub faults: Mutex<Faults>,
     batches: Mutex<Vec<Arc<Batch>>>,
@@ -79,12 +77,7 @@ pub(super) struct Services {
 pub(super) struct PushSection(pub Arc<Services>);
 
 #[derive(Debug)]
-struct Node(BackEnds, Arc<Services>);
-
-#[derive(Debug)]
 struct Provider(Service, Arc<Services>);
-
-struct Hosted(Engine);
 
 impl Service {
     pub const ALL: [Self; 2] = [Self::Rated, Self::Metered];
@@ -130,15 +123,14 @@ impl Batch {
 }
 
 impl Services {
-    pub fn new(net: Network, seed: u64) -> Result<Self> {
-        Ok(Self {
+    pub fn new(net: Network, seed: u64) -> Self {
+        Self {
             net,
-            app: AppId::new(token::APP)?,
             random: Mutex::new(rng::stream(seed, "push services")),
             faults: Mutex::default(),
             batches: Mutex::default(),
             takeovers: Mutex::default(),
-        })
+        }
     }
 
     /// A service's batches from a time on, in the order of their starts.
@@ -173,7 +165,7 @@ impl Services {
 impl Guest for PushSection {
     fn start(&self, core: &CoreNode) {
         let providers = Service::ALL.map(|service| ProviderEntry {
-            app: self.0.app.clone(),
+            app: token::app(),
             name: service.name().to_owned(),
             badges: false,
             options: Options {
@@ -183,33 +175,13 @@ impl Guest for PushSection {
             },
             provider: Arc::new(Provider(service, Arc::clone(&self.0))),
         });
-        let node = Node(core.back_ends(), Arc::clone(&self.0));
-        let engine = Engine::new(Arc::new(node), providers.into());
-        core.host_push(Arc::new(Hosted(engine.clone())));
-        spawn(async move { engine.run(Default::default()).await });
-    }
-}
-
-impl HostedPush for Hosted {
-    fn answer(&self, request: PushRequest) -> BoxFuture<'_, Answer> {
-        Box::pin(self.0.answer(request))
-    }
-}
-
-impl throng_push::Cluster for Node {
-    fn ask(&self, request: Request) -> BoxFuture<'_, Answer> {
-        if matches!(&request, Request::Push(request) if matches!(**request, PushRequest::Claim { .. })) {
-            self.1.takeovers.lock().push(self.1.net.now());
-        }
-        Box::pin(async move { self.0.ask_for_push(&request).await })
-    }
-
-    fn leads(&self) -> Vec<ShardId> {
-        self.0.leads()
-    }
-
-    fn now_ms(&self) -> u64 {
-        self.0.now_ms()
+        let services = Arc::clone(&self.0);
+        let on_claim = move |claim| {
+            if matches!(claim, Claim::Requested) {
+                services.takeovers.lock().push(services.net.now());
+            }
+        };
+        host_push(core, providers.into(), Box::new(on_claim));
     }
 }
 

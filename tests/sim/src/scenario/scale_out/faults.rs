@@ -36,7 +36,7 @@ impl World {
     pub(super) fn disturb(&mut self, step: Move, fault: Fault) {
         self.run_into_change(step.shard);
         let node = self.victim(step);
-        tracing::debug!("{} us: {fault:?}, aimed at node {node}", self.simulation.now);
+        tracing::debug!("{} us: {fault:?}, aimed at node {node}", self.stage.now);
         match fault {
             Fault::Crash => self.crash(node),
             Fault::CrashAll => self.involved(step).into_iter().for_each(|node| self.crash(node)),
@@ -49,7 +49,7 @@ impl World {
                 let delay = Duration::from_millis(self.random.random_range(SLOW_SYNC_MS));
                 self.core(node).disk.set_slow(delay);
             }
-            Fault::EmptiedDisk => self.simulation.empty_core(place(node), self.random.random()),
+            Fault::EmptiedDisk => self.stage.empty_core(place(node), self.random.random()),
         }
         self.run_between(DURATION);
         self.heal();
@@ -73,10 +73,10 @@ impl World {
             let longest = DELAY_MAX >> self.random.random_range(0..3_u32);
             self.run_between(0..=longest);
         } else {
-            let deadline = self.simulation.now + DELAY_MAX;
+            let deadline = self.stage.now + DELAY_MAX;
             for _ in 0..self.random.random_range(ENTRIES) {
                 let before = self.last_membership(shard);
-                while self.last_membership(shard) <= before && self.simulation.now < deadline {
+                while self.last_membership(shard) <= before && self.stage.now < deadline {
                     self.run_for(WINDOW);
                 }
             }
@@ -96,7 +96,7 @@ impl World {
         if self.random.random() {
             self.core(node).disk.crash_keeping(usize::MAX);
         }
-        self.simulation.crash_core(place(node));
+        self.stage.crash_core(place(node));
     }
 
     /// Cuts some nodes off from the other core nodes. Edges and the operator still reach them.
@@ -104,7 +104,7 @@ impl World {
         for other in self.nodes().into_iter().filter(|node| !side.contains(node)) {
             for node in side {
                 let (inside, outside) = (self.core(*node).host.id, self.core(other).host.id);
-                self.simulation.net.set(|net| {
+                self.stage.net.set(|net| {
                     net.cut(outside, inside);
                     if !is_one_way {
                         net.cut(inside, outside);
@@ -116,14 +116,14 @@ impl World {
 
     /// Ends all faults.
     pub(super) fn heal(&mut self) {
-        tracing::debug!("{} us: all faults end", self.simulation.now);
-        self.simulation.net.set(|net| net.heal());
+        tracing::debug!("{} us: all faults end", self.stage.now);
+        self.stage.heal();
         for node in self.nodes() {
             self.core(node).disk.set_full(false);
             self.core(node).disk.set_slow(Duration::ZERO);
-            self.simulation.start_core(place(node));
+            self.stage.start_core(place(node));
         }
-        self.simulation.restart_stopped();
+        self.stage.restart_stopped();
     }
 
     /// The index of the last membership entry on the disks of a shard's voters.

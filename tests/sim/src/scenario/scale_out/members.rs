@@ -8,7 +8,7 @@ use throng_raft_store::Member;
 
 use crate::cluster::Core;
 use crate::net::Us;
-use crate::scenario::tallies::Tallies;
+use crate::scenario::kit::Tallies;
 use crate::simulation::Simulation;
 
 /// The history of all Raft groups.
@@ -35,14 +35,14 @@ struct Deletion {
 
 impl Members {
     /// Reads all disks except restored ones, on which old members reappear until the node is resynced.
-    pub fn observe(&mut self, simulation: &Simulation, tallies: &mut Tallies) {
+    pub fn observe(&mut self, simulation: &Simulation, tallies: &Tallies) {
         let cores = || simulation.cores.iter().filter(|core| !core.is_restored);
         cores().for_each(|core| self.read_commits(core, simulation.now));
         cores().for_each(|core| self.read_members(core, simulation.now, tallies));
     }
 
     /// Checks the deletions. A shard that was abandoned before it entered the map is deleted with its voters.
-    pub fn check(&self, map: &ClusterMap, tallies: &mut Tallies) {
+    pub fn check(&self, map: &ClusterMap, tallies: &Tallies) {
         for &Deletion {
             at,
             shard,
@@ -80,7 +80,7 @@ impl Members {
         }
     }
 
-    fn read_members(&mut self, core: &Core, at: Us, tallies: &mut Tallies) {
+    fn read_members(&mut self, core: &Core, at: Us, tallies: &Tallies) {
         let members = core.disk.durable().members();
         let before = self
             .disks

@@ -36,7 +36,7 @@ impl Move {
 impl World {
     /// Requests a change once, without waiting for the reply.
     pub(super) fn submit(&self, change: ShardsChange) {
-        drop(self.simulation.spawn(self.request(Some(change))));
+        drop(self.stage.spawn(self.request(Some(change))));
     }
 
     /// Repeats a change until it is committed.
@@ -53,12 +53,12 @@ impl World {
     /// Waits until all nodes are ready as well, and each has exactly the data that the map assigns to it.
     pub(super) fn settle(&mut self) -> Result<()> {
         let settled = self.eventually(|world| {
-            world.simulation.restart_stopped();
+            world.stage.restart_stopped();
             world.has_wanted_voters()?;
             world.has_wanted_data()
         });
         settled.with_context(|| {
-            let cores = self.simulation.cores.iter();
+            let cores = self.stage.cores.iter();
             let unready: Vec<_> = cores
                 .filter_map(|core| Some((core.id, core.unready()?)))
                 .collect();
@@ -98,11 +98,7 @@ impl World {
     }
 
     pub(super) fn message_shards(&self) -> Vec<ShardId> {
-        let shards = self.report.map.shards.iter();
-        shards
-            .filter(|shard| shard.plane == Plane::Message)
-            .map(|shard| shard.id)
-            .collect()
+        self.report.map.shard_ids(Plane::Message).collect()
     }
 
     /// A random one of the valid moves that `suits` accepts.
@@ -121,7 +117,7 @@ impl World {
     }
 
     fn request(&self, change: Option<ShardsChange>) -> impl Future<Output = Result<ShardsReport>> + use<> {
-        let (operator, now) = (self.operator.clone(), self.simulation.now);
+        let (operator, now) = (self.stage.env.back_end.clone(), self.stage.now);
         let leader = self.leader(META_SHARD).map(|node| self.core(node).id);
         async move {
             let leader = leader.context("the meta shard has no leader")?;
@@ -167,11 +163,8 @@ impl World {
     }
 
     fn has_wanted_data(&self) -> Result<()> {
-        ensure!(
-            !self.simulation.is_exchanging(),
-            "a node is still being exchanged"
-        );
-        for core in &self.simulation.cores {
+        ensure!(!self.stage.is_exchanging(), "a node is still being exchanged");
+        for core in &self.stage.cores {
             let (node, disk) = (node_of(core), core.disk.durable());
             if let Some(reason) = core.unready() {
                 bail!("node {node} is not ready: {reason}");

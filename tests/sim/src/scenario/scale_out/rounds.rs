@@ -13,7 +13,7 @@ use throng_raft_store::sim_disk::Image;
 
 use super::faults::Fault;
 use super::operator::Move;
-use super::{MS, OBSERVE_EVERY, REPLICAS, SECOND, World, place};
+use super::{MS, OBSERVE_EVERY, REPLICAS, SECOND, World, place, wait};
 use crate::net::Us;
 use crate::stale;
 
@@ -69,7 +69,7 @@ impl World {
         rounds.shuffle(&mut self.random);
         self.settle().context("at the start")?;
         for round in [Round::Balance].into_iter().chain(rounds) {
-            let now = self.simulation.now;
+            let now = self.stage.now;
             tracing::debug!("{now} us: round {round:?} on {:?}", self.report.voters);
             self.round(round)
                 .with_context(|| format!("round {round:?} from {now} us"))?;
@@ -156,14 +156,14 @@ impl World {
     fn add_shard(&mut self) -> Result<()> {
         let total = self.message_shards().len() + 1;
         for _ in 0..NEW_CHANNELS {
-            let delay = std::time::Duration::from_micros(self.random.random_range(0..=3 * SECOND));
+            let delay = self.random.random_range(0..=3 * SECOND);
             let traffic = Arc::clone(&self.traffic);
-            drop(self.simulation.spawn(async move {
-                tokio::time::sleep(delay).await;
+            drop(self.stage.spawn(async move {
+                wait(delay).await;
                 traffic.add_channel().await
             }));
         }
-        let created = self.simulation.now + 3 * SECOND;
+        let created = self.stage.now + 3 * SECOND;
         let (aim, fault) = (self.any_aim(), self.transient_fault());
         self.change_under(
             &ShardsChange::Add {
@@ -173,7 +173,7 @@ impl World {
             aim,
             fault,
         )?;
-        self.run_for(created.saturating_sub(self.simulation.now));
+        self.run_for(created.saturating_sub(self.stage.now));
         self.await_voters()?;
         let shards = self.message_shards();
         self.check("a repeated request adds one shard", shards.len() == total, || {
@@ -271,12 +271,12 @@ impl World {
         self.commit(&step.change())?;
         self.settle()?;
         self.eventually(|world| {
-            let is_detectable = stale::is_detectable(&world.simulation.cores, place(node), &image);
+            let is_detectable = stale::is_detectable(&world.stage.cores, place(node), &image);
             ensure!(is_detectable, "the peers record no later state of node {node}");
             Ok(())
         })?;
         self.crash(node);
-        self.simulation.cores[place(node)].restore_disk(self.random.random(), image);
+        self.stage.cores[place(node)].restore_disk(self.random.random(), image);
         self.run_between(stale::DOWN);
         self.heal();
         Ok(())
@@ -288,7 +288,7 @@ impl World {
         self.submit(step.change());
         self.run_into_change(step.shard);
         let node = self.victim(step);
-        self.simulation.exchange_core(place(node), self.random.random());
+        self.stage.exchange_core(place(node), self.random.random());
         Ok(())
     }
 
@@ -315,11 +315,11 @@ impl World {
         self.move_quorums_off(&doomed, lost)?;
         tracing::debug!(
             "{} us: shard {lost} is lost on {:?}",
-            self.simulation.now,
+            self.stage.now,
             self.report.voters
         );
         for node in &doomed {
-            self.simulation.empty_core(place(*node), self.random.random());
+            self.stage.empty_core(place(*node), self.random.random());
         }
         self.run_between(stale::DOWN);
         self.heal();

@@ -5,25 +5,22 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use anyhow::Result;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use parking_lot::Mutex;
-use throng_client::{ChannelId, Client as Sdk, DeviceId, Event, From, GroupId};
-use throng_protocol::cluster::MetaRequest;
-use throng_protocol::ids::{AppId, ClientMessageId};
-use tokio::time::sleep;
+use throng_client::{ChannelId, Client as Sdk, Event, From, GroupId};
+use throng_protocol::ids::ClientMessageId;
 
-use crate::clients::BackEnd;
-use crate::cluster::{EDGES, REQUEST_DEADLINE, edge_address};
+use crate::cluster::EDGES;
 use crate::host::spawn;
-use crate::net::{HostId, Network};
-use crate::{setup, token, world};
+use crate::net::Us;
+use crate::scenario::kit::{Env, MS, wait};
+use crate::world;
 
 /// A writer pauses this long for each channel that exists, which keeps the total rate constant.
-const PAUSE: Duration = Duration::from_millis(60);
+const PAUSE: Us = 60 * MS;
 const FIRST_CHANNELS: usize = 4;
 
 #[derive(Debug)]
@@ -45,26 +42,16 @@ pub(super) struct Journal {
 }
 
 impl Traffic {
-    /// Creates the app, its group and the first channels. Also returns the operator's connections.
-    pub async fn start(net: Network, host: HostId, seed: u64) -> Result<(BackEnd, Arc<Self>)> {
-        let operator = BackEnd::new(&net, host)?;
-        let (app, keys) = (AppId::new(token::APP)?, vec![token::key()]);
-        operator.insist(&MetaRequest::PutApp { app, keys }.into()).await;
+    /// Creates the app, its group and the first channels.
+    pub async fn start(env: Env) -> Result<Arc<Self>> {
+        env.back_end.create_app(&env.app).await;
         let mut sessions = Vec::new();
         for edge in 1..=EDGES {
-            let (tokens, device) = (
-                token::source(&net, world::CREATOR),
-                DeviceId::new(&format!("d{edge}"))?,
-            );
-            let config = setup::client_config(&net, host, tokens, device, seed << 8 | u64::from(edge));
-            let mut config = config.map_err(anyhow::Error::msg)?;
-            config.edges = vec![edge_address(edge).to_string()];
-            config.request_deadline = REQUEST_DEADLINE;
-            sessions.push(Sdk::connect(config).await?);
+            sessions.push(env.connect(world::CREATOR, &format!("d{edge}"), &[edge]).await?);
         }
         let group = GroupId::new("town")?;
         while sessions[0].create_group(&group).await.is_err() {
-            sleep(PAUSE).await;
+            wait(PAUSE).await;
         }
         let traffic = Arc::new(Self {
             group,
@@ -73,7 +60,7 @@ impl Traffic {
             channels: Mutex::default(),
         });
         try_join_all((0..FIRST_CHANNELS).map(|_| Arc::clone(&traffic).add_channel())).await?;
-        Ok((operator, traffic))
+        Ok(traffic)
     }
 
     /// Creates a channel through both edges at once, and starts its writer and its subscriber.
@@ -88,7 +75,7 @@ impl Traffic {
         };
         while let Err(error) = try_join_all(create()).await {
             tracing::debug!("{channel} is not created: {error}");
-            sleep(PAUSE).await;
+            wait(PAUSE).await;
         }
         let [writer, reader] =
             [number, number + 1].map(|turn| self.sessions[turn % self.sessions.len()].clone());
@@ -130,13 +117,13 @@ impl Traffic {
                     Ok(ack) => break ack,
                     Err(error) => tracing::debug!("message {key} of {channel} is retried: {error}"),
                 }
-                sleep(PAUSE).await;
+                wait(PAUSE).await;
             };
             self.note(&channel, |journal| journal.acked.push((ack.seq.0, body)));
             let channels = self.channels.lock().len();
-            sleep(PAUSE * channels as u32).await;
+            wait(PAUSE * channels as Us).await;
             while self.is_paused.load(Ordering::Relaxed) {
-                sleep(PAUSE).await;
+                wait(PAUSE).await;
             }
         }
     }
@@ -146,7 +133,7 @@ impl Traffic {
         let mut entries = loop {
             match sdk.subscribe(&self.group, &channel, From::Start).await {
                 Ok(entries) => break entries,
-                Err(_) => sleep(PAUSE).await,
+                Err(_) => wait(PAUSE).await,
             }
         };
         while let Some(event) = entries.recv_event().await {

@@ -107,8 +107,7 @@ impl Player {
 
     /// A member is put into the user group, which ends with the membership alone.
     fn enlist(&mut self, numbers: &mut Numbers<'_>) -> Step {
-        let users: Vec<User> = world::users().filter(|user| *user != world::CREATOR).collect();
-        let user = users.choose(&mut self.rng).copied().unwrap_or(User(1));
+        let user = self.member();
         let group = self.channel().group();
         self.ask(numbers, Ask::Enlist { group, user })
     }

@@ -2,11 +2,12 @@
 
 use anyhow::{Result, bail};
 use throng_client::ChannelList;
-use throng_protocol::cluster::{AccessChange, FenceRequest, GroupRequest, Reply};
+use throng_protocol::cluster::{AccessChange, GroupRequest, Reply};
 use throng_protocol::ids::{ChannelId, GroupId, NameError};
 use throng_protocol::notify::{NotifyLevel, NotifyRule};
 
-use crate::scenario::notifications::{MEMBERS, World};
+use crate::requests::GroupRequests;
+use crate::scenario::notifications::{Env, MEMBERS};
 use crate::world::CREATOR;
 
 /// All channels.
@@ -45,47 +46,36 @@ impl Place {
 }
 
 /// Creates a group with its channels and members, as far as they are missing.
-pub(super) async fn create(world: &World, group: u8) -> Result<()> {
-    let (user, number) = (CREATOR.id()?, world.number(CREATOR).await?);
-    let mut requests = vec![GroupRequest::CreateGroup { user, number }];
+pub(super) async fn create(env: &Env, group: u8) -> Result<()> {
+    let of_group = GroupRequests::new(Place { group, channel: None }.group()?);
+    let mut requests = vec![of_group.create(env.register(&[CREATOR]).await?.remove(0))];
     for place in CHANNELS.into_iter().filter(|place| place.group == group) {
-        let create = |channel| GroupRequest::CreateChannel {
-            channel,
-            by: None,
-            private: false,
-        };
-        requests.extend(place.channel()?.map(create));
+        requests.extend(
+            place
+                .channel()?
+                .map(|channel| of_group.create_channel(channel, false)),
+        );
     }
-    let mut members = Vec::new();
-    for user in MEMBERS {
-        members.push((user.id()?, world.number(user).await?));
-    }
-    requests.push(GroupRequest::JoinAll { members });
-    let group = Place { group, channel: None }.group()?;
+    requests.push(of_group.join(env.register(&MEMBERS).await?));
     for request in requests {
-        world.back_end.insist(&request.of(&world.app, &group)).await;
+        env.back_end.insist(&request).await;
     }
     Ok(())
 }
 
 /// Deletes a group or channel. A late attempt does not affect its successor.
-pub(super) async fn delete(world: &World, place: Place) -> Result<()> {
-    let (group, channel) = (place.group()?, place.channel()?);
-    let lookup = channel
-        .clone()
-        .map_or(GroupRequest::Info, |channel| GroupRequest::Channel { channel });
-    let change = match (
-        world.back_end.insist(&lookup.of(&world.app, &group)).await,
-        channel,
-    ) {
-        (Reply::Group(info), None) => AccessChange::DeleteGroup { since: info.since },
-        (Reply::Channel { info, .. }, Some(channel)) => AccessChange::DeleteChannel {
-            channel,
-            number: info.number,
+pub(super) async fn delete(env: &Env, place: Place) -> Result<()> {
+    let (group, back_end) = (GroupRequests::new(place.group()?), &env.back_end);
+    let request = match place.channel()? {
+        Some(channel) => {
+            let info = back_end.channel(&group.find_channel(channel)).await?;
+            group.delete_channel(info.channel, info.number)
+        }
+        None => match back_end.insist(&group.manage(GroupRequest::Info)).await {
+            Reply::Group(info) => group.change_access(AccessChange::DeleteGroup { since: info.since }),
+            other => bail!("expected {place:?}, got {other:?}"),
         },
-        (other, _) => bail!("expected {place:?}, got {other:?}"),
     };
-    let request = FenceRequest::ChangeAccess { change, by: None };
-    world.back_end.insist(&request.of(&world.app, &group)).await;
+    back_end.insist(&request).await;
     Ok(())
 }

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use super::{PAGE_AGE, Shown, Streams};
+use crate::scenario::kit::Tallies;
 use crate::scenario::push::episodes::PAUSE_APPLIES;
 use crate::scenario::push::journal::{Content, Journal, Message};
 use crate::scenario::push::layout::Token;
 use crate::scenario::push::rules::{REASONS, Truth, View};
-use crate::scenario::tallies::Tallies;
 
-pub(super) fn check(journal: &Journal, streams: &Streams<'_>, tallies: &mut Tallies) {
+pub(super) fn check(journal: &Journal, streams: &Streams<'_>, tallies: &Tallies) {
     let (mut ids, mut owners) = (BTreeMap::new(), BTreeMap::new());
     for shown in streams.values().flatten() {
         let (attempt, notification) = (shown.attempt, &shown.attempt.notification);

@@ -7,13 +7,13 @@ use std::ops::RangeInclusive;
 use throng_protocol::push::RoundKind;
 use throng_protocol::sort;
 
-use super::{Cases, PAGE_AGE, Shown, Streams, rank};
+use super::{PAGE_AGE, Shown, Streams, rank};
 use crate::net::Us;
+use crate::scenario::kit::Tallies;
 use crate::scenario::push::episodes::PAUSE_APPLIES;
 use crate::scenario::push::journal::{Journal, Message, Op};
 use crate::scenario::push::layout::{Device, Group, Room, Token};
 use crate::scenario::push::rules::{REASONS, Truth, View};
-use crate::scenario::tallies::Tallies;
 
 /// A property of a due message.
 type Case = (&'static str, fn(&Due<'_>) -> bool);
@@ -53,12 +53,7 @@ struct Due<'a> {
     period: RangeInclusive<Us>,
 }
 
-pub(super) fn check(
-    journal: &Journal,
-    devices: &[Device],
-    streams: &Streams<'_>,
-    tallies: &mut Tallies,
-) -> Cases {
+pub(super) fn check(journal: &Journal, devices: &[Device], streams: &Streams<'_>, tallies: &Tallies) {
     let (mut due_cases, mut withheld) = ([0; CASES.len()], [0; REASONS.len()]);
     // Re-checks may be lost with a leader, so an episode without faults checks them.
     let messages = journal
@@ -70,7 +65,7 @@ pub(super) fn check(
         for message in messages.clone() {
             if let Some(due) = due(journal, device, message) {
                 for (count, (_, applies)) in due_cases.iter_mut().zip(CASES) {
-                    *count += u64::from(applies(&due));
+                    *count += usize::from(applies(&due));
                 }
                 let key = (device.index, message.draft.channel.thread(), due.kind);
                 dues.entry(key).or_default().push(due);
@@ -87,12 +82,12 @@ pub(super) fn check(
             );
         }
     }
-    let due = CASES.iter().map(|(name, _)| format!("due {name}")).zip(due_cases);
-    let withheld = REASONS
-        .iter()
-        .map(|reason| format!("withheld only as {reason}"))
-        .zip(withheld);
-    due.chain(withheld).collect()
+    for ((name, _), count) in CASES.iter().zip(due_cases) {
+        tallies.count(&format!("due {name}"), count);
+    }
+    for (reason, count) in REASONS.iter().zip(withheld) {
+        tallies.count(&format!("withheld only as {reason}"), count);
+    }
 }
 
 /// The first drain of a device's provider after a time.
@@ -149,7 +144,7 @@ fn only_reason(journal: &Journal, device: &Device, message: &Message) -> Option<
 ///
 /// A push counts only messages below the shown one. Taking the messages from the top, each with its earliest possible push, therefore
 /// finds an assignment if there is one.
-fn assign(device: &Device, mut dues: Vec<Due<'_>>, stream: &[Shown<'_>], tallies: &mut Tallies) {
+fn assign(device: &Device, mut dues: Vec<Due<'_>>, stream: &[Shown<'_>], tallies: &Tallies) {
     let accepted = stream.iter().filter(|shown| shown.attempt.is_accepted());
     let mut pushes: Vec<_> = accepted
         .map(|shown| (shown, shown.attempt.notification.more))

@@ -2,21 +2,21 @@
 
 use std::collections::BTreeMap;
 
-use super::{Cases, PAGE_AGE, Shown, Streams};
+use super::{PAGE_AGE, Shown, Streams};
 use crate::net::Us;
+use crate::scenario::kit::Tallies;
 use crate::scenario::push::journal::{Journal, Op, Outcome};
 use crate::scenario::push::layout::Token;
 use crate::scenario::push::{MS, SECOND, rules};
-use crate::scenario::tallies::Tallies;
 
 /// The most pushes of one worker that its successors repeat.
-const REPEATS_MAX: u64 = 2_000;
+const REPEATS_MAX: usize = 2_000;
 
 /// The drift of one clock during a window.
 const DRIFT: Us = 20 * MS;
 
-pub(super) fn check(journal: &Journal, streams: &Streams<'_>, tallies: &mut Tallies) -> Cases {
-    let (mut repeats, mut windows) = (BTreeMap::<u64, u64>::new(), 0);
+pub(super) fn check(journal: &Journal, streams: &Streams<'_>, tallies: &Tallies) {
+    let (mut repeats, mut windows) = (BTreeMap::<u64, usize>::new(), 0);
     for ((_, thread, kind), stream) in streams {
         let window = Us::from(thread.0.window_s(*kind)) * SECOND;
         let (mut by_message, mut last) = (BTreeMap::<usize, &Shown<'_>>::new(), None);
@@ -65,16 +65,11 @@ pub(super) fn check(journal: &Journal, streams: &Streams<'_>, tallies: &mut Tall
         .attempts
         .iter()
         .filter(|attempt| attempt.notification.more > 0);
-    let cases = [
-        (
-            "most repeats after a takeover",
-            repeats.into_values().max().unwrap_or(0),
-        ),
-        ("pushes after a window", windows),
-        ("pushes for several messages", merged.count() as u64),
-        ("failed batches", journal.failures.len() as u64),
-    ];
-    cases.map(|(case, count)| (case.to_owned(), count)).into()
+    let most = repeats.into_values().max().unwrap_or(0);
+    tallies.count("most repeats after a takeover", most);
+    tallies.count("pushes after a window", windows);
+    tallies.count("pushes for several messages", merged.count());
+    tallies.count("failed batches", journal.failures.len());
 }
 
 /// Whether a takeover or a failed batch may have made the round of `first` send again.

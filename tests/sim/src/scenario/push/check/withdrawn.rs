@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use throng_protocol::sort;
 use throng_push::Withdrawal;
 
-use super::{Cases, Shown, Streams};
+use super::{Shown, Streams};
 use crate::net::Us;
+use crate::scenario::kit::Tallies;
 use crate::scenario::push::SECOND;
 use crate::scenario::push::episodes::PAUSE_APPLIES;
 use crate::scenario::push::journal::{Attempt, Journal, Op};
 use crate::scenario::push::layout::WITHDRAWING;
-use crate::scenario::tallies::Tallies;
 
 /// A withdrawal follows within this time and a twentieth of the notification's age: the checks, and two slow batches.
 const WITHIN: Us = 14 * SECOND;
@@ -23,7 +23,7 @@ struct Slot<'a> {
     withdrawals: Vec<&'a Attempt>,
 }
 
-pub(super) fn check(journal: &Journal, streams: &Streams<'_>, tallies: &mut Tallies) -> Cases {
+pub(super) fn check(journal: &Journal, streams: &Streams<'_>, tallies: &Tallies) {
     let mut slots = BTreeMap::<_, Slot<'_>>::new();
     for shown in streams.values().flatten() {
         let key = (shown.attempt.device.index, &shown.attempt.collapse_id);
@@ -33,7 +33,9 @@ pub(super) fn check(journal: &Journal, streams: &Streams<'_>, tallies: &mut Tall
         let key = (withdrawal.device.index, &withdrawal.collapse_id);
         slots.entry(key).or_default().withdrawals.push(withdrawal);
     }
-    let mut due = BTreeMap::from([(Withdrawal::Read, 0), (Withdrawal::Removed, 0)]);
+    let count = |reason: Withdrawal, count| tallies.count(&format!("withdrawn as {}", reason.name()), count);
+    count(Withdrawal::Read, 0);
+    count(Withdrawal::Removed, 0);
     for slot in slots.values_mut() {
         sort::sort_by_key(&mut slot.pushes, |shown| shown.attempt.at);
         for withdrawal in &slot.withdrawals {
@@ -47,16 +49,14 @@ pub(super) fn check(journal: &Journal, streams: &Streams<'_>, tallies: &mut Tall
             let mut others = slot.pushes.iter().enumerate().filter(|(other, _)| *other != at);
             let is_timely = |attempt: &Attempt| (shown.attempt.at..=deadline).contains(&attempt.at);
             let has_arrived = slot.withdrawals.iter().any(|withdrawal| is_timely(withdrawal));
-            *due.entry(reason).or_default() += u64::from(has_arrived);
+            count(reason, usize::from(has_arrived));
             let is_gone = has_arrived || others.any(|(_, other)| is_timely(other.attempt));
             tallies.check("due withdrawals", deadline, is_gone, || shown.describe());
         }
     }
-    let case = |(reason, count): (Withdrawal, u64)| (format!("withdrawn as {}", reason.name()), count);
-    due.into_iter().map(case).collect()
 }
 
-fn check_allowed(journal: &Journal, slot: &Slot<'_>, withdrawal: &Attempt, tallies: &mut Tallies) {
+fn check_allowed(journal: &Journal, slot: &Slot<'_>, withdrawal: &Attempt, tallies: &Tallies) {
     let (at, notification) = (withdrawal.at, &withdrawal.notification);
     let describe = || format!("{withdrawal:?}");
     // A deposed worker does not know the pushes of its successor.

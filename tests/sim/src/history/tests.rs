@@ -1,0 +1,30 @@
+//! Traces and hashes depend on the content alone.
+
+use super::*;
+
+fn history(second: What) -> History {
+    let mut history = History::default();
+    history.push(5, Host::Core(1), What::Crash);
+    history.push(6, Host::Client(Client(2)), second);
+    history
+}
+
+#[test]
+fn the_trace_of_equal_histories_is_equal_and_tells_any_change() {
+    let sub = Sub(1);
+    let trace = history(What::Dropped { sub }).trace_hash();
+    assert_eq!(history(What::Dropped { sub }).trace_hash(), trace);
+    assert_ne!(history(What::Dropped { sub: Sub(2) }).trace_hash(), trace);
+    assert_ne!(history(What::Ended { sub, code: 302 }).trace_hash(), trace);
+    let mut later = History::default();
+    later.push(5, Host::Core(1), What::Crash);
+    later.push(7, Host::Client(Client(2)), What::Dropped { sub });
+    assert_ne!(later.trace_hash(), trace);
+}
+
+#[test]
+fn the_hash_of_a_body_is_the_same_in_every_build() {
+    assert_eq!(BodyHash::of(b"hello"), BodyHash::of(b"hello"));
+    assert_ne!(BodyHash::of(b"hello"), BodyHash::of(b"hellp"));
+    assert_ne!(BodyHash::of(b""), BodyHash::of(b"\0"));
+}
