@@ -6,6 +6,7 @@
 #![expect(clippy::unwrap_used, reason = "tests fail by panicking")]
 
 mod capped;
+mod classifiers;
 mod event_stream;
 mod events;
 mod exercise;
@@ -19,6 +20,7 @@ mod replies;
 mod requests;
 mod sample;
 mod shards;
+mod specs;
 mod values;
 
 use std::collections::BTreeMap;
@@ -50,23 +52,27 @@ fn changes(now: &BTreeMap<String, String>, before: &BTreeMap<String, String>) ->
     })
 }
 
+fn samples(version: u16) -> Samples {
+    let mut samples = Samples::at(version);
+    requests::add(&mut samples);
+    replies::add(&mut samples);
+    capped::add(&mut samples);
+    profiles::add(&mut samples);
+    notifications::add(&mut samples);
+    push::add(&mut samples);
+    rate_limits::add(&mut samples);
+    shards::add(&mut samples);
+    inbox::add(&mut samples);
+    events::add(&mut samples);
+    event_stream::add(&mut samples);
+    samples
+}
+
 #[test]
 fn every_message_matches_its_golden_bytes() {
     let mut before = BTreeMap::new();
     for &version in VERSIONS.iter().rev().filter(|version| **version >= OLDEST) {
-        let mut samples = Samples::at(version);
-        requests::add(&mut samples);
-        replies::add(&mut samples);
-        capped::add(&mut samples);
-        profiles::add(&mut samples);
-        notifications::add(&mut samples);
-        push::add(&mut samples);
-        rate_limits::add(&mut samples);
-        shards::add(&mut samples);
-        inbox::add(&mut samples);
-        events::add(&mut samples);
-        event_stream::add(&mut samples);
-        let (encoded, requests) = samples.finish();
+        let (encoded, requests) = samples(version).finish();
         let mut now: BTreeMap<_, _> = encoded
             .into_iter()
             .map(|(name, bytes)| (name, hex(&bytes)))
@@ -80,7 +86,10 @@ fn every_message_matches_its_golden_bytes() {
             let is_released = |name: &String| {
                 before.contains_key(name) || golden.lines().any(|line| line.starts_with(&format!("{name}: ")))
             };
-            let unreleased: Vec<_> = requests.iter().filter(|name| !is_released(name)).collect();
+            let unreleased: Vec<_> = requests
+                .iter()
+                .filter(|name| name.ends_with(" 1") && !is_released(name))
+                .collect();
             assert!(
                 unreleased.is_empty(),
                 "wire {version} lacks {unreleased:?}: see `Request::added_in`"

@@ -12,7 +12,7 @@ use throng_protocol::cluster::{self, Answer, FeedEvent, NEWEST_VERSION, Request}
 pub struct Samples {
     version: u16,
     encoded: BTreeMap<String, Bytes>,
-    /// The first sample of each kind of request that this version encodes.
+    /// The names of the requests that this version encodes.
     requests: Vec<String>,
 }
 
@@ -40,10 +40,7 @@ impl Samples {
             |request| request.encode(version).ok(),
             |bytes| Request::decode(bytes, version).unwrap(),
         );
-        let added = self
-            .encoded
-            .keys()
-            .filter(|name| name.ends_with(" 1") && !known.contains(*name));
+        let added = self.encoded.keys().filter(|name| !known.contains(*name));
         self.requests.extend(added.cloned());
     }
 
@@ -113,7 +110,7 @@ impl Samples {
 }
 
 /// The variant names of an enum, from its `Deserialize` implementation. Empty for other types.
-fn variants<T: DeserializeOwned>() -> BTreeSet<&'static str> {
+pub fn variants<T: DeserializeOwned>() -> BTreeSet<&'static str> {
     let mut names = BTreeSet::new();
     assert!(T::deserialize(VariantProbe(&mut names)).is_err());
     names

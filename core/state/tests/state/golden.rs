@@ -4,6 +4,7 @@
 //! level never changes.
 
 mod capped;
+mod classifiers;
 mod commands;
 mod deliveries;
 mod devices;
@@ -16,6 +17,7 @@ mod profiles;
 mod push;
 mod rate_limits;
 mod records;
+mod specs;
 mod words;
 
 use std::collections::{BTreeMap, BTreeSet};
