@@ -36,9 +36,6 @@ pub(crate) const LANE_QUEUE: Bounds = Bounds {
 /// flow control window.
 pub(crate) const LANE_UNIT_BYTES: usize = 2 * 1024;
 
-/// The assumed size of an entry in a page that has not been read yet.
-pub(crate) const LANE_ENTRY_BYTES: usize = 256;
-
 /// The longest wait in that queue: it leaves time for a whole [`ATTEMPT`] within [`REQUEST_BUDGET`].
 pub(crate) const LANE_WAIT_MAX: Duration = Duration::from_millis(500);
 

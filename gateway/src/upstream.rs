@@ -28,8 +28,8 @@ use std::sync::{Arc, OnceLock};
 
 use rand::Rng;
 use throng_protocol::cluster::{
-    self, Anchor, ChannelInfo, ChannelRequest, Direction, Grant, GroupRequest, Page, PeerId, REQUEST_LANE,
-    Refusal, Reply, Request, ShardRequest, Stretch, UserRequest,
+    self, Anchor, ChannelInfo, ChannelRequest, Direction, Grant, Page, PeerId, REQUEST_LANE, Refusal, Reply,
+    Request, Stretch,
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{Epoch, NodeId, Seq, ShardId};
@@ -48,7 +48,7 @@ use crate::upstream::identity::Binding;
 use crate::upstream::leaders::Leaders;
 use crate::upstream::outages::Outages;
 use crate::upstream::probes::Pulses;
-use crate::upstream::queues::{LaneQueues, cost_of, flow_of};
+use crate::upstream::queues::{LaneQueues, cost_of};
 use crate::upstream::readiness::Reach;
 
 pub(crate) use crate::upstream::identity::Choice;
@@ -367,7 +367,7 @@ impl Upstream {
                         return Err(Refused::new(Code::StoreFailed, text));
                     }
                 }
-                other => return Err(final_refusal(other, open && changes(request))),
+                other => return Err(final_refusal(other, open && !request.spec().is_harmless)),
             }
         }
         Err(Refused::unavailable(last))
@@ -419,7 +419,7 @@ impl Upstream {
     ) -> Result<Reply, Miss> {
         let queue = self.queues.of(node);
         let wait_max = by.remaining().min(LANE_WAIT_MAX);
-        let turn = queue.enter(cost_of(request), wait_max, || flow_of(request));
+        let turn = queue.enter(cost_of(request), wait_max, || request.spec().flow());
         let _turn = turn
             .await
             .map_err(|reason| Miss::Refused(self.lane_refusal(shard, node, reason)))?;
@@ -552,49 +552,6 @@ pub(crate) fn notify_reply(reply: Reply) -> Result<cluster::NotifyReply, Refused
     }
 }
 
-/// Whether carrying a request out may change something that others see: anything but what is known to read.
-fn changes(request: &Request) -> bool {
-    match request {
-        Request::Group { request, .. } => !matches!(
-            request,
-            GroupRequest::Grant { .. }
-                | GroupRequest::Channel { .. }
-                | GroupRequest::Extent { .. }
-                | GroupRequest::Accessible { .. }
-                | GroupRequest::MemberChannels { .. }
-                | GroupRequest::MembersAmong { .. }
-                | GroupRequest::ListMembers { .. }
-                | GroupRequest::Departed { .. }
-                | GroupRequest::Delivery { .. }
-                | GroupRequest::VisibleMembers { .. }
-                | GroupRequest::Membership { .. }
-        ),
-        Request::Shard { request, .. } => !matches!(
-            request,
-            ShardRequest::Mentions { .. }
-                // A repeated report changes nothing, and its verdicts are in the reply.
-                | ShardRequest::Typing(_)
-                | ShardRequest::Memberships { .. }
-                | ShardRequest::Blocks(_)
-                | ShardRequest::Presence { .. }
-                | ShardRequest::Unread { .. }
-                | ShardRequest::GroupChanges { .. }
-                | ShardRequest::Pages { .. }
-        ),
-        // A name gets its number once, whoever asks.
-        Request::User(request) => matches!(
-            request,
-            UserRequest::Hide { .. } | UserRequest::Keep { .. } | UserRequest::ReadAll { .. }
-        ),
-        Request::Fence { .. } => true,
-        Request::Profile(request) => request.writes(),
-        Request::Notify(request) => request.writes(),
-        Request::Devices(request) => request.operation != cluster::DeviceOperation::List,
-        Request::Limits(_) | Request::Push(_) | Request::Events(_) => false,
-        Request::Meta(_) | Request::Channel { .. } | Request::Node(_) | Request::Erasure(_) => false,
-    }
-}
-
 /// Some of a wait, so that callers do not come back all at once.
 pub(crate) fn jittered(wait: Duration) -> Duration {
     wait.mul_f64(rand::rng().random_range(0.5..=1.0))
@@ -602,7 +559,7 @@ pub(crate) fn jittered(wait: Duration) -> Duration {
 
 #[cfg(test)]
 mod tests {
-    use throng_protocol::cluster::{AppendChange, By, Change, NodeRequest};
+    use throng_protocol::cluster::{AppendChange, By, Change, NodeRequest, ShardRequest};
     use throng_protocol::ids::{AppId, ChannelNumber, ClientMessageId, GroupId, Position};
 
     use super::*;
@@ -621,7 +578,7 @@ mod tests {
             change: Change::Recall.into(),
         })
         .to(ShardId(101));
-        assert!(changes(&request) && !changes(&Request::Node(NodeRequest::Clock)));
+        assert!(!request.spec().is_harmless && Request::Node(NodeRequest::Clock).spec().is_harmless);
         let forbidden = || Refusal::Code {
             code: Code::Forbidden,
             text: "so it is".to_owned(),

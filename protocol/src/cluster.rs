@@ -5,7 +5,7 @@
 //! and [`encode_at`] and [`decode_at`] take it.
 //!
 //! The order of variants and fields is the format: add a variant at the end, and mark a new field with
-//! [`Since`](crate::encoding::Since). `protocol/golden` pins the bytes.
+//! [`Since`](crate::cluster::encoding::Since). `protocol/golden` pins the bytes.
 
 mod access;
 mod apps;
@@ -48,6 +48,8 @@ mod request;
 mod settings;
 mod shards;
 mod signal;
+#[doc(hidden)]
+pub mod spec;
 mod tally;
 mod unread;
 mod upgrade;

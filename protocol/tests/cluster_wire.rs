@@ -6,7 +6,6 @@
 #![expect(clippy::unwrap_used, reason = "tests fail by panicking")]
 
 mod capped;
-mod classifiers;
 mod event_stream;
 mod events;
 mod exercise;
@@ -92,7 +91,7 @@ fn every_message_matches_its_golden_bytes() {
                 .collect();
             assert!(
                 unreleased.is_empty(),
-                "wire {version} lacks {unreleased:?}: see `Request::added_in`"
+                "wire {version} lacks {unreleased:?}: see `Request::spec`"
             );
             now.retain(|name, _| is_released(name));
         }

@@ -1,6 +1,6 @@
 //! Requests that list and change apps, and the edges' poll of token keys.
 
-use throng_protocol::cluster::{APPS_PAGE_MAX, Answer, AppOutcome, AppsReply, AppsRequest, PeerId, Reply};
+use throng_protocol::cluster::{APPS_PAGE_MAX, Answer, AppOutcome, AppsReply, AppsRequest, Reply};
 use throng_protocol::code::Code;
 use throng_protocol::placement::META_SHARD;
 use throng_state::command::{Command, MetaCommand};
@@ -8,10 +8,6 @@ use throng_state::{Reply as StateReply, query};
 
 use super::Context;
 use crate::refusal::{refused, unexpected};
-
-pub(super) fn permitted(peer: PeerId, request: &AppsRequest) -> bool {
-    peer == PeerId::Admin || matches!(request, AppsRequest::TokenKeys { .. })
-}
 
 pub(super) async fn execute(ctx: &Context, request: AppsRequest) -> Answer {
     let meta = ctx.cluster.replica(META_SHARD)?;
@@ -49,25 +45,4 @@ pub(super) async fn execute(ctx: &Context, request: AppsRequest) -> Answer {
         }
     };
     Ok(Reply::Apps(reply))
-}
-
-#[cfg(test)]
-mod tests {
-    use throng_protocol::cluster::{AppChange, MetaRequest};
-    use throng_protocol::ids::{AppId, EdgeId, NodeId};
-
-    use super::*;
-
-    #[test]
-    fn only_operators_list_and_change_apps() {
-        let peers = [PeerId::Edge(EdgeId(1)), PeerId::Core(NodeId(1)), PeerId::Admin];
-        let may = |request| {
-            let request = MetaRequest::Apps(request).into();
-            peers.map(|peer| crate::dispatch::permitted(peer, &request))
-        };
-        let (app, change) = (AppId::new("app").unwrap(), AppChange::Delete);
-        assert_eq!(may(AppsRequest::Change { app, change }), [false, false, true]);
-        assert_eq!(may(AppsRequest::List { after: None }), [false, false, true]);
-        assert_eq!(may(AppsRequest::TokenKeys { apps: Vec::new() }), [true; 3]);
-    }
 }

@@ -2,19 +2,18 @@
 //!
 //! A write succeeds only when all message shards of the group have applied it, so that it holds for every later message.
 
+use throng_protocol::cluster::spec::Feature;
 use throng_protocol::cluster::{
-    Answer, BlocksQuery, CAPPED_UNSUPPORTED, CappedRequest, ChannelInfo, GroupKind, GroupRequest,
-    NotifyRequest, PeerId, ProfileRequest, Refusal, Reply, Request, UserPair, direct_channel, direct_users,
+    Answer, BlocksQuery, CappedRequest, ChannelInfo, GroupKind, PeerId, Refusal, Reply, Request, UserPair,
+    direct_channel, direct_users,
 };
 use throng_protocol::code::Code;
-use throng_protocol::ids::{GroupRef, ShardId, UserNumber};
-use throng_protocol::model::Level;
+use throng_protocol::ids::{GroupRef, ShardId};
 use throng_protocol::placement::Plane;
 use throng_state::command::{CappedChange, CappedCommand, Command, ManagementCommand};
 use throng_state::{Reply as StateReply, query};
 
-use super::upgrade::settled_level;
-use super::{Context, fences, incarnation, joins, list_notifier, management, profiles};
+use super::{Context, fences, incarnation, joins, list_notifier, management, profiles, upgrade};
 use crate::refusal::{refused, unexpected};
 use crate::shard::replica::Replica;
 
@@ -73,7 +72,7 @@ pub(super) async fn await_roster(replica: &Replica, of: GroupRef<'_>) -> Result<
 
 /// Answers a third user as if a chat did not exist. Its name can be guessed, so `not_member` would reveal who talks to whom.
 pub(super) async fn hide_from_outsider(ctx: &Context, request: &Request) -> Result<(), Refusal> {
-    let Some((GroupRef { app, group }, number)) = acting_user(request) else {
+    let Some((GroupRef { app, group }, number)) = request.spec().acting_user() else {
         return Ok(());
     };
     if direct_users(group).is_none_or(|users| users.contains(&number)) {
@@ -86,11 +85,6 @@ pub(super) async fn hide_from_outsider(ctx: &Context, request: &Request) -> Resu
         Some(ordinary) if ordinary.kind != GroupKind::Direct => Ok(()),
         _ => Err(management::group_unknown(group)),
     }
-}
-
-/// The refusal below cluster version 3.
-pub(super) fn needs_upgrade() -> Refusal {
-    refused(Code::NotSupported, CAPPED_UNSUPPORTED)
 }
 
 /// Finds or creates a chat. Finding one costs no proposal and is not rate-limited.
@@ -151,40 +145,10 @@ async fn await_shards(replica: &Replica, of: GroupRef<'_>) -> Result<(), Refusal
 /// Confirms that the replica leads, and that its shard has capped groups.
 async fn confirm_support(ctx: &Context, replica: &Replica) -> Result<(), Refusal> {
     replica.linearize().await?;
-    match settled_level(ctx, replica, Level::caps_groups)?.caps_groups() {
-        true => Ok(()),
-        false => Err(needs_upgrade()),
-    }
+    upgrade::require(ctx, replica, Feature::CAPPED)
 }
 
 fn command(of: GroupRef<'_>, change: CappedChange) -> Command {
     let (app, group) = (of.app.clone(), of.group.clone());
     Command::Management(ManagementCommand::Capped(CappedCommand { app, group, change }))
-}
-
-/// The group and the user of a request that an edge makes without holding a grant.
-fn acting_user(request: &Request) -> Option<(GroupRef<'_>, UserNumber)> {
-    match request {
-        Request::Group {
-            app,
-            group,
-            request:
-                GroupRequest::Join { number, .. }
-                | GroupRequest::Leave { number }
-                | GroupRequest::Grant { number, .. }
-                | GroupRequest::Accessible { number, .. }
-                | GroupRequest::MemberChannels { number, .. }
-                | GroupRequest::Membership { number, .. }
-                | GroupRequest::CreateChannel { by: Some(number), .. }
-                | GroupRequest::ListMembers { by: number, .. }
-                | GroupRequest::VisibleMembers { by: number, .. },
-        } => Some((GroupRef { app, group }, *number)),
-        Request::Profile(
-            ProfileRequest::Group { app, group, by, .. } | ProfileRequest::SetHeading { app, group, by, .. },
-        )
-        | Request::Notify(
-            NotifyRequest::Defaults { app, group, by, .. } | NotifyRequest::SetDefault { app, group, by, .. },
-        ) => Some((GroupRef { app, group }, (*by)?)),
-        _ => None,
-    }
 }

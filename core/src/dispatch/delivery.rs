@@ -1,16 +1,14 @@
 //! Reads and writes of delivery policies on management shards. Below cluster version 3, reads find the default policy.
 
+use throng_protocol::cluster::spec::Feature;
 use throng_protocol::cluster::{Answer, Refusal, Reply};
-use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelId, GroupId, GroupRef};
-use throng_protocol::model::Level;
 use throng_state::command::{Command, ManagementCommand, SetDelivery};
 use throng_state::{Reply as StateReply, query};
 
-use super::Context;
 use super::erasure::propose_unless_idle;
-use super::upgrade::settled_level;
-use crate::refusal::{accepted, refused, unexpected};
+use super::{Context, upgrade};
+use crate::refusal::{accepted, unexpected};
 use crate::shard::replica::Replica;
 
 /// Reads a policy. Edges poll for it, so the read relies on the lease and costs no message.
@@ -27,7 +25,7 @@ pub(super) async fn set(ctx: &Context, set: SetDelivery) -> Answer {
         ctx,
         &replica,
         ManagementCommand::SetDelivery(set.clone()),
-        needs_upgrade,
+        Feature::DELIVERY,
     )
     .await?;
     policy(&replica, &set.app, &set.group, set.channel.as_ref())
@@ -38,23 +36,14 @@ pub(super) async fn write(
     ctx: &Context,
     replica: &Replica,
     command: ManagementCommand,
-    unsupported: fn() -> Refusal,
+    feature: Feature,
 ) -> Result<(), Refusal> {
     replica.linearize().await?;
-    if !settled_level(ctx, replica, Level::stores_delivery_policies)?.stores_delivery_policies() {
-        return Err(unsupported());
-    }
+    upgrade::require(ctx, replica, feature)?;
     match propose_unless_idle(replica, Command::Management(command)).await? {
         StateReply::Done => Ok(()),
         other => Err(unexpected(&other)),
     }
-}
-
-/// The refusal of a write below cluster version 3.
-pub(super) fn needs_upgrade() -> Refusal {
-    let text =
-        "delivery policies need cluster version 3; upgrade all nodes, then run `throng ctl upgrade finish`";
-    refused(Code::NotSupported, text)
 }
 
 fn policy(replica: &Replica, app: &AppId, group: &GroupId, channel: Option<&ChannelId>) -> Answer {

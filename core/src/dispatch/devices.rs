@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures_util::future::join;
 use ring::agreement::{self, ECDH_P256, EphemeralPrivateKey, UnparsedPublicKey};
 use ring::rand::SystemRandom;
-use throng_protocol::cluster::{Answer, DeviceOperation, DeviceReply, DeviceRequest, PeerId, Refusal, Reply};
+use throng_protocol::cluster::{Answer, DeviceOperation, DeviceReply, DeviceRequest, Refusal, Reply};
 use throng_protocol::code::Code;
 use throng_protocol::device::{Device, PushKeys};
 use throng_protocol::ids::{AppId, DeviceId, UserNumber};
@@ -22,16 +22,6 @@ use super::upgrade::settled_level;
 use crate::limits::{TOKEN_CLAIM_PAUSE_MAX, TOKEN_CLAIM_PAUSE_MIN, TOKEN_CLAIM_TIMEOUT};
 use crate::refusal::{refused, unexpected};
 use crate::shard::replica::Replica;
-
-pub(super) fn permitted(peer: PeerId, request: &DeviceRequest) -> bool {
-    let is_for_app = matches!(
-        request.operation,
-        DeviceOperation::Register { issued_ms: None, .. }
-            | DeviceOperation::SignOut
-            | DeviceOperation::Unregister { .. }
-    );
-    !(is_for_app && matches!(peer, PeerId::Edge(_)))
-}
 
 pub(super) async fn execute(ctx: &Context, request: DeviceRequest) -> Answer {
     let DeviceRequest {

@@ -3,7 +3,7 @@
 pub(crate) mod coordinator;
 
 use bytes::Bytes;
-use throng_protocol::cluster::{Answer, ErasureReply, ErasureRequest, PeerId, Refusal, Reply};
+use throng_protocol::cluster::{Answer, ErasureReply, ErasureRequest, Refusal, Reply};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ShardId, UserId, UserNumber};
 use throng_protocol::placement::META_SHARD;
@@ -14,15 +14,6 @@ use throng_state::{Effect, Reply as StateReply, query};
 use super::Context;
 use crate::refusal::{refused, unexpected};
 use crate::shard::replica::Replica;
-
-/// Whether a kind of peer may make a request.
-pub(super) fn permitted(peer: PeerId, request: &ErasureRequest) -> bool {
-    match request {
-        ErasureRequest::Begin { .. } | ErasureRequest::Status { .. } => !matches!(peer, PeerId::Edge(_)),
-        ErasureRequest::Notices { .. } => true,
-        ErasureRequest::Step { .. } | ErasureRequest::LogReleased { .. } => matches!(peer, PeerId::Core(_)),
-    }
-}
 
 pub(super) async fn execute(ctx: &Context, request: ErasureRequest) -> Answer {
     let reply = match request {

@@ -4,45 +4,24 @@ use std::sync::Arc;
 
 use throng_protocol::cluster::events::{
     ActiveWebhook, EventQuery, EventStart, EventsOverview, EventsReply, EventsRequest, Webhook, WebhookState,
-    webhook_shard,
 };
+use throng_protocol::cluster::spec::Feature;
 use throng_protocol::cluster::{Answer, Refusal};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ShardId};
-use throng_protocol::model::Level;
 use throng_protocol::placement::{META_SHARD, Plane};
 use throng_state::command::{Command, EventsCommand};
 use throng_state::{Reply as StateReply, query};
 
-use super::Context;
-use super::upgrade::settled_level;
+use super::{Context, forward, upgrade};
 use crate::refusal::{refused, unexpected};
 use crate::shard::replica::Replica;
-
-/// Whether the receiving node answers from its own state.
-pub(super) fn is_local(request: &EventsRequest) -> bool {
-    matches!(request, EventsRequest::Overview | EventsRequest::ActiveWebhooks)
-}
-
-/// The shard whose leader executes a request. The leader may run an older release, which could not refuse the request itself.
-pub(super) fn route(ctx: &Context, request: &EventsRequest) -> Result<ShardId, Refusal> {
-    let state = ctx.cluster.state()?;
-    require_support(state.level)?;
-    match request {
-        EventsRequest::Overview | EventsRequest::ActiveWebhooks => Ok(META_SHARD),
-        EventsRequest::IsRecording { shard, .. } | EventsRequest::Read { shard, .. } => Ok(*shard),
-        EventsRequest::Webhooks { app, .. } | EventsRequest::ChangeWebhook { app, .. } => {
-            webhook_shard(&state.map, app)
-                .ok_or_else(|| refused(Code::Unavailable, "the cluster has no management shard"))
-        }
-    }
-}
 
 pub(super) async fn execute(ctx: &Context, request: EventsRequest) -> Answer {
     // Every node polls for webhooks, which must not count as refusals before an upgrade.
     let shard = match request {
         EventsRequest::ActiveWebhooks => META_SHARD,
-        _ => route(ctx, &request)?,
+        _ => forward::shard_for(ctx, request.spec())?,
     };
     let reply = match request {
         EventsRequest::Overview => EventsReply::Overview(overview(ctx)?),
@@ -138,16 +117,6 @@ async fn read(replica: &Replica, app: &AppId, query: &EventQuery) -> Result<Even
 fn replica(ctx: &Context, shard: ShardId) -> Result<Arc<Replica>, Refusal> {
     let replica = ctx.cluster.replica(shard)?;
     replica.must_lead()?;
-    require_support(settled_level(ctx, &replica, Level::records_events)?)?;
+    upgrade::require(ctx, &replica, Feature::EVENTS)?;
     Ok(replica)
-}
-
-fn require_support(level: Level) -> Result<(), Refusal> {
-    if level.records_events() {
-        return Ok(());
-    }
-    let text = format!(
-        "events need cluster version 3, and this cluster is at {level}; upgrade all nodes, then run `throng ctl upgrade finish`"
-    );
-    Err(refused(Code::NotSupported, text))
 }

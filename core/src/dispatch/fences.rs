@@ -8,12 +8,10 @@ use throng_planted::planted;
 use throng_protocol::cluster::{AccessChange, Answer, FenceRequest, PENDING_CHANNELS_MAX, Refusal, Reply};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelId, GroupId, ShardId, UserId, UserNumber};
-use throng_protocol::model::Level;
 use throng_state::command::{Command, ManagementCommand, RemoveMembers, RoleChange, SetRetention};
 use throng_state::{Outgoing, Reply as StateReply, query};
 
-use super::upgrade::settled_level;
-use super::{Context, list_notifier, outage};
+use super::{Context, list_notifier, outage, upgrade};
 use crate::limits::FENCE_TIMEOUT;
 use crate::refusal::{refused, unexpected};
 use crate::shard::replica::Replica;
@@ -38,7 +36,10 @@ pub(super) async fn execute(ctx: &Context, app: AppId, group: GroupId, request: 
         }
     );
     let replica = ctx.cluster.group_replica(&app, &group)?;
-    check_level(ctx, &replica, &request).await?;
+    if let Some(feature) = request.spec(&app, &group).feature {
+        replica.linearize().await?;
+        upgrade::require(ctx, &replica, feature)?;
+    }
     let command = command(app.clone(), group.clone(), request, ctx.cluster.now_ms());
     let permit = match takes_epoch {
         true => super::incarnation::permit_deletion(ctx, &replica, &app, &group).await?,
@@ -80,33 +81,6 @@ pub(super) async fn execute(ctx: &Context, app: AppId, group: GroupId, request: 
             more,
         },
     })
-}
-
-/// Refuses a request that the shard's cluster version lacks.
-async fn check_level(ctx: &Context, replica: &Replica, request: &FenceRequest) -> Result<(), Refusal> {
-    let (supports, refusal): (fn(Level) -> bool, Refusal) = match request {
-        FenceRequest::SetListInterval { .. } => (Level::stores_list_intervals, interval_needs_upgrade()),
-        FenceRequest::Remove { .. } => (Level::removes_in_bulk, removal_needs_upgrade()),
-        _ => return Ok(()),
-    };
-    replica.linearize().await?;
-    match supports(settled_level(ctx, replica, supports)?) {
-        true => Ok(()),
-        false => Err(refusal),
-    }
-}
-
-/// The refusal of a bulk removal below cluster version 3.
-pub(super) fn removal_needs_upgrade() -> Refusal {
-    let text =
-        "bulk removal needs cluster version 3; upgrade all nodes, then run `throng ctl upgrade finish`";
-    refused(Code::NotSupported, text)
-}
-
-/// The refusal of a list update interval below cluster version 3.
-pub(super) fn interval_needs_upgrade() -> Refusal {
-    let text = "list update intervals need cluster version 3; upgrade all nodes, then run `throng ctl upgrade finish`";
-    refused(Code::NotSupported, text)
 }
 
 /// The users whose set of accessible channels a change may alter.

@@ -6,10 +6,8 @@
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use throng_protocol::cluster::{
-    Answer, FenceRequest, GroupRequest, MetaRequest, PeerId, Refusal, Reply, Request, ShardRequest,
-    UserRequest,
-};
+use throng_protocol::cluster::spec::{Route, Spec};
+use throng_protocol::cluster::{Answer, PeerId, Refusal, Reply, Request, ShardRequest};
 use throng_protocol::code::{Class, Code};
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::placement::{META_SHARD, PlacementKey};
@@ -66,17 +64,17 @@ pub(crate) async fn call(ctx: &Context, shard: ShardId, request: &Request) -> Re
 
 /// Executes a request of an app's back end at the leader of its shard.
 pub(crate) async fn for_back_end(ctx: &Context, request: &Request) -> Answer {
-    if let Request::User(UserRequest::Numbers { app, users }) = request {
-        return super::user_numbers::gather(ctx, app, users)
+    let spec = request.spec();
+    match spec.route {
+        Route::Directories(app, users) => super::user_numbers::gather(ctx, app, users)
             .await
-            .map(Reply::Users);
+            .map(Reply::Users),
+        Route::Local => {
+            let answer = dispatch::answer(ctx, PeerId::Core(ctx.cluster.id()), request.clone());
+            answer.boxed().await
+        }
+        _ => call_for_back_end(ctx, shard_for(ctx, spec)?, request).await,
     }
-    if matches!(request, Request::Events(request) if super::events::is_local(request)) {
-        return dispatch::answer(ctx, PeerId::Core(ctx.cluster.id()), request.clone())
-            .boxed()
-            .await;
-    }
-    call_for_back_end(ctx, shard_for(ctx, request)?, request).await
 }
 
 /// Executes a request of an app's back end at the leader of `shard`.
@@ -94,37 +92,26 @@ pub(super) async fn call_for_back_end(ctx: &Context, shard: ShardId, request: &R
     call_as(ctx, Caller::BackEnd, shard, request).await
 }
 
-/// The shard whose leader carries a request of a back end out.
-fn shard_for(ctx: &Context, request: &Request) -> Result<ShardId, Refusal> {
-    match request {
-        Request::Group { app, group, .. } | Request::Fence { app, group, .. } => {
-            ctx.cluster.shard_of(PlacementKey::Group(app, group))
+/// Resolves the route of a back end's request.
+pub(super) fn shard_for(ctx: &Context, spec: Spec<'_>) -> Result<ShardId, Refusal> {
+    if let Some(feature) = spec.feature {
+        let level = ctx.cluster.state()?.level;
+        if feature.is_checked_on_entry {
+            feature.check(level)?;
         }
-        Request::Channel { shard, .. } | Request::Shard { shard, .. } => Ok(*shard),
-        Request::User(UserRequest::Number { app, user } | UserRequest::KnownNumber { app, user }) => {
-            ctx.cluster.shard_of(PlacementKey::Directory(app, user))
+    }
+    match spec.route {
+        Route::Shard(shard) => Ok(shard),
+        Route::Local => Ok(META_SHARD),
+        // Without session shards there is no such state, which any node can report.
+        Route::Key(key @ PlacementKey::Session(..)) => ctx.cluster.shard_of(key).or(Ok(META_SHARD)),
+        Route::Key(key) => ctx.cluster.shard_of(key),
+        Route::Webhooks(_) => {
+            let shard = spec.route.shard(&ctx.cluster.state()?.map);
+            shard.ok_or_else(|| refused(Code::Unavailable, "the cluster has no management shard"))
         }
-        // Without session shards nobody keeps it, and any node says so.
-        Request::User(UserRequest::Reads { app, user, .. }) => ctx
-            .cluster
-            .shard_of(PlacementKey::Session(app, user))
-            .or(Ok(META_SHARD)),
-        Request::Meta(MetaRequest::Map | MetaRequest::App { .. } | MetaRequest::ApiKeys { .. }) => {
-            Ok(META_SHARD)
-        }
-        Request::Erasure(_) => Ok(META_SHARD),
-        Request::Profile(request) => super::profiles::route(ctx, request),
-        Request::Notify(request) => super::notifications::route(ctx, request),
-        Request::Devices(request) => ctx
-            .cluster
-            .shard_of(PlacementKey::Session(&request.app, &request.user))
-            .or(Ok(META_SHARD)),
-        Request::Push(request) => super::push::route(ctx, request),
-        Request::Events(request) => super::events::route(ctx, request),
-        Request::Limits(_) => super::rate_limits::route(ctx),
-        Request::Meta(_) | Request::User(_) | Request::Node(_) => {
-            let text = "not a request of an app's back end";
-            Err(refused(Code::Forbidden, text))
+        Route::None | Route::Directories(..) => {
+            Err(refused(Code::Forbidden, "not a request of an app's back end"))
         }
     }
 }
@@ -202,8 +189,7 @@ async fn attempt(
 ) -> Answer {
     if node == ctx.cluster.id() {
         return match caller {
-            // Boxed: else the futures of back ends' requests are nested too deeply for the compiler.
-            Caller::Node => dispatch::between_cores(ctx, request.clone()).boxed().await,
+            Caller::Node => dispatch::answer_leaf(ctx, request.clone()).await,
             // Boxed: answering may call another shard.
             Caller::BackEnd => {
                 let answer = dispatch::answer(ctx, PeerId::Core(ctx.cluster.id()), request.clone());
@@ -233,40 +219,13 @@ async fn attempt(
 
 /// The answer to a request that the leader's release lacks.
 fn of_older_node(request: &Request, error: &PeerError) -> Answer {
-    match request {
-        Request::Notify(_) => Err(super::notifications::needs_upgrade()),
-        Request::Fence {
-            request: FenceRequest::SetListInterval { .. },
-            ..
-        } => Err(super::fences::interval_needs_upgrade()),
-        Request::Fence {
-            request: FenceRequest::Remove { .. },
-            ..
-        } => Err(super::fences::removal_needs_upgrade()),
-        Request::Group {
-            request: GroupRequest::Delivery { .. } | GroupRequest::SetDelivery { .. },
-            ..
-        } => Err(super::delivery::needs_upgrade()),
-        Request::Group {
-            request: GroupRequest::SetPresence { .. },
-            ..
-        }
-        | Request::Shard {
-            request: ShardRequest::Presence { .. },
-            ..
-        } => Err(super::online::needs_upgrade()),
-        Request::Group {
-            request: GroupRequest::Capped(_),
-            ..
-        }
-        | Request::Shard {
-            request: ShardRequest::Blocks(_),
-            ..
-        } => Err(super::capped::needs_upgrade()),
-        Request::Push(_) => Err(super::push::needs_upgrade()),
-        Request::Devices(request) => super::devices::before_upgrade(&request.operation, false),
-        _ => Err(refused(Code::Unavailable, error.to_string())),
+    if let Request::Devices(request) = request {
+        return super::devices::before_upgrade(&request.operation, false);
     }
+    Err(match request.spec().feature {
+        Some(feature) if !feature.is_checked_on_entry => feature.refusal(None),
+        _ => refused(Code::Unavailable, error.to_string()),
+    })
 }
 
 /// Waits until `node` has missed its heartbeats and another node leads the shard, and returns that one.
@@ -305,7 +264,7 @@ fn unreachable(node: NodeId, why: &str) -> Refusal {
 
 #[cfg(test)]
 mod tests {
-    use throng_protocol::cluster::{By, Signal, SignalContent};
+    use throng_protocol::cluster::{By, MetaRequest, Signal, SignalContent};
     use throng_protocol::ids::{AppId, GroupId};
 
     use super::*;

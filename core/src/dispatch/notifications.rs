@@ -6,14 +6,13 @@ pub(super) mod zones;
 
 use std::collections::BTreeSet;
 
+use throng_protocol::cluster::spec::Feature;
 use throng_protocol::cluster::{
-    APPS_PAGE_MAX, Answer, NotifyChange, NotifyReply, NotifyRequest, PeerId, Refusal, Reply,
-    UNREAD_CHANNELS_MAX,
+    APPS_PAGE_MAX, Answer, NotifyChange, NotifyReply, NotifyRequest, Refusal, Reply, UNREAD_CHANNELS_MAX,
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelNumber, GroupId, GroupRef, ShardId, UserId, UserNumber};
 use throng_protocol::limits::LIST_GROUPS_MAX;
-use throng_protocol::model::Level;
 use throng_protocol::notify::UserSettings;
 use throng_protocol::placement::{META_SHARD, PlacementKey};
 use throng_state::command::{
@@ -22,28 +21,13 @@ use throng_state::command::{
 use throng_state::{Reply as StateReply, Verdict, query};
 use tokio::task::yield_now;
 
-use super::Context;
 use super::erasure::propose_unless_idle;
-use super::upgrade::settled_level;
+use super::{Context, upgrade};
 use crate::refusal::{accepted, refused, unexpected};
 use crate::shard::replica::Replica;
 
 /// The groups whose settings are read between two yields. A read blocks `apply`, and a record has up to 20 KB.
 const GROUPS_AT_ONCE: usize = 50;
-
-/// Whether a kind of peer may make a request. Edges act for users, never for the app.
-pub(super) fn permitted(peer: PeerId, request: &NotifyRequest) -> bool {
-    let is_for_app = matches!(
-        request,
-        NotifyRequest::Defaults { by: None, .. } | NotifyRequest::SetDefault { by: None, .. }
-    );
-    !(is_for_app && matches!(peer, PeerId::Edge(_)))
-}
-
-/// The shard for a request of a back end. Without session shards, any node can answer.
-pub(super) fn route(ctx: &Context, request: &NotifyRequest) -> Result<ShardId, Refusal> {
-    Ok(request.shard(&ctx.cluster.state()?.map).unwrap_or(META_SHARD))
-}
 
 pub(super) async fn execute(ctx: &Context, request: NotifyRequest) -> Answer {
     match request {
@@ -192,9 +176,7 @@ async fn change_settings(
 /// Commits a command, unless it would be refused or change nothing.
 async fn write(ctx: &Context, replica: &Replica, command: Command) -> Result<(), Refusal> {
     replica.linearize().await?;
-    if !settled_level(ctx, replica, Level::stores_notification_settings)?.stores_notification_settings() {
-        return Err(needs_upgrade());
-    }
+    upgrade::require(ctx, replica, Feature::NOTIFY)?;
     match propose_unless_idle(replica, command).await? {
         StateReply::Done => Ok(()),
         other => Err(unexpected(&other)),
@@ -216,10 +198,4 @@ fn answer(verdict: Verdict<NotifyReply>) -> Answer {
 
 fn reply(reply: NotifyReply) -> Reply {
     Reply::Notify(Box::new(reply))
-}
-
-/// The refusal below cluster version 3, also in place of a leader of an older release, which cannot decode the request.
-pub(super) fn needs_upgrade() -> Refusal {
-    let text = "notification settings need cluster version 3; upgrade all nodes, then run `throng ctl upgrade finish`";
-    refused(Code::NotSupported, text)
 }

@@ -1,16 +1,15 @@
 //! Presence queries. Operators get the edges at which a user is online; apps get only whether users are online.
 
-use throng_protocol::cluster::{Answer, PRESENCE_UNSUPPORTED, Refusal, Reply};
+use throng_protocol::cluster::spec::Feature;
+use throng_protocol::cluster::{Answer, Refusal, Reply};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, GroupId, GroupRef, ShardId, UserId, UserNumber};
 use throng_protocol::limits::ONLINE_USERS_MAX;
-use throng_protocol::model::Level;
 use throng_protocol::placement::{PlacementKey, Plane};
 use throng_state::command::ManagementCommand;
 use throng_state::query;
 
-use super::upgrade::settled_level;
-use super::{Context, delivery};
+use super::{Context, delivery, upgrade};
 use crate::limits::PRESENCE_GRACE;
 use crate::refusal::{accepted, refused, unexpected};
 
@@ -49,9 +48,7 @@ pub(super) async fn visible_members(
     check_count(users)?;
     let replica = ctx.cluster.group_replica(app, group)?;
     replica.linearize().await?;
-    if !settled_level(ctx, &replica, Level::stores_delivery_policies)?.stores_delivery_policies() {
-        return Err(needs_upgrade());
-    }
+    upgrade::require(ctx, &replica, Feature::PRESENCE)?;
     match replica.read(|view| query::visible_members(view, GroupRef { app, group }, by, users))? {
         Ok((version, members)) => Ok(Reply::MembersAmong { version, members }),
         Err(refusal) => Err(unexpected(&accepted(refusal)?)),
@@ -62,13 +59,8 @@ pub(super) async fn visible_members(
 pub(super) async fn set_visible(ctx: &Context, app: AppId, group: GroupId, visible: bool) -> Answer {
     let replica = ctx.cluster.group_replica(&app, &group)?;
     let command = ManagementCommand::SetPresence { app, group, visible };
-    delivery::write(ctx, &replica, command, needs_upgrade).await?;
+    delivery::write(ctx, &replica, command, Feature::PRESENCE).await?;
     Ok(Reply::Done)
-}
-
-/// The refusal below cluster version 3.
-pub(super) fn needs_upgrade() -> Refusal {
-    refused(Code::NotSupported, PRESENCE_UNSUPPORTED)
 }
 
 fn check_count(users: &[UserNumber]) -> Result<(), Refusal> {

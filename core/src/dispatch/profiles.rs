@@ -2,40 +2,18 @@
 
 use std::sync::Arc;
 
-use throng_protocol::cluster::{
-    Answer, AppSettings, PeerId, ProfileReply, ProfileRequest, Refusal, Reply, Request,
-};
+use throng_protocol::cluster::spec::Feature;
+use throng_protocol::cluster::{Answer, AppSettings, ProfileReply, ProfileRequest, Refusal, Reply, Request};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, GroupRef, ShardId};
 use throng_protocol::limits::{CHANNEL_PROFILES_MAX, PROFILES_MAX};
-use throng_protocol::model::Level;
 use throng_protocol::placement::{META_SHARD, Plane};
 use throng_state::command::{Command, ManagementCommand, MetaCommand, SetHeading, SetProfile};
 use throng_state::{Reply as StateReply, query};
 
-use super::upgrade::settled_level;
-use super::{Context, forward, user_numbers};
+use super::{Context, forward, upgrade, user_numbers};
 use crate::refusal::{refused, unexpected};
 use crate::shard::replica::Replica;
-
-/// Whether a kind of peer may make a request. Edges act for users, never for the app.
-pub(super) fn permitted(peer: PeerId, request: &ProfileRequest) -> bool {
-    let is_for_users = match request {
-        ProfileRequest::Users { .. } | ProfileRequest::Changes { .. } => true,
-        ProfileRequest::SetUser { by, .. }
-        | ProfileRequest::Group { by, .. }
-        | ProfileRequest::SetHeading { by, .. } => by.is_some(),
-        ProfileRequest::Settings { .. } | ProfileRequest::SetSettings { .. } => false,
-    };
-    is_for_users || !matches!(peer, PeerId::Edge(_))
-}
-
-/// The shard for a request of a back end. The leader may run an older release, which could not refuse the request itself.
-pub(super) fn route(ctx: &Context, request: &ProfileRequest) -> Result<ShardId, Refusal> {
-    let shard = shard_of(ctx, request)?;
-    require_support(ctx.cluster.level())?;
-    Ok(shard)
-}
 
 pub(super) async fn execute(ctx: &Context, request: ProfileRequest) -> Answer {
     let replica = leader(ctx, &request).await?;
@@ -84,7 +62,7 @@ async fn leader(ctx: &Context, request: &ProfileRequest) -> Result<Arc<Replica>,
         ProfileRequest::Changes { .. } => replica.check_lease().await?,
         _ => replica.linearize().await?,
     }
-    require_support(settled_level(ctx, &replica, Level::stores_profiles)?)?;
+    upgrade::require(ctx, &replica, Feature::PROFILES)?;
     Ok(replica)
 }
 
@@ -149,26 +127,9 @@ pub(super) async fn settings(ctx: &Context, app: &AppId) -> Result<AppSettings, 
     }
 }
 
-/// Answers the read of [`settings`] on the same node. Unlike [`execute`], it never calls another node.
-pub(super) async fn local_settings(ctx: &Context, app: AppId) -> Answer {
-    let meta = leader(ctx, &ProfileRequest::Settings { app: app.clone() }).await?;
-    let settings = meta.read(|view| query::app_settings(view, &app))?;
-    Ok(Reply::Profile(ProfileReply::Settings(settings)))
-}
-
 fn shard_of(ctx: &Context, request: &ProfileRequest) -> Result<ShardId, Refusal> {
     let shard = request.shard(&ctx.cluster.state()?.map);
     shard.ok_or_else(|| refused(Code::Unavailable, "the cluster has no management shard"))
-}
-
-fn require_support(level: Level) -> Result<(), Refusal> {
-    if level.stores_profiles() {
-        return Ok(());
-    }
-    let text = format!(
-        "profiles and app settings need cluster version 3, and this cluster is at {level}; upgrade all nodes, then run `throng ctl upgrade finish`"
-    );
-    Err(refused(Code::NotSupported, text))
 }
 
 fn require_batch(names: usize, max: usize) -> Result<(), Refusal> {
@@ -184,42 +145,4 @@ fn disabled(what: &str, setting: &str) -> Refusal {
         "only the app's back end may set {what}; it can enable `{setting}` with `PATCH /v1/settings`"
     );
     refused(Code::Forbidden, text)
-}
-
-#[cfg(test)]
-mod tests {
-    use throng_protocol::cluster::{AppSettingsUpdate, UserProfileUpdate};
-    use throng_protocol::ids::{EdgeId, GroupId, NodeId, UserId, UserNumber};
-
-    use super::*;
-
-    #[test]
-    fn edges_act_for_users_and_never_for_the_app() {
-        let app = || AppId::new("app").unwrap();
-        let set = |by| ProfileRequest::SetUser {
-            app: app(),
-            user: UserId::new("ann").unwrap(),
-            by,
-            update: UserProfileUpdate::default(),
-        };
-        let read = |by| ProfileRequest::Group {
-            app: app(),
-            group: GroupId::new("town").unwrap(),
-            by,
-            channels: Vec::new(),
-        };
-        let update = AppSettingsUpdate::default();
-        for (request, edge_may) in [
-            (set(Some(UserNumber(1))), true),
-            (set(None), false),
-            (read(Some(UserNumber(1))), true),
-            (read(None), false),
-            (ProfileRequest::SetSettings { app: app(), update }, false),
-        ] {
-            let request = Request::Profile(request);
-            let may = |peer| crate::dispatch::permitted(peer, &request);
-            assert_eq!(may(PeerId::Edge(EdgeId(1))), edge_may, "{request:?}");
-            assert!(may(PeerId::Core(NodeId(1))), "{request:?}");
-        }
-    }
 }

@@ -9,25 +9,18 @@ mod recipients;
 pub(crate) mod workers;
 
 use throng_protocol::cluster::push::{PushReply, PushRequest};
+use throng_protocol::cluster::spec::Feature;
 use throng_protocol::cluster::{Answer, Refusal};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{GroupRef, ShardId};
-use throng_protocol::model::Level;
-use throng_protocol::placement::META_SHARD;
 use throng_state::Reply as StateReply;
 use throng_state::command::{AppPushChange, PushCommand};
 
-use super::Context;
-use super::upgrade::settled_level;
+use super::{Context, forward, upgrade};
 use crate::refusal::{refused, unexpected};
 
-/// The shard whose leader executes a request.
-pub(super) fn route(ctx: &Context, request: &PushRequest) -> Result<ShardId, Refusal> {
-    Ok(request.shard(&ctx.cluster.state()?.map).unwrap_or(META_SHARD))
-}
-
 pub(super) async fn execute(ctx: &Context, request: PushRequest) -> Answer {
-    let shard = route(ctx, &request)?;
+    let shard = forward::shard_for(ctx, request.spec())?;
     require_level(ctx, shard).await?;
     let reply = match request {
         PushRequest::Poll {
@@ -70,12 +63,6 @@ pub(super) async fn execute(ctx: &Context, request: PushRequest) -> Answer {
     reply.map(Into::into)
 }
 
-/// The refusal below cluster version 3, also in place of a leader of an older release, which cannot decode the request.
-pub(super) fn needs_upgrade() -> Refusal {
-    let text = "push needs cluster version 3; upgrade all nodes, then run `throng ctl upgrade finish`";
-    refused(Code::NotSupported, text)
-}
-
 async fn require_level(ctx: &Context, shard: ShardId) -> Result<(), Refusal> {
     let replica = ctx.cluster.replica(shard)?;
     if replica.level()?.supports_push() {
@@ -83,10 +70,7 @@ async fn require_level(ctx: &Context, shard: ShardId) -> Result<(), Refusal> {
     }
     // A follower or a new leader may not have applied the latest cluster version yet.
     replica.linearize().await?;
-    match settled_level(ctx, &replica, Level::supports_push)?.supports_push() {
-        true => Ok(()),
-        false => Err(needs_upgrade()),
-    }
+    upgrade::require(ctx, &replica, Feature::PUSH)
 }
 
 fn at_most(unit: &str, count: usize, max: usize) -> Result<(), Refusal> {

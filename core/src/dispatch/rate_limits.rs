@@ -1,14 +1,13 @@
 //! Requests that read and change the rate limits of apps, and report their usage.
 
+use throng_protocol::cluster::spec::Feature;
 use throng_protocol::cluster::{
     APPS_PAGE_MAX, Answer, EDGE_RULES_PER_APP_MAX, EDGE_USAGE_ROWS_MAX, EdgeRules, LimitsReply,
-    LimitsRequest, PeerId, RULES_PAGE_MAX, Refusal, Reply, RuleChange,
+    LimitsRequest, RULES_PAGE_MAX, Refusal, Reply, RuleChange,
 };
 use throng_protocol::code::Code;
-use throng_protocol::ids::{AppId, ShardId};
-use throng_protocol::model::Level;
+use throng_protocol::ids::AppId;
 use throng_protocol::placement::{META_SHARD, Plane};
-use throng_protocol::rate_limit::Target;
 use throng_state::command::{Command, MetaCommand};
 use throng_state::{ApplyError, Reply as StateReply, View, query};
 
@@ -19,30 +18,6 @@ use crate::shard::replica::Replica;
 
 /// Most rules in the reply to a poll: less than 1 MB.
 const POLL_RULES_MAX: usize = 5 * EDGE_RULES_PER_APP_MAX;
-
-pub(super) fn permitted(peer: PeerId, request: &LimitsRequest) -> bool {
-    match (peer, request) {
-        (_, LimitsRequest::Report { .. }) => matches!(peer, PeerId::Edge(_)),
-        (PeerId::Admin, _) | (_, LimitsRequest::Poll { .. }) => true,
-        (PeerId::Edge(_), _) | (_, LimitsRequest::Top { .. }) => false,
-        (_, LimitsRequest::Change { changes, .. }) => !changes.iter().any(is_for_operators),
-        (_, LimitsRequest::List { .. } | LimitsRequest::Get { .. }) => true,
-    }
-}
-
-fn is_for_operators(change: &RuleChange) -> bool {
-    match change {
-        RuleChange::Set(named) => matches!(named.rule.target, Target::Operator(_)),
-        RuleChange::Remove { target, .. } => matches!(target, Target::Operator(_)),
-        RuleChange::RemoveGroup(_) | RuleChange::RemoveChannel(_) => false,
-    }
-}
-
-/// The shard for a request of a back end. The leader may run an older release, which could not refuse the request itself.
-pub(super) fn route(ctx: &Context) -> Result<ShardId, Refusal> {
-    require_support(ctx.cluster.level())?;
-    Ok(META_SHARD)
-}
 
 pub(super) async fn execute(ctx: &Context, request: LimitsRequest) -> Answer {
     let meta = ctx.cluster.replica(META_SHARD)?;
@@ -99,16 +74,6 @@ fn top(ctx: &Context, app: Option<&AppId>) -> LimitsReply {
     LimitsReply::Top { window_ms, rows }
 }
 
-fn require_support(level: Level) -> Result<(), Refusal> {
-    if level.stores_rate_limits() {
-        return Ok(());
-    }
-    let text = format!(
-        "rate limits need cluster version 3, and this cluster is at {level}; upgrade all nodes, then run `throng ctl upgrade finish`"
-    );
-    Err(refused(Code::NotSupported, text))
-}
-
 fn at_most(max: usize, count: usize, noun: &str) -> Result<(), Refusal> {
     match count <= max {
         true => Ok(()),
@@ -142,7 +107,7 @@ fn poll(view: &dyn View, apps: &[(AppId, u64)]) -> Result<Vec<EdgeRules>, ApplyE
 
 async fn change(meta: &Replica, app: AppId, changes: Vec<RuleChange>) -> Result<(), Refusal> {
     meta.linearize().await?;
-    require_support(meta.level()?)?;
+    Feature::RATE_LIMITS.check(meta.level()?)?;
     // Every deletion of a group or channel removes its rules, and most have none.
     match propose_unless_idle(
         meta,

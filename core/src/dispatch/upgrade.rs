@@ -1,6 +1,7 @@
 //! Upgrade requests from operators and other core nodes: the versions of nodes, and raising the cluster version.
 
-use throng_protocol::cluster::{Answer, PeerId, Refusal, Reply, UpgradeReply, UpgradeRequest};
+use throng_protocol::cluster::spec::Feature;
+use throng_protocol::cluster::{Answer, Refusal, Reply, UpgradeReply, UpgradeRequest};
 use throng_protocol::code::Code;
 use throng_protocol::model::Level;
 
@@ -8,17 +9,6 @@ use super::Context;
 use crate::cluster::levels;
 use crate::refusal::refused;
 use crate::shard::replica::Replica;
-
-/// Who may ask what. Edges are told the level, which their metrics show.
-pub(super) fn permitted(peer: PeerId, request: &UpgradeRequest) -> bool {
-    match request {
-        UpgradeRequest::Level => true,
-        UpgradeRequest::Look | UpgradeRequest::Hold { .. } => matches!(peer, PeerId::Core(_)),
-        UpgradeRequest::Survey { .. }
-        | UpgradeRequest::Finish { .. }
-        | UpgradeRequest::FinishWithout { .. } => peer == PeerId::Admin,
-    }
-}
 
 pub(super) async fn execute(ctx: &Context, request: UpgradeRequest) -> Answer {
     let reply = match request {
@@ -53,6 +43,11 @@ async fn hold(ctx: &Context, level: u16) -> Result<UpgradeReply, Refusal> {
     Ok(UpgradeReply::Held)
 }
 
+/// Refuses unless a shard has a feature. The caller has confirmed that the replica leads.
+pub(super) fn require(ctx: &Context, replica: &Replica, feature: Feature) -> Result<(), Refusal> {
+    feature.check(settled_level(ctx, replica, feature.gate)?)
+}
+
 /// A shard's cluster version, or a retryable error while the shard has yet to follow the cluster to one that `supports` a feature.
 /// `throng ctl upgrade finish` returns before the shards have followed.
 pub(super) fn settled_level(
@@ -66,25 +61,4 @@ pub(super) fn settled_level(
     }
     let text = format!("shard {} is raising its cluster version", replica.shard());
     Err(refused(Code::Unavailable, text))
-}
-
-#[cfg(test)]
-mod tests {
-    use throng_protocol::ids::{EdgeId, NodeId};
-
-    use super::*;
-
-    #[test]
-    fn operators_raise_the_level_and_core_nodes_hold_it() {
-        let without = Vec::new();
-        let peers = [PeerId::Edge(EdgeId(1)), PeerId::Core(NodeId(1)), PeerId::Admin];
-        for (request, may) in [
-            (UpgradeRequest::Level, [true, true, true]),
-            (UpgradeRequest::Look, [false, true, false]),
-            (UpgradeRequest::Hold { level: 2 }, [false, true, false]),
-            (UpgradeRequest::Finish { without }, [false, false, true]),
-        ] {
-            assert_eq!(peers.map(|peer| permitted(peer, &request)), may, "{request:?}");
-        }
-    }
 }

@@ -7,18 +7,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use throng_protocol::cluster::inbox::InboxRequest;
-use throng_protocol::cluster::{
-    By, Change, ChannelRequest, FenceRequest, Grant, GroupRequest, NotifyRequest, ProfileRequest, Refusal,
-    Request, ShardRequest, UserRequest,
-};
-use throng_protocol::fair::{Flow, Priority, Shed};
+use throng_protocol::cluster::{Refusal, Request};
+use throng_protocol::fair::Shed;
 use throng_protocol::ids::{NodeId, ShardId};
-use throng_protocol::limits::PAGE_BYTES_TARGET;
 use throng_transport::FairGate;
 
 use super::Upstream;
-use crate::limits::{LANE_ENTRY_BYTES, LANE_QUEUE, LANE_UNIT_BYTES};
+use crate::limits::{LANE_QUEUE, LANE_UNIT_BYTES};
 use crate::refused::Refused;
 
 /// One gate per core node.
@@ -47,148 +42,18 @@ impl Upstream {
 
 /// The cost of a request, by the bytes that it or its expected reply put on the lane.
 pub(super) fn cost_of(request: &Request) -> usize {
-    let page = |entries: usize| entries.saturating_mul(LANE_ENTRY_BYTES).min(PAGE_BYTES_TARGET);
-    let bytes = match request {
-        Request::Shard { request, .. } => match request {
-            ShardRequest::Append(append) => {
-                append.body.len() + append.qualities.as_ref().map_or(0, |kept| kept.push_text.len())
-            }
-            ShardRequest::Inbox(request) => match &**request {
-                InboxRequest::Missed { ranges, .. } => page(ranges.len()),
-                _ => 0,
-            },
-            ShardRequest::Change(change) => match &change.change.said {
-                Change::Modify { body, .. } => body.len(),
-                _ => 0,
-            },
-            _ => 0,
-        },
-        Request::Channel { request, .. } => match request {
-            ChannelRequest::Page { limit, .. } => page(*limit as usize),
-            ChannelRequest::Messages { seqs, .. } => page(seqs.len()),
-            ChannelRequest::Stretch { .. } => PAGE_BYTES_TARGET,
-            _ => 0,
-        },
-        _ => 0,
-    };
-    1 + bytes / LANE_UNIT_BYTES
-}
-
-/// The queue of a request. `None` for the edge's own requests, which never wait: polls, feed repair, batches that serve several
-/// apps, and history reads that have had their turn in [`crate::cache::history`].
-pub(super) fn flow_of(request: &Request) -> Option<Flow> {
-    match request {
-        Request::Group {
-            app,
-            group,
-            request: GroupRequest::Leave { .. },
-        }
-        | Request::Fence {
-            app,
-            group,
-            request: FenceRequest::Kick { .. } | FenceRequest::Mute { .. },
-        } => Some(Flow::group(app, group).with(Priority::Moderation)),
-        Request::Group {
-            request: GroupRequest::Delivery { .. },
-            ..
-        } => None,
-        Request::Group { app, group, .. }
-        | Request::Fence { app, group, .. }
-        | Request::Profile(
-            ProfileRequest::Group { app, group, .. } | ProfileRequest::SetHeading { app, group, .. },
-        ) => Some(Flow::group(app, group)),
-        Request::Profile(ProfileRequest::Users { app, .. } | ProfileRequest::SetUser { app, .. }) => {
-            Some(Flow::app(app))
-        }
-        Request::Notify(request) => match request {
-            NotifyRequest::Defaults { app, group, .. } | NotifyRequest::SetDefault { app, group, .. } => {
-                Some(Flow::group(app, group))
-            }
-            NotifyRequest::Settings { app, .. } | NotifyRequest::Change { app, .. } => Some(Flow::app(app)),
-            NotifyRequest::AppDefaults { .. } => None,
-        },
-        Request::Devices(request) => Some(Flow::app(&request.app)),
-        Request::Push(_) | Request::Events(_) => None,
-        Request::Shard { request, .. } => shard_flow(request),
-        Request::Channel { request, .. } => match request {
-            ChannelRequest::Page { grant, .. }
-            | ChannelRequest::Expansion { grant, .. }
-            | ChannelRequest::Messages { grant, .. } => grant_flow(grant.as_ref()?),
-            ChannelRequest::Changes { grant, .. }
-            | ChannelRequest::Sent { grant, .. }
-            | ChannelRequest::Versions { grant, .. } => grant_flow(grant),
-            ChannelRequest::Stretch { .. } => None,
-        },
-        Request::User(request) => match request {
-            UserRequest::Number { app, .. }
-            | UserRequest::Numbers { app, .. }
-            | UserRequest::KnownNumber { app, .. }
-            | UserRequest::Online { app, .. }
-            | UserRequest::Arrive { app, .. }
-            | UserRequest::Reads { app, .. }
-            | UserRequest::ReadAll { app, .. } => Some(Flow::app(app)),
-            UserRequest::Hide { grant, .. }
-            | UserRequest::Hidden { grant, .. }
-            | UserRequest::Keep { grant, .. }
-            | UserRequest::Draft { grant, .. } => grant_flow(grant),
-        },
-        Request::Meta(_)
-        | Request::Node(_)
-        | Request::Erasure(_)
-        | Request::Profile(_)
-        | Request::Limits(_) => None,
-    }
-}
-
-fn shard_flow(request: &ShardRequest) -> Option<Flow> {
-    let sender_flow = |by: &By| match by {
-        By::Member(grant) => grant_flow(grant),
-        By::App { app, group } => Some(Flow::group(app, group)),
-    };
-    match request {
-        ShardRequest::Append(append) => {
-            let is_low = append.qualities.as_ref().is_some_and(|kept| kept.said.low);
-            Some(sender_flow(&append.by)?.low_if(is_low))
-        }
-        ShardRequest::Change(change) => sender_flow(&change.by),
-        ShardRequest::Signal(signal) => Some(sender_flow(&signal.by)?.low_if(signal.content.low)),
-        ShardRequest::Typing(report) => {
-            Some(grant_flow(report.typists.first()?.grant.as_ref()?)?.low_if(true))
-        }
-        ShardRequest::Inbox(request) => match &**request {
-            InboxRequest::Read { app, .. } => Some(Flow::app(app)),
-            InboxRequest::Missed { ranges, .. } => grant_flow(&ranges.first()?.grant),
-            InboxRequest::Store { .. } => None,
-        },
-        ShardRequest::Mentions { grant, .. } => grant_flow(grant),
-        ShardRequest::Unread { groups } => grant_flow(&groups.first()?.grant),
-        ShardRequest::Blocks(query) => Some(Flow::app(&query.app)),
-        ShardRequest::Memberships { app, .. }
-        | ShardRequest::Groups { app, .. }
-        | ShardRequest::Directory { app, .. }
-        | ShardRequest::Deletion { app, .. } => Some(Flow::app(app)),
-        ShardRequest::Read { .. }
-        | ShardRequest::Presence { .. }
-        | ShardRequest::News { .. }
-        | ShardRequest::GroupNews { .. }
-        | ShardRequest::GroupChanges { .. }
-        | ShardRequest::Listed { .. }
-        | ShardRequest::Inventory(_)
-        | ShardRequest::Pages { .. } => None,
-    }
-}
-
-/// Grants come from core nodes, never from clients, so their claims need no verification here.
-fn grant_flow(grant: &Grant) -> Option<Flow> {
-    let claims = grant.read().ok()?;
-    Some(Flow::group(&claims.app, &claims.group))
+    1 + request.spec().bytes / LANE_UNIT_BYTES
 }
 
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use throng_protocol::cluster::{Anchor, Append, Direction, MetaRequest, Qualities};
+    use throng_protocol::cluster::{
+        Anchor, Append, By, ChannelRequest, Direction, Grant, GroupRequest, MetaRequest, Qualities,
+        ShardRequest,
+    };
     use throng_protocol::code::Code;
+    use throng_protocol::fair::{Flow, Priority};
     use throng_protocol::ids::{AppId, ChannelNumber, ClientMessageId, GroupId, Seq, UserId, UserNumber};
     use throng_protocol::model::{GrantClaims, KeptQualities, Level, Permissions};
     use tokio::time::{Duration, Instant};
@@ -271,7 +136,7 @@ mod tests {
             (page(1, None), None, 1),
             (MetaRequest::Map.into(), None, 1),
         ] {
-            assert_eq!((flow_of(&request), cost_of(&request)), (flow, cost));
+            assert_eq!((request.spec().flow(), cost_of(&request)), (flow, cost));
         }
     }
 
@@ -280,7 +145,7 @@ mod tests {
         let (upstream, node, request) = (upstream(), NodeId(1), send(1, false));
         upstream.learn(Some(SHARD), node);
         let gate = upstream.queues.of(node);
-        let fill = |cost| gate.enter(cost, Duration::ZERO, || flow_of(&request));
+        let fill = |cost| gate.enter(cost, Duration::ZERO, || request.spec().flow());
         let _full = (
             fill(LANE_QUEUE.capacity).await.unwrap(),
             fill(LANE_QUEUE.reserve).await.unwrap(),

@@ -39,7 +39,7 @@ pub struct ReportedTypist {
 /// The typists and viewers of a channel, as one core node knows them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AudienceState {
-    /// At most [`TYPISTS_NAMED_MAX`](crate::limits::TYPISTS_NAMED_MAX), the longest named first.
+    /// At most [`TYPISTS_NAMED_MAX`](crate::model::limits::TYPISTS_NAMED_MAX), the longest named first.
     pub typists: Vec<NamedTypist>,
     /// The number of typists, including the named ones.
     pub typing: u32,

@@ -5,7 +5,7 @@ pub(crate) mod stored;
 use serde::{Deserialize, Serialize};
 
 use self::stored::{GroupDefaults, UserSettings};
-use crate::cluster::placement::{ClusterMap, META_SHARD, PlacementKey};
+use crate::cluster::placement::ClusterMap;
 use crate::model::ids::{AppId, ChannelId, ChannelNumber, GroupId, ShardId, UserId, UserNumber};
 use crate::model::notify::{LocalTime, NotifyLevel, NotifySetting, QuietHours};
 
@@ -90,21 +90,12 @@ pub enum NotifyChange {
 impl NotifyRequest {
     /// The shard that executes the request; `None` if the map has no shard of its plane.
     pub fn shard(&self, map: &ClusterMap) -> Option<ShardId> {
-        let key = match self {
-            Self::AppDefaults { .. } => return Some(META_SHARD),
-            Self::Defaults { app, group, .. } | Self::SetDefault { app, group, .. } => {
-                PlacementKey::Group(app, group)
-            }
-            Self::Settings { app, user, .. } | Self::Change { app, user, .. } => {
-                PlacementKey::Session(app, user)
-            }
-        };
-        map.shard_of(key).map(|shard| shard.id)
+        self.spec().route.shard(map)
     }
 
     /// Whether the request changes state.
     pub fn writes(&self) -> bool {
-        matches!(self, Self::SetDefault { .. } | Self::Change { .. })
+        !self.spec().is_harmless
     }
 }
 

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use crate::cluster::placement::{ClusterMap, META_SHARD, PlacementKey};
+use crate::cluster::placement::{ClusterMap, PlacementKey};
 use crate::model::ids::{AppId, ChannelId, GroupId, ShardId, UserId, UserNumber};
 use crate::model::limits::PROFILES_MAX;
 use crate::model::notify::NotifyLevel;
@@ -172,7 +172,7 @@ pub enum ProfileRequest {
         group: GroupId,
         /// The member who reads; `None` for the app itself, not from edges.
         by: Option<UserNumber>,
-        /// At most [`CHANNEL_PROFILES_MAX`](crate::limits::CHANNEL_PROFILES_MAX).
+        /// At most [`CHANNEL_PROFILES_MAX`](crate::model::limits::CHANNEL_PROFILES_MAX).
         channels: Vec<ChannelId>,
     },
     /// Updates the heading of a group or a channel. Answered with `Heading`.
@@ -232,23 +232,12 @@ impl ProfileRequest {
 
     /// The shard that executes the request; `None` if the map has no management shard.
     pub fn shard(&self, map: &ClusterMap) -> Option<ShardId> {
-        let key = match self {
-            Self::Users { shard, .. } | Self::Changes { shard, .. } => return Some(*shard),
-            Self::Settings { .. } | Self::SetSettings { .. } => return Some(META_SHARD),
-            Self::SetUser { app, user, .. } => PlacementKey::Directory(app, user),
-            Self::Group { app, group, .. } | Self::SetHeading { app, group, .. } => {
-                PlacementKey::Group(app, group)
-            }
-        };
-        map.shard_of(key).map(|shard| shard.id)
+        self.spec().route.shard(map)
     }
 
     /// Whether the request changes state.
     pub fn writes(&self) -> bool {
-        matches!(
-            self,
-            Self::SetUser { .. } | Self::SetHeading { .. } | Self::SetSettings { .. }
-        )
+        !self.spec().is_harmless
     }
 }
 

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub use control::*;
 pub use reads::*;
 
-use crate::cluster::placement::{ClusterMap, META_SHARD, PlacementKey};
+use crate::cluster::placement::ClusterMap;
 use crate::model::ids::{
     AppId, ChannelId, ChannelNumber, DeviceId, GroupId, Seq, ShardId, UserId, UserNumber,
 };
@@ -156,32 +156,7 @@ pub enum PushRequest {
 impl PushRequest {
     /// The shard that executes the request; `None` if the map has no shard of its plane.
     pub fn shard(&self, map: &ClusterMap) -> Option<ShardId> {
-        let key = match self {
-            Self::Poll { shard, .. }
-            | Self::Messages { shard, .. }
-            | Self::Numbers { shard, .. }
-            | Self::Followers { shard, .. }
-            | Self::Recipients(RecipientsRequest { shard, .. })
-            | Self::Claim { shard }
-            | Self::Rounds { shard, .. }
-            | Self::Save { shard, .. }
-            | Self::WorkerStatus { shard, .. } => return Some(*shard),
-            Self::Apps { .. }
-            | Self::Policy { group: None, .. }
-            | Self::Pause { .. }
-            | Self::Status { .. } => {
-                return Some(META_SHARD);
-            }
-            Self::Members { app, group, .. }
-            | Self::Explain { app, group, .. }
-            | Self::Policy {
-                app,
-                group: Some(group),
-                ..
-            } => PlacementKey::Group(app, group),
-            Self::Test { app, user, .. } => PlacementKey::Directory(app, user),
-        };
-        map.shard_of(key).map(|shard| shard.id)
+        self.spec().route.shard(map)
     }
 }
 

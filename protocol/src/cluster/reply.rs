@@ -163,7 +163,7 @@ pub enum Reply {
     Versions(BlockVersions),
     /// To `Hidden`.
     Hidden {
-        /// The messages, ascending; at most [`HIDDEN_SEQS_MAX`](crate::limits::HIDDEN_SEQS_MAX).
+        /// The messages, ascending; at most [`HIDDEN_SEQS_MAX`](crate::model::limits::HIDDEN_SEQS_MAX).
         seqs: Vec<Seq>,
         /// Whether there are more after the last.
         more: bool,
@@ -172,7 +172,7 @@ pub enum Reply {
     Accessible(#[serde(with = "As::<Vec<encoding::ChannelInfo>>")] Vec<ChannelInfo>),
     /// To `MemberChannels`.
     MemberChannels {
-        /// The channels, at most [`CHANNELS_LISTED_MAX`](crate::limits::CHANNELS_LISTED_MAX).
+        /// The channels, at most [`CHANNELS_LISTED_MAX`](crate::model::limits::CHANNELS_LISTED_MAX).
         channels: Vec<ListedChannel>,
         /// The group's default channel, if the member gets in.
         default_channel: Option<ChannelId>,

@@ -1,4 +1,4 @@
-//! Cluster requests, grouped by destination. Routing, authorisation and metrics follow these groups.
+//! Cluster requests, grouped by destination. `spec/table.rs` declares the route, peers and wire version of each.
 
 mod node;
 
@@ -205,7 +205,7 @@ pub enum GroupRequest {
     Accessible {
         /// The member.
         number: UserNumber,
-        /// The channels, at most [`MENTIONS_PAGE_MAX`](crate::limits::MENTIONS_PAGE_MAX); others are not looked at.
+        /// The channels, at most [`MENTIONS_PAGE_MAX`](crate::model::limits::MENTIONS_PAGE_MAX); others are not looked at.
         channels: Vec<ChannelId>,
     },
     /// The channels of a group that a member gets into, a page of them in the order of their names. Linearizable.
@@ -217,7 +217,7 @@ pub enum GroupRequest {
     },
     /// Which of some users are members of a group. Linearizable.
     MembersAmong {
-        /// The users, at most [`TARGETS_MAX`](crate::limits::TARGETS_MAX); others are not looked at.
+        /// The users, at most [`TARGETS_MAX`](crate::model::limits::TARGETS_MAX); others are not looked at.
         users: Vec<UserNumber>,
     },
     /// When a member became one, and channels that let the member in, a page of them in the order of their names. Answered with
@@ -261,7 +261,7 @@ pub enum GroupRequest {
     VisibleMembers {
         /// The requesting member.
         by: UserNumber,
-        /// At most [`ONLINE_USERS_MAX`](crate::limits::ONLINE_USERS_MAX).
+        /// At most [`ONLINE_USERS_MAX`](crate::model::limits::ONLINE_USERS_MAX).
         users: Vec<UserNumber>,
     },
     /// About a cap, a direct chat or a block.
@@ -363,7 +363,7 @@ pub enum FenceRequest {
     },
     /// Sets the interval between the group's list updates. Not from edges.
     SetListInterval {
-        /// Within [`LIST_INTERVALS_S`](crate::limits::LIST_INTERVALS_S).
+        /// Within [`LIST_INTERVALS_S`](crate::model::limits::LIST_INTERVALS_S).
         seconds: u8,
     },
     /// Kicks those of the users who are members. Not from edges. Answer: `Removed`.
@@ -411,7 +411,7 @@ pub enum ChannelRequest {
         from: Position,
         /// The last one, at most [`CHANGES_RANGE_MAX`] further; of the same epoch.
         ///
-        /// [`CHANGES_RANGE_MAX`]: crate::limits::CHANGES_RANGE_MAX
+        /// [`CHANGES_RANGE_MAX`]: crate::model::limits::CHANGES_RANGE_MAX
         to: Seq,
         /// Changes up to this entry are known.
         since: Seq,
@@ -503,7 +503,7 @@ pub enum ShardRequest {
         after: u64,
         /// Only records before this place.
         before: u64,
-        /// Most mentions, at most [`MENTIONS_PAGE_MAX`](crate::limits::MENTIONS_PAGE_MAX).
+        /// Most mentions, at most [`MENTIONS_PAGE_MAX`](crate::model::limits::MENTIONS_PAGE_MAX).
         limit: u32,
         /// Whom it is for.
         grant: Grant,
@@ -523,7 +523,7 @@ pub enum ShardRequest {
         /// Whether `open` includes titles. An older node, which has none, ignores it.
         #[serde(with = "Since::<3>")]
         titles: bool,
-        /// Restricts the reply to these channels, at most [`LIST_NAMED_MAX`](crate::limits::LIST_NAMED_MAX), in one page and as with `open`.
+        /// Restricts the reply to these channels, at most [`LIST_NAMED_MAX`](crate::model::limits::LIST_NAMED_MAX), in one page and as with `open`.
         /// An older node ignores it.
         #[serde(with = "Since::<3>")]
         only: Option<NamedChannels>,
@@ -582,7 +582,7 @@ pub enum ShardRequest {
     },
     /// Whether users of one session shard are online, under the leader's lease. Answered with `Presence`.
     Presence {
-        /// At most [`ONLINE_USERS_MAX`](crate::limits::ONLINE_USERS_MAX).
+        /// At most [`ONLINE_USERS_MAX`](crate::model::limits::ONLINE_USERS_MAX).
         users: Vec<UserNumber>,
     },
     /// Typing signals for a channel of a message shard. Answered with `Typing`.
@@ -640,7 +640,7 @@ pub enum UserRequest {
         channel: ChannelNumber,
         /// The incarnation of its log.
         epoch: Epoch,
-        /// The messages, at most [`HIDDEN_SEQS_MAX`](crate::limits::HIDDEN_SEQS_MAX).
+        /// The messages, at most [`HIDDEN_SEQS_MAX`](crate::model::limits::HIDDEN_SEQS_MAX).
         seqs: Vec<Seq>,
     },
     /// What the holder of a grant has hidden of a channel. Linearizable.
@@ -672,7 +672,7 @@ pub enum UserRequest {
         user: UserId,
         /// Whether a name that nobody has gets a number, as with `Number`.
         registers: bool,
-        /// Groups, and channels of them, at most [`INTENTS_MAX`](crate::limits::INTENTS_MAX); others are not looked at.
+        /// Groups, and channels of them, at most [`INTENTS_MAX`](crate::model::limits::INTENTS_MAX); others are not looked at.
         opens: Vec<(GroupId, Option<ChannelId>)>,
     },
     /// Up to where a user has read channels. Linearizable.
@@ -683,7 +683,7 @@ pub enum UserRequest {
         user: UserId,
         /// The channels, at most [`UNREAD_CHANNELS_MAX`](super::UNREAD_CHANNELS_MAX).
         channels: Vec<ChannelNumber>,
-        /// To read notification settings too: the user's number, and at most [`LIST_GROUPS_MAX`](crate::limits::LIST_GROUPS_MAX)
+        /// To read notification settings too: the user's number, and at most [`LIST_GROUPS_MAX`](crate::model::limits::LIST_GROUPS_MAX)
         /// groups. An older node, which has none, ignores it.
         #[serde(with = "Since::<3>")]
         settings: Option<(UserNumber, Vec<GroupId>)>,

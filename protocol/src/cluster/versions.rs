@@ -6,11 +6,10 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{
-    Answer, ChannelRequest, ClusterDecodeError, FeedEvent, NodeRequest, Refusal, Request, ShardRequest, wire8,
-};
-use crate::cluster::encoding;
+use super::{Answer, ClusterDecodeError, FeedEvent, Refusal, Request, wire8};
+use crate::encoding;
 use crate::model::Level;
+use crate::model::code::Code;
 use crate::model::code::Code;
 
 /// The version of release `f3a9132`. It called its messages "wire 8" but offered this number.
@@ -36,9 +35,6 @@ const CODES_SINCE: u16 = 9;
 
 /// The first version that groups requests by destination.
 const REQUESTS_SINCE: u16 = 9;
-
-/// The first version with the requests of the history cache.
-const PAGES_SINCE: u16 = 10;
 
 /// The first version in which a replica with an empty store can query its peers and request to join their Raft group.
 pub const JOIN_SINCE: u16 = 10;
@@ -87,81 +83,12 @@ pub fn decode_at<'a, T: Deserialize<'a>>(bytes: &'a [u8], version: u16) -> Resul
 impl Request {
     /// The first wire version that can carry the request.
     pub fn since(&self) -> u16 {
-        match self.added_in() {
-            Some(version) => version,
-            None if wire8::knows(self) => FIRST_VERSION,
-            None => REQUESTS_SINCE,
-        }
-    }
-
-    /// The wire version of a request that was added after [`REQUESTS_SINCE`]. A request with a new field that must not be dropped
-    /// silently gets an arm here too, for the case that the field is set.
-    fn added_in(&self) -> Option<u16> {
-        match self {
-            Self::Erasure(_)
-            | Self::Profile(_)
-            | Self::Limits(_)
-            | Self::Notify(_)
-            | Self::Devices(_)
-            | Self::User(super::UserRequest::Numbers { .. })
-            | Self::Events(_)
-            | Self::Push(_) => Some(THIRD_LEVEL_SINCE),
-            Self::Group {
-                request:
-                    super::GroupRequest::ListMembers { .. }
-                    | super::GroupRequest::Departed { .. }
-                    | super::GroupRequest::Delivery { .. }
-                    | super::GroupRequest::SetDelivery { .. }
-                    | super::GroupRequest::SetPresence { .. }
-                    | super::GroupRequest::Capped(_)
-                    | super::GroupRequest::VisibleMembers { .. },
-                ..
-            } => Some(THIRD_LEVEL_SINCE),
-            Self::Fence {
-                request: super::FenceRequest::SetListInterval { .. } | super::FenceRequest::Remove { .. },
-                ..
-            } => Some(THIRD_LEVEL_SINCE),
-            Self::Channel {
-                request: ChannelRequest::Stretch { .. },
-                ..
-            } => Some(PAGES_SINCE),
-            Self::Node(
-                NodeRequest::StartDigest { .. } | NodeRequest::Digest { .. } | NodeRequest::RecordBackup,
-            ) => Some(THIRD_LEVEL_SINCE),
-            Self::Node(
-                NodeRequest::Nodes(
-                    super::NodesRequest::Directory
-                    | super::NodesRequest::Placement
-                    | super::NodesRequest::Shards { .. }
-                    | super::NodesRequest::NextGeneration { .. }
-                    | super::NodesRequest::MayForm(_)
-                    | super::NodesRequest::MayDelete { .. },
-                )
-                | NodeRequest::Upgrade(super::UpgradeRequest::FinishWithout { .. }),
-            ) => Some(THIRD_LEVEL_SINCE),
-            Self::Meta(super::MetaRequest::Apps(_))
-            | Self::Node(NodeRequest::DeliverBatch { .. } | NodeRequest::GrantLifetime) => {
-                Some(THIRD_LEVEL_SINCE)
-            }
-            Self::Shard { request, .. } => match request {
-                ShardRequest::Pages { .. } => Some(PAGES_SINCE),
-                ShardRequest::Typing(_) => Some(super::AUDIENCE_SINCE),
-                ShardRequest::Inbox(_) => Some(super::inbox::INBOX_SINCE),
-                ShardRequest::Presence { .. }
-                | ShardRequest::Blocks(_)
-                | ShardRequest::Deletion { .. }
-                | ShardRequest::GroupChanges { .. }
-                | ShardRequest::Inventory(_) => Some(THIRD_LEVEL_SINCE),
-                ShardRequest::Directory { .. } => Some(FOURTH_LEVEL_SINCE),
-                _ => None,
-            },
-            _ => None,
-        }
+        self.spec().since
     }
 
     /// Encodes the request for a connection of wire `version`, unless that version lacks it.
     pub fn encode(&self, version: u16) -> Result<Bytes, OlderNode> {
-        if self.added_in().is_some_and(|since| version < since) {
+        if version < self.since() {
             return Err(OlderNode);
         }
         match version < REQUESTS_SINCE {
@@ -222,6 +149,7 @@ impl FeedEvent {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cluster::{ChannelRequest, ShardRequest};
     use crate::model::ids::{ChannelNumber, Epoch, Seq, ShardId};
 
     #[test]
@@ -238,7 +166,7 @@ mod tests {
             for version in [FIRST_VERSION, SECOND_LEVEL_SINCE] {
                 assert_eq!(request.encode(version), Err(OlderNode), "{request:?}");
             }
-            assert!(request.encode(PAGES_SINCE).is_ok());
+            assert!(request.encode(10).is_ok());
         }
     }
 

@@ -11,7 +11,7 @@ use super::{ClusterDecodeError, FIRST_VERSION, FeedEvent, codes, decode_at, enco
 use crate::model::code::Code;
 use crate::model::ids::{ChannelNumber, NodeId};
 
-pub(super) use requests::{decode_request, encode_request, knows};
+pub(super) use requests::{decode_request, encode_request};
 
 /// The numbers of its codes, in its order.
 const PLACES: [u16; 36] = [

@@ -7,14 +7,15 @@ use std::fs;
 
 use throng_protocol::cluster::events::webhook_shard;
 use throng_protocol::cluster::push::PushRequest;
+use throng_protocol::cluster::spec::{Feature, Route};
 use throng_protocol::cluster::*;
+use throng_protocol::code::Code;
 use throng_protocol::fair::{Flow, Priority};
 use throng_protocol::ids::{EdgeId, NodeId, ShardId};
 use throng_protocol::model::Level;
 use throng_protocol::placement::{ClusterMap, META_SHARD, PlacementKey};
 use throng_protocol::rate_limit::{Scope, Target};
 
-use super::classifiers;
 use super::sample::variants;
 use super::values::*;
 
@@ -58,37 +59,58 @@ fn every_request_has_its_recorded_properties() {
     assert_eq!(lines.len(), golden.lines().count(), "see {GOLDEN}");
 }
 
+#[test]
+fn a_feature_is_refused_below_its_cluster_version() {
+    let events = "events need cluster version 3, and this cluster is at 2; upgrade all nodes, then run `throng ctl upgrade finish`";
+    for (feature, text) in [
+        (Feature::CAPPED, CAPPED_UNSUPPORTED),
+        (Feature::PRESENCE, PRESENCE_UNSUPPORTED),
+        (Feature::EVENTS, events),
+    ] {
+        let (code, text) = (Code::NotSupported, text.to_owned());
+        assert_eq!(feature.check(Level::SECOND), Err(Refusal::Code { code, text }));
+        assert_eq!(feature.check(Level::THIRD), Ok(()));
+    }
+}
+
 fn properties(map: &ClusterMap, request: &Request) -> String {
+    let spec = request.spec();
     let peers = [
         (PeerId::Edge(EdgeId(1)), "edge"),
         (PeerId::Core(NodeId(1)), "core"),
         (PeerId::Admin, "admin"),
     ];
-    let peers = peers.map(|(peer, name)| {
-        if classifiers::permitted(peer, request) {
-            name
-        } else {
-            "-"
-        }
-    });
-    let route = classifiers::route(map, request).map_or_else(str::to_owned, |shard| shard_name(map, shard));
-    let bytes = classifiers::bytes_of(request);
+    let peers = peers.map(|(peer, name)| if spec.peers.contains(peer) { name } else { "-" });
+    let route = match spec.route {
+        Route::None => "none".to_owned(),
+        Route::Local => "local".to_owned(),
+        Route::Directories(..) => "split".to_owned(),
+        route => shard_name(map, route.shard(map).unwrap()),
+    };
     let notes = [
-        (!classifiers::changes(request)).then(|| "harmless".to_owned()),
-        classifiers::is_leaf(request).then(|| "leaf".to_owned()),
-        classifiers::acting_user(request).map(|(of, user)| format!("by {} in {}", user.0, of.group)),
-        classifiers::flow_of(request).map(|flow| flow_name(&flow)),
-        (bytes > 0).then(|| format!("{bytes} bytes")),
-        classifiers::gate(request).map(|gate| format!("{gate} 3")),
+        spec.is_harmless.then(|| "harmless".to_owned()),
+        spec.is_leaf.then(|| "leaf".to_owned()),
+        spec.acting_user()
+            .map(|(of, user)| format!("by {} in {}", user.0, of.group)),
+        spec.flow().map(|flow| flow_name(&flow)),
+        (spec.bytes > 0).then(|| format!("{} bytes", spec.bytes)),
+        spec.feature.map(feature_name),
     ];
     let notes: Vec<String> = notes.into_iter().flatten().collect();
-    let line = format!(
-        "wire {:<3} {:<16} route {route:<10} {}",
-        request.since(),
-        peers.join(" "),
-        notes.join("; ")
-    );
+    let (since, peers, notes) = (request.since(), peers.join(" "), notes.join("; "));
+    let line = format!("wire {since:<3} {peers:<16} route {route:<10} {notes}");
     line.trim_end().to_owned()
+}
+
+fn feature_name(feature: Feature) -> String {
+    let refusal = format!("{:?}", feature.refusal(None));
+    let name = refusal.split(['"', ';']).nth(1).unwrap();
+    let entry = if feature.is_checked_on_entry {
+        "on entry, "
+    } else {
+        ""
+    };
+    format!("{entry}{}", name.replace(" cluster version", ""))
 }
 
 fn shard_name(map: &ClusterMap, shard: ShardId) -> String {

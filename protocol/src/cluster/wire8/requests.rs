@@ -47,11 +47,6 @@ fn parts(request: &Request) -> (Option<u8>, Bytes, Bytes) {
     (place.copied(), first, request)
 }
 
-/// Whether the first release knows a request.
-pub(in super::super) fn knows(request: &Request) -> bool {
-    parts(request).0.is_some()
-}
-
 /// A request as the first release writes it; `None` for one that it does not know.
 pub(in super::super) fn encode_request(request: &Request) -> Option<Bytes> {
     let (place, first, request) = parts(request);

@@ -1,0 +1,366 @@
+//! The declaration of every request. A row begins with the first wire version and the allowed peers; [`Spec`] explains the rest.
+//!
+//! No match has a catch-all arm, so a new variant does not compile without a row. If a new field must not be dropped silently, the
+//! row requires the newer wire version when that field is set. `protocol/golden/requests.txt` lists the results.
+
+#![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
+
+use super::{ADMIN, ALL, CORE, EDGE, Feature, NOT_EDGE, Payer, Peers, Route, Spec};
+use crate::cluster::events::EventsRequest;
+use crate::cluster::inbox::InboxRequest;
+use crate::cluster::placement::META_SHARD;
+use crate::cluster::placement::PlacementKey::{Directory, Group, Session};
+use crate::cluster::push::{PushRequest, RecipientsRequest};
+use crate::cluster::{
+    AppsRequest, By, CappedRequest, Change, ChannelRequest, DeviceOperation, DeviceRequest, ErasureRequest,
+    FenceRequest, GroupRequest, InventoryRequest, LimitsRequest, MetaRequest, NodeRequest, NodesRequest,
+    NotifyRequest, ProfileRequest, Request, RuleChange, ShardRequest, UpgradeRequest, UserRequest,
+};
+use crate::model::Level;
+use crate::model::ids::{AppId, GroupId};
+use crate::model::limits::PAGE_BYTES_TARGET;
+use crate::model::rate_limit::Target;
+
+const META: Route<'_> = Route::Shard(META_SHARD);
+
+#[doc(hidden)]
+impl Feature {
+    pub const BULK_REMOVAL: Self = Self::new(Level::removes_in_bulk, "bulk removal needs");
+    pub const CAPPED: Self = Self::new(Level::caps_groups, "capped groups, direct chats and blocks need");
+    pub const DELIVERY: Self = Self::new(Level::stores_delivery_policies, "delivery policies need");
+    pub const EVENTS: Self = Self::new(Level::records_events, "events need").on_entry();
+    pub const LIST_INTERVALS: Self = Self::new(Level::stores_list_intervals, "list update intervals need");
+    pub const NOTIFY: Self = Self::new(Level::stores_notification_settings, "notification settings need");
+    pub const PRESENCE: Self = Self::new(Level::stores_delivery_policies, "presence needs");
+    pub const PROFILES: Self = Self::new(Level::stores_profiles, "profiles and app settings need").on_entry();
+    pub const PUSH: Self = Self::new(Level::supports_push, "push needs");
+    pub const RATE_LIMITS: Self = Self::new(Level::stores_rate_limits, "rate limits need").on_entry();
+}
+
+/// Edges act for users, who need their own permission in the group. The app itself uses the Server API of a core node.
+fn edge_if(is_for_user: bool) -> Peers {
+    if is_for_user { ALL } else { NOT_EDGE }
+}
+
+impl Request {
+    #[doc(hidden)]
+    pub fn spec(&self) -> Spec<'_> {
+        match self {
+            Self::Meta(request) => request.spec(),
+            Self::Group { app, group, request } => request.spec(app, group),
+            Self::Fence { app, group, request } => request.spec(app, group),
+            Self::Channel { shard, request, .. } => request.spec().to(Route::Shard(*shard)),
+            Self::Shard { shard, request } => request.spec().to(Route::Shard(*shard)),
+            Self::User(request) => request.spec(),
+            Self::Node(request) => request.spec(),
+            Self::Erasure(request) => request.spec().to(META),
+            Self::Profile(request) => request.spec(),
+            Self::Limits(request) => request.spec().to(META),
+            Self::Notify(request) => request.spec(),
+            Self::Devices(request) => request.spec(),
+            Self::Push(request) => request.spec(),
+            Self::Events(request) => request.spec(),
+        }
+    }
+}
+
+impl MetaRequest {
+    fn spec(&self) -> Spec<'_> {
+        let row = Spec::control;
+        match self {
+            Self::Map | Self::App { .. } => row(1, ALL).to(META),
+            Self::ApiKeys { .. } => row(1, NOT_EDGE).to(META),
+            Self::PutApp { .. } | Self::AddApiKey { .. } | Self::RemoveApiKey { .. } => row(1, ADMIN),
+            Self::Apps(AppsRequest::TokenKeys { .. }) => row(11, ALL),
+            Self::Apps(AppsRequest::List { .. } | AppsRequest::Change { .. }) => row(11, ADMIN),
+        }
+    }
+}
+
+impl GroupRequest {
+    fn spec<'a>(&self, app: &'a AppId, group: &'a GroupId) -> Spec<'a> {
+        let row = |since, peers| Spec::new(since, peers).at(Group(app, group));
+        let read = |since, peers| row(since, peers).harmless();
+        match self {
+            Self::CreateGroup { .. } => row(1, ALL),
+            Self::CreateChannel { by, private, .. } => row(1, edge_if(by.is_some() && !private)).by(*by),
+            Self::Join { number, .. } => row(1, ALL).by(Some(*number)),
+            Self::JoinAll { .. } => row(1, NOT_EDGE),
+            Self::Leave { number } => row(1, ALL).by(Some(*number)).moderation(),
+            Self::Grant { number, .. } => read(1, ALL).by(Some(*number)).leaf(),
+            Self::Channel { .. } => read(1, ALL).leaf(),
+            Self::Info | Self::Members { .. } | Self::Channels { .. } => row(1, NOT_EDGE),
+            Self::Roles | Self::ReadAccess { .. } => row(1, NOT_EDGE),
+            Self::Extent { .. } | Self::MembersAmong { .. } => read(1, ALL),
+            Self::Accessible { number, .. } => read(1, ALL).by(Some(*number)),
+            Self::MemberChannels { number, .. } => read(1, ALL).by(Some(*number)),
+            Self::Membership { number, .. } => read(9, ALL).by(Some(*number)),
+            Self::ListMembers { by, .. } | Self::VisibleMembers { by, .. } => read(11, ALL).by(Some(*by)),
+            Self::Departed { .. } => read(11, ALL),
+            Self::Delivery { .. } => read(11, ALL).needs(Feature::DELIVERY).paid(Payer::None),
+            Self::SetDelivery { .. } => row(11, NOT_EDGE).needs(Feature::DELIVERY),
+            Self::SetPresence { .. } => row(11, NOT_EDGE).needs(Feature::PRESENCE),
+            Self::Capped(request) => match **request {
+                CappedRequest::Create { .. } | CappedRequest::SetCap(_) => row(11, NOT_EDGE),
+                CappedRequest::OpenDirect(_) | CappedRequest::SetBlock { .. } => row(11, ALL),
+            }
+            .needs(Feature::CAPPED),
+        }
+    }
+}
+
+impl FenceRequest {
+    #[doc(hidden)]
+    pub fn spec<'a>(&self, app: &'a AppId, group: &'a GroupId) -> Spec<'a> {
+        let row = |since, peers| Spec::new(since, peers).at(Group(app, group));
+        match self {
+            Self::Kick { by, .. } | Self::Mute { by, .. } => row(1, edge_if(by.is_some())).moderation(),
+            Self::ArchiveChannel { .. } | Self::SetRetention { .. } => row(1, NOT_EDGE),
+            Self::PutRole { .. } | Self::RemoveRole { .. } | Self::AssignRoles { .. } => row(1, NOT_EDGE),
+            Self::ChangeAccess { .. } | Self::SetLimits { .. } => row(1, NOT_EDGE),
+            Self::SetListInterval { .. } => row(11, NOT_EDGE).needs(Feature::LIST_INTERVALS),
+            Self::Remove { .. } => row(11, NOT_EDGE).needs(Feature::BULK_REMOVAL),
+        }
+    }
+}
+
+impl ChannelRequest {
+    fn spec(&self) -> Spec<'_> {
+        let read = |since, peers, grant| Spec::new(since, peers).harmless().paid(Payer::holder(grant));
+        match self {
+            // Without a grant, an edge repairs a gap in a feed, and authorizes the readers itself.
+            Self::Page { grant, limit, .. } => read(1, ALL, grant.as_ref()).page(*limit as usize),
+            Self::Changes { grant, .. } | Self::Versions { grant, .. } => read(1, ALL, Some(grant)),
+            Self::Sent { grant, .. } => read(1, ALL, Some(grant)),
+            Self::Expansion { grant, .. } => read(1, edge_if(grant.is_some()), grant.as_ref()),
+            Self::Messages { grant, seqs, .. } => {
+                read(1, edge_if(grant.is_some()), grant.as_ref()).page(seqs.len())
+            }
+            // It has had its turn in the edge's history cache.
+            Self::Stretch { .. } => read(10, ALL, None).bytes(PAGE_BYTES_TARGET),
+        }
+    }
+}
+
+impl ShardRequest {
+    fn spec(&self) -> Spec<'_> {
+        let row = Spec::new;
+        let read = |since, peers| row(since, peers).harmless();
+        let send = |since, by| row(since, edge_if(matches!(by, &By::Member(_)))).paid(Payer::sender(by));
+        match self {
+            Self::Append(append) => {
+                let options = append.qualities.as_deref();
+                let bytes = append.body.len() + options.map_or(0, |kept| kept.push_text.len());
+                let is_low = options.is_some_and(|kept| kept.said.low);
+                send(1, &append.by).bytes(bytes).low_if(is_low)
+            }
+            Self::Change(change) => match &change.change.said {
+                Change::Modify { body, .. } => send(1, &change.by).bytes(body.len()),
+                Change::Recall | Change::Delete | Change::Expand { .. } => send(1, &change.by),
+            },
+            Self::Signal(signal) => send(1, &signal.by).low_if(signal.content.low),
+            // A repeated report changes nothing, and its verdicts are in the reply.
+            Self::Typing(report) => {
+                let grant = report.typists.first().and_then(|typist| typist.grant.as_ref());
+                read(11, ALL).paid(Payer::holder(grant)).low_if(true)
+            }
+            Self::Groups { app, .. } => row(1, NOT_EDGE).paid(Payer::App(app)),
+            Self::Mentions { grant, .. } => read(1, ALL).paid(Payer::Grant(grant)),
+            Self::Memberships { app, .. } => read(9, ALL).paid(Payer::App(app)),
+            Self::Unread { groups } => read(9, ALL).paid(Payer::holder(groups.first().map(|of| &of.grant))),
+            Self::Read { .. } | Self::News { .. } | Self::GroupNews { .. } => row(9, ALL),
+            Self::Listed { .. } => row(9, NOT_EDGE).leaf(),
+            Self::Pages { .. } => read(10, ALL),
+            Self::Deletion { app, .. } => row(11, NOT_EDGE).paid(Payer::App(app)),
+            Self::GroupChanges { .. } => read(11, ALL),
+            Self::Presence { .. } => read(11, ALL).needs(Feature::PRESENCE),
+            Self::Blocks(query) => read(11, ALL).needs(Feature::CAPPED).paid(Payer::App(&query.app)),
+            Self::Inventory(
+                InventoryRequest::Deleted { .. } | InventoryRequest::Issued | InventoryRequest::Logs { .. },
+            ) => row(11, NOT_EDGE).leaf(),
+            Self::Inbox(request) => match &**request {
+                InboxRequest::Store { .. } => row(11, CORE).leaf(),
+                InboxRequest::Read { app, .. } => row(11, ALL).leaf().paid(Payer::App(app)),
+                InboxRequest::Missed { ranges, .. } => {
+                    let payer = Payer::holder(ranges.first().map(|range| &range.grant));
+                    row(11, ALL).leaf().paid(payer).page(ranges.len())
+                }
+            },
+            Self::Directory { app, .. } => row(12, NOT_EDGE).paid(Payer::App(app)),
+        }
+    }
+}
+
+impl UserRequest {
+    fn spec(&self) -> Spec<'_> {
+        let row = Spec::new;
+        let read = |since, peers| row(since, peers).harmless();
+        match self {
+            // Issuing a number counts as a read: a name gets the same one in every attempt.
+            Self::Number { app, user } => read(1, ALL).at(Directory(app, user)),
+            Self::Arrive { app, .. } => read(9, ALL).paid(Payer::App(app)),
+            Self::Numbers { app, users } => {
+                let route = Route::Directories(app, users);
+                read(11, NOT_EDGE).to(route).paid(Payer::App(app))
+            }
+            Self::KnownNumber { app, user } => read(1, ALL).at(Directory(app, user)),
+            Self::Hide { grant, .. } => row(1, ALL).paid(Payer::Grant(grant)),
+            Self::Hidden { grant, .. } => read(1, ALL).paid(Payer::Grant(grant)),
+            Self::Online { app, .. } => read(9, ADMIN).paid(Payer::App(app)),
+            Self::Reads { app, user, .. } => read(9, ALL).at(Session(app, user)),
+            Self::ReadAll { app, .. } => row(9, ALL).paid(Payer::App(app)),
+            Self::Keep { grant, .. } => row(9, ALL).paid(Payer::Grant(grant)),
+            Self::Draft { grant, .. } => read(9, ALL).paid(Payer::Grant(grant)),
+        }
+    }
+}
+
+impl NodeRequest {
+    fn spec(&self) -> Spec<'_> {
+        use {NodesRequest as N, UpgradeRequest as U};
+        let row = Spec::control;
+        match self {
+            Self::Status => row(1, ADMIN),
+            Self::Deliver { .. } | Self::LeaseNumbers { .. } => row(1, CORE).leaf(),
+            Self::DeliverBatch { .. } => row(11, CORE).leaf(),
+            Self::Clock => row(1, EDGE | CORE).leaf(),
+            Self::Leads => row(9, EDGE | ADMIN),
+            Self::Leaders { .. } => row(9, ADMIN),
+            Self::StartDigest { .. } | Self::Digest { .. } | Self::RecordBackup => row(11, ADMIN),
+            Self::GrantLifetime => row(11, EDGE | ADMIN),
+            Self::Upgrade(U::Level) => row(9, ALL),
+            Self::Upgrade(U::Look | U::Hold { .. }) => row(9, CORE),
+            Self::Upgrade(U::Survey { .. } | U::Finish { .. }) => row(9, ADMIN),
+            Self::Upgrade(U::FinishWithout { .. }) => row(11, ADMIN),
+            Self::Nodes(N::Look) => row(9, NOT_EDGE),
+            Self::Nodes(N::MapVersion) => row(9, CORE),
+            Self::Nodes(N::Drain | N::Survey | N::Change { .. }) => row(9, ADMIN),
+            Self::Nodes(N::Directory | N::Placement | N::Shards { .. }) => row(11, ADMIN),
+            Self::Nodes(N::NextGeneration { .. } | N::MayForm(_) | N::MayDelete { .. }) => row(11, CORE),
+        }
+    }
+}
+
+impl ErasureRequest {
+    fn spec(&self) -> Spec<'_> {
+        let row = Spec::control;
+        match self {
+            Self::Begin { .. } | Self::Status { .. } => row(11, NOT_EDGE),
+            Self::Notices { .. } => row(11, ALL),
+            Self::Step { .. } | Self::LogReleased { .. } => row(11, CORE).leaf(),
+        }
+    }
+}
+
+impl ProfileRequest {
+    #[doc(hidden)]
+    pub fn spec(&self) -> Spec<'_> {
+        let row = |since, peers| Spec::new(since, peers).needs(Feature::PROFILES);
+        let read = |since, peers| row(since, peers).harmless();
+        match self {
+            Self::Users { shard, app, .. } => read(11, ALL).to(Route::Shard(*shard)).paid(Payer::App(app)),
+            Self::SetUser { app, user, by, .. } => row(11, edge_if(by.is_some())).at(Directory(app, user)),
+            Self::Group { app, group, by, .. } => {
+                read(11, edge_if(by.is_some())).at(Group(app, group)).by(*by)
+            }
+            Self::SetHeading { app, group, by, .. } => {
+                row(11, edge_if(by.is_some())).at(Group(app, group)).by(*by)
+            }
+            Self::Changes { shard, .. } => read(11, ALL).to(Route::Shard(*shard)),
+            Self::Settings { .. } => read(11, NOT_EDGE).to(META).leaf(),
+            Self::SetSettings { .. } => row(11, NOT_EDGE).to(META),
+        }
+    }
+}
+
+impl LimitsRequest {
+    fn spec(&self) -> Spec<'_> {
+        let row = |since, peers| Spec::control(since, peers).needs(Feature::RATE_LIMITS);
+        match self {
+            Self::Poll { .. } => row(11, ALL),
+            Self::List { .. } | Self::Get { .. } => row(11, NOT_EDGE),
+            Self::Change { changes, .. } if changes.iter().any(is_for_operators) => row(11, ADMIN),
+            Self::Change { .. } => row(11, NOT_EDGE),
+            Self::Top { .. } => row(11, ADMIN),
+            Self::Report { .. } => row(11, EDGE),
+        }
+    }
+}
+
+fn is_for_operators(change: &RuleChange) -> bool {
+    match change {
+        RuleChange::Set(named) => matches!(named.rule.target, Target::Operator(_)),
+        RuleChange::Remove { target, .. } => matches!(target, Target::Operator(_)),
+        RuleChange::RemoveGroup(_) | RuleChange::RemoveChannel(_) => false,
+    }
+}
+
+impl NotifyRequest {
+    pub(crate) fn spec(&self) -> Spec<'_> {
+        let row = |since, peers| Spec::new(since, peers).needs(Feature::NOTIFY);
+        let read = |since, peers| row(since, peers).harmless();
+        match self {
+            Self::Defaults { app, group, by, .. } => {
+                read(11, edge_if(by.is_some())).at(Group(app, group)).by(*by)
+            }
+            Self::SetDefault { app, group, by, .. } => {
+                row(11, edge_if(by.is_some())).at(Group(app, group)).by(*by)
+            }
+            Self::AppDefaults { .. } => read(11, ALL).to(META),
+            Self::Settings { app, user, .. } => read(11, ALL).at(Session(app, user)),
+            Self::Change { app, user, .. } => row(11, ALL).at(Session(app, user)),
+        }
+    }
+}
+
+impl DeviceRequest {
+    fn spec(&self) -> Spec<'_> {
+        let row = |since, peers| Spec::new(since, peers).at(Session(&self.app, &self.user));
+        match self.operation {
+            DeviceOperation::Register { issued_ms, .. } => row(11, edge_if(issued_ms.is_some())),
+            DeviceOperation::List => row(11, ALL).harmless(),
+            DeviceOperation::Remove { .. } => row(11, ALL),
+            DeviceOperation::SignOut | DeviceOperation::Unregister { .. } => row(11, NOT_EDGE),
+        }
+    }
+}
+
+impl PushRequest {
+    #[doc(hidden)]
+    pub fn spec(&self) -> Spec<'_> {
+        let row = |since, peers| Spec::control(since, peers).needs(Feature::PUSH);
+        match self {
+            Self::Poll { shard, .. }
+            | Self::Messages { shard, .. }
+            | Self::Numbers { shard, .. }
+            | Self::Followers { shard, .. }
+            | Self::Recipients(RecipientsRequest { shard, .. })
+            | Self::Claim { shard }
+            | Self::Rounds { shard, .. }
+            | Self::Save { shard, .. } => row(11, NOT_EDGE).to(Route::Shard(*shard)),
+            Self::WorkerStatus { shard, .. } => row(11, NOT_EDGE).to(Route::Shard(*shard)).leaf(),
+            Self::Apps { .. } | Self::Pause { .. } | Self::Status { .. } => row(11, NOT_EDGE).to(META),
+            Self::Policy { app, group, .. } => match group {
+                Some(group) => row(11, NOT_EDGE).to(Route::Key(Group(app, group))),
+                None => row(11, NOT_EDGE).to(META),
+            },
+            Self::Members { app, group, .. } => row(11, NOT_EDGE).to(Route::Key(Group(app, group))),
+            Self::Explain { app, group, .. } => row(11, NOT_EDGE).to(Route::Key(Group(app, group))),
+            Self::Test { app, user, .. } => row(11, NOT_EDGE).to(Route::Key(Directory(app, user))),
+        }
+    }
+}
+
+impl EventsRequest {
+    #[doc(hidden)]
+    pub fn spec(&self) -> Spec<'_> {
+        let row = |since, peers| Spec::control(since, peers).needs(Feature::EVENTS);
+        match self {
+            Self::Overview | Self::ActiveWebhooks => row(11, NOT_EDGE).to(Route::Local),
+            Self::IsRecording { shard, .. } => row(11, NOT_EDGE).to(Route::Shard(*shard)),
+            Self::Read { shard, .. } => row(11, NOT_EDGE).to(Route::Shard(*shard)),
+            Self::Webhooks { app, .. } => row(11, NOT_EDGE).to(Route::Webhooks(app)),
+            Self::ChangeWebhook { app, .. } => row(11, NOT_EDGE).to(Route::Webhooks(app)),
+        }
+    }
+}
