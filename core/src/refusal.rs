@@ -21,6 +21,22 @@ pub(crate) fn accepted(reply: throng_state::Reply) -> Result<throng_state::Reply
     }
 }
 
+/// Checks the reply to a command that returns no data.
+pub(crate) fn done(reply: throng_state::Reply) -> Result<(), Refusal> {
+    match reply {
+        throng_state::Reply::Done => Ok(()),
+        other => Err(unexpected(&other)),
+    }
+}
+
+/// The refusal in a query's negative [`Verdict`](throng_state::Verdict).
+pub(crate) fn denied(reply: throng_state::Reply) -> Refusal {
+    match accepted(reply) {
+        Ok(other) => unexpected(&other),
+        Err(refusal) => refusal,
+    }
+}
+
 /// Logs a state machine reply that does not match its command, and returns an internal error.
 pub(crate) fn unexpected(reply: &throng_state::Reply) -> Refusal {
     tracing::error!(?reply, "the state machine's reply does not match its command");

@@ -14,7 +14,7 @@ use throng_state::command::{CappedChange, CappedCommand, Command, ManagementComm
 use throng_state::{Reply as StateReply, query};
 
 use super::{Context, fences, incarnation, joins, list_notifier, management, profiles, upgrade};
-use crate::refusal::{refused, unexpected};
+use crate::refusal::{denied, refused, unexpected};
 use crate::shard::replica::Replica;
 
 pub(super) async fn execute(ctx: &Context, peer: PeerId, of: GroupRef<'_>, request: CappedRequest) -> Answer {
@@ -93,11 +93,10 @@ async fn open(ctx: &Context, replica: &Replica, of: GroupRef<'_>, pair: UserPair
         let text = "only the app's back end may open direct chats; it can enable `direct_chats` with `PATCH /v1/settings`";
         return Err(refused(Code::Forbidden, text));
     }
-    let (info, created) = match replica.read(|view| query::direct_chat(view, of, &pair, by_user))? {
-        Ok(Some(info)) => (info, false),
-        Ok(None) => create(ctx, replica, of, &pair, by_user).await?,
-        Err(StateReply::Refused { code, text }) => return Err(refused(code, text)),
-        Err(other) => return Err(unexpected(&other)),
+    let found = replica.read(|view| query::direct_chat(view, of, &pair, by_user))?;
+    let (info, created) = match found.map_err(denied)? {
+        Some(info) => (info, false),
+        None => create(ctx, replica, of, &pair, by_user).await?,
     };
     // The roster precedes the channel in the outbox.
     management::await_open(replica, info.clone()).await?;

@@ -13,14 +13,14 @@ use throng_protocol::model::Level;
 use throng_protocol::placement::PlacementKey;
 use throng_state::command::{Command, SessionCommand};
 use throng_state::devices::{DeviceChange, DeviceCommand, Registration};
-use throng_state::{Reply as StateReply, query};
+use throng_state::query;
 use tokio::time::{sleep, timeout};
 
 use super::Context;
 use super::erasure::propose_unless_idle;
 use super::upgrade::settled_level;
 use crate::limits::{TOKEN_CLAIM_PAUSE_MAX, TOKEN_CLAIM_PAUSE_MIN, TOKEN_CLAIM_TIMEOUT};
-use crate::refusal::{refused, unexpected};
+use crate::refusal::{done, refused};
 use crate::shard::replica::Replica;
 
 pub(super) async fn execute(ctx: &Context, request: DeviceRequest) -> Answer {
@@ -169,10 +169,8 @@ impl UserDevices<'_> {
             proposed_ms: self.ctx.cluster.now_ms(),
             change,
         });
-        match propose_unless_idle(&self.replica, Command::Session(command)).await? {
-            StateReply::Done => Ok(Reply::Done),
-            other => Err(unexpected(&other)),
-        }
+        done(propose_unless_idle(&self.replica, Command::Session(command)).await?)?;
+        Ok(Reply::Done)
     }
 }
 

@@ -8,11 +8,11 @@ use throng_protocol::ids::{ChannelNumber, Epoch, Seq};
 use throng_protocol::limits::HIDDEN_SEQS_MAX;
 use throng_protocol::placement::PlacementKey;
 use throng_state::command::{Command, SessionCommand};
-use throng_state::{Reply as StateReply, query};
+use throng_state::query;
 
 use super::Context;
 use super::authorization::claims;
-use crate::refusal::{refused, unexpected};
+use crate::refusal::{done, refused};
 use crate::shard::replica::Replica;
 
 /// Hides messages of a channel from the holder of a grant.
@@ -39,13 +39,9 @@ pub(super) async fn hide(
         seqs,
         inbox: Some((number, claims.group)),
     };
-    match replica.propose(Command::Session(command)).await? {
-        StateReply::Done => {
-            ctx.presence.notify_list_changed(replica.shard(), &[number]);
-            Ok(Reply::Done)
-        }
-        other => Err(unexpected(&other)),
-    }
+    done(replica.propose(Command::Session(command)).await?)?;
+    ctx.presence.notify_list_changed(replica.shard(), &[number]);
+    Ok(Reply::Done)
 }
 
 /// What the holder of a grant has hidden of a channel after a place.

@@ -8,7 +8,7 @@ use throng_state::command::{Command, MetaCommand};
 use throng_state::{Reply as StateReply, query};
 
 use super::Context;
-use crate::refusal::{refused, unexpected};
+use crate::refusal::{done, refused, unexpected};
 
 /// Carries out what is asked of the map, of apps and of their keys.
 pub(super) async fn execute(ctx: &Context, request: MetaRequest) -> Answer {
@@ -48,10 +48,8 @@ async fn change(ctx: &Context, command: MetaCommand) -> Answer {
     // A new cluster has its initial version only once it has a map.
     ctx.cluster.state()?;
     let meta = ctx.cluster.replica(META_SHARD)?;
-    match meta.propose(Command::Meta(command)).await? {
-        StateReply::Done => Ok(Reply::Done),
-        other => Err(unexpected(&other)),
-    }
+    done(meta.propose(Command::Meta(command)).await?)?;
+    Ok(Reply::Done)
 }
 
 /// Records the time of a completed backup. Older cluster versions cannot store it, which must not fail the backup.

@@ -18,12 +18,11 @@ use throng_protocol::placement::{META_SHARD, PlacementKey};
 use throng_state::command::{
     ChangeNotifySettings, Command, ManagementCommand, SessionCommand, SetNotifyDefault,
 };
-use throng_state::{Reply as StateReply, Verdict, query};
+use throng_state::{Verdict, query};
 use tokio::task::yield_now;
 
-use super::erasure::propose_unless_idle;
 use super::{Context, upgrade};
-use crate::refusal::{accepted, refused, unexpected};
+use crate::refusal::{denied, refused};
 use crate::shard::replica::Replica;
 
 /// The groups whose settings are read between two yields. A read blocks `apply`, and a record has up to 20 KB.
@@ -127,7 +126,7 @@ async fn set_default(ctx: &Context, set: SetNotifyDefault) -> Answer {
     let (app, group) = (&set.app, &set.group);
     let replica = ctx.cluster.group_replica(app, group)?;
     let command = Command::Management(ManagementCommand::SetNotifyDefault(set.clone()));
-    write(ctx, &replica, command).await?;
+    upgrade::commit(ctx, &replica, Feature::NOTIFY, command).await?;
     let of = GroupRef { app, group };
     answer(replica.read(|view| query::defaults_for(view, of, set.channel.as_ref(), None))?)
 }
@@ -167,20 +166,10 @@ async fn change_settings(
         change,
         proposed_ms: ctx.cluster.now_ms(),
     });
-    write(ctx, &replica, Command::Session(command)).await?;
+    upgrade::commit(ctx, &replica, Feature::NOTIFY, Command::Session(command)).await?;
     // Also without a change: an earlier attempt may have been cancelled after it had proposed the command.
     ctx.presence.notify_list_changed(shard, &[number]);
     Ok(Reply::Done)
-}
-
-/// Commits a command, unless it would be refused or change nothing.
-async fn write(ctx: &Context, replica: &Replica, command: Command) -> Result<(), Refusal> {
-    replica.linearize().await?;
-    upgrade::require(ctx, replica, Feature::NOTIFY)?;
-    match propose_unless_idle(replica, command).await? {
-        StateReply::Done => Ok(()),
-        other => Err(unexpected(&other)),
-    }
 }
 
 fn session_shard(ctx: &Context, app: &AppId, user: &UserId) -> Result<Option<ShardId>, Refusal> {
@@ -190,10 +179,7 @@ fn session_shard(ctx: &Context, app: &AppId, user: &UserId) -> Result<Option<Sha
 }
 
 fn answer(verdict: Verdict<NotifyReply>) -> Answer {
-    match verdict {
-        Ok(found) => Ok(reply(found)),
-        Err(other) => Err(unexpected(&accepted(other)?)),
-    }
+    verdict.map(reply).map_err(denied)
 }
 
 fn reply(reply: NotifyReply) -> Reply {

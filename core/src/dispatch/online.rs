@@ -6,12 +6,12 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, GroupId, GroupRef, ShardId, UserId, UserNumber};
 use throng_protocol::limits::ONLINE_USERS_MAX;
 use throng_protocol::placement::{PlacementKey, Plane};
-use throng_state::command::ManagementCommand;
+use throng_state::command::{Command, ManagementCommand};
 use throng_state::query;
 
-use super::{Context, delivery, upgrade};
+use super::{Context, upgrade};
 use crate::limits::PRESENCE_GRACE;
-use crate::refusal::{accepted, refused, unexpected};
+use crate::refusal::{denied, refused};
 
 /// The edges at which a user has sessions, which the leader of the user's session shard has heard. A node that has led it
 /// for less than a moment may not have heard all of them yet.
@@ -49,17 +49,16 @@ pub(super) async fn visible_members(
     let replica = ctx.cluster.group_replica(app, group)?;
     replica.linearize().await?;
     upgrade::require(ctx, &replica, Feature::PRESENCE)?;
-    match replica.read(|view| query::visible_members(view, GroupRef { app, group }, by, users))? {
-        Ok((version, members)) => Ok(Reply::MembersAmong { version, members }),
-        Err(refusal) => Err(unexpected(&accepted(refusal)?)),
-    }
+    let verdict = replica.read(|view| query::visible_members(view, GroupRef { app, group }, by, users))?;
+    let (version, members) = verdict.map_err(denied)?;
+    Ok(Reply::MembersAmong { version, members })
 }
 
 /// Sets whether a group's members may query each other's presence.
 pub(super) async fn set_visible(ctx: &Context, app: AppId, group: GroupId, visible: bool) -> Answer {
     let replica = ctx.cluster.group_replica(&app, &group)?;
-    let command = ManagementCommand::SetPresence { app, group, visible };
-    delivery::write(ctx, &replica, command, Feature::PRESENCE).await?;
+    let command = Command::Management(ManagementCommand::SetPresence { app, group, visible });
+    upgrade::commit(ctx, &replica, Feature::PRESENCE, command).await?;
     Ok(Reply::Done)
 }
 

@@ -3,12 +3,12 @@
 use throng_protocol::cluster::{Answer, Grant, GrantClaims, KeepChange, Reply, RowChange};
 use throng_protocol::ids::{ChannelId, ChannelNumber, UserRef};
 use throng_state::command::{Command, SessionCommand};
-use throng_state::{Reply as StateReply, query};
+use throng_state::query;
 
 use super::Context;
 use super::hidden::session_of;
 use super::unread::require_unread_support;
-use crate::refusal::unexpected;
+use crate::refusal::done;
 
 /// Changes what the holder of a grant keeps of a channel.
 pub(super) async fn keep(
@@ -34,23 +34,19 @@ pub(super) async fn keep(
         change,
         inbox: Some((number, group.clone())),
     };
-    match replica.propose(Command::Session(command)).await? {
-        StateReply::Done => {
-            match name {
-                Some(name) => {
-                    let row = RowChange {
-                        user: number,
-                        channel: (group, name),
-                        read: None,
-                    };
-                    ctx.presence.notify_rows_changed(replica.shard(), &[row]);
-                }
-                None => ctx.presence.notify_list_changed(replica.shard(), &[number]),
-            }
-            Ok(Reply::Done)
+    done(replica.propose(Command::Session(command)).await?)?;
+    match name {
+        Some(name) => {
+            let row = RowChange {
+                user: number,
+                channel: (group, name),
+                read: None,
+            };
+            ctx.presence.notify_rows_changed(replica.shard(), &[row]);
         }
-        other => Err(unexpected(&other)),
+        None => ctx.presence.notify_list_changed(replica.shard(), &[number]),
     }
+    Ok(Reply::Done)
 }
 
 /// What the holder of a grant has begun to write in a channel.

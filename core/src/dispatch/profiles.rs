@@ -12,7 +12,7 @@ use throng_state::command::{Command, ManagementCommand, MetaCommand, SetHeading,
 use throng_state::{Reply as StateReply, query};
 
 use super::{Context, forward, upgrade, user_numbers};
-use crate::refusal::{refused, unexpected};
+use crate::refusal::{denied, refused, unexpected};
 use crate::shard::replica::Replica;
 
 pub(super) async fn execute(ctx: &Context, request: ProfileRequest) -> Answer {
@@ -30,11 +30,9 @@ pub(super) async fn execute(ctx: &Context, request: ProfileRequest) -> Answer {
         } => {
             require_batch(channels.len(), CHANNEL_PROFILES_MAX)?;
             let (app, group) = (&app, &group);
-            match replica.read(|view| query::group_profile(view, GroupRef { app, group }, by, &channels))? {
-                Ok(reply) => reply,
-                Err(StateReply::Refused { code, text }) => return Err(refused(code, text)),
-                Err(other) => return Err(unexpected(&other)),
-            }
+            let verdict =
+                replica.read(|view| query::group_profile(view, GroupRef { app, group }, by, &channels))?;
+            verdict.map_err(denied)?
         }
         ProfileRequest::Changes { after, .. } => {
             ProfileReply::Changes(replica.read(|view| query::profile_changes(view, after))?)

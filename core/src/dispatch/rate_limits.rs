@@ -9,11 +9,11 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::AppId;
 use throng_protocol::placement::{META_SHARD, Plane};
 use throng_state::command::{Command, MetaCommand};
-use throng_state::{ApplyError, Reply as StateReply, View, query};
+use throng_state::{ApplyError, View, query};
 
 use super::Context;
 use super::erasure::propose_unless_idle;
-use crate::refusal::{refused, unexpected};
+use crate::refusal::{done, refused};
 use crate::shard::replica::Replica;
 
 /// Most rules in the reply to a poll: less than 1 MB.
@@ -109,13 +109,6 @@ async fn change(meta: &Replica, app: AppId, changes: Vec<RuleChange>) -> Result<
     meta.linearize().await?;
     Feature::RATE_LIMITS.check(meta.level()?)?;
     // Every deletion of a group or channel removes its rules, and most have none.
-    match propose_unless_idle(
-        meta,
-        Command::Meta(MetaCommand::ChangeRateLimits { app, changes }),
-    )
-    .await?
-    {
-        StateReply::Done => Ok(()),
-        other => Err(unexpected(&other)),
-    }
+    let command = Command::Meta(MetaCommand::ChangeRateLimits { app, changes });
+    done(propose_unless_idle(meta, command).await?)
 }

@@ -6,12 +6,12 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, ShardId};
 use throng_protocol::placement::Plane;
 use throng_protocol::rate_limit::Kind;
-use throng_state::{Reply as StateReply, query};
+use throng_state::query;
 
 use super::Context;
 use super::authorization::writer;
 use crate::cluster::rate_limits::Demand;
-use crate::refusal::{refused, unexpected};
+use crate::refusal::{denied, refused};
 use crate::shard::replica::Replica;
 
 /// Forwards a signal to the lanes that follow its channel or group, or to those of the users it names.
@@ -75,7 +75,7 @@ async fn to_followers(ctx: &Context, replica: &Replica, signal: Signal) -> Answe
         return Ok(Reply::Done);
     }
     let judged = replica.read(|view| query::signal(view, channel, &claims, now_ms))?;
-    let fenced = judged.map_err(refusal)?;
+    let fenced = judged.map_err(denied)?;
     admit(ctx, &claims, channel, is_copy)?;
     let signal = to_feed_signal(id, channel, claims, now_ms, fenced, content);
     let dropped = match channel {
@@ -102,7 +102,7 @@ fn admit(
 /// Refuses a sender whose grant alone forbids signals.
 fn check_grant(replica: &Replica, claims: &GrantClaims, now_ms: u64) -> Result<(), Refusal> {
     let judged = replica.read(|view| query::signal_by_grant(view, claims, now_ms))?;
-    judged.map_err(refusal)
+    judged.map_err(denied)
 }
 
 /// A signal as edges get it.
@@ -129,13 +129,4 @@ fn count_forwarded(ctx: &Context, dropped: u64) -> Reply {
     ctx.cluster.counters().signals.inc();
     ctx.cluster.counters().signals_dropped.inc_by(dropped);
     Reply::Done
-}
-
-pub(super) fn refusal(reply: StateReply) -> Refusal {
-    match reply {
-        StateReply::Refused { code, text } => refused(code, text),
-        StateReply::GrantStale => Refusal::GrantStale,
-        StateReply::NoAccess => Refusal::NoAccess,
-        other => unexpected(&other),
-    }
 }

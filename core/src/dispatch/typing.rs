@@ -10,9 +10,8 @@ use throng_state::query;
 
 use super::Context;
 use super::authorization::writer;
-use super::signal::refusal;
 use crate::feed::Typing;
-use crate::refusal::refused;
+use crate::refusal::{denied, refused};
 use crate::shard::replica::Replica;
 
 /// Records an edge's report, and returns a verdict for each typist.
@@ -79,7 +78,7 @@ fn authorize(
         signal,
         sent_ms: now_ms,
     };
-    Ok((verdict.map_err(refusal)?, typing))
+    Ok((verdict.map_err(denied)?, typing))
 }
 
 fn record(ctx: &Context, channel: (ShardId, ChannelNumber), fenced: u64, signals: Vec<(u16, Typing)>) {

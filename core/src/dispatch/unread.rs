@@ -18,7 +18,7 @@ use tokio::task::yield_now;
 use super::Context;
 use super::authorization::{claims, outdated, read_refusal};
 use super::notifications::read_settings;
-use crate::refusal::{refused, unexpected};
+use crate::refusal::{done, refused, unexpected};
 use crate::shard::replica::Replica;
 
 /// Channels whose places are read before others have a turn: less than a millisecond.
@@ -115,13 +115,9 @@ pub(super) async fn mark_all_read(
             .into_iter()
             .collect(),
     };
-    match replica.propose(Command::Session(command)).await? {
-        StateReply::Done => {
-            ctx.presence.notify_list_changed(shard, &[number]);
-            Ok(Reply::Done)
-        }
-        other => Err(unexpected(&other)),
-    }
+    done(replica.propose(Command::Session(command)).await?)?;
+    ctx.presence.notify_list_changed(shard, &[number]);
+    Ok(Reply::Done)
 }
 
 /// Refuses while the shard is on the first level, which knows of no reading.

@@ -4,10 +4,12 @@ use throng_protocol::cluster::spec::Feature;
 use throng_protocol::cluster::{Answer, Refusal, Reply, UpgradeReply, UpgradeRequest};
 use throng_protocol::code::Code;
 use throng_protocol::model::Level;
+use throng_state::Command;
 
 use super::Context;
+use super::erasure::propose_unless_idle;
 use crate::cluster::levels;
-use crate::refusal::refused;
+use crate::refusal::{done, refused};
 use crate::shard::replica::Replica;
 
 pub(super) async fn execute(ctx: &Context, request: UpgradeRequest) -> Answer {
@@ -41,6 +43,18 @@ async fn hold(ctx: &Context, level: u16) -> Result<UpgradeReply, Refusal> {
         )
     })?;
     Ok(UpgradeReply::Held)
+}
+
+/// Commits a command of a feature, unless it would be refused or change nothing. The command's reply is `Done`.
+pub(super) async fn commit(
+    ctx: &Context,
+    replica: &Replica,
+    feature: Feature,
+    command: Command,
+) -> Result<(), Refusal> {
+    replica.linearize().await?;
+    require(ctx, replica, feature)?;
+    done(propose_unless_idle(replica, command).await?)
 }
 
 /// Refuses unless a shard has a feature. The caller has confirmed that the replica leads.

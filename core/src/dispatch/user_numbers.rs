@@ -13,7 +13,7 @@ use throng_state::{Reply as StateReply, query};
 use super::Context;
 use crate::dispatch::forward;
 use crate::limits::NUMBERS_PER_LEASE;
-use crate::refusal::{refused, unexpected};
+use crate::refusal::{done, refused, unexpected};
 use crate::shard::replica::Replica;
 
 /// Attempts to register a user, a lease between each two: the first finds the stock empty, others
@@ -204,8 +204,5 @@ async fn lease(ctx: &Context, replica: &Replica, count: u64) -> Result<(), Refus
         ));
     };
     let add = Command::Management(ManagementCommand::AddNumberRange { start, end });
-    match replica.propose(add).await? {
-        StateReply::Done => Ok(()),
-        other => Err(unexpected(&other)),
-    }
+    done(replica.propose(add).await?)
 }
