@@ -1,0 +1,138 @@
+//! The commands of the meta shard.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use throng_protocol::cluster::{AppSettingsUpdate, RuleChange};
+use throng_protocol::encoding::{self, As};
+use throng_protocol::ids::{AppId, ShardId};
+use throng_protocol::model::{ApiKey, AppKey};
+use throng_protocol::placement::{ClusterMap, Placement};
+
+use super::AppPushChange;
+
+/// A key that seals grants, shared by all core nodes through the meta shard.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClusterKey {
+    /// Which key; a grant names it.
+    pub id: u32,
+    /// The secret.
+    pub secret: [u8; 32],
+}
+
+impl fmt::Debug for ClusterKey {
+    /// Never prints the secret.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ClusterKey")
+            .field("id", &self.id)
+            .finish_non_exhaustive()
+    }
+}
+
+/// A command to the meta shard.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum MetaCommand {
+    /// Begins a cluster. Does nothing if it has begun. Answer: [`Bootstrapped`].
+    ///
+    /// [`Bootstrapped`]: crate::reply::Reply::Bootstrapped
+    Bootstrap {
+        /// The first map.
+        #[serde(with = "encoding::ClusterMap")]
+        map: ClusterMap,
+        /// The first key that seals grants.
+        cluster_key: ClusterKey,
+    },
+    /// Registers an app or replaces its keys. Answer: `Done`.
+    PutApp {
+        /// The app.
+        app: AppId,
+        /// Its keys; none locks the app out.
+        #[serde(with = "As::<Vec<encoding::AppKey>>")]
+        keys: Vec<AppKey>,
+    },
+    /// Leases a range of user numbers to a management shard. Answer: [`Leased`].
+    ///
+    /// [`Leased`]: crate::reply::Reply::Leased
+    LeaseNumbers {
+        /// The management shard.
+        shard: ShardId,
+        /// How many numbers.
+        count: u32,
+        /// The request, from [`query::number_stock`]; asking again with the same one returns the
+        /// same range, a smaller one is refused.
+        ///
+        /// [`query::number_stock`]: crate::query::number_stock
+        request: u64,
+    },
+    /// Replaces the map by one of a higher version. Answer: `Done`.
+    PutMap {
+        /// The new map.
+        #[serde(with = "encoding::ClusterMap")]
+        map: ClusterMap,
+    },
+    /// Adds a key to those an app uses the Server API with. Answer: `Done`.
+    AddApiKey {
+        /// The app; must be registered.
+        app: AppId,
+        /// The key.
+        #[serde(with = "encoding::ApiKey")]
+        key: ApiKey,
+    },
+    /// Removes a key from those. Answer: `Done`.
+    RemoveApiKey {
+        /// The app.
+        app: AppId,
+        /// The id of the key.
+        kid: String,
+    },
+    /// Records that a backup was completed. Answer: `Done`.
+    RecordBackup {
+        /// The leader's clock when it proposed this, Unix milliseconds.
+        proposed_ms: u64,
+    },
+    /// Changes the jobs that erase users.
+    Erasure(crate::erasure::JobCommand),
+    /// Creates or deletes an app, or adds or removes one of its keys. Answer: [`App`](crate::reply::Reply::App).
+    ChangeApp {
+        /// The app.
+        app: AppId,
+        /// The change.
+        change: throng_protocol::cluster::AppChange,
+    },
+    /// Updates an app's settings. Answer: [`Profile`](crate::reply::Reply::Profile).
+    SetAppSettings {
+        /// The app.
+        app: AppId,
+        /// The update.
+        update: AppSettingsUpdate,
+    },
+    /// Changes an app's rate limits, all or none. Answer: `Done`.
+    ChangeRateLimits {
+        /// The app.
+        app: AppId,
+        /// The changes, applied in order.
+        changes: Vec<RuleChange>,
+    },
+    /// Changes an app's push policy or pauses. Answer: [`Push`](crate::reply::Reply::Push).
+    ChangePush {
+        /// The app.
+        app: AppId,
+        /// The change.
+        change: AppPushChange,
+    },
+    /// Like `PutMap`, and replaces the placement record too. Answer: `Done`.
+    PutPlacement {
+        /// The new map.
+        #[serde(with = "encoding::ClusterMap")]
+        map: ClusterMap,
+        /// Its placement record.
+        placement: Box<Placement>,
+    },
+    /// Issues the generation of a new replica's member id. Answer: `Generation`.
+    NextGeneration {
+        /// The replica's shard.
+        shard: ShardId,
+        /// The replica's node.
+        node: throng_protocol::ids::NodeId,
+    },
+}
