@@ -5,12 +5,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use throng_protocol::cluster::Refusal;
 use throng_protocol::code::Code;
-use throng_protocol::fair::{Flow, Priority, Shed};
+use throng_protocol::fair::{Flow, Shed};
 use throng_protocol::ids::{AppId, ShardId};
-use throng_state::command::{
-    Command, ManagementCommand, MessageCommand, MetaCommand, PushCommand, SessionCommand,
-};
-use throng_state::devices::DeviceChange;
 use throng_transport::{FairGate, Permit};
 use tokio::time::Instant;
 
@@ -123,71 +119,6 @@ fn shared_capacity(round_trip: Duration) -> usize {
     capacity.clamp(SHARED_COMMIT_CAPACITY_MIN, COMMIT_QUEUE.capacity)
 }
 
-/// The queue of a command; `None` for the cluster's own commands, which never wait.
-pub(super) fn flow_of(command: &Command) -> Option<Flow> {
-    match command {
-        Command::Message(MessageCommand::Append(message)) => {
-            let is_low = message.qualities.as_ref().is_some_and(|kept| kept.said.low);
-            Some(Flow::group(&message.claims.app, &message.claims.group).low_if(is_low))
-        }
-        Command::Message(MessageCommand::Change(change)) => {
-            Some(Flow::group(&change.claims.app, &change.claims.group))
-        }
-        Command::Management(command) => management_flow(command),
-        Command::Session(SessionCommand::Device(command)) => Some(match command.change {
-            DeviceChange::SignOut => Flow::app(&command.app).with(Priority::Moderation),
-            DeviceChange::Register(_) | DeviceChange::Remove(_) | DeviceChange::Unregister { .. } => {
-                Flow::app(&command.app)
-            }
-        }),
-        Command::Meta(
-            MetaCommand::SetAppSettings { app, .. }
-            | MetaCommand::ChangeRateLimits { app, .. }
-            | MetaCommand::ChangePush { app, .. },
-        )
-        | Command::Session(
-            SessionCommand::Hide { app, .. }
-            | SessionCommand::ReadAll { app, .. }
-            | SessionCommand::Keep { app, .. },
-        ) => Some(Flow::app(app)),
-        Command::Session(SessionCommand::ChangeNotifySettings(change)) => Some(Flow::app(&change.app)),
-        Command::Events(throng_state::command::EventsCommand::Webhook { app, .. }) => Some(Flow::app(app)),
-        _ => None,
-    }
-}
-
-fn management_flow(command: &ManagementCommand) -> Option<Flow> {
-    use ManagementCommand as C;
-    match command {
-        C::Leave { app, group, .. } | C::Kick { app, group, .. } | C::Mute { app, group, .. } => {
-            Some(Flow::group(app, group).with(Priority::Moderation))
-        }
-        C::CreateGroup { app, group, .. }
-        | C::CreateChannel { app, group, .. }
-        | C::Join { app, group, .. }
-        | C::JoinAll { app, group, .. }
-        | C::ArchiveChannel { app, group, .. }
-        | C::Roles { app, group, .. }
-        | C::Access { app, group, .. }
-        | C::Push(PushCommand::SetPolicy { app, group, .. })
-        | C::SetListInterval { app, group, .. }
-        | C::SetPresence { app, group, .. }
-        | C::SetLimits { app, group, .. } => Some(Flow::group(app, group)),
-        C::Remove(remove) => Some(Flow::group(&remove.app, &remove.group).with(Priority::Moderation)),
-        C::Capped(command) => Some(Flow::group(&command.app, &command.group)),
-        C::SetRetention(set) => Some(Flow::group(&set.app, &set.group)),
-        C::SetDelivery(set) => Some(Flow::group(&set.app, &set.group)),
-        C::SetHeading(set) => Some(Flow::group(&set.app, &set.group)),
-        C::SetNotifyDefault(set) => Some(Flow::group(&set.app, &set.group)),
-        C::SetProfile(set) => Some(Flow::app(&set.app)),
-        C::RegisterUser { app, .. } | C::RegisterUsers { app, .. } => Some(Flow::app(app)),
-        C::AddNumberRange { .. }
-        | C::OutboxAcked { .. }
-        | C::Purge
-        | C::Push(PushCommand::Claim | PushCommand::Save(_)) => None,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -210,16 +141,5 @@ mod tests {
     fn the_capacity_of_a_shared_shard_grows_with_distance() {
         let capacities = [0, 40, 300].map(|ms| shared_capacity(Duration::from_millis(ms)));
         assert_eq!(capacities, [256, 640, 1_024]);
-    }
-
-    #[test]
-    fn changes_of_rate_limits_take_their_turn() {
-        let app = AppId::new("app").unwrap();
-        let flow = Flow::app(&app);
-        let changes = Vec::new();
-        assert_eq!(
-            flow_of(&Command::Meta(MetaCommand::ChangeRateLimits { app, changes })),
-            Some(flow)
-        );
     }
 }

@@ -22,7 +22,7 @@ use super::diffusion::{JournalSignals, has_journal};
 use super::events::EventRecorder;
 use super::inbox_updates::InboxUpdates;
 use super::observer::Observed;
-use super::queues::{Queues, flow_of};
+use super::queues::Queues;
 use crate::counters::Counters;
 use crate::limits::MANAGEMENT_COMMIT_WAIT;
 use crate::raft::{Position, ProposeError, ShardHandle};
@@ -211,7 +211,7 @@ impl Replica {
             .flatten();
         Ok(Encoded {
             bytes: marked.as_ref().unwrap_or(command).encode(level),
-            flow: flow_of(command),
+            flow: command.flow(),
             source: match command {
                 Command::Message(MessageCommand::Append(message)) => {
                     Some((message.channel, message.claims.number))

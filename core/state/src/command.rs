@@ -4,6 +4,8 @@
 //! [`format`](crate::format). A command is self-contained: the leader adds the time (`proposed_ms`) and verifies the grant's seal, and
 //! every other check runs in `apply`.
 
+#![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
+
 mod capped;
 mod events;
 mod inbox;
@@ -13,9 +15,11 @@ mod meta;
 mod notifications;
 mod push;
 mod session;
+mod spec;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use throng_protocol::fair::Flow;
 use throng_protocol::model::Level;
 
 pub use capped::{CappedChange, CappedCommand};
@@ -27,10 +31,11 @@ pub use meta::*;
 pub use notifications::{ChangeNotifySettings, SetNotifyDefault};
 pub use push::{AppPushChange, PushCommand};
 pub use session::{ForgetStep, SessionCommand, UserRead};
+pub(crate) use spec::Events;
 
+use self::spec::Spec;
 use crate::codec::{self, DecodeError};
 use crate::format::Stored as _;
-use crate::outbox::Delivery;
 
 /// A command to one shard; the outer variant is the plane of the shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,49 +66,28 @@ pub enum Command {
 impl Command {
     /// The level that introduced the command. It is proposed only from that level on.
     pub fn since(&self) -> Level {
+        self.spec().since
+    }
+
+    /// Its queue at the shard's leader; `None` for the cluster's own commands, which never wait.
+    #[doc(hidden)]
+    pub fn flow(&self) -> Option<Flow> {
+        let spec = self.spec();
+        spec.payer.flow(spec.priority)
+    }
+
+    fn spec(&self) -> Spec<'_> {
         match self {
-            Self::Erase(_) | Self::Events(_) | Self::Meta(MetaCommand::Erasure(_)) => Level::THIRD,
+            Self::Meta(command) => command.spec(),
+            Self::Management(command) => command.spec(),
+            Self::Message(command) => command.spec(),
+            Self::Session(command) => command.spec(),
+            Self::Events(command) => command.spec(),
             Self::Raise { level } => {
-                Level::new((*level).max(Level::SECOND.number())).unwrap_or(Level::NEWEST)
+                let level = Level::new((*level).max(Level::SECOND.number()));
+                Spec::internal(level.unwrap_or(Level::NEWEST))
             }
-            Self::Session(
-                SessionCommand::Read { .. } | SessionCommand::ReadAll { .. } | SessionCommand::Keep { .. },
-            ) => Level::SECOND,
-            Self::Digest | Self::Meta(MetaCommand::RecordBackup { .. }) => Level::THIRD,
-            Self::Meta(MetaCommand::PutPlacement { .. } | MetaCommand::NextGeneration { .. }) => Level::THIRD,
-            Self::Session(SessionCommand::Forget(_) | SessionCommand::Inbox(_)) => Level::THIRD,
-            Self::Session(
-                SessionCommand::Device(_)
-                | SessionCommand::OutboxAcked { .. }
-                | SessionCommand::Deliver {
-                    delivery: Delivery::Tokens(_),
-                    ..
-                },
-            ) => Level::THIRD,
-            Self::Meta(MetaCommand::ChangeApp { .. } | MetaCommand::ChangeRateLimits { .. }) => Level::THIRD,
-            Self::Meta(MetaCommand::SetAppSettings { .. })
-            | Self::Management(ManagementCommand::SetProfile(_) | ManagementCommand::SetHeading(_)) => {
-                Level::THIRD
-            }
-            Self::Management(ManagementCommand::SetNotifyDefault(_))
-            | Self::Session(SessionCommand::ChangeNotifySettings(_)) => Level::THIRD,
-            Self::Meta(MetaCommand::ChangePush { .. }) | Self::Management(ManagementCommand::Push(_)) => {
-                Level::THIRD
-            }
-            Self::Management(
-                ManagementCommand::SetListInterval { .. }
-                | ManagementCommand::RegisterUsers { .. }
-                | ManagementCommand::SetDelivery(_)
-                | ManagementCommand::SetPresence { .. }
-                | ManagementCommand::Capped(_)
-                | ManagementCommand::Remove(_),
-            )
-            | Self::Message(MessageCommand::Deliver {
-                delivery: Delivery::Roster(_),
-                ..
-            }) => Level::THIRD,
-            Self::Message(MessageCommand::TrimJournal { .. }) => Level::THIRD,
-            _ => Level::FIRST,
+            Self::Digest | Self::Erase(_) => Spec::internal(Level::THIRD),
         }
     }
 

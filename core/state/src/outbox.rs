@@ -236,6 +236,29 @@ pub enum Delivery {
 }
 
 impl Delivery {
+    /// The level that introduced the delivery.
+    #[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
+    pub(crate) fn since(&self) -> Level {
+        match self {
+            Self::OpenChannel { .. }
+            | Self::Fence { .. }
+            | Self::Archive { .. }
+            | Self::Rights { .. }
+            | Self::Quotes { .. }
+            | Self::Quoted { .. }
+            | Self::Retain { .. }
+            | Self::Mention { .. }
+            | Self::Unmention { .. }
+            | Self::Access { .. }
+            | Self::LetIn { .. }
+            | Self::PutOut { .. }
+            | Self::Delete { .. }
+            | Self::Unquotes { .. }
+            | Self::DeleteGroup { .. } => Level::FIRST,
+            Self::Tokens(_) | Self::Roster(_) => Level::THIRD,
+        }
+    }
+
     /// The group whose members may do more or less by it, and the version that the change made; `None` for news of
     /// another kind.
     pub(crate) fn change(&self) -> Option<(&AppId, &GroupId, u64)> {

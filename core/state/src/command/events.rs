@@ -3,7 +3,9 @@
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::events::WebhookChange;
 use throng_protocol::ids::AppId;
+use throng_protocol::model::Level;
 
+use super::spec::Spec;
 use super::{Command, ManagementCommand, MessageCommand};
 use crate::erasure::Step;
 use crate::events::Stream;
@@ -31,6 +33,15 @@ pub enum EventsCommand {
     },
 }
 
+impl EventsCommand {
+    pub(super) fn spec(&self) -> Spec<'_> {
+        match self {
+            Self::Record(_) | Self::Trim { .. } => Spec::internal(Level::THIRD),
+            Self::Webhook { app, .. } => Spec::app(Level::THIRD, app),
+        }
+    }
+}
+
 /// A command of apps that have events on. `apply` cannot read the meta shard, so the proposer adds that fact.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordEvents {
@@ -55,6 +66,7 @@ pub enum Cause {
 
 impl Command {
     /// The command as one that also records its events; `None` if it causes none, or none of its apps `records` them.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "other commands cause no events")]
     pub fn recording(&self, records: impl Fn(&AppId) -> bool, now_ms: impl FnOnce() -> u64) -> Option<Self> {
         let stream = |app| records(app).then(|| Stream::of(app));
         let (streams, cause) = match self {

@@ -3,19 +3,20 @@
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::{DeliverySettings, HeadingUpdate, UserProfileUpdate};
 use throng_protocol::encoding::{self, Since};
+use throng_protocol::fair::Priority::Moderation;
 use throng_protocol::ids::{AppId, ChannelId, GroupId, RoleId, ShardId, UserId, UserNumber};
-use throng_protocol::model::{AccessChange, GroupLimits, Permissions, Retention};
+use throng_protocol::model::{AccessChange, GroupLimits, Level, Permissions, Retention};
 
-use super::{CappedCommand, PushCommand, SetNotifyDefault};
+use super::spec::{Events, Spec};
+use super::{CappedChange, CappedCommand, PushCommand, SetNotifyDefault};
+#[cfg(doc)]
+use crate::Reply;
 
 /// A command to a management shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ManagementCommand {
-    /// Gives a user a number, once. Answer: [`User`], or [`NumbersExhausted`] when a range must be
+    /// Gives a user a number, once. Answer: [`Reply::User`], or [`Reply::NumbersExhausted`] when a range must be
     /// leased first.
-    ///
-    /// [`User`]: crate::reply::Reply::User
-    /// [`NumbersExhausted`]: crate::reply::Reply::NumbersExhausted
     RegisterUser {
         /// The app.
         app: AppId,
@@ -30,9 +31,7 @@ pub enum ManagementCommand {
         /// The number after the last.
         end: u64,
     },
-    /// Creates a group; its creator is the first member. Answer: [`Group`].
-    ///
-    /// [`Group`]: crate::reply::Reply::Group
+    /// Creates a group; its creator is the first member. Answer: [`Reply::Group`].
     CreateGroup {
         /// The app.
         app: AppId,
@@ -43,9 +42,7 @@ pub enum ManagementCommand {
         /// The creator's number.
         number: UserNumber,
     },
-    /// Creates a channel; a member who asks for one that exists gets it. Answer: [`Channel`].
-    ///
-    /// [`Channel`]: crate::reply::Reply::Channel
+    /// Creates a channel; a member who asks for one that exists gets it. Answer: [`Reply::Channel`].
     CreateChannel {
         /// The app.
         app: AppId,
@@ -65,9 +62,7 @@ pub enum ManagementCommand {
         #[serde(with = "encoding::GroupLimits")]
         configured: GroupLimits,
     },
-    /// Makes a user a member. Answer: [`Membership`].
-    ///
-    /// [`Membership`]: crate::reply::Reply::Membership
+    /// Makes a user a member. Answer: [`Reply::Membership`].
     Join {
         /// The app.
         app: AppId,
@@ -81,9 +76,7 @@ pub enum ManagementCommand {
         #[serde(with = "Since::<2>")]
         proposed_ms: u64,
     },
-    /// Ends a membership, with a fence. Answer: [`Membership`].
-    ///
-    /// [`Membership`]: crate::reply::Reply::Membership
+    /// Ends a membership, with a fence. Answer: [`Reply::Membership`].
     Leave {
         /// The app.
         app: AppId,
@@ -94,18 +87,14 @@ pub enum ManagementCommand {
         /// The leader's clock when it proposed this, Unix milliseconds.
         proposed_ms: u64,
     },
-    /// A target shard has committed outbox records. Answer: [`OutboxAcked`].
-    ///
-    /// [`OutboxAcked`]: crate::reply::Reply::OutboxAcked
+    /// A target shard has committed outbox records. Answer: [`Reply::OutboxAcked`].
     OutboxAcked {
         /// The shard that has them.
         target: ShardId,
         /// The last one it has.
         through: u64,
     },
-    /// Ends a membership against the member's will. Answer: [`Fenced`].
-    ///
-    /// [`Fenced`]: crate::reply::Reply::Fenced
+    /// Ends a membership against the member's will. Answer: [`Reply::Fenced`].
     Kick {
         /// The app.
         app: AppId,
@@ -122,9 +111,7 @@ pub enum ManagementCommand {
         /// The leader's clock when it proposed this, Unix milliseconds.
         proposed_ms: u64,
     },
-    /// Takes the right to send away, or gives it back. Answer: [`Fenced`].
-    ///
-    /// [`Fenced`]: crate::reply::Reply::Fenced
+    /// Takes the right to send away, or gives it back. Answer: [`Reply::Fenced`].
     Mute {
         /// The app.
         app: AppId,
@@ -141,9 +128,7 @@ pub enum ManagementCommand {
         /// The leader's clock when it proposed this, Unix milliseconds.
         proposed_ms: u64,
     },
-    /// Makes many users members. Answer: [`Joined`].
-    ///
-    /// [`Joined`]: crate::reply::Reply::Joined
+    /// Makes many users members. Answer: [`Reply::Joined`].
     JoinAll {
         /// The app.
         app: AppId,
@@ -155,9 +140,7 @@ pub enum ManagementCommand {
         #[serde(with = "Since::<2>")]
         proposed_ms: u64,
     },
-    /// Ends writing to a channel by members, or lets it go on. Answer: [`Fenced`].
-    ///
-    /// [`Fenced`]: crate::reply::Reply::Fenced
+    /// Ends writing to a channel by members, or lets it go on. Answer: [`Reply::Fenced`].
     ArchiveChannel {
         /// The app.
         app: AppId,
@@ -170,9 +153,7 @@ pub enum ManagementCommand {
         /// The member who asks, with the permission `manage`; `None` for the app itself.
         by: Option<UserNumber>,
     },
-    /// Changes the roles of a group. Answer: [`Fenced`].
-    ///
-    /// [`Fenced`]: crate::reply::Reply::Fenced
+    /// Changes the roles of a group. Answer: [`Reply::Fenced`].
     Roles {
         /// The app.
         app: AppId,
@@ -181,13 +162,9 @@ pub enum ManagementCommand {
         /// What changes.
         change: RoleChange,
     },
-    /// Says how long the entries of a channel are kept. Answer: [`Fenced`].
-    ///
-    /// [`Fenced`]: crate::reply::Reply::Fenced
+    /// Says how long the entries of a channel are kept. Answer: [`Reply::Fenced`].
     SetRetention(SetRetention),
-    /// Changes who gets into channels of a group. Answer: [`Fenced`].
-    ///
-    /// [`Fenced`]: crate::reply::Reply::Fenced
+    /// Changes who gets into channels of a group. Answer: [`Reply::Fenced`].
     Access {
         /// The app.
         app: AppId,
@@ -201,13 +178,9 @@ pub enum ManagementCommand {
         /// The member who asks, with the permission `manage`; `None` for the app itself.
         by: Option<UserNumber>,
     },
-    /// Removes some of what was deleted before. Answer: [`Purged`].
-    ///
-    /// [`Purged`]: crate::reply::Reply::Purged
+    /// Removes some of what was deleted before. Answer: [`Reply::Purged`].
     Purge,
-    /// Sets all limits of a group. Answer: [`Fenced`].
-    ///
-    /// [`Fenced`]: crate::reply::Reply::Fenced
+    /// Sets all limits of a group. Answer: [`Reply::Fenced`].
     SetLimits {
         /// The app.
         app: AppId,
@@ -217,15 +190,15 @@ pub enum ManagementCommand {
         #[serde(with = "encoding::GroupLimits")]
         limits: GroupLimits,
     },
-    /// Updates a user's profile. Answer: [`Profile`](crate::reply::Reply::Profile).
+    /// Updates a user's profile. Answer: [`Reply::Profile`].
     SetProfile(SetProfile),
-    /// Updates the title and topic of a group or a channel. Answer: [`Profile`](crate::reply::Reply::Profile).
+    /// Updates the title and topic of a group or a channel. Answer: [`Reply::Profile`].
     SetHeading(SetHeading),
     /// Sets or removes the default notification level of a group or a channel. Answer: `Done`.
     SetNotifyDefault(SetNotifyDefault),
-    /// Changes the progress of push, or a group's push policy. Answer: [`Push`](crate::reply::Reply::Push).
+    /// Changes the progress of push, or a group's push policy. Answer: [`Reply::Push`].
     Push(PushCommand),
-    /// Sets the interval between a group's list updates. Answer: [`Fenced`](crate::reply::Reply::Fenced).
+    /// Sets the interval between a group's list updates. Answer: [`Reply::Fenced`].
     SetListInterval {
         /// The app.
         app: AppId,
@@ -245,17 +218,66 @@ pub enum ManagementCommand {
         /// Whether they may.
         visible: bool,
     },
-    /// `RegisterUser` for many users: all get a number, or none. Answer: [`Users`](crate::reply::Reply::Users).
+    /// `RegisterUser` for many users: all get a number, or none. Answer: [`Reply::Users`].
     RegisterUsers {
         /// The app.
         app: AppId,
         /// The users, at most [`MEMBERS_PAGE_MAX`](throng_protocol::cluster::MEMBERS_PAGE_MAX).
         users: Vec<UserId>,
     },
-    /// Kicks many members, all or none. Answer: [`Removed`](crate::reply::Reply::Removed).
+    /// Kicks many members, all or none. Answer: [`Reply::Removed`].
     Remove(RemoveMembers),
     /// Changes a cap, a direct chat or a block.
     Capped(CappedCommand),
+}
+
+impl ManagementCommand {
+    pub(crate) fn spec(&self) -> Spec<'_> {
+        let derived = |since, app, group| Spec::group(since, app, group).events(Events::Derived);
+        let setting =
+            |since, app, group, channel| Spec::group(since, app, group).events(Events::Changed(channel));
+        let (first, third) = (Level::FIRST, Level::THIRD);
+        match self {
+            Self::AddNumberRange { .. } | Self::OutboxAcked { .. } | Self::Purge => Spec::internal(first),
+            Self::RegisterUser { app, .. } => Spec::app(first, app),
+            Self::RegisterUsers { app, .. } => Spec::app(third, app),
+            Self::CreateGroup { app, group, .. } => derived(first, app, group),
+            Self::CreateChannel { app, group, .. } => derived(first, app, group),
+            Self::Join { app, group, .. } => derived(first, app, group).roster(),
+            Self::JoinAll { app, group, .. } => derived(first, app, group).roster(),
+            Self::Access { app, group, .. } => derived(first, app, group).roster(),
+            Self::Leave { app, group, .. } => derived(first, app, group).priority(Moderation),
+            Self::Kick { app, group, .. } => derived(first, app, group).priority(Moderation),
+            Self::Mute { app, group, .. } => derived(first, app, group).priority(Moderation),
+            Self::Remove(remove) => derived(third, &remove.app, &remove.group).priority(Moderation),
+            Self::Roles { app, group, change } => match change {
+                RoleChange::Put { .. } | RoleChange::Remove { .. } => {
+                    setting(first, app, group, None).roster()
+                }
+                RoleChange::Assign { .. } => derived(first, app, group).roster(),
+            },
+            Self::ArchiveChannel {
+                app, group, channel, ..
+            } => setting(first, app, group, Some(channel)),
+            Self::SetRetention(set) => setting(first, &set.app, &set.group, Some(&set.channel)),
+            Self::SetLimits { app, group, .. } => setting(first, app, group, None),
+            Self::SetListInterval { app, group, .. } => setting(third, app, group, None),
+            Self::SetPresence { app, group, .. } => setting(third, app, group, None),
+            Self::SetDelivery(set) => setting(third, &set.app, &set.group, set.channel.as_ref()),
+            Self::SetHeading(set) => setting(third, &set.app, &set.group, set.channel.as_ref()).roster(),
+            Self::SetNotifyDefault(set) => {
+                setting(third, &set.app, &set.group, set.channel.as_ref()).roster()
+            }
+            Self::SetProfile(set) => Spec::app(third, &set.app),
+            Self::Push(PushCommand::Claim | PushCommand::Save(_)) => Spec::internal(third),
+            Self::Push(PushCommand::SetPolicy { app, group, .. }) => Spec::group(third, app, group),
+            Self::Capped(CappedCommand { app, group, change }) => match change {
+                CappedChange::Create { .. } | CappedChange::OpenDirect { .. } => derived(third, app, group),
+                CappedChange::SetCap(_) => setting(third, app, group, None),
+                CappedChange::SetBlock { .. } => Spec::group(third, app, group),
+            },
+        }
+    }
 }
 
 /// A bulk removal by the app. Users who are not members are ignored.

@@ -3,18 +3,20 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use throng_protocol::encoding::{self, As};
+use throng_protocol::fair::Priority;
 use throng_protocol::ids::{ChannelNumber, ClientMessageId, Position, ShardId};
-use throng_protocol::model::{GrantClaims, KeptChange, KeptQualities};
+use throng_protocol::model::{GrantClaims, KeptChange, KeptQualities, Level};
 
+use super::spec::Spec;
+#[cfg(doc)]
+use crate::Reply;
 use crate::outbox::Delivery;
 
 /// A command to a message shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MessageCommand {
-    /// An outbox record of another shard. Answer: `Done`, also for one seen before; [`OutOfOrder`]
+    /// An outbox record of another shard. Answer: `Done`, also for one seen before; [`Reply::OutOfOrder`]
     /// for one that comes too early.
-    ///
-    /// [`OutOfOrder`]: crate::reply::Reply::OutOfOrder
     Deliver {
         /// The shard whose outbox it is from.
         source: ShardId,
@@ -23,17 +25,11 @@ pub enum MessageCommand {
         /// What it says.
         delivery: Delivery,
     },
-    /// Appends a message to a channel's log. Answer: [`Appended`].
-    ///
-    /// [`Appended`]: crate::reply::Reply::Appended
+    /// Appends a message to a channel's log. Answer: [`Reply::Appended`].
     Append(AppendMessage),
-    /// Appends a change to a message of a channel's log, and makes it. Answer: [`Changed`].
-    ///
-    /// [`Changed`]: crate::reply::Reply::Changed
+    /// Appends a change to a message of a channel's log, and makes it. Answer: [`Reply::Changed`].
     Change(ChangeMessage),
-    /// A target shard has committed outbox records. Answer: [`OutboxAcked`].
-    ///
-    /// [`OutboxAcked`]: crate::reply::Reply::OutboxAcked
+    /// A target shard has committed outbox records. Answer: [`Reply::OutboxAcked`].
     OutboxAcked {
         /// The shard that has them.
         target: ShardId,
@@ -47,15 +43,31 @@ pub enum MessageCommand {
         /// The leader's clock when it proposed this, Unix milliseconds.
         proposed_ms: u64,
     },
-    /// Removes some of what was deleted before. Answer: [`Purged`].
-    ///
-    /// [`Purged`]: crate::reply::Reply::Purged
+    /// Removes some of what was deleted before. Answer: [`Reply::Purged`].
     Purge,
-    /// Removes the next journal records. Answer: [`Purged`](crate::reply::Reply::Purged).
+    /// Removes the next journal records. Answer: [`Reply::Purged`].
     TrimJournal {
         /// All session shards have the references up to here.
         through: throng_protocol::cluster::inbox::JournalPosition,
     },
+}
+
+impl MessageCommand {
+    pub(super) fn spec(&self) -> Spec<'_> {
+        match self {
+            Self::Deliver { delivery, .. } => Spec::internal(delivery.since()),
+            Self::Append(AppendMessage {
+                claims, qualities, ..
+            }) => {
+                let is_low = qualities.as_ref().is_some_and(|kept| kept.said.low);
+                let priority = if is_low { Priority::Low } else { Priority::Normal };
+                Spec::group(Level::FIRST, &claims.app, &claims.group).priority(priority)
+            }
+            Self::Change(change) => Spec::group(Level::FIRST, &change.claims.app, &change.claims.group),
+            Self::OutboxAcked { .. } | Self::Sweep { .. } | Self::Purge => Spec::internal(Level::FIRST),
+            Self::TrimJournal { .. } => Spec::internal(Level::THIRD),
+        }
+    }
 }
 
 /// A message to append, with what the leader knows of it.

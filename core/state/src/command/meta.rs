@@ -6,10 +6,13 @@ use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::{AppSettingsUpdate, RuleChange};
 use throng_protocol::encoding::{self, As};
 use throng_protocol::ids::{AppId, ShardId};
-use throng_protocol::model::{ApiKey, AppKey};
+use throng_protocol::model::{ApiKey, AppKey, Level};
 use throng_protocol::placement::{ClusterMap, Placement};
 
 use super::AppPushChange;
+use super::spec::Spec;
+#[cfg(doc)]
+use crate::Reply;
 
 /// A key that seals grants, shared by all core nodes through the meta shard.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,9 +35,7 @@ impl fmt::Debug for ClusterKey {
 /// A command to the meta shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MetaCommand {
-    /// Begins a cluster. Does nothing if it has begun. Answer: [`Bootstrapped`].
-    ///
-    /// [`Bootstrapped`]: crate::reply::Reply::Bootstrapped
+    /// Begins a cluster. Does nothing if it has begun. Answer: [`Reply::Bootstrapped`].
     Bootstrap {
         /// The first map.
         #[serde(with = "encoding::ClusterMap")]
@@ -50,9 +51,7 @@ pub enum MetaCommand {
         #[serde(with = "As::<Vec<encoding::AppKey>>")]
         keys: Vec<AppKey>,
     },
-    /// Leases a range of user numbers to a management shard. Answer: [`Leased`].
-    ///
-    /// [`Leased`]: crate::reply::Reply::Leased
+    /// Leases a range of user numbers to a management shard. Answer: [`Reply::Leased`].
     LeaseNumbers {
         /// The management shard.
         shard: ShardId,
@@ -92,14 +91,14 @@ pub enum MetaCommand {
     },
     /// Changes the jobs that erase users.
     Erasure(crate::erasure::JobCommand),
-    /// Creates or deletes an app, or adds or removes one of its keys. Answer: [`App`](crate::reply::Reply::App).
+    /// Creates or deletes an app, or adds or removes one of its keys. Answer: [`Reply::App`].
     ChangeApp {
         /// The app.
         app: AppId,
         /// The change.
         change: throng_protocol::cluster::AppChange,
     },
-    /// Updates an app's settings. Answer: [`Profile`](crate::reply::Reply::Profile).
+    /// Updates an app's settings. Answer: [`Reply::Profile`].
     SetAppSettings {
         /// The app.
         app: AppId,
@@ -113,7 +112,7 @@ pub enum MetaCommand {
         /// The changes, applied in order.
         changes: Vec<RuleChange>,
     },
-    /// Changes an app's push policy or pauses. Answer: [`Push`](crate::reply::Reply::Push).
+    /// Changes an app's push policy or pauses. Answer: [`Reply::Push`].
     ChangePush {
         /// The app.
         app: AppId,
@@ -135,4 +134,25 @@ pub enum MetaCommand {
         /// The replica's node.
         node: throng_protocol::ids::NodeId,
     },
+}
+
+impl MetaCommand {
+    pub(super) fn spec(&self) -> Spec<'_> {
+        match self {
+            Self::Bootstrap { .. }
+            | Self::PutMap { .. }
+            | Self::LeaseNumbers { .. }
+            | Self::PutApp { .. }
+            | Self::AddApiKey { .. }
+            | Self::RemoveApiKey { .. } => Spec::internal(Level::FIRST),
+            Self::RecordBackup { .. }
+            | Self::Erasure(_)
+            | Self::ChangeApp { .. }
+            | Self::PutPlacement { .. }
+            | Self::NextGeneration { .. } => Spec::internal(Level::THIRD),
+            Self::SetAppSettings { app, .. }
+            | Self::ChangeRateLimits { app, .. }
+            | Self::ChangePush { app, .. } => Spec::app(Level::THIRD, app),
+        }
+    }
 }

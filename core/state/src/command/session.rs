@@ -3,9 +3,13 @@
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::KeepChange;
 use throng_protocol::encoding::Since;
+use throng_protocol::fair::Priority;
 use throng_protocol::ids::{AppId, ChannelNumber, Epoch, Position, Seq, ShardId, UserId};
+use throng_protocol::model::Level;
 
+use super::spec::Spec;
 use super::{ChangeNotifySettings, InboxCommand, InboxKey};
+use crate::devices::DeviceChange;
 use crate::outbox::Delivery;
 
 /// A command to a session shard.
@@ -83,6 +87,25 @@ pub enum SessionCommand {
     ChangeNotifySettings(ChangeNotifySettings),
     /// Changes users' inboxes. From the third level on.
     Inbox(InboxCommand),
+}
+
+impl SessionCommand {
+    pub(super) fn spec(&self) -> Spec<'_> {
+        match self {
+            Self::Deliver { delivery, .. } => Spec::internal(delivery.since()),
+            Self::Hide { app, .. } => Spec::app(Level::FIRST, app),
+            Self::Read { .. } => Spec::internal(Level::SECOND),
+            Self::ReadAll { app, .. } | Self::Keep { app, .. } => Spec::app(Level::SECOND, app),
+            Self::Forget(_) | Self::OutboxAcked { .. } | Self::Inbox(_) => Spec::internal(Level::THIRD),
+            Self::Device(command) => match command.change {
+                DeviceChange::Register(_) | DeviceChange::Remove(_) | DeviceChange::Unregister { .. } => {
+                    Spec::app(Level::THIRD, &command.app)
+                }
+                DeviceChange::SignOut => Spec::app(Level::THIRD, &command.app).priority(Priority::Moderation),
+            },
+            Self::ChangeNotifySettings(change) => Spec::app(Level::THIRD, &change.app),
+        }
+    }
 }
 
 /// One bounded step of removing the drafts and pins of deleted channels. Every step is idempotent.

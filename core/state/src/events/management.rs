@@ -6,7 +6,7 @@ use throng_protocol::ids::{ChannelId, Epoch, GroupId, GroupRef, UserId, UserNumb
 use throng_protocol::model::AccessChange;
 
 use super::{Captured, Stream};
-use crate::command::{CappedChange, ManagementCommand as Command, RoleChange};
+use crate::command::{Events, ManagementCommand as Command, RoleChange};
 use crate::erasure::{Step, Task};
 use crate::record::{
     ChannelRecord, EventReference, GroupRecord, MemberRecord, Record, UserRecord, read, read_present,
@@ -15,38 +15,11 @@ use crate::{ApplyError, Effect, View, keys};
 
 /// The group of a command that can cause events.
 pub(crate) fn group_of(command: &Command) -> Option<GroupRef<'_>> {
-    let (app, group) = match command {
-        Command::CreateGroup { app, group, .. }
-        | Command::CreateChannel { app, group, .. }
-        | Command::Join { app, group, .. }
-        | Command::JoinAll { app, group, .. }
-        | Command::Leave { app, group, .. }
-        | Command::Kick { app, group, .. }
-        | Command::Mute { app, group, .. }
-        | Command::ArchiveChannel { app, group, .. }
-        | Command::Roles { app, group, .. }
-        | Command::Access { app, group, .. }
-        | Command::SetLimits { app, group, .. }
-        | Command::SetListInterval { app, group, .. }
-        | Command::SetPresence { app, group, .. } => (app, group),
-        Command::Remove(remove) => (&remove.app, &remove.group),
-        Command::SetRetention(set) => (&set.app, &set.group),
-        Command::SetDelivery(set) => (&set.app, &set.group),
-        Command::SetHeading(set) => (&set.app, &set.group),
-        Command::SetNotifyDefault(set) => (&set.app, &set.group),
-        Command::Capped(command) => match command.change {
-            CappedChange::SetBlock { .. } => return None,
-            _ => (&command.app, &command.group),
-        },
-        Command::RegisterUser { .. }
-        | Command::RegisterUsers { .. }
-        | Command::AddNumberRange { .. }
-        | Command::OutboxAcked { .. }
-        | Command::Purge
-        | Command::SetProfile(_)
-        | Command::Push(_) => return None,
-    };
-    Some(GroupRef { app, group })
+    let spec = command.spec();
+    match spec.events {
+        Events::None => None,
+        Events::Changed(_) | Events::Derived => spec.group_ref(),
+    }
 }
 
 /// The references of a command with these effects. `view` is the state before it.
@@ -171,17 +144,10 @@ fn single_event(
             | AccessChange::PutOut { channel, .. } => Some(channel),
             _ => None,
         },
-        Command::ArchiveChannel { channel, .. } => Some(channel),
-        Command::SetRetention(set) => Some(&set.channel),
-        Command::SetDelivery(set) => set.channel.as_ref(),
-        Command::SetHeading(set) => set.channel.as_ref(),
-        Command::SetNotifyDefault(set) => set.channel.as_ref(),
-        Command::Roles { .. }
-        | Command::SetLimits { .. }
-        | Command::SetListInterval { .. }
-        | Command::SetPresence { .. } => None,
-        Command::Capped(command) if matches!(command.change, CappedChange::SetCap(_)) => None,
-        _ => return Ok(None),
+        _ => match command.spec().events {
+            Events::Changed(channel) => channel,
+            Events::None | Events::Derived => return Ok(None),
+        },
     };
     let kind = channel.map_or(EventType::GroupChanged, |_| EventType::ChannelChanged);
     Ok(Some(group(kind, of.group, channel, Epoch(0))))

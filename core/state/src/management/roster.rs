@@ -33,16 +33,11 @@ pub(super) fn numbers(view: &dyn View, of: GroupRef<'_>) -> Result<Vec<UserNumbe
         .collect())
 }
 
-/// The capped group whose roster may need an update for a command. Removals need none: their fences are the update.
+/// The capped group whose roster may need an update for a command.
 pub(super) fn changed_by<'a>(view: &dyn View, command: &'a Command) -> Outcome<Option<GroupRef<'a>>> {
-    let (app, group) = match command {
-        Command::Join { app, group, .. }
-        | Command::JoinAll { app, group, .. }
-        | Command::Roles { app, group, .. }
-        | Command::Access { app, group, .. } => (app, group),
-        Command::SetHeading(set) => (&set.app, &set.group),
-        Command::SetNotifyDefault(set) => (&set.app, &set.group),
-        _ => return Ok(None),
+    let spec = command.spec();
+    let (true, Some(GroupRef { app, group })) = (spec.changes_roster, spec.group_ref()) else {
+        return Ok(None);
     };
     let record = read::<GroupRecord>(view, &keys::group(app, group))?;
     let is_capped = record.is_some_and(|record| record.kind.is_capped());

@@ -4,7 +4,6 @@
 //! level never changes.
 
 mod capped;
-mod classifiers;
 mod commands;
 mod deliveries;
 mod devices;

@@ -39,7 +39,7 @@ fn samples() -> Vec<(String, Command)> {
 }
 
 fn properties(command: &Command) -> String {
-    let queue = super::classifiers::flow_of(command).map_or("none".to_owned(), |flow| {
+    let queue = command.flow().map_or("none".to_owned(), |flow| {
         let priorities = [Priority::Low, Priority::Normal, Priority::Moderation];
         let priority = priorities
             .into_iter()
