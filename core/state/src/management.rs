@@ -111,7 +111,10 @@ fn execute(view: &dyn View, bounds: &Bounds, command: &Command, effects: &mut Ef
             list_interval::set(view, GroupRef { app, group }, *seconds, effects)
         }
         Command::SetDelivery(set) => delivery::set(view, set, effects),
-        Command::SetPresence { app, group, visible } => presence::set(view, app, group, *visible, effects),
+        Command::SetPresence { app, group, visible } => {
+            let of = GroupRef { app, group };
+            group::update(view, of, effects, &|record| record.presence_visible = *visible)
+        }
         Command::Remove(command) => removal::remove(view, command, effects),
         Command::Push(command) => push::apply(view, command, effects),
         Command::Capped(command) => capped::apply(view, command, effects),

@@ -1,9 +1,8 @@
 //! Group creation and lookup.
 
-use throng_protocol::cluster::{DeliverySettings, GroupKind, direct_users};
+use throng_protocol::cluster::{GroupKind, direct_users};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, Epoch, GroupId, GroupRef, UserId, UserNumber};
-use throng_protocol::model::GroupLimits;
 
 use super::{end, membership};
 use crate::effect::Effects;
@@ -62,18 +61,11 @@ pub(super) fn create_group(
         creator: number,
         version,
         members: 1,
-        channels: 0,
         fenced,
-        private: 0,
-        default_channel: None,
         epoch,
-        limits: GroupLimits::default(),
-        closed: false,
         creator_lists_members: effects.level().lists_members(),
-        list_interval_s: 0,
-        delivery: DeliverySettings::default(),
-        presence_visible: false,
         kind,
+        ..GroupRecord::default()
     };
     effects.put(key, &record);
     let (since, name) = (version, user.clone());
@@ -84,6 +76,23 @@ pub(super) fn create_group(
         version,
         created: true,
     })
+}
+
+/// Changes a setting in a group's record. It keeps the group's version, so it suits only settings that no other node caches.
+pub(super) fn update(
+    view: &dyn View,
+    GroupRef { app, group }: GroupRef<'_>,
+    effects: &mut Effects,
+    change: &dyn Fn(&mut GroupRecord),
+) -> Outcome {
+    let key = keys::group(app, group);
+    let old = read::<GroupRecord>(view, &key)?.ok_or_else(|| unknown(group))?;
+    let mut new = old.clone();
+    change(&mut new);
+    if new != old {
+        effects.put(key, &new);
+    }
+    Ok(Reply::Done)
 }
 
 /// The refusal for a group that does not exist.

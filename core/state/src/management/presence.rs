@@ -1,32 +1,12 @@
 //! The visibility of presence: whether a group's members may query which of them are online.
 
 use throng_protocol::code::Code;
-use throng_protocol::ids::{AppId, GroupId, GroupRef, UserNumber};
+use throng_protocol::ids::{GroupRef, UserNumber};
 
 use super::group;
-use crate::effect::Effects;
 use crate::outcome::{Outcome, Stop, verdict};
 use crate::record::{GroupRecord, read};
-use crate::{ApplyError, Reply, Verdict, View, keys, query};
-
-/// Sets the visibility. Each query checks it here, so no cache needs invalidating.
-pub(super) fn set(
-    view: &dyn View,
-    app: &AppId,
-    group: &GroupId,
-    visible: bool,
-    effects: &mut Effects,
-) -> Outcome {
-    let key = keys::group(app, group);
-    let Some(mut record) = read::<GroupRecord>(view, &key)? else {
-        return Err(group::unknown(group));
-    };
-    if record.presence_visible != visible {
-        record.presence_visible = visible;
-        effects.put(key, &record);
-    }
-    Ok(Reply::Done)
-}
+use crate::{ApplyError, Verdict, View, keys, query};
 
 /// Like [`query::members_among`], if the user `by` may query presence in the group.
 pub fn visible_members(

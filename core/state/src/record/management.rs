@@ -32,7 +32,7 @@ pub struct UserRecord {
 }
 
 /// Management: a group.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupRecord {
     /// The version at which it began: after all others of its name.
     pub since: u64,
