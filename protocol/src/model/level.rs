@@ -37,228 +37,96 @@ impl Level {
     pub const fn number(self) -> u16 {
         self.0
     }
+}
 
+/// Declares each named gate as a method that is true from its level on.
+macro_rules! gates {
+    ($($(#[$doc:meta])+ $name:ident: $since:ident;)*) => {
+        impl Level {$(
+            $(#[$doc])+
+            #[inline]
+            pub fn $name(self) -> bool {
+                self.0 >= Self::$since.0
+            }
+        )*}
+    };
+}
+
+gates! {
     /// Whether message shards maintain unread counts.
-    #[inline]
-    pub fn counts_unread(self) -> bool {
-        self.0 >= Self::SECOND.0
-    }
-
+    counts_unread: SECOND;
     /// Whether replicas compute digests of their state on request.
-    #[inline]
-    pub fn computes_digests(self) -> bool {
-        self.0 >= Self::THIRD.0
-    }
-
+    computes_digests: THIRD;
     /// Whether the meta shard records the time of the last backup.
-    #[inline]
-    pub fn records_backups(self) -> bool {
-        self.0 >= Self::THIRD.0
-    }
-
+    records_backups: THIRD;
     /// Whether shards can be placed on a subset of the nodes, moved and added.
-    #[inline]
-    pub fn places_shards(self) -> bool {
-        self.0 >= Self::THIRD.0
-    }
-
+    places_shards: THIRD;
     /// Whether clients can list a group's members.
-    #[inline]
-    pub fn lists_members(self) -> bool {
-        self.0 >= Self::THIRD.0
-    }
-
+    lists_members: THIRD;
     /// Whether shards track changes to users' channel lists.
-    #[inline]
-    pub fn tracks_lists(self) -> bool {
-        self.0 >= Self::SECOND.0
-    }
-
+    tracks_lists: SECOND;
     /// Whether all edges poll the management shards for changes of channel lists.
-    #[inline]
-    pub fn edges_poll_management(self) -> bool {
-        self.0 >= Self::THIRD.0
-    }
-
+    edges_poll_management: THIRD;
     /// Whether management shards store the list update interval of a group.
-    #[inline]
-    pub fn stores_list_intervals(self) -> bool {
-        self.0 >= Self::THIRD.0
-    }
-
+    stores_list_intervals: THIRD;
     /// Whether one command can register many users.
-    #[inline]
-    pub fn registers_in_batches(self) -> bool {
-        self.0 >= Self::THIRD.0
-    }
-
+    registers_in_batches: THIRD;
     /// Whether management shards store delivery policies and the visibility of presence.
-    #[inline]
-    pub fn stores_delivery_policies(self) -> bool {
-        self.0 >= Self::THIRD.0
-    }
-
+    stores_delivery_policies: THIRD;
     /// Whether management shards remove many members in one command.
-    #[inline]
-    pub fn removes_in_bulk(self) -> bool {
-        self.0 >= Self::THIRD.0
-    }
-
+    removes_in_bulk: THIRD;
     /// Whether there are capped groups, direct chats and blocks.
-    #[inline]
-    pub fn caps_groups(self) -> bool {
-        self.0 >= Self::THIRD.0
-    }
-
+    caps_groups: THIRD;
     /// Whether management shards limit a group's share of each outbox.
-    #[inline]
-    pub fn limits_outbox_shares(self) -> bool {
-        self.0 >= Self::THIRD.0
-    }
-
+    limits_outbox_shares: THIRD;
     /// Whether all core nodes accept several outbox records in one request.
-    #[inline]
-    pub fn batches_outboxes(self) -> bool {
-        self.0 >= Self::THIRD.0
-    }
-
+    batches_outboxes: THIRD;
     /// Whether management shards index memberships by user.
-    #[inline]
-    pub fn indexes_memberships(self) -> bool {
-        self.0 >= Self::SECOND.0
-    }
-
+    indexes_memberships: SECOND;
     /// Whether the drafts and pins of a deleted channel are removed, and its log is purged in larger steps.
-    #[inline]
-    pub fn scrubs_channels(self) -> bool {
-        self.0 >= Self::THIRD.0
-    }
-
+    scrubs_channels: THIRD;
     /// Whether management shards record ended access, so that unread counts survive a change of the way into a channel.
-    #[inline]
-    pub fn keeps_access_history(self) -> bool {
-        self.0 >= Self::THIRD.0
-    }
-
+    keeps_access_history: THIRD;
     /// Whether users can be erased, so that a name may get a new number.
-    #[inline]
-    pub fn erases_users(self) -> bool {
-        self.0 >= Self::THIRD.0
-    }
-
+    erases_users: THIRD;
     /// Whether shards store profiles, titles, topics and app settings.
-    #[inline]
-    pub fn stores_profiles(self) -> bool {
-        self.0 >= Self::THIRD.0
-    }
-
+    stores_profiles: THIRD;
     /// Whether session shards store devices, the owners of push tokens and sign-outs.
-    #[inline]
-    pub fn stores_devices(self) -> bool {
-        self.0 >= Self::THIRD.0
-    }
-
+    stores_devices: THIRD;
     /// Whether shards store notification settings and defaults.
-    #[inline]
-    pub fn stores_notification_settings(self) -> bool {
-        self.0 >= Self::THIRD.0
-    }
-
+    stores_notification_settings: THIRD;
     /// Whether shards answer push requests, and store push policies and progress.
-    #[inline]
-    pub fn supports_push(self) -> bool {
-        self.0 >= Self::THIRD.0
-    }
-
+    supports_push: THIRD;
     /// Whether message shards store a message's push text and `silent`.
-    #[inline]
-    pub fn stores_push_options(self) -> bool {
-        self.0 >= Self::THIRD.0
-    }
-
+    stores_push_options: THIRD;
     /// Whether message shards keep the mentions of a removed message, which personal list updates need.
-    #[inline]
-    pub fn keeps_removed_mentions(self) -> bool {
-        self.0 >= Self::THIRD.0
-    }
-
+    keeps_removed_mentions: THIRD;
     /// Whether shards record events and store webhooks.
-    #[inline]
-    pub fn records_events(self) -> bool {
-        self.0 >= Self::THIRD.0
-    }
-
+    records_events: THIRD;
     /// Whether the meta shard stores rate limits.
-    #[inline]
-    pub fn stores_rate_limits(self) -> bool {
-        self.0 >= Self::THIRD.0
-    }
-
+    stores_rate_limits: THIRD;
     /// Whether a group's creator loses the creator's permissions for good when the app kicks them.
-    #[inline]
-    pub fn demotes_kicked_creators(self) -> bool {
-        self.0 >= Self::THIRD.0
-    }
-
+    demotes_kicked_creators: THIRD;
     /// Whether idempotency keys expire by a monotonic shard clock instead of entry timestamps.
-    #[inline]
-    pub fn has_shard_clock(self) -> bool {
-        self.0 >= Self::SECOND.0
-    }
-
+    has_shard_clock: SECOND;
     /// Whether stores record their lineage and nodes compare them, to detect a store that went back in time.
-    #[inline]
-    pub fn tracks_lineage(self) -> bool {
-        self.0 >= Self::THIRD.0
-    }
-
+    tracks_lineage: THIRD;
     /// Whether the meta shard records the ids of former core nodes.
-    #[inline]
-    pub fn records_past_nodes(self) -> bool {
-        self.0 >= Self::THIRD.0
-    }
-
+    records_past_nodes: THIRD;
     /// Whether apps can be deleted, and their token keys added and removed individually.
-    #[inline]
-    pub fn manages_apps(self) -> bool {
-        self.0 >= Self::THIRD.0
-    }
-
+    manages_apps: THIRD;
     /// Whether Raft membership can change: core nodes are added, replaced or removed, and a node with an emptied disk rejoins.
-    #[inline]
-    pub fn allows_reconfiguration(self) -> bool {
-        self.0 >= Self::SECOND.0
-    }
-
+    allows_reconfiguration: SECOND;
     /// Whether direct messages notify like mentions by name, regardless of the settings for groups.
-    #[inline]
-    pub fn notifies_direct_chats(self) -> bool {
-        self.0 >= Self::FOURTH.0
-    }
-
+    notifies_direct_chats: FOURTH;
     /// Whether a bulk removal can end a group's status as large.
-    #[inline]
-    pub fn resets_large_groups(self) -> bool {
-        self.0 >= Self::FOURTH.0
-    }
-
+    resets_large_groups: FOURTH;
     /// Whether an erasure records an event for each message of another user that it changes.
-    #[inline]
-    pub fn records_scrubbed_messages(self) -> bool {
-        self.0 >= Self::FOURTH.0
-    }
-
+    records_scrubbed_messages: FOURTH;
     /// Whether an erasure also removes the extension keys with which the user sent a message.
-    #[inline]
-    pub fn erases_initial_extensions(self) -> bool {
-        self.0 >= Self::FOURTH.0
-    }
-
+    erases_initial_extensions: FOURTH;
     /// Whether a mention that an edit restores does not notify again.
-    #[inline]
-    pub fn notifies_mentions_once(self) -> bool {
-        self.0 >= Self::FOURTH.0
-    }
+    notifies_mentions_once: FOURTH;
 }
 
 impl fmt::Display for Level {
