@@ -34,13 +34,12 @@ use fence::Target;
 use role::Roles;
 
 use throng_protocol::cluster::GroupKind;
-use throng_protocol::code::Code;
 use throng_protocol::ids::GroupRef;
 
 use crate::command::ManagementCommand as Command;
 use crate::effect::Effects;
 use crate::limits::Bounds;
-use crate::outcome::{Outcome, Stop};
+use crate::outcome::Outcome;
 use crate::{View, level, outbox, purge};
 
 /// Applies a command to a management shard.
@@ -53,6 +52,7 @@ pub(crate) fn apply(view: &dyn View, bounds: &Bounds, command: &Command, effects
     }
 }
 
+#[expect(clippy::too_many_lines, reason = "a list: an arm for each command")]
 fn execute(view: &dyn View, bounds: &Bounds, command: &Command, effects: &mut Effects) -> Outcome {
     match command {
         Command::RegisterUser { app, user } => directory::register_user(view, app, user, effects),
@@ -96,48 +96,6 @@ fn execute(view: &dyn View, bounds: &Bounds, command: &Command, effects: &mut Ef
             members,
             proposed_ms,
         } => member::join_all(view, GroupRef { app, group }, members, *proposed_ms, effects),
-        Command::Leave { .. }
-        | Command::Kick { .. }
-        | Command::Mute { .. }
-        | Command::ArchiveChannel { .. }
-        | Command::Roles { .. }
-        | Command::Access { .. }
-        | Command::SetLimits { .. } => apply_rights(view, command, effects),
-        Command::SetRetention(asked) => decide::retain(view, asked, bounds, effects),
-        Command::SetProfile(set) => profile::set_profile(view, set, effects),
-        Command::SetHeading(set) => profile::set_heading(view, set, effects),
-        Command::SetNotifyDefault(set) => notifications::set_default(view, set, effects),
-        Command::SetListInterval { app, group, seconds } => {
-            list_interval::set(view, GroupRef { app, group }, *seconds, effects)
-        }
-        Command::SetDelivery(set) => delivery::set(view, set, effects),
-        Command::SetPresence { app, group, visible } => {
-            let of = GroupRef { app, group };
-            group::update(view, of, effects, &|record| record.presence_visible = *visible)
-        }
-        Command::Remove(command) => removal::remove(view, command, effects),
-        Command::Push(command) => push::apply(view, command, effects),
-        Command::Capped(command) => capped::apply(view, command, effects),
-        Command::Purge => purge::purge_small(view, effects),
-        Command::OutboxAcked { target, through } => {
-            outbox::acknowledge_shares(view, *target, *through, effects)
-        }
-    }
-}
-
-/// Takes a higher level over, and begins to record memberships by user: a small shard has all of them at once.
-pub(crate) fn raise(view: &dyn View, index: u64, to: u16, effects: &mut Effects) -> Outcome {
-    let from = effects.level();
-    let reply = level::raise(index, from, to, effects)?;
-    if to > from.number() {
-        membership::record_next(view, effects)?;
-    }
-    Ok(reply)
-}
-
-/// Applies a command that changes what members may do.
-fn apply_rights(view: &dyn View, command: &Command, effects: &mut Effects) -> Outcome {
-    match command {
         Command::Leave {
             app,
             group,
@@ -196,6 +154,34 @@ fn apply_rights(view: &dyn View, command: &Command, effects: &mut Effects) -> Ou
             };
             access.change(change, effects)
         }
-        _ => Err(Stop::refused(Code::Internal, "not a change of rights")),
+        Command::SetRetention(asked) => decide::retain(view, asked, bounds, effects),
+        Command::SetProfile(set) => profile::set_profile(view, set, effects),
+        Command::SetHeading(set) => profile::set_heading(view, set, effects),
+        Command::SetNotifyDefault(set) => notifications::set_default(view, set, effects),
+        Command::SetListInterval { app, group, seconds } => {
+            list_interval::set(view, GroupRef { app, group }, *seconds, effects)
+        }
+        Command::SetDelivery(set) => delivery::set(view, set, effects),
+        Command::SetPresence { app, group, visible } => {
+            let of = GroupRef { app, group };
+            group::update(view, of, effects, &|record| record.presence_visible = *visible)
+        }
+        Command::Remove(command) => removal::remove(view, command, effects),
+        Command::Push(command) => push::apply(view, command, effects),
+        Command::Capped(command) => capped::apply(view, command, effects),
+        Command::Purge => purge::purge_small(view, effects),
+        Command::OutboxAcked { target, through } => {
+            outbox::acknowledge_shares(view, *target, *through, effects)
+        }
     }
+}
+
+/// Takes a higher level over, and begins to record memberships by user: a small shard has all of them at once.
+pub(crate) fn raise(view: &dyn View, index: u64, to: u16, effects: &mut Effects) -> Outcome {
+    let from = effects.level();
+    let reply = level::raise(index, from, to, effects)?;
+    if to > from.number() {
+        membership::record_next(view, effects)?;
+    }
+    Ok(reply)
 }
