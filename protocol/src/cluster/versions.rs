@@ -10,7 +10,6 @@ use super::{Answer, ClusterDecodeError, FeedEvent, Refusal, Request, wire8};
 use crate::encoding;
 use crate::model::Level;
 use crate::model::code::Code;
-use crate::model::code::Code;
 
 /// The version of release `f3a9132`. It called its messages "wire 8" but offered this number.
 pub const FIRST_VERSION: u16 = 1;

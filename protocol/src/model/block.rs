@@ -54,7 +54,7 @@ pub struct BlockVersions {
     pub oldest: Seq,
     /// The result is complete up to this seq; the rest of the range needs another request.
     pub through: Seq,
-    /// The blocks, ascending, at most [`VERSIONS_MAX`](crate::model::limits::VERSIONS_MAX).
+    /// The blocks, ascending, at most [`VERSIONS_MAX`](crate::limits::VERSIONS_MAX).
     pub changed: Vec<ChangedBlock>,
 }
 

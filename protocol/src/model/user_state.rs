@@ -39,7 +39,7 @@ pub enum KeepChange {
     Pin(bool),
     /// It is not shown up to this entry.
     Hide(Position),
-    /// What the user has begun to write, at most [`DRAFT_BYTES_MAX`](crate::model::limits::DRAFT_BYTES_MAX) bytes; empty for nothing.
+    /// What the user has begun to write, at most [`DRAFT_BYTES_MAX`](crate::limits::DRAFT_BYTES_MAX) bytes; empty for nothing.
     Draft(Bytes),
 }
 

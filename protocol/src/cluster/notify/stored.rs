@@ -19,7 +19,7 @@ pub const CHANNEL_SETTINGS_MAX: usize = 1_000;
 pub struct GroupDefaults {
     /// The version at which the group was created, which distinguishes it from earlier groups of its name.
     pub since: u64,
-    /// Whether it has had more than [`SMALL_GROUP_MEMBERS_MAX`](crate::model::notify::SMALL_GROUP_MEMBERS_MAX) members since its last bulk removal.
+    /// Whether it has had more than [`SMALL_GROUP_MEMBERS_MAX`](crate::notify::SMALL_GROUP_MEMBERS_MAX) members since its last bulk removal.
     pub large: bool,
     /// The group's default.
     pub level: Option<NotifyLevel>,

@@ -1,6 +1,6 @@
 //! The token bucket of a configured [`Limit`], in exact integer arithmetic.
 //!
-//! Unlike [`crate::util::rate::Bucket`], its rate can be below one per second and can change while it is in use.
+//! Unlike [`crate::rate::Bucket`], its rate can be below one per second and can change while it is in use.
 
 use super::Limit;
 
