@@ -1,4 +1,4 @@
-//! The TypeScript SDK in Node. Its linter, unit tests, manual and examples are tested in `tests/cluster/whole/web.rs`.
+//! The TypeScript SDK in Node. Its linter, unit tests, manual and examples are tested in `tests/cluster/e2e/web.rs`.
 
 use std::path::Path;
 use std::process::Command;

@@ -89,19 +89,19 @@ const ALLOWED: &[(&str, &str)] = &[
         "pauses before it retries a failed request",
     ),
     (
-        "tests/cluster/whole/balancer.rs",
+        "tests/cluster/e2e/balancer.rs",
         "polls a health check before a deadline, as a load balancer does",
     ),
     (
-        "tests/cluster/whole/main.rs",
+        "tests/cluster/e2e/main.rs",
         "paces the polls of files, commands and health checks, each before a deadline",
     ),
     (
-        "tests/cluster/whole/row_requests.rs",
+        "tests/cluster/e2e/row_requests.rs",
         "a time without changes and without clients is the scenario",
     ),
     (
-        "tests/cluster/whole/site/demo.rs",
+        "tests/cluster/e2e/site/demo.rs",
         "polls a member count before a deadline: there is no notification of it",
     ),
     (
@@ -113,7 +113,7 @@ const ALLOWED: &[(&str, &str)] = &[
         "it obeys the `retry_after_ms` that it tests",
     ),
     (
-        "tests/cluster/whole/phone.rs",
+        "tests/cluster/e2e/phone.rs",
         "that a client in the background sends nothing is no event",
     ),
     (

@@ -44,23 +44,17 @@ const LEFT_OUT: &[(&str, &str)] = &[
         "clients/swift/package.sh",
         "compiles for minutes; `.ci/release swift` runs it",
     ),
-    (
-        "clients/swift/docs.sh",
-        "tests/sdk/languages/swift.rs runs it",
-    ),
+    ("clients/swift/docs.sh", "tests/sdk/languages/swift.rs runs it"),
     (
         "swift build",
         "builds the reader's project; `.ci/release swift` builds the example so",
     ),
     (
         "python3 tests/python/conformance.py",
-        "needs packages of its own; tests/cluster/whole/python.rs runs it with them",
+        "needs packages of its own; tests/cluster/e2e/python.rs runs it with them",
     ),
     ("tests/all", "runs these tests"),
-    (
-        "tests/events/run",
-        "tests/cluster/whole/events.rs runs its checks",
-    ),
+    ("tests/events/run", "tests/cluster/e2e/events.rs runs its checks"),
     (
         "tests/push/run",
         "many minutes; `.ci/release push-providers` runs it",
@@ -79,7 +73,7 @@ const LEFT_OUT: &[(&str, &str)] = &[
     ),
     (
         "target/release/throng-cluster",
-        "many minutes; tests/cluster/whole/crashes.rs runs some rounds",
+        "many minutes; tests/cluster/e2e/crashes.rs runs some rounds",
     ),
     (
         "throng-bench",
@@ -87,7 +81,7 @@ const LEFT_OUT: &[(&str, &str)] = &[
     ),
     (
         "throng-cluster",
-        "many minutes; tests/cluster/whole/crashes.rs runs some rounds",
+        "many minutes; tests/cluster/e2e/crashes.rs runs some rounds",
     ),
     (
         "throng-conformance",
@@ -116,67 +110,67 @@ const ELSEWHERE: &[(&str, &str, &str)] = &[
     (
         "docs/operate/nodes.md",
         "throng config core >",
-        "tests/cluster/whole/by_hand.rs, at addresses that are free",
+        "tests/cluster/e2e/by_hand.rs, at addresses that are free",
     ),
     (
         "docs/operate/nodes.md",
         "throng core --config",
-        "tests/cluster/whole/by_hand.rs, at addresses that are free",
+        "tests/cluster/e2e/by_hand.rs, at addresses that are free",
     ),
     (
         "docs/operate/nodes.md",
         "throng ctl adopt",
-        "tests/cluster/whole/by_hand.rs, at addresses that are free",
+        "tests/cluster/e2e/by_hand.rs, at addresses that are free",
     ),
     (
         "docs/operate/membership.md",
         "throng core --config",
-        "tests/cluster/whole/nodes.rs, at addresses that are free",
+        "tests/cluster/e2e/nodes.rs, at addresses that are free",
     ),
     (
         "docs/operate/membership.md",
         "throng ctl node add",
-        "tests/cluster/whole/nodes.rs, at addresses that are free",
+        "tests/cluster/e2e/nodes.rs, at addresses that are free",
     ),
     (
         "docs/operate/backup.md",
         "throng ctl recover",
-        "tests/cluster/whole/recover.rs, with nodes that are lost",
+        "tests/cluster/e2e/recover.rs, with nodes that are lost",
     ),
     (
         "docs/operate/backup.md",
         "s3://BUCKET/monday",
-        "tests/cluster/whole/backup.rs, with a store on this machine",
+        "tests/cluster/e2e/backup.rs, with a store on this machine",
     ),
     (
         "docs/operate/install.md",
         "deploy/package.sh",
-        "tests/cluster/whole/package.rs, with the binary under test",
+        "tests/cluster/e2e/package.rs, with the binary under test",
     ),
     (
         "docs/operate/install.md",
         "docker build",
-        "nowhere: it needs a container engine; tests/cluster/whole/package.rs runs the script of its first stage",
+        "nowhere: it needs a container engine; tests/cluster/e2e/package.rs runs the script of its first stage",
     ),
     (
         "docs/operate/install.md",
         "systemctl enable",
-        "tests/cluster/whole/pages/install.rs, which runs the commands of the units",
+        "tests/cluster/e2e/pages/install.rs, which runs the commands of the units",
     ),
     (
         "docs/operate/install.md",
         "--cluster /root/throng",
-        "tests/cluster/whole/pages/install.rs, on loopback addresses",
+        "tests/cluster/e2e/pages/install.rs, on loopback addresses",
     ),
     (
         "docs/push.md",
         "python3 docs/push-relay.py",
-        "`example_relay` of tests/cluster/whole/pages/shell.rs, at a port that is free",
+        "`example_relay` of tests/cluster/e2e/pages/shell.rs, at a port that is free",
     ),
     (
         "docs/events.md",
         "python3 docs/events-receiver.py",
-        "`example_receiver` of tests/cluster/whole/pages/shell.rs, at a port that is free",
+        "`example_receiver` of tests/cluster/e2e/pages/shell.rs, at a port that is free",
     ),
     (
         "docs/develop/replay.md",
@@ -186,7 +180,7 @@ const ELSEWHERE: &[(&str, &str, &str)] = &[
     (
         "docs/clients/web.md",
         "npm",
-        "tests/cluster/whole/web.rs, with the packed client",
+        "tests/cluster/e2e/web.rs, with the packed client",
     ),
     (
         "clients/rust/README.md",

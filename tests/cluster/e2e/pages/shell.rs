@@ -115,7 +115,7 @@ pub fn run(root: &Path, page: &Page, data: Option<&Path>) {
     let last = answers.keys().next_back().copied().unwrap_or_default();
     assert!(
         status.success(),
-        "{}:{last}: the example fails ({status}). If it cannot run here, it belongs into a table of tests/cluster/whole/pages.rs.\n{}",
+        "{}:{last}: the example fails ({status}). If it cannot run here, it belongs into a table of tests/cluster/e2e/pages.rs.\n{}",
         page.path,
         end_of(&errors)
     );
