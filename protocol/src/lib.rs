@@ -8,9 +8,12 @@
 //! The source has five layers, each of which imports only those before it: `util`, `model`, `frames`, `client` and `cluster`.
 //! Other crates use the flat paths below, and code in this crate the defining ones.
 
+#[warn(missing_docs)]
 mod client;
 pub mod cluster;
+#[warn(missing_docs)]
 mod frames;
+#[warn(missing_docs)]
 pub mod model;
 mod util;
 

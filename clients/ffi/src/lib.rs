@@ -3,6 +3,7 @@
 //! Requests share one entry point, [`Client::submit`], because each exported function adds generated code to every
 //! application. The crate has no session logic: it delegates to [`throng_client`]. The entry points with frozen types,
 //! such as [`Client::request`], are translations of the current ones.
+#![warn(missing_docs)]
 
 mod call;
 mod channels;

@@ -16,6 +16,7 @@
 //!
 //! Structs with public fields and enums are either frozen or `#[non_exhaustive]`, so later releases do not break code
 //! that constructs or matches them.
+#![warn(missing_docs)]
 
 mod absence;
 mod address;

@@ -13,6 +13,7 @@
 //! by a background thread; anything that a crash loses is fetched again.
 //!
 //! The crate stores log entries and does not interpret them: a [`Timeline`] applies changes to messages.
+#![warn(missing_docs)]
 
 mod channels;
 mod frames;
