@@ -26,7 +26,7 @@ const TICK_MS: u64 = 50;
 struct Viewer {
     /// The last frame that it received.
     frame: Bytes,
-    /// The version of the state when it last looked; 0 before.
+    /// The state version at its last `take`; 0 before the first.
     version: u64,
     /// The earliest time of its next frame.
     next_ms: u64,
@@ -103,7 +103,6 @@ impl AudienceFanout {
         }
     }
 
-    /// Removes a subscription.
     pub fn remove(&mut self, seat: Seat) {
         if let Some(viewer) = self.viewers.remove(&seat) {
             self.queue.remove(&(viewer.version, viewer.next_ms, seat));

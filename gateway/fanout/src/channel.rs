@@ -40,17 +40,17 @@ use crate::subscription::{Advance, Ask, Chunk, SubscribeError, Subscription, Tak
 struct Open {
     epoch: Epoch,
     ring: Ring,
-    /// The newest entry known to exist; more than the ring's head while a gap is repaired.
+    /// The newest entry known to exist. It is ahead of the ring's head during gap repair.
     known: Seq,
     refetching: bool,
-    /// No feed is known to go on from what is held, so there may be fences between that none tells:
-    /// feeds are not listened to before one opens that does.
+    /// No feed is known to continue from the ring's head, so fences in between could be missed.
+    /// Feed events are ignored until a feed opens that does continue there.
     apart: bool,
-    /// The oldest entry that the log keeps, as far as was told.
+    /// The oldest entry that retention has left in the log, as last reported.
     oldest: Seq,
 }
 
-/// A channel an edge follows once for all its subscribers.
+/// One channel at an edge. All its subscribers share one feed and one ring.
 #[derive(Debug)]
 pub struct ChannelFanout {
     channel: ChannelNumber,
@@ -58,7 +58,7 @@ pub struct ChannelFanout {
     open: Option<Open>,
     fences: Fences,
     crews: Crews,
-    /// The seats of each user, for fences.
+    /// Index of the subscriptions by user, for fences and targeted signals.
     seats: BTreeSet<(UserNumber, Seat)>,
     unused_since_ms: Option<u64>,
     encoded: u64,
@@ -67,8 +67,8 @@ pub struct ChannelFanout {
 }
 
 impl ChannelFanout {
-    /// A channel that is not followed yet; asks to follow it at its head. Without a subscriber
-    /// within [`LINGER_MS`] it is given up again.
+    /// Emits [`Effect::Follow`] for the channel's head. The channel is unfollowed again unless it gets a subscriber
+    /// within [`LINGER_MS`].
     pub fn new(now_ms: u64, channel: ChannelNumber, limits: RingLimits, effects: &mut Vec<Effect>) -> Self {
         effects.push(Effect::Follow {
             position: Position::default(),
@@ -87,7 +87,7 @@ impl ChannelFanout {
         }
     }
 
-    /// The feed is open and goes on after `from`; the log ends at `head`.
+    /// Handles the opening of a feed that continues after `from`. The log ends at `head`.
     pub fn on_opened(
         &mut self,
         epoch: Epoch,
@@ -99,15 +99,15 @@ impl ChannelFanout {
         let is_same_epoch = self.open.as_ref().is_some_and(|open| open.epoch == epoch);
         let held = if is_same_epoch { self.fences.held() } else { 0 };
         if fences.base > held {
-            // The table omits fences that are not held: it answers a follow from before a reset, or from before the
-            // channel was given up and followed again.
+            // The table omits fences that this edge lacks. It answers a follow request from before a reset, or from before
+            // the channel was unfollowed and followed again.
             self.on_follow();
             return self.on_lost(effects);
         }
         match &mut self.open {
             Some(open) if open.epoch == epoch => {
                 if from < fences.oldest {
-                    // Nothing is left between, and the table has the place of every fence in it.
+                    // Retention has removed everything up to `from`, and the table covers the fences in that range.
                     open.keep_from(fences.oldest);
                     if open.pass_gone(self.limits, epoch, from) {
                         self.tell_workers(effects);
@@ -116,8 +116,8 @@ impl ChannelFanout {
                 let Some(open) = &mut self.open else { return };
                 open.apart = from > open.ring.head();
                 if open.apart {
-                    // An answer to an earlier question. Its table has the last fence of each user
-                    // only, and one before it may lie after what is held.
+                    // This answers an earlier follow request. Its table has only each user's last fence, and an earlier
+                    // fence may lie between the ring's head and `from`.
                     let position = self.position().unwrap_or_default();
                     return effects.push(Effect::Follow { position });
                 }
@@ -138,8 +138,8 @@ impl ChannelFanout {
         self.take_fences(fences, effects);
     }
 
-    /// The feed cannot go on where it was, and begins anew after `head`. In the same epoch the
-    /// subscriptions keep their cursors and are served from pages; in another they restart.
+    /// Handles a feed that could not resume and restarts after `head`. In the same epoch, subscriptions keep
+    /// their cursors and catch up from pages. In a new epoch, they restart at `head`.
     pub fn on_reset(&mut self, epoch: Epoch, head: Seq, fences: &FenceTable, effects: &mut Vec<Effect>) {
         let same = self.open.as_ref().is_some_and(|open| open.epoch == epoch);
         if let Some(open) = self
@@ -150,10 +150,10 @@ impl ChannelFanout {
             open.apart = false;
             return self.take_fences(fences, effects);
         }
-        // Before the ring goes on: entries up to its head are those whose fences were known.
+        // Must precede the new ring: fences are only known to be complete up to the old ring's head.
         self.lapse_if_unknown(fences, effects);
         let ring = Ring::new(self.limits, head);
-        // A page that is being read still comes, and is the only one.
+        // A refetch in flight still completes, and there must be only one at a time.
         let refetching = self.open.as_ref().is_some_and(|open| open.refetching);
         let known = self
             .open
@@ -172,7 +172,7 @@ impl ChannelFanout {
             self.tell_workers(effects);
         } else {
             for (seat, subscriber) in self.crews.iter_mut() {
-                // The first delivery of the new epoch tells the client.
+                // The client learns the new epoch from its next delivery.
                 (subscriber.cursor, subscriber.acked, subscriber.backlog) = (head, head, Backlog::None);
                 if subscriber.is_capped() {
                     subscriber.cap = head;
@@ -185,12 +185,12 @@ impl ChannelFanout {
         self.take_fences(fences, effects);
     }
 
-    /// A fence at its place: everything up to `after` has been brought by the feed, nothing after.
+    /// Handles a fence from the feed. It lies between entry `after` and the next one.
     pub fn on_fence(&mut self, after: Seq, fence: Fence, effects: &mut Vec<Effect>) {
         let Some(open) = self.open.as_mut().filter(|open| !open.apart) else {
             return;
         };
-        // What lies before the fence is still due to those it ends.
+        // Fenced subscribers are still owed the entries before the fence.
         open.known = open.known.max(after);
         open.refetch_if_behind(effects);
         if let Some(fenced) = self.fences.pass(after, fence) {
@@ -201,8 +201,8 @@ impl ChannelFanout {
         }
     }
 
-    /// Ends subscriptions at the place of a fence that may have cost their users access to the channel, which its shard
-    /// knows: the clients ask again, and who still gets in goes on where it was.
+    /// Caps the subscriptions whose users may have lost access to the channel through this fence. Only the shard can
+    /// decide that, so the clients resubscribe, and those that still have access resume at their position.
     fn look_again(&mut self, after: Seq, fence: &Fence, effects: &mut Vec<Effect>) {
         let everybody = fence.number == UserNumber(0);
         let lapse = |seat: Seat, subscriber: &mut Subscriber, effects: &mut Vec<Effect>| {
@@ -226,7 +226,7 @@ impl ChannelFanout {
         }
     }
 
-    /// The channel is deleted: nothing more comes. Clients that ask again are told so by whoever knows.
+    /// Handles the channel's deletion: ends all subscriptions at their cursors. Clients learn the cause when they resubscribe.
     pub fn on_gone(&mut self, effects: &mut Vec<Effect>) {
         for (seat, subscriber) in self.crews.iter_mut() {
             (subscriber.cap, subscriber.lapsed) = (subscriber.cursor, true);
@@ -255,8 +255,8 @@ impl ChannelFanout {
         }
     }
 
-    /// Fences that were folded before this edge was told of them may have ended any older grant:
-    /// what is certain is delivered, and the clients ask again. In a private channel so may any fence that was missed.
+    /// Caps subscriptions that a missed fence may have revoked, so their clients resubscribe. If fences were folded into the floor
+    /// unseen, that affects all grants below the floor. In a private channel, any missed fence affects everyone.
     fn lapse_if_unknown(&mut self, table: &FenceTable, effects: &mut Vec<Effect>) {
         let Some(open) = &self.open else { return };
         let missed_access = self.fences.missed_access(table);
@@ -272,7 +272,7 @@ impl ChannelFanout {
         }
     }
 
-    /// Ends the subscriptions of a user whose grants are older than a fence, at its place.
+    /// Caps the user's subscriptions whose grants predate the fence, at the fence's position.
     fn cap(&mut self, fenced: Fenced, effects: &mut Vec<Effect>) {
         if planted!("ring_serves_behind_fence") {
             return;
@@ -290,8 +290,8 @@ impl ChannelFanout {
         }
     }
 
-    /// Entries of the feed, ascending; `prev` is the entry before the first. What is held already is
-    /// ignored; what does not connect is dropped and asked for.
+    /// Handles ascending entries from the feed; `prev` precedes the first. Duplicates are ignored. A batch after a gap is
+    /// dropped, and the missing range is refetched.
     pub fn on_batch(&mut self, epoch: Epoch, prev: Seq, entries: &[Entry], effects: &mut Vec<Effect>) {
         if self.open.as_ref().is_some_and(|open| !open.apart) {
             self.take_entries(epoch, prev, entries, effects);
@@ -317,9 +317,9 @@ impl ChannelFanout {
         }
     }
 
-    /// A page read because of [`Effect::Refetch`], empty if reading failed; asks again while
-    /// entries are missing. `fenced` is the last fence its shard knew: a page that may hold entries
-    /// after a fence that was not told is not used.
+    /// Handles the result of [`Effect::Refetch`], which is empty if the read failed, and refetches while entries are missing.
+    /// `fenced` is the last fence version that the page's shard knew. If that fence has not arrived here yet, the page is
+    /// discarded, because it may contain entries after the fence.
     pub fn on_page(
         &mut self,
         epoch: Epoch,
@@ -341,8 +341,8 @@ impl ChannelFanout {
         }
     }
 
-    /// The log of an epoch ends at `head`, as a quorum knows it: asks for what the feed has not
-    /// brought. Says nothing before the feed opened, or of another epoch; the feed tells of that.
+    /// Handles a quorum read of the log's head: refetches the entries that the feed has not delivered. Ignored before
+    /// the feed opens, and for another epoch, which the feed reports itself.
     pub fn on_head(&mut self, epoch: Epoch, head: Seq, effects: &mut Vec<Effect>) {
         if let Some(open) = self.open.as_mut().filter(|open| open.epoch == epoch) {
             open.known = open.known.max(head);
@@ -350,21 +350,21 @@ impl ChannelFanout {
         }
     }
 
-    /// The channel is followed anew from what is held. What an earlier feed of the same node still
-    /// brings is not listened to: some of it, fences too, may have come while another one counted.
+    /// Call when requesting a new feed. Feed events are ignored until it opens: an earlier feed from the same node may still
+    /// be delivering, and some of its events, including fences, may have been dropped while another feed was current.
     pub fn on_follow(&mut self) {
         if let Some(open) = &mut self.open {
             open.apart = true;
         }
     }
 
-    /// The feed was lost; asks to follow again from what is held.
+    /// Handles the loss of the feed: follows the channel again from the ring's head.
     pub fn on_lost(&mut self, effects: &mut Vec<Effect>) {
         let position = self.position().unwrap_or_default();
         effects.push(Effect::Follow { position });
     }
 
-    /// Begins a subscription, or places it anew. Nothing is handed out before [`Self::attach`].
+    /// Starts a subscription, replacing any that the seat has. It receives nothing before [`Self::attach`].
     pub fn subscribe(&mut self, ask: Ask) -> Result<Subscription, SubscribeError> {
         self.subscribe_with(ask, SubscribeOptions::default())
     }
@@ -386,7 +386,7 @@ impl ChannelFanout {
             return Err(SubscribeError::AccessNeeded);
         }
         let (seq, start) = open.begin(ask, fence)?;
-        // What the shard knew when it judged counts against what comes: the grant may be newer than that.
+        // Later fences are compared with the version of the shard's access check, which may be older than the grant.
         let version = ask.judged.unwrap_or(ask.rights.version);
         let mut subscriber = Subscriber::new(
             seq,
@@ -414,7 +414,7 @@ impl ChannelFanout {
         Ok(begun)
     }
 
-    /// The client knows of its subscription: it may be handed something, and is woken to look.
+    /// Enables deliveries once the client knows of its subscription, and wakes the session. `false` if it is not subscribed.
     pub fn attach(&mut self, seat: Seat, effects: &mut Vec<Effect>) -> bool {
         let attached = self.crews.attach(seat);
         if attached {
@@ -431,7 +431,7 @@ impl ChannelFanout {
         removed.is_some()
     }
 
-    /// The last entry with this time stamp or an earlier one, if the ring alone tells which it is.
+    /// The last entry whose timestamp is at most `ts`, if the ring alone can determine it.
     pub fn locate(&self, ts: Ts) -> Option<(Position, Ts)> {
         let open = self.open.as_ref()?;
         let (seq, ts) = open.ring.locate(ts)?;
@@ -439,7 +439,7 @@ impl ChannelFanout {
         Some((Position { epoch, seq }, ts))
     }
 
-    /// The version up to which the feed has told the fences of the channel's group.
+    /// The group version up to which the feed has delivered all fences.
     pub fn told(&self) -> u64 {
         self.fences.told()
     }
@@ -449,7 +449,7 @@ impl ChannelFanout {
         self.fences.held()
     }
 
-    /// Whether a shard has to say who gets in.
+    /// Whether a subscription needs an access check by the channel's shard.
     pub fn is_private(&self) -> bool {
         self.fences.is_private()
     }
@@ -468,8 +468,8 @@ impl ChannelFanout {
         was
     }
 
-    /// A step of a worker's round: names sessions that have something to take, each at most once in
-    /// a step, until `each` has enough. Whether the round goes on: something is left, or has come.
+    /// Runs one step of a worker's delivery round: calls `each` at most once per session that has something to take,
+    /// until it breaks. Returns whether the round continues, because sessions remain or new entries have arrived.
     pub fn step(&mut self, worker: WorkerNumber, each: impl FnMut(SessionId) -> ControlFlow<()>) -> bool {
         let head = self.open.as_ref().map_or(Seq(0), |open| open.ring.head());
         let crew = self.crews.crew_mut(worker);
@@ -480,7 +480,7 @@ impl ChannelFanout {
         })
     }
 
-    /// The next frames for a session, up to about `budget` bytes, out of its worker's copies.
+    /// Takes a session's next frames, up to about `budget` bytes. `copies` belongs to the session's worker.
     pub fn take(&mut self, seat: Seat, budget: usize, copies: &mut Copies) -> Take {
         let (Some(open), Some(subscriber)) = (&self.open, self.crews.get_mut(seat)) else {
             return Take::Nothing;
@@ -531,8 +531,8 @@ impl ChannelFanout {
         }
     }
 
-    /// Where a session stands whose cursor is older than the ring; `None` if the ring serves it, it
-    /// skips, or its subscription is over.
+    /// The cursor of a session that must catch up from pages. `None` if the ring can serve it, it skips entries,
+    /// or its subscription is over.
     pub fn behind(&self, seat: Seat) -> Option<(Epoch, Seq)> {
         let (open, subscriber) = (self.open.as_ref()?, self.crews.get(seat)?);
         let skips = matches!(self.pacer.mode(&open.ring, subscriber), Mode::Notice | Mode::Pull);
@@ -550,9 +550,9 @@ impl ChannelFanout {
             .bytes_between(self.pacer.start(&open.ring, subscriber, mode), until)
     }
 
-    /// A page after `from` that ends at `to` is about to be written to the session instead of frames
-    /// of the ring: moves its cursor, no further than what is the session's. `fenced` is the last
-    /// fence the page's shard knew; a fence that it did not know lies after the whole page.
+    /// Advances a session's cursor over a page with the entries in (`from`, `to`], but not past its cap. Call it before
+    /// writing the page. `fenced` is the last fence version that the page's shard knew; any later fence lies after the
+    /// whole page.
     pub fn advance(&mut self, seat: Seat, epoch: Epoch, from: Seq, to: Seq, fenced: u64) -> Advance {
         let current = self.open.as_ref().is_some_and(|open| open.epoch == epoch);
         match self.crews.get_mut(seat) {
@@ -567,8 +567,7 @@ impl ChannelFanout {
         }
     }
 
-    /// Records a cumulative ack of a client; one of another epoch or of entries never handed out
-    /// says nothing.
+    /// Records a client's cumulative ack, clamped to its cursor. An ack of another epoch is ignored.
     pub fn acked(&mut self, seat: Seat, position: Position) {
         let current = self
             .open
@@ -579,12 +578,12 @@ impl ChannelFanout {
         }
     }
 
-    /// When [`Self::handle_timeout`] has something to do.
+    /// When to call [`Self::handle_timeout`].
     pub fn poll_timeout(&self) -> Option<u64> {
         self.unused_since_ms.map(|since| since.saturating_add(LINGER_MS))
     }
 
-    /// Gives the channel up if nobody was subscribed for [`LINGER_MS`].
+    /// Unfollows the channel if it has had no subscriber for [`LINGER_MS`].
     pub fn handle_timeout(&mut self, now_ms: u64, effects: &mut Vec<Effect>) {
         if self.poll_timeout().is_some_and(|at| at <= now_ms) {
             self.unused_since_ms = None;
@@ -592,7 +591,7 @@ impl ChannelFanout {
         }
     }
 
-    /// The position up to which everything was held or handed on; `None` before the feed opened.
+    /// The position of the ring's head, from which a new feed resumes; `None` before the first feed opens.
     pub fn position(&self) -> Option<Position> {
         self.open.as_ref().map(|open| Position {
             epoch: open.epoch,
@@ -605,22 +604,22 @@ impl ChannelFanout {
         self.open.is_some()
     }
 
-    /// Subscriptions.
+    /// The number of subscriptions.
     pub fn subscribers(&self) -> usize {
         self.seats.len()
     }
 
-    /// Bytes of frames held.
+    /// The total size of the ring's frames.
     pub fn ring_bytes(&self) -> usize {
         self.open.as_ref().map_or(0, |open| open.ring.bytes())
     }
 
-    /// Entries encoded so far; each once, however many subscribers there are.
+    /// The number of entries encoded so far. Each is encoded once, regardless of the number of subscribers.
     pub fn encoded(&self) -> u64 {
         self.encoded
     }
 
-    /// The time stamps of the newest entries, as far as they are held, the last one first.
+    /// The timestamps of up to `count` newest entries in the ring, newest first.
     pub fn newest(&self, count: usize) -> impl Iterator<Item = Ts> {
         self.open.iter().flat_map(move |open| open.ring.newest(count))
     }
@@ -636,7 +635,7 @@ impl ChannelFanout {
         lag
     }
 
-    /// Something has come for all.
+    /// Starts a delivery round on each worker with attached subscribers, or makes a running round repeat.
     fn tell_workers(&mut self, effects: &mut Vec<Effect>) {
         for (worker, crew) in self.crews.workers() {
             if crew.news() {
@@ -647,7 +646,7 @@ impl ChannelFanout {
 }
 
 impl Open {
-    /// Where deliveries begin: nowhere before `fence`, after which the user is a member again.
+    /// Chooses a subscription's start. It is never before `fence`, the position of the user's last kick or leave.
     fn begin(&self, ask: Ask, fence: Seq) -> Result<(Seq, Start), SubscribeError> {
         let (position, head) = (ask.position, self.ring.head().max(fence));
         if position.epoch == Epoch(0) {
@@ -659,7 +658,7 @@ impl Open {
                 false => Ok((head, Start::FullEpoch)),
             };
         }
-        // What is gone is passed first: places of fences in it are told as that of the last entry gone.
+        // Skip removed entries first: a fence in the removed range is reported at the position of its last entry.
         let gone = position.seq.next() < self.oldest;
         let seq = if gone {
             Seq(self.oldest.0 - 1)
@@ -682,7 +681,7 @@ impl Open {
         }
     }
 
-    /// Adds what is new of connected entries; returns how many were encoded.
+    /// Encodes the entries after the ring's head and appends them; returns their number. They must leave no gap.
     fn extend(&mut self, channel: ChannelNumber, entries: &[Entry]) -> u64 {
         let mut encoded = 0;
         for entry in entries {
@@ -691,7 +690,7 @@ impl Open {
                 continue;
             }
             if let Some(hole) = frames::ends(entry.kind).filter(|_| !planted!("ring_keeps_recalled")) {
-                // Whoever comes from further back finds nothing of the message either.
+                // Also empty the message's frames in the ring, so that lagging subscribers do not receive its content.
                 self.ring
                     .replace(entry.target, |frame| frames::emptied(frame, hole, entry.seq));
             }
@@ -714,7 +713,7 @@ impl Open {
     }
 }
 
-/// One that is not attached yet looks when it is.
+/// Wakes the session if it is attached. Otherwise [`ChannelFanout::attach`] will.
 fn wake(seat: Seat, subscriber: &Subscriber, effects: &mut Vec<Effect>) {
     if subscriber.attached {
         effects.push(Effect::Wake { seat });

@@ -10,17 +10,17 @@ use throng_protocol::ids::Seq;
 
 use crate::ring::Edition;
 
-/// Bytes of copies that are held at most, or one frame: what most sessions of a round take next. What was let
-/// go is copied again for whoever is further behind.
+/// The cache's size limit, which a single frame may exceed. It covers the frames that most sessions of a round take next.
+/// Evicted frames are copied again for lagging subscribers.
 const HELD_BYTES_MAX: usize = 64 * 1024;
 
 /// A worker's copies of one channel's newest frames.
 #[derive(Debug)]
 pub struct Copies {
-    /// Frames are handed out as they are: there is one worker.
+    /// The edge has only one worker, so frames are not copied.
     shared: bool,
     edition: Edition,
-    /// Ascending.
+    /// The copies, in ascending order of `seq`.
     held: VecDeque<(Seq, Bytes)>,
     bytes: usize,
 }
@@ -45,7 +45,7 @@ impl Copies {
         }
     }
 
-    /// Lets go of what the ring does not hold any more, or holds in another edition.
+    /// Evicts the copies of frames that have left the ring, or all copies if the ring's revision has changed.
     pub(crate) fn follow(&mut self, edition: Edition, base: Seq) {
         if self.edition != edition {
             self.edition = edition;
@@ -63,12 +63,12 @@ impl Copies {
         }
     }
 
-    /// The frame of an entry, as the worker hands it out.
+    /// This worker's copy of an entry's frame, made on first use.
     pub(crate) fn of(&mut self, seq: Seq, frame: &Bytes) -> Bytes {
         if self.shared {
             return frame.clone();
         }
-        // Whoever keeps up takes the newest.
+        // Fast path: subscribers that keep up take the newest frame.
         if let Some((_, copy)) = self.held.back().filter(|(held, _)| *held == seq) {
             return copy.clone();
         }

@@ -17,37 +17,35 @@ pub struct WorkerNumber(pub u16);
 /// A session, and the worker that serves it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Seat {
-    /// The worker.
     pub worker: WorkerNumber,
-    /// The session.
     pub session: SessionId,
 }
 
 impl Seat {
-    /// Before every other.
+    /// The lower bound for range queries.
     pub(crate) const MIN: Self = Self {
         worker: WorkerNumber(0),
         session: SessionId(0),
     };
-    /// After every other.
+    /// The upper bound for range queries.
     pub(crate) const MAX: Self = Self {
         worker: WorkerNumber(u16::MAX),
         session: SessionId(u64::MAX),
     };
 }
 
-/// Sessions one step of a round looks at: it holds the channel, and most may have nothing to take.
+/// The most sessions that one step scans. A step holds the channel's lock, and most sessions may have nothing to take.
 const LOOKS_MAX: usize = 1_024;
 
-/// Where a worker is with its round.
+/// The state of a worker's delivery round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 enum Round {
-    /// Everything was handed out, as far as the worker knows.
+    /// The last round has finished, and no entries were released since.
     #[default]
     Over,
-    /// The worker was told, and has not begun.
+    /// The worker was notified, but has not started the round.
     Told,
-    /// It goes on with this session; `again` if something has come since it began.
+    /// The round resumes at session `from`. `again` is set if entries were released since it started.
     Under { from: SessionId, again: bool },
 }
 
@@ -55,13 +53,13 @@ enum Round {
 #[derive(Debug, Default)]
 pub(crate) struct Crew {
     subscribers: BTreeMap<SessionId, Subscriber>,
-    /// How many of them may be handed something.
+    /// The number of attached subscribers.
     attached: usize,
     round: Round,
 }
 
 impl Crew {
-    /// Something has come for all. Whether the worker is to be told.
+    /// Records that new entries are available. Returns whether the worker must be notified.
     pub fn news(&mut self) -> bool {
         match &mut self.round {
             Round::Over if self.attached > 0 => {
@@ -76,8 +74,8 @@ impl Crew {
         }
     }
 
-    /// A step of the worker's round: names attached sessions of which `due` says that they have
-    /// something to take, until `each` has enough. Whether the round goes on.
+    /// Runs one step of the round: calls `each` for the attached sessions that are `due`, until it breaks or the scan
+    /// limit is reached. Returns whether the round continues.
     pub fn step(
         &mut self,
         due: impl Fn(&Subscriber) -> bool,
@@ -112,7 +110,7 @@ impl Crew {
 /// The subscribers of a channel.
 #[derive(Debug, Default)]
 pub(crate) struct Crews {
-    /// By the worker's number.
+    /// Indexed by worker number.
     crews: Vec<Crew>,
 }
 
@@ -133,7 +131,7 @@ impl Crews {
         self.crews.get_mut(usize::from(worker.0))
     }
 
-    /// Adds a subscriber that is not attached, in place of the seat's former one.
+    /// Adds a subscriber that is not attached, replacing the seat's previous one.
     pub fn insert(&mut self, seat: Seat, subscriber: Subscriber) {
         let place = usize::from(seat.worker.0);
         if place >= self.crews.len() {
@@ -152,7 +150,7 @@ impl Crews {
         removed
     }
 
-    /// Lets a subscriber be handed something from now on; `false` if there is none.
+    /// Enables deliveries to a subscriber; `false` if the seat has none.
     pub fn attach(&mut self, seat: Seat) -> bool {
         let Some(crew) = self.crew_mut(seat.worker) else {
             return false;
@@ -166,8 +164,8 @@ impl Crews {
         true
     }
 
-    /// Names the sessions of a worker that are told of signals, from `from` on, until there are `most`. Returns where to
-    /// go on; `None` when all were named.
+    /// Calls `each` for up to `most` live sessions of a worker, starting at `from`. Returns where to continue,
+    /// or `None` at the end.
     pub fn hearers(
         &self,
         worker: WorkerNumber,
@@ -199,7 +197,6 @@ impl Crews {
         })
     }
 
-    /// The workers, with their subscribers.
     pub fn workers(&mut self) -> impl Iterator<Item = (WorkerNumber, &mut Crew)> {
         numbered(&mut self.crews)
     }

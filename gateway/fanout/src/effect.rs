@@ -7,27 +7,25 @@ use crate::crew::{Seat, WorkerNumber};
 /// An effect of one channel's fan-out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Effect {
-    /// There is something to take for sessions of a worker: it is to begin a round, see
-    /// [`crate::ChannelFanout::step`]. Said once until the round is over.
+    /// Sessions of a worker have something to take, so it must start a round with [`crate::ChannelFanout::step`].
+    /// Not emitted again for that worker until the round is over.
     News {
-        /// The worker.
         worker: WorkerNumber,
     },
-    /// There is something to take for one session.
+    /// One session has something to take.
     Wake {
-        /// Whose.
         seat: Seat,
     },
-    /// Follow the channel from after a position; the default position stands for the head.
+    /// Open a feed that continues after a position. The default position means the log's head.
     Follow {
-        /// Everything up to here is held.
+        /// The last entry that the edge already has.
         position: Position,
     },
-    /// Nobody has been subscribed for [`crate::LINGER_MS`]: stop following.
+    /// Close the feed: the channel was deleted, or has had no subscriber for [`crate::LINGER_MS`].
     Unfollow,
-    /// The feed skipped entries: read the log after `from` and give the page to `on_page`.
+    /// Gap repair: read the log after `from`, and pass the page to [`crate::ChannelFanout::on_page`].
     Refetch {
-        /// The last entry held.
+        /// The ring's head.
         from: Seq,
     },
 }

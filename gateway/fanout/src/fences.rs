@@ -11,18 +11,17 @@ use throng_protocol::cluster::{FenceTable, Fenced};
 use throng_protocol::ids::{ChannelNumber, Seq, UserNumber};
 use throng_protocol::model::{Fence, FenceKind, GrantClaims};
 
-/// Users whose last fence is held, per channel: as many as a shard keeps of a group. Beyond it the
-/// oldest are folded together, and every grant from before them is renewed.
+/// The most users per channel whose last fence is stored, as many as a shard stores per group. Beyond that, the oldest
+/// fences are folded into the floor, and all grants below the floor must be renewed.
 pub const FENCES_MAX: usize = 10_000;
 
-/// What a grant says that fences are compared with.
+/// The claims of a grant that are checked against fences.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rights {
-    /// The member.
     pub number: UserNumber,
-    /// The version of the group the grant was made from.
+    /// The group version at which the grant was issued.
     pub version: u64,
-    /// The version of the last fence that touched the member; 0 for none.
+    /// The version of the last fence that affected the member; 0 for none.
     pub fenced: u64,
 }
 
@@ -36,14 +35,14 @@ impl From<&GrantClaims> for Rights {
     }
 }
 
-/// What the fences say of a grant.
+/// The result of checking a grant against the known fences.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Judged {
-    /// It holds. Deliveries begin at or after this place: the user was out before it.
+    /// The grant is valid. Deliveries start no earlier than this position, that of the user's last kick or leave.
     Holds(Seq),
-    /// A fence has passed that it does not know: ask for a fresh one.
+    /// The grant predates the user's last fence or the floor, and must be renewed.
     Stale,
-    /// It knows of a fence that has not been told here.
+    /// The grant names a fence that has not arrived here yet.
     NotTold,
 }
 
@@ -51,7 +50,7 @@ pub(crate) enum Judged {
 #[derive(Debug)]
 pub(crate) struct Fences {
     floor: u64,
-    /// At least as far as the places of the fences below the floor reach, of those folded here.
+    /// An upper bound for the positions of the fences that this edge has folded into the floor.
     floor_after: Seq,
     last: u64,
     /// `users` reflects every fence between the floor and this version. Unlike `last`, it restarts with the epoch.
@@ -60,7 +59,7 @@ pub(crate) struct Fences {
     by_version: BTreeMap<u64, UserNumber>,
     max: usize,
     private: bool,
-    /// The version of the last fence that may have cost somebody access to the channel.
+    /// The version of the last fence that may have revoked a user's access to the channel.
     access: u64,
 }
 
@@ -95,7 +94,7 @@ impl Fences {
         self.held
     }
 
-    /// The log was rebuilt: places of the old one mean nothing in the new one.
+    /// Forgets the stored fences when the epoch changes, because their positions refer to the old log.
     pub fn forget_places(&mut self) {
         self.users.clear();
         self.by_version.clear();
@@ -103,18 +102,18 @@ impl Fences {
         self.held = 0;
     }
 
-    /// Whether the channel is private, as far as is known: one that is public again may be taken for private.
+    /// Whether the channel is private. This may stay `true` after the channel has become public again.
     pub fn is_private(&self) -> bool {
         self.private
     }
 
-    /// Whether a table tells of fences that no event did, in a private channel: any of them may have cost somebody
-    /// access to it.
+    /// Whether the channel is private and the table covers fences that did not arrive as events. Any of them may have
+    /// revoked a user's access.
     pub fn missed_access(&self, table: &FenceTable) -> bool {
         table.private && table.last > self.told()
     }
 
-    /// Whether a fence may cost somebody access to the channel. One that was known costs nothing.
+    /// Records a fence's effect on access. Returns whether it is new and may have revoked access to this private channel.
     pub fn shuts(&mut self, channel: ChannelNumber, fence: &Fence) -> bool {
         match fence.kind {
             FenceKind::Channel(of) if of == channel => self.private = true,
@@ -122,22 +121,22 @@ impl Fences {
             _ => return false,
         }
         let fresh = fence.version > self.access;
-        // Also while the channel is public: what a shard judged before it says nothing once it is private.
+        // Also tracked while the channel is public: an access check from before this fence is invalid once it becomes private.
         self.access = self.access.max(fence.version);
         fresh && self.private && !planted!("loss_of_access_unheard")
     }
 
-    /// Whether a shard that knew the fences up to a version has judged who gets in by all that was told here.
+    /// Whether the channel is public, or the shard's access check covered the last known access fence. `judged` is its fence version.
     pub fn lets_in(&self, judged: Option<u64>) -> bool {
         !self.private || judged.is_some_and(|judged| judged >= self.access)
     }
 
-    /// Takes a table in. Returns the fences that were not known.
+    /// Merges a table. Returns its fences that were not known.
     pub fn take(&mut self, table: &FenceTable) -> Vec<Fenced> {
         if table.last > self.told() {
             self.access = self.access.max(table.last);
         }
-        // A replica that lags may not know yet that the channel is private.
+        // A lagging replica may not know yet that the channel is private.
         self.private = table.private || (self.private && table.last < self.told());
         self.floor = self.floor.max(table.floor);
         let fresh = table
@@ -151,7 +150,7 @@ impl Fences {
         fresh
     }
 
-    /// A fence at its place. Returns what it ends: nothing for one that was known, or of a mute.
+    /// Records a fence from the feed. Returns it if it is new and ends its user's reading, which a mute, for example, does not.
     pub fn pass(&mut self, after: Seq, fence: Fence) -> Option<Fenced> {
         self.last = self.last.max(fence.version);
         self.held = self.held.max(fence.version);
@@ -183,7 +182,7 @@ impl Fences {
         true
     }
 
-    /// What the fences say of a grant.
+    /// Checks a grant against the known fences.
     pub fn judge(&self, rights: Rights) -> Judged {
         let fenced = self.users.get(&rights.number);
         let fenced_since = fenced.is_some_and(|fenced| fenced.version > rights.version);
@@ -268,12 +267,12 @@ mod tests {
             fences.pass(Seq(version * 10), fence(version, number, FenceKind::Kick));
         }
         assert_eq!((fences.floor, fences.users.len()), (3, 2));
-        assert_eq!(fences.judge(rights(9, 2, 0)), Judged::Stale, "whoever it is");
+        assert_eq!(fences.judge(rights(9, 2, 0)), Judged::Stale, "the floor applies to every user");
         assert_eq!(fences.judge(rights(9, 3, 0)), Judged::Holds(Seq(0)));
         assert_eq!(
             fences.judge(rights(1, 4, 3)),
             Judged::Holds(Seq(30)),
-            "a folded fence's place is at most the floor's"
+            "a folded fence's position is at most the floor's"
         );
     }
 

@@ -12,8 +12,8 @@ use throng_protocol::model::{EntryKind, Hole};
 use crate::ring::Private;
 use crate::subscriber::Subscriber;
 
-/// The frame that delivers an entry after `prev`. If the entry is for some alone, this frame only shows that there is one, and the
-/// second value has the readers and their frame.
+/// Encodes the `Deliver` frame of the entry that follows `prev`. For a targeted entry, the first value is a placeholder, and the
+/// second has the readers and the real frame.
 pub(crate) fn of_entry(
     channel: ChannelNumber,
     epoch: Epoch,
@@ -40,7 +40,7 @@ pub(crate) fn of_entry(
     }
 }
 
-/// The hole that a change leaves of its message.
+/// The hole that replaces a message after a change of this kind; `None` if the message stays.
 pub(crate) fn ends(kind: EntryKind) -> Option<Hole> {
     match kind {
         EntryKind::Recall => Some(Hole::Recalled),
@@ -49,7 +49,7 @@ pub(crate) fn ends(kind: EntryKind) -> Option<Hole> {
     }
 }
 
-/// The delivery of a message, or of a change to it, after the change at `version` has left a hole.
+/// Re-encodes the delivery of a message, or of a change to it, as a hole without content. `version` is the removing change.
 pub(crate) fn emptied(delivery: &Bytes, hole: Hole, version: Seq) -> Bytes {
     let Some(mut deliver) = decoded(delivery) else {
         return Bytes::new();
@@ -82,7 +82,7 @@ fn decoded(delivery: &Bytes) -> Option<Deliver> {
     Deliver::decode(&frame).ok()
 }
 
-/// The last frame of a subscription.
+/// Encodes `Ended`, the last frame of a subscription.
 pub(crate) fn ended(channel: ChannelNumber, epoch: Epoch, subscriber: &Subscriber) -> Bytes {
     let (code, text) = if subscriber.lapsed {
         (
@@ -103,7 +103,7 @@ pub(crate) fn ended(channel: ChannelNumber, epoch: Epoch, subscriber: &Subscribe
     .encode()
 }
 
-/// Who alone may read an entry; `None` for one that is for everybody.
+/// The recipients and the sender of a targeted entry; `None` for any other entry.
 fn readers(entry: &Entry) -> Option<Vec<UserNumber>> {
     let qualities = entry.qualities.as_deref()?;
     (!qualities.said.targets.is_empty() && !planted!("targets_ignored")).then(|| {
@@ -112,7 +112,7 @@ fn readers(entry: &Entry) -> Option<Vec<UserNumber>> {
     })
 }
 
-/// An entry of the cluster wire as a user's clients see it.
+/// Converts an entry of the cluster wire to its client form, or to a placeholder if it is targeted at other users.
 pub fn client_entry(entry: &Entry, reader: UserNumber) -> message::Entry {
     match entry.is_for(reader) {
         true => whole(entry),
@@ -120,7 +120,7 @@ pub fn client_entry(entry: &Entry, reader: UserNumber) -> message::Entry {
     }
 }
 
-/// What others see of an entry that is for some alone: that there is one.
+/// The placeholder that non-recipients receive for a targeted entry.
 fn withheld(entry: &Entry) -> message::Entry {
     message::Entry {
         ts: entry.ts,
@@ -129,7 +129,7 @@ fn withheld(entry: &Entry) -> message::Entry {
     }
 }
 
-/// A message of which its reader sees nothing but why.
+/// A message without sender or content. `hole` gives the reason.
 pub fn empty(seq: Seq, hole: Hole) -> message::Entry {
     message::Entry {
         seq,
@@ -150,7 +150,7 @@ pub fn empty(seq: Seq, hole: Hole) -> message::Entry {
     }
 }
 
-/// The sender of an entry that is withheld.
+/// The sender named in placeholders.
 fn nobody() -> UserId {
     UserId::new("-").expect("invariant: the name is a constant that is valid")
 }

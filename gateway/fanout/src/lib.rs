@@ -43,6 +43,6 @@ pub use signal::{
 pub use subscriber::Lag;
 pub use subscription::{Advance, Ask, Chunk, Frames, SubscribeError, Subscription, Take};
 
-/// Milliseconds a channel without subscribers is still followed: a client that reconnects, or a
-/// reader who flips between two channels, finds the ring warm.
+/// How long a channel without subscribers stays followed, so that a client that reconnects or switches
+/// between two channels finds the ring warm.
 pub const LINGER_MS: u64 = 30_000;

@@ -37,7 +37,7 @@ pub struct Deliveries {
     pub skipped_entries: u64,
 }
 
-/// The entries of a channel.
+/// The channel, epoch and ring from which frames are built.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Source<'a> {
     pub channel: ChannelNumber,
@@ -96,14 +96,14 @@ impl Pacer {
         };
     }
 
-    /// Records the channel's total count of entries. Returns the entries of the last second.
+    /// Records the channel's total count of entries. Returns the number of entries in the last second.
     pub fn count(&mut self, now_ms: u64, total: u64) -> u32 {
         self.rate
             .add(now_ms, total - std::mem::replace(&mut self.counted, total));
         self.rate(now_ms)
     }
 
-    /// The entries of the last second.
+    /// The number of entries in the last second.
     pub fn rate(&self, now_ms: u64) -> u32 {
         self.rate.at(now_ms)
     }
@@ -203,7 +203,6 @@ impl Pacer {
         choose(&self.conditions, Reader::current(allow_skip))
     }
 
-    /// A subscriber's mode.
     pub fn mode(&self, ring: &Ring, subscriber: &Subscriber) -> Mode {
         let reader = Reader {
             allow_skip: subscriber.options.allow_skip,

@@ -9,13 +9,13 @@ use throng_protocol::model::EntryKind;
 use crate::copies::Copies;
 use crate::subscription::Frames;
 
-/// Bytes of frames one channel keeps: a second of 2,000 messages of 256 bytes, or two largest ones.
+/// The default byte limit of a ring: one second of 2,000 messages of 256 bytes, or two of the largest messages.
 pub const RING_BYTES_MAX: usize = 512 * 1024;
 
-/// Frames one channel keeps; bounds the memory that many tiny messages take in book-keeping.
+/// The default frame limit of a ring. It bounds the per-entry overhead of many tiny messages.
 pub const RING_FRAMES_MAX: usize = 2_048;
 
-/// What tells the frames of a ring from those it held before: it grows when one is replaced.
+/// Identifies the state of a ring's frames, to invalidate copies. It changes with the epoch, and when a frame is replaced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct Edition {
     pub epoch: Epoch,
@@ -28,15 +28,15 @@ pub(crate) struct Slot {
     pub seq: Seq,
     ts: Ts,
     pub kind: EntryKind,
-    /// Of a change: the message it changes.
+    /// The message that this entry changes; 0 if it is not a change.
     pub target: Seq,
-    /// What everybody is handed who is not among the readers.
+    /// The frame for all subscribers. For a targeted entry, it is the placeholder that non-recipients receive.
     pub frame: Bytes,
-    /// Of an entry that is for some alone.
+    /// Set for a targeted entry.
     pub private: Option<Box<Private>>,
 }
 
-/// The frame of an entry for those who may read it.
+/// The real frame of a targeted entry, and the users who may read it.
 #[derive(Debug, Clone)]
 pub(crate) struct Private {
     pub readers: Vec<UserNumber>,
@@ -60,12 +60,11 @@ pub(crate) fn readers<'a>(slots: impl Iterator<Item = &'a Slot>) -> Vec<UserNumb
     readers
 }
 
-/// Bounds of a ring.
+/// The size limits of a ring.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RingLimits {
-    /// Most bytes of frames; a single frame over it is still held, alone.
+    /// The most bytes of frames. A single larger frame is still stored, alone.
     pub bytes_max: usize,
-    /// Most frames.
     pub frames_max: usize,
 }
 
@@ -78,20 +77,20 @@ impl Default for RingLimits {
     }
 }
 
-/// Frames of the entries in (`base`, `head`], one frame each, none missing.
+/// The frames of the entries in (`base`, `head`]: one per entry, without gaps.
 #[derive(Debug, Clone)]
 pub struct Ring {
     limits: RingLimits,
     base: Seq,
     head: Seq,
     bytes: usize,
-    /// Frames replaced so far.
+    /// The number of frames replaced so far.
     replaced: u64,
     slots: VecDeque<Slot>,
 }
 
 impl Ring {
-    /// An empty ring that goes on after `head`.
+    /// An empty ring whose first entry will be the one after `head`.
     pub fn new(limits: RingLimits, head: Seq) -> Self {
         Self {
             limits,
@@ -103,37 +102,35 @@ impl Ring {
         }
     }
 
-    /// The entry before the oldest held.
+    /// The entry before the ring's oldest one.
     pub fn base(&self) -> Seq {
         self.base
     }
 
-    /// The newest entry held or skipped to.
+    /// The newest entry. It equals `base` if the ring is empty.
     pub fn head(&self) -> Seq {
         self.head
     }
 
-    /// Bytes of frames held.
+    /// The total size of the frames.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Frames held.
     pub fn len(&self) -> usize {
         self.slots.len()
     }
 
-    /// Whether no frame is held.
     pub fn is_empty(&self) -> bool {
         self.slots.is_empty()
     }
 
-    /// Adds the frame of the entry that follows the head, and drops the oldest over the bounds.
+    /// Appends the frame of the entry after the head, and evicts the oldest frames while a limit is exceeded.
     pub fn push(&mut self, seq: Seq, ts: Ts, frame: Bytes) {
         self.push_change(seq, ts, EntryKind::Message, Seq(0), frame, None);
     }
 
-    /// The same for an entry that changes a message, or is for some alone.
+    /// Like [`Self::push`], for any entry, including changes and targeted entries.
     pub(crate) fn push_change(
         &mut self,
         seq: Seq,
@@ -164,13 +161,13 @@ impl Ring {
             self.bytes -= oldest.bytes();
             self.base = oldest.seq;
         }
-        // Bursts must not leave a channel that is quiet again with the burst's book-keeping.
+        // Release the capacity that a burst has left behind.
         if self.slots.capacity() > 64 && self.slots.len() * 4 < self.slots.capacity() {
             self.slots.shrink_to(self.slots.len() * 2);
         }
     }
 
-    /// Drops the frames of entries before this one, which retention removed from the log.
+    /// Evicts the entries before `oldest`.
     pub fn keep_from(&mut self, oldest: Seq) {
         while let Some(slot) = self.slots.pop_front_if(|slot| slot.seq < oldest) {
             self.bytes -= slot.bytes();
@@ -178,30 +175,29 @@ impl Ring {
         }
     }
 
-    /// How many frames were replaced.
     pub(crate) fn replaced(&self) -> u64 {
         self.replaced
     }
 
-    /// Replaces the frames of a message and of the changes to it, as far as they are held.
+    /// Replaces those frames of a message and of its changes that are still in the ring.
     pub fn replace(&mut self, message: Seq, new: impl Fn(&Bytes) -> Bytes) {
         self.replace_where(|seq, target| seq == message || target == message, new);
     }
 
     /// Replaces the frames of changes to messages `from..to`.
     pub(crate) fn replace_changes(&mut self, from: Seq, to: Seq, new: impl Fn(&Bytes) -> Bytes) {
-        // Every batch of the feed gets here, and retention has rarely moved.
+        // Every feed batch calls this, and retention has rarely advanced.
         if from < to {
             self.replace_where(|_, target| target >= from && target < to, new);
         }
     }
 
-    /// Replaces frames by the entry and the message it changes, 0 for none.
+    /// Replaces the frames for which `is(seq, target)` holds. `target` is 0 unless the entry is a change.
     fn replace_where(&mut self, is: impl Fn(Seq, Seq) -> bool, new: impl Fn(&Bytes) -> Bytes) {
         for slot in &mut self.slots {
             if is(slot.seq, slot.target) {
                 let before = slot.bytes();
-                // What others are handed of a message for some says nothing anyway.
+                // The placeholder of a targeted entry has no content to remove.
                 match &mut slot.private {
                     Some(private) => private.frame = new(&private.frame),
                     None => slot.frame = new(&slot.frame),
@@ -212,8 +208,8 @@ impl Ring {
         }
     }
 
-    /// The frames after `cursor` up to `cap` as `reader` is handed them, at least one if there is any, up to about
-    /// `budget` bytes; and the last entry among them. `None` if `cursor` is before the oldest held.
+    /// The frames in (`cursor`, `cap`] as `reader` receives them, and the last entry among them. Stops at `budget` bytes, but
+    /// always includes the first frame. `None` if `cursor` has fallen out of the ring.
     pub fn behind(
         &self,
         reader: UserNumber,
@@ -279,21 +275,21 @@ impl Ring {
             || self.bytes_between(seq, self.head) > self.limits.bytes_max / 4
     }
 
-    /// The last entry with this time stamp or an earlier one, if the ring alone tells which it is.
+    /// The last entry whose timestamp is at most `ts`, if the ring alone can determine it.
     pub fn locate(&self, ts: Ts) -> Option<(Seq, Ts)> {
         let behind = self.slots.partition_point(|slot| slot.ts <= ts);
         let slot = self.slots.get(behind.checked_sub(1)?)?;
-        // After the newest entry the log may go on with stamps that are not later either.
+        // The log may have entries beyond the ring's head whose timestamps are also at most `ts`.
         let certain = slot.ts == ts || behind < self.slots.len();
         certain.then_some((slot.seq, slot.ts))
     }
 
-    /// The time stamps of the newest entries, as far as they are held, the last one first.
+    /// The timestamps of up to `count` newest entries, newest first.
     pub fn newest(&self, count: usize) -> impl Iterator<Item = Ts> {
         self.slots.iter().rev().take(count).map(|slot| slot.ts)
     }
 
-    /// The time stamp of an entry that is held.
+    /// The timestamp of an entry, if it is in the ring.
     pub fn ts_of(&self, seq: Seq) -> Option<Ts> {
         let place = self.slots.partition_point(|slot| slot.seq < seq);
         self.slots
@@ -401,18 +397,18 @@ mod tests {
         for seq in 1..=3 {
             ring.push(Seq(seq), Ts(seq * 10), frame(10));
         }
-        assert_eq!(ring.locate(Ts(19)), None, "the entry before is not held");
+        assert_eq!(ring.locate(Ts(19)), None, "the preceding entry is evicted");
         assert_eq!(ring.locate(Ts(20)), Some((Seq(2), Ts(20))));
         assert_eq!(ring.locate(Ts(29)), Some((Seq(2), Ts(20))));
         assert_eq!(ring.locate(Ts(30)), Some((Seq(3), Ts(30))));
-        assert_eq!(ring.locate(Ts(31)), None, "the log may go on");
+        assert_eq!(ring.locate(Ts(31)), None, "the log may have later entries");
         assert_eq!((ring.ts_of(Seq(2)), ring.ts_of(Seq(1))), (Some(Ts(20)), None));
         assert_eq!(ring.newest(1).collect::<Vec<_>>(), [Ts(30)]);
         assert_eq!(ring.newest(9).collect::<Vec<_>>(), [Ts(30), Ts(20)]);
     }
 
     proptest::proptest! {
-        /// Stamps of a log ascend whatever its leader's clock does: by leaps, or by one while the
+        /// A log's timestamps increase strictly, regardless of the leader's clock: with the clock, or by one while the
         /// clock is behind.
         #[test]
         fn what_the_ring_locates_is_what_a_search_of_the_whole_log_finds(
@@ -424,7 +420,7 @@ mod tests {
             let mut log = Vec::new();
             let mut stamp = Ts(0);
             for (seq, leap) in (1..).zip(leaps) {
-                // A leap of 0 stands for a clock that was set back.
+                // A leap of 0 simulates a clock that was set back.
                 stamp = stamp.advance(if leap == 0 { Ts(0) } else { Ts(stamp.0 + leap) });
                 ring.push(Seq(seq), stamp, frame(1));
                 log.push((Seq(seq), stamp));

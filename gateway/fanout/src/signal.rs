@@ -13,53 +13,53 @@ use throng_protocol::ids::{ChannelId, GroupId, UserNumber};
 use throng_protocol::message::{Message, Signalled};
 use throng_protocol::rate::{Bucket, Rate};
 
-/// How many signals a session is told: what a person can make sense of, and 60 KB a second of largest ones at most.
+/// The rate limit for signals delivered to one session: as many as a person can follow, and at most 60 KB/s at the largest size.
 pub const SIGNALS_HEARD_RATE: Rate = Rate {
     per_second: 50,
     burst: 100,
 };
 
-/// How many of them may be of low priority: half, so that the others always find room.
+/// The share of that rate that low-priority signals may use: half, so that they cannot starve the others.
 pub const LOW_SIGNALS_HEARD_RATE: Rate = Rate {
     per_second: SIGNALS_HEARD_RATE.per_second / 2,
     burst: SIGNALS_HEARD_RATE.burst / 2,
 };
 
-/// Milliseconds after which a signal that has waited at an edge is told to nobody: who types has sent the message.
+/// A signal that has waited longer at an edge is dropped. By then, a typist has probably sent the message.
 pub const SIGNAL_LATE_MS: u64 = 2_000;
 
-/// Milliseconds for which a session remembers which signals it has heard. The same one may come again from another
-/// shard, or by another attempt at one: an edge asks for 1.5 s and a back end for 2 s, and a signal waits 2 s at the core.
+/// A session's deduplication window. A signal can arrive again from another shard or through a retry: an edge retries for
+/// 1.5 s, a back end for 2 s, and a signal waits up to 2 s at the core.
 pub const SIGNAL_KNOWN_MS: u64 = 8_000;
 
-/// Signals that a session remembers: more than its budget lets through in that time. Without room it hears none.
+/// The most ids that a session remembers: more than its rate limit admits in one window. While the set is full, it gets no signals.
 pub const SIGNALS_KNOWN_MAX: usize = 1_024;
 
-/// Sessions of one user that are told a signal to named users at once: more devices than anybody has. Whoever has more takes
-/// nothing from the others it names.
+/// The most sessions of one user, per worker, that receive a targeted signal. It exceeds any real number of devices, and keeps
+/// a user with many sessions from crowding out the other recipients.
 pub const NAMED_SESSIONS_MAX: usize = 16;
 
 /// A signal on its way to sessions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Signal {
-    /// The one it is, however often and from wherever it comes.
+    /// The deduplication key, which is the same across retries and shards.
     pub id: u64,
-    /// Whom it is for; empty for everybody.
+    /// The recipients; empty for a broadcast.
     pub users: Vec<UserNumber>,
-    /// Whether it is dropped before others.
+    /// Low priority: under load, it is dropped before other signals.
     pub low: bool,
     /// Whether it is the typing signal of a named typist, for subscriptions without `audience`. These have their own budget.
     pub is_aggregated: bool,
-    /// The version of the last fence of the group that its shard knew of.
+    /// The version of the group's last fence that the signal's shard knew.
     pub fenced: u64,
-    /// When it came to this edge.
+    /// The arrival time at this edge.
     pub at_ms: u64,
     /// The `Signalled` frame.
     pub frame: Bytes,
 }
 
 impl Signal {
-    /// A signal that has come for a channel, or for a group.
+    /// Encodes a signal from a feed. `channel` is `None` for a signal to the whole group.
     pub fn new(now_ms: u64, group: &GroupId, channel: Option<&ChannelId>, fed: FedSignal) -> Self {
         let FedSignal {
             id,
@@ -91,37 +91,37 @@ impl Signal {
         }
     }
 
-    /// Whether it has waited for so long that nobody is told.
+    /// Whether it has waited for more than [`SIGNAL_LATE_MS`] and must be dropped.
     pub fn is_late(&self, now_ms: u64) -> bool {
         now_ms.saturating_sub(self.at_ms) > SIGNAL_LATE_MS
     }
 }
 
-/// What becomes of a signal at one session.
+/// A session's decision to deliver or drop a signal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Heard {
-    /// The client is told.
+    /// Deliver it to the client.
     Yes,
-    /// It was told already, or sent the signal itself.
+    /// The session has already received it, or sent it itself.
     Known,
-    /// It has waited for too long.
+    /// It has waited too long.
     Late,
-    /// The session has heard too many.
+    /// The session's rate limit is exceeded, or its deduplication set is full.
     OverBudget,
 }
 
-/// What one session has heard of signals lately. Empty and small until the first.
+/// One session's rate limits and deduplication set for incoming signals. Allocates nothing before the first signal.
 #[derive(Debug, Default)]
 pub struct Hearing {
     all: Bucket,
     low: Bucket,
     typing: Bucket,
-    /// Ids, each with the time at which it may be forgotten.
+    /// The expiry time and id of each recent signal, oldest first.
     known: VecDeque<(u64, u64)>,
 }
 
 impl Hearing {
-    /// The session sends this signal itself: it is not told of it.
+    /// Records a signal that this session sends, so that it is not echoed back.
     pub fn own(&mut self, now_ms: u64, id: u64) {
         self.forget(now_ms);
         if self.known.len() >= SIGNALS_KNOWN_MAX {
@@ -130,7 +130,7 @@ impl Hearing {
         self.remember(now_ms, id);
     }
 
-    /// Judges a signal.
+    /// Decides whether to deliver a signal. If so, records its id.
     pub fn hear(&mut self, now_ms: u64, signal: &Signal) -> Heard {
         self.forget(now_ms);
         if self.known.iter().any(|(_, id)| *id == signal.id) && !planted!("signal_told_twice") {
@@ -191,7 +191,7 @@ mod tests {
         assert_eq!(hearing.hear(10, &signal(7, 10, false)), Heard::Known);
         assert_eq!(hearing.hear(10, &signal(8, 10, false)), Heard::Yes);
         assert_eq!(hearing.hear(900, &signal(8, 900, false)), Heard::Known);
-        // Longer than the same signal can be on its way.
+        // The id expires once no duplicate can still be in flight.
         assert_eq!(
             hearing.hear(SIGNAL_KNOWN_MS, &signal(7, SIGNAL_KNOWN_MS, false)),
             Heard::Yes
@@ -239,7 +239,7 @@ mod tests {
         );
         assert_eq!((heard(0, true), heard(1_000, false)), (half, all - half));
         assert_eq!(hearing.hear(5, &signal(9_999, 5, false)), Heard::OverBudget);
-        // What was dropped was not heard: it may still come from elsewhere, later.
+        // A dropped signal is not remembered, so a later duplicate is delivered.
         assert_eq!(hearing.hear(1_005, &signal(9_999, 1_005, false)), Heard::Yes);
     }
 

@@ -6,24 +6,23 @@ use throng_protocol::message::{RequestId, SubscribeOptions};
 
 use crate::fences::Rights;
 
-/// Kept as small as this because a popular channel has very many.
+/// Kept small, because a popular channel has very many subscribers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Subscriber {
-    /// The last entry handed out; the next one is the first after it.
+    /// The last entry passed to the session.
     pub cursor: Seq,
-    /// The last entry the client said has arrived.
+    /// The last entry that the client has acknowledged.
     pub acked: Seq,
-    /// The last entry that is this subscription's; the highest number while no fence has passed.
+    /// The last entry that the subscription may receive; [`NO_CAP`] while it has no end.
     pub cap: Seq,
-    /// Whose it is.
     pub number: UserNumber,
-    /// The version of the grant it was admitted by.
+    /// Only fences above this version affect it: the version of its access check if it had one, and otherwise of its grant.
     pub version: u64,
-    /// The request that began it.
+    /// The `Subscribe` request, which the `Ended` frame names.
     pub request: RequestId,
-    /// Capped because the edge has lost track of fences, not because one has passed.
+    /// The cap is not due to a kick or leave, so the client should resubscribe. Examples: missed fences, an expired grant.
     pub lapsed: bool,
-    /// The client knows of the subscription: it may be handed something.
+    /// The client knows of the subscription, so deliveries may start.
     pub attached: bool,
     /// The backlog that it began with, until it has caught up.
     pub backlog: Backlog,
@@ -47,12 +46,12 @@ impl Subscriber {
         }
     }
 
-    /// Whether there is something to take while the log ends at `head`: entries, or the end.
+    /// Whether the session can take entries up to `head`, or its `Ended` frame.
     pub fn is_due(&self, head: Seq) -> bool {
         self.is_over() || self.cursor < head.min(self.cap)
     }
 
-    /// Whether it is told of signals.
+    /// Whether it is attached and not capped, and thus receives signals.
     pub fn hears(&self) -> bool {
         self.attached && !self.is_capped()
     }
@@ -61,7 +60,7 @@ impl Subscriber {
         self.cap != NO_CAP
     }
 
-    /// Whether everything that is this subscription's was handed out, and more is not to come.
+    /// Whether the cursor has reached the cap, so that only the `Ended` frame remains.
     pub fn is_over(&self) -> bool {
         self.is_capped() && self.cursor >= self.cap
     }
@@ -87,15 +86,15 @@ impl Backlog {
     }
 }
 
-/// No entry has this position.
+/// The cap of a subscription that has no end. No entry has this `seq`.
 const NO_CAP: Seq = Seq(u64::MAX);
 
 /// How far subscriptions of a channel are behind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Lag {
-    /// Entries the slowest subscription has not been handed.
+    /// The most entries that any subscription has yet to receive.
     pub unsent_max: u64,
-    /// Entries the slowest client has not acknowledged.
+    /// The most entries that any client has yet to acknowledge.
     pub unacked_max: u64,
 }
 

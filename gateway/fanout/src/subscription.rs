@@ -15,29 +15,26 @@ pub struct Subscription {
     pub position: Position,
     /// The last entry of the log, as far as the edge knows.
     pub head: Seq,
-    /// Why there.
+    /// Whether it resumes at the requested position, or the reason why not.
     pub start: Start,
-    /// The time stamp of the entry at the position, if the ring holds it.
+    /// The timestamp of the entry at `position`, if it is in the ring.
     pub ts: Option<Ts>,
 }
 
-/// What a session asks for, and by which right.
+/// A subscription request, with the grant that authorizes it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Ask {
-    /// The session, and the worker that serves it.
     pub seat: Seat,
-    /// The request it asks with; its end names it.
+    /// The client's request id, which the `Ended` frame names.
     pub request: RequestId,
-    /// The right.
     pub rights: Rights,
-    /// Deliveries begin after it; the default position stands for the head.
+    /// Deliveries begin after it. The default position means the head.
     pub position: Position,
-    /// The position was looked up in the log: of another epoch it is looked up again.
+    /// `position` was looked up in the log. If its epoch is not the current one, it must be looked up again.
     pub located: bool,
-    /// The end of the log as a quorum knows it; needed only when asked for by
-    /// [`SubscribeError::HeadNeeded`].
+    /// The log's head from a quorum read. Needed only after [`SubscribeError::HeadNeeded`].
     pub log: Option<Position>,
-    /// Of a private channel: the fences up to this version were known to its shard when it let the user in.
+    /// For a private channel: the last fence version that its shard knew when it confirmed the user's access.
     pub judged: Option<u64>,
 }
 
@@ -46,18 +43,18 @@ pub struct Ask {
 pub enum SubscribeError {
     /// The feed is not open; try again when it is.
     NotOpen,
-    /// The position is ahead of everything the feed has brought: it may be behind. Read the log's
-    /// head from a quorum and give it along.
+    /// The position is ahead of the feed, which may be lagging, or was looked up in another epoch. Retry with the log's
+    /// head from a quorum read.
     HeadNeeded,
-    /// A fence has passed since the grant was made: judge again by a fresh one.
+    /// The grant predates a fence. Retry with a fresh grant.
     Stale,
-    /// The grant knows of a fence that the feed has not told: try again when it has.
+    /// The grant names a fence that the feed has not delivered yet. Retry when it has.
     NotTold,
-    /// The channel is private: ask its shard whether the user gets in, and give along what it knew.
+    /// The channel is private. Have its shard check the user's access, and retry with [`Ask::judged`] set.
     AccessNeeded,
 }
 
-/// Frames in order. A session that keeps up takes one at a time, for which nothing is allocated.
+/// Frames in delivery order. A session that keeps up takes one at a time, which needs no allocation.
 pub type Frames = SmallVec<[Bytes; 1]>;
 
 /// Frames for one session.
@@ -69,32 +66,31 @@ pub struct Chunk {
     pub more: bool,
 }
 
-/// What a session gets.
+/// The result of [`crate::ChannelFanout::take`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Take {
     /// Frames; the cursor has moved past them.
     Chunk(Chunk),
     /// The cursor is older than the ring: read the log after `from`, then [`crate::ChannelFanout::advance`].
     Behind {
-        /// Of this epoch.
         epoch: Epoch,
-        /// The cursor.
+        /// The subscription's cursor.
         from: Seq,
     },
-    /// Nothing now; the session or its worker is told when there is.
+    /// Nothing to take yet. An effect will wake the session or its worker.
     Nothing,
-    /// The last frame of a subscription that is over: nothing follows. Said until the subscription
-    /// is ended by [`crate::ChannelFanout::unsubscribe`].
+    /// The `Ended` frame of a subscription that has reached its cap. Returned on every call until
+    /// [`crate::ChannelFanout::unsubscribe`].
     Ended(Bytes),
 }
 
-/// What becomes of a page read for a session.
+/// Whether a catch-up page may be written to a session: the result of [`crate::ChannelFanout::advance`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Advance {
     /// The cursor has moved: write the page's entries up to here.
     To(Seq),
     /// The subscription has moved or ended meanwhile: the page must not be written.
     Gone,
-    /// The page's shard knew fences that the feed has not told: read again when it has.
+    /// The page's shard knew fences that the feed has not delivered yet. Read again when it has.
     NotTold,
 }

@@ -41,7 +41,7 @@ impl ChannelFanout {
             .is_some_and(|open| self.pacer.holds_back(open.ring.head()))
     }
 
-    /// The entries of the last second.
+    /// The number of entries in the last second.
     pub fn rate(&self, now_ms: u64) -> u32 {
         self.pacer.rate(now_ms)
     }
@@ -52,7 +52,7 @@ impl ChannelFanout {
         self.pacer.usual_mode(allow_skip)
     }
 
-    /// The deliveries since the last call.
+    /// Returns the delivery counters and resets them.
     pub fn take_deliveries(&mut self) -> Deliveries {
         std::mem::take(&mut self.pacer.deliveries)
     }

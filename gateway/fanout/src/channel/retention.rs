@@ -11,8 +11,8 @@ use crate::frames::emptied;
 use crate::ring::{Ring, RingLimits};
 
 impl ChannelFanout {
-    /// The feed says that the log begins with this entry: what was before it is gone by retention, and goes here too. The
-    /// fences among it are told or follow, with the place before this entry.
+    /// Handles the feed's notice that retention has removed the entries before `oldest`, and evicts them from the ring.
+    /// Fences in the removed range have already arrived, or will arrive with the position just before `oldest`.
     pub fn on_kept(&mut self, epoch: Epoch, oldest: Seq, effects: &mut Vec<Effect>) {
         let Some(open) = self
             .open
@@ -27,8 +27,8 @@ impl ChannelFanout {
         }
     }
 
-    /// A page says so. Whether it may be used: one that was read before entries went that are known to be gone may hold
-    /// some from after a fence, whose place has gone with them.
+    /// Records the oldest retained entry as reported by a page. Returns `false` if the page predates a known retention pass. It must
+    /// then be discarded: it may contain entries after a fence whose exact position was removed with them.
     #[must_use]
     pub fn note_kept(&mut self, epoch: Epoch, oldest: Seq) -> bool {
         let Some(open) = self.open.as_mut().filter(|open| open.epoch == epoch) else {
@@ -46,34 +46,34 @@ impl ChannelFanout {
         }
     }
 
-    /// The next entry there is behind a session's cursor is `next`: the others are gone by retention. A subscription
-    /// that ends before it has got everything.
+    /// Reports that retention has removed the entries between a session's cursor `from` and `next`. If the subscription's cap
+    /// is below `next`, nothing is left to deliver, and it ends at the cursor.
     pub fn passed(&mut self, seat: Seat, epoch: Epoch, from: Seq, next: Seq) {
         let current = self.open.as_ref().is_some_and(|open| open.epoch == epoch);
         if let Some(subscriber) = self.crews.get_mut(seat).filter(|_| current)
             && subscriber.cursor == from
             && next > subscriber.cap
         {
-            // Its end names the last entry that the client has or will have.
+            // The `Ended` frame must not name an entry that the client will never receive.
             subscriber.cap = from;
         }
     }
 }
 
 impl Open {
-    /// The log begins with this entry.
+    /// Evicts the entries before `oldest`, which retention has removed from the log.
     pub(super) fn keep_from(&mut self, oldest: Seq) {
         let before = self.oldest.max(Seq(1));
         self.oldest = self.oldest.max(oldest);
         self.ring.keep_from(self.oldest);
-        // Changes that are kept show nothing of a message that is not.
+        // A retained change must not reveal the content of a removed message.
         self.ring.replace_changes(before, self.oldest, |frame| {
             emptied(frame, Hole::Retention, Seq(0))
         });
     }
 
-    /// A page after what is held begins after `prev`. If what lies between is gone, the ring goes on there: nobody
-    /// brings it.
+    /// Restarts the ring after `prev` if retention has removed all entries between the ring's head and there, since they
+    /// will never arrive. Returns whether it did.
     pub(super) fn pass_gone(&mut self, limits: RingLimits, epoch: Epoch, prev: Seq) -> bool {
         let gone = epoch == self.epoch && prev > self.ring.head() && prev < self.oldest;
         if gone {

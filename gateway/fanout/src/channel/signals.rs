@@ -8,8 +8,8 @@ use crate::signal::{NAMED_SESSIONS_MAX, Signal};
 use crate::subscriber::Subscriber;
 
 impl ChannelFanout {
-    /// Whether a signal can be told here: only when every fence that its shard knew of is known, so that nobody
-    /// hears it whose membership had ended.
+    /// Whether a signal may be delivered here. All fences that its shard knew must have arrived, so that it cannot
+    /// reach a former member.
     pub fn hears(&self, signal: &Signal) -> bool {
         self.knows_fences(signal.fenced)
     }
@@ -25,8 +25,8 @@ impl ChannelFanout {
         self.crews.get(seat).is_some_and(Subscriber::hears)
     }
 
-    /// Names the sessions of a worker that hear a signal, from `from` on, about `most` of them. Returns where to go on;
-    /// `None` when all were named. Whoever is ended by a fence hears nothing, also before the end was delivered.
+    /// Calls `each` for a worker's recipients of a signal. A broadcast visits at most `most` sessions, starting at `from`, and
+    /// returns where to continue, or `None` at the end. Capped subscriptions are excluded, even before their `Ended` is delivered.
     pub fn hearers(
         &self,
         worker: WorkerNumber,
@@ -40,7 +40,7 @@ impl ChannelFanout {
         }
         let of_worker = |session| Seat { worker, session };
         let (first, last) = (of_worker(SessionId(0)), of_worker(SessionId(u64::MAX)));
-        // The newest first: the others may be of connections that have died unnoticed.
+        // Newest first: older sessions may belong to connections that have died unnoticed.
         let of_user = |user: &UserNumber| self.seats.range((*user, first)..=(*user, last)).rev();
         let hears = |seat: &Seat| self.crews.get(*seat).is_some_and(Subscriber::hears);
         for user in &signal.users {

@@ -27,7 +27,7 @@ const EPOCH: Epoch = Epoch(1);
 const S1: Seat = seat(1);
 const S2: Seat = seat(2);
 
-/// Sessions with odd numbers are one worker's, those with even ones another's.
+/// Even sessions belong to worker 0, and odd ones to worker 1.
 const fn seat(session: u64) -> Seat {
     Seat {
         worker: WorkerNumber((session % 2) as u16),
@@ -35,12 +35,12 @@ const fn seat(session: u64) -> Seat {
     }
 }
 
-/// A worker is told.
+/// The effect that notifies the seat's worker.
 fn news(seat: Seat) -> Effect {
     Effect::News { worker: seat.worker }
 }
 
-/// All steps of a worker's round: the sessions it names.
+/// Runs a worker's round to its end. Returns the sessions that were due.
 fn round(fanout: &mut ChannelFanout, worker: WorkerNumber) -> Vec<u64> {
     let mut due = Vec::new();
     while fanout.step(worker, |session| {
@@ -75,21 +75,21 @@ fn entry(seq: u64) -> Entry {
     }
 }
 
-/// What tests do with a session.
+/// Shorthands for the calls that sessions make.
 trait Sessions {
-    /// The next frames, as they are for the only worker.
+    /// Takes the next frames as an edge with one worker does, without copying.
     fn get(&mut self, seat: Seat, budget: usize) -> Take;
 
     /// Begins a subscription and attaches it.
     fn enter(&mut self, ask: Ask, effects: &mut Vec<Effect>) -> Result<Subscription, SubscribeError>;
 
-    /// The same for a subscription that must be accepted.
+    /// Like `enter`, for a subscription that must be accepted.
     #[track_caller]
     fn admit(&mut self, ask: Ask, effects: &mut Vec<Effect>) {
         self.enter(ask, effects).expect("accepted");
     }
 
-    /// Subscribes sessions at the start of the log, with rights that no fence has touched.
+    /// Subscribes sessions at the start of the log, with grants that name no fence.
     #[track_caller]
     fn begin_all(&mut self, sessions: &[u64]) {
         for session in sessions {
@@ -98,7 +98,7 @@ trait Sessions {
         }
     }
 
-    /// Begins and attaches a subscription with a right that no fence has touched.
+    /// Begins and attaches a subscription with a grant that names no fence.
     fn begin(
         &mut self,
         seat: Seat,
@@ -289,7 +289,7 @@ fn each_of_several_workers_takes_one_copy_of_a_frame_for_all_its_sessions() {
     assert!(places[0].is_disjoint(&places[1]), "each worker has its own");
 }
 
-/// A change of entry `target`, as the feed brings it.
+/// A change of entry `target`, as the feed delivers it.
 fn change(seq: u64, target: u64, kind: EntryKind, hole: Hole, body: &'static str) -> Entry {
     Entry {
         kind,
@@ -323,7 +323,7 @@ fn nothing_of_a_recalled_message_is_handed_out_of_the_ring_whoever_comes() {
         2,
         &[change(3, 1, EntryKind::Modify, Hole::None, "a secret")],
     );
-    // A worker has copies of what it was before.
+    // The worker caches copies of the frames from before the recall.
     let mut copies = Copies::own();
     let before = chunk(fanout.take(S1, usize::MAX, &mut copies)).frames;
     assert_eq!(bodies(&before)[2], (3, "a secret".to_owned(), 0));
@@ -339,7 +339,7 @@ fn nothing_of_a_recalled_message_is_handed_out_of_the_ring_whoever_comes() {
         assert_eq!(
             frames.iter().map(Bytes::len).sum::<usize>(),
             bytes,
-            "bytes are those held"
+            "the byte count matches the frames"
         );
         let recalled = |seq| (seq, String::new(), 1);
         let expected = [recalled(1), (2, "2".to_owned(), 0), recalled(3), recalled(4)];
@@ -368,7 +368,7 @@ fn copies_are_bounded_and_made_again_for_whoever_is_further_behind() {
     assert_eq!(
         [same(0), same(1)],
         [false, false],
-        "two of these are more than is held"
+        "two of these frames exceed the limit"
     );
 }
 
@@ -397,7 +397,7 @@ fn a_worker_is_told_once_however_many_sessions_it_serves_until_its_round_is_over
         let frames = chunk(fanout.get(seat(session), usize::MAX)).frames;
         assert_eq!(decoded(&frames).len(), 3);
     }
-    assert_eq!(round(&mut fanout, S1.worker), [], "nobody has anything to take");
+    assert_eq!(round(&mut fanout, S1.worker), [], "all sessions are drained");
     assert_eq!(round(&mut fanout, S2.worker), [2]);
     assert_eq!(batch(&mut fanout, 4..=4), vec![news(S2), news(S1)]);
 }
@@ -422,7 +422,7 @@ fn a_round_goes_through_all_sessions_again_when_something_came_while_it_was_unde
     assert_eq!(
         batch(&mut fanout, 2..=2),
         vec![],
-        "the round under way sees to it"
+        "the running round will repeat"
     );
     assert_eq!(step(&mut fanout), (Some(3), true));
     assert_eq!(step(&mut fanout), (Some(5), true));
@@ -447,7 +447,7 @@ fn nothing_is_said_of_a_session_before_it_is_attached() {
     assert_eq!(effects, vec![Effect::Wake { seat: S1 }]);
     assert_eq!(batch(&mut fanout, 2..=2), vec![news(S1)]);
     begin(&mut fanout);
-    assert_eq!(round(&mut fanout, S1.worker), [], "placed anew, it is told first");
+    assert_eq!(round(&mut fanout, S1.worker), [], "a new subscription must be attached first");
     assert_eq!(batch(&mut fanout, 3..=3), vec![]);
     assert_eq!(fanout.get(S1, usize::MAX), Take::Nothing);
     fanout.attach(S1, &mut effects);
@@ -498,7 +498,7 @@ fn a_subscriber_behind_the_ring_is_served_from_pages_then_from_the_ring() {
     );
     assert!(
         Advance::Gone == fanout.advance(S1, Epoch(2), Seq(0), Seq(5), 0),
-        "the epoch is another"
+        "the epoch differs"
     );
     assert!(
         Advance::Gone == fanout.advance(S2, EPOCH, Seq(0), Seq(5), 0),
@@ -544,7 +544,7 @@ fn a_lost_feed_goes_on_from_what_is_held() {
     assert_eq!(effects, vec![Effect::Follow { position: at(5) }]);
     effects.clear();
     fanout.on_opened(EPOCH, Seq(5), Seq(9), &FenceTable::default(), &mut effects);
-    assert_eq!(effects, vec![], "what follows comes by the feed");
+    assert_eq!(effects, vec![], "the feed will deliver the rest");
 }
 
 #[test]
@@ -580,7 +580,7 @@ fn a_reset_in_the_same_epoch_keeps_cursors_and_in_another_restarts_them() {
     assert_eq!(
         (effects.len(), fanout.position()),
         (0, Some(at(50))),
-        "an older head says nothing"
+        "an older head is ignored"
     );
     fanout.on_reset(Epoch(2), Seq(3), &FenceTable::default(), &mut effects);
     let position = Position {
@@ -647,8 +647,8 @@ fn acks_are_cumulative_and_never_beyond_what_was_handed_out() {
 
 #[derive(Debug, Clone)]
 enum Step {
-    /// The log grows and the feed brings some of it: `skip` entries less are connected, `again`
-    /// entries come a second time.
+    /// The log grows by `count` entries. The feed's batch omits up to `skip` of them at its start, and then starts
+    /// `again` entries earlier, which causes gaps and duplicates.
     Grow {
         count: u64,
         skip: u64,
@@ -669,7 +669,7 @@ enum Step {
     Page {
         count: u64,
     },
-    /// A step of a worker's round that serves up to this many.
+    /// One step of a worker's round, which serves at most `most` sessions.
     Round {
         worker: u16,
         most: usize,
@@ -691,16 +691,16 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// The naive model: each subscriber must get `next`, then the one after it, and so on.
+/// The reference model: each subscriber must receive consecutive entries. `held` has each session's last one.
 #[derive(Default)]
 struct Model {
     log: u64,
     held: BTreeMap<u64, u64>,
     refetch: Option<u64>,
-    /// Workers told, whose rounds are not over.
+    /// The notified workers whose rounds have not finished.
     told: BTreeSet<WorkerNumber>,
-    /// Sessions woken or named in a round and not yet emptied: of a worker that was not told, nobody
-    /// else may have anything to take.
+    /// The sessions that were woken or visited in a round, and have not been drained. Any other session may have
+    /// something to take only if its worker was notified.
     woken: BTreeSet<u64>,
 }
 
@@ -736,7 +736,7 @@ impl Model {
             Step::Page { count } => {
                 if let Some(from) = self.refetch.take() {
                     let page = entries(from + 1..=(from + count).min(self.log));
-                    // Also a page of a ring that was reset meanwhile is given.
+                    // The page is passed on even if the ring was reset in the meantime.
                     fanout.on_page(EPOCH, Seq(from), &page, 0, &mut effects);
                 }
             }
@@ -747,8 +747,8 @@ impl Model {
             match effect {
                 Effect::News { worker } => {
                     let theirs = self.held.keys().any(|session| seat(*session).worker == worker);
-                    assert!(theirs, "a worker without sessions is told");
-                    assert!(self.told.insert(worker), "told twice");
+                    assert!(theirs, "a worker without sessions is notified");
+                    assert!(self.told.insert(worker), "notified twice");
                 }
                 Effect::Refetch { from } => assert_eq!(self.refetch.replace(from.0), None),
                 other => panic!("unexpected {other:?}"),
@@ -758,10 +758,10 @@ impl Model {
 
     fn assert_told(&self, session: u64) {
         let told = self.told.contains(&seat(session).worker);
-        assert!(told || self.woken.contains(&session), "nobody was told of it");
+        assert!(told || self.woken.contains(&session), "a wake-up was lost");
     }
 
-    /// Only a worker that was told has a round.
+    /// Only a notified worker runs a round.
     fn round(&mut self, fanout: &mut ChannelFanout, worker: WorkerNumber, most: usize) {
         if !self.told.contains(&worker) {
             return;
@@ -793,7 +793,7 @@ impl Model {
                 let held = self.held.get_mut(&session).expect("only subscribers are behind");
                 assert_eq!((epoch, from.0), (EPOCH, *held));
                 let to = (from.0 + page).min(self.log);
-                assert!(to > from.0, "whoever is behind the ring has something to read");
+                assert!(to > from.0, "a subscriber behind the ring has entries to read");
                 assert_eq!(fanout.advance(id, epoch, from, Seq(to), 0), Advance::To(Seq(to)));
                 *held = to;
             }

@@ -40,7 +40,7 @@ impl Range {
         }
     }
 
-    /// The frame for `reader`, or for everybody who can read no targeted entry in the range.
+    /// The frame for `reader`, or with `None` for all users who can read no targeted entry in the range.
     fn summary(self, source: Source<'_>, reader: Option<UserNumber>) -> Skipped {
         let mut skipped = self.unknown(source);
         if self.prev < source.ring.base() {

@@ -19,7 +19,7 @@ fn fence(version: u64, number: UserNumber, kind: FenceKind) -> Fence {
     }
 }
 
-/// A private channel whose feed has told the fences up to 3.
+/// A private channel whose feed has delivered the fences up to version 3.
 fn private() -> ChannelFanout {
     let mut fanout = ChannelFanout::new(0, CHANNEL, RingLimits::default(), &mut Vec::new());
     let table = FenceTable {
@@ -47,11 +47,11 @@ fn nobody_begins_in_a_private_channel_before_its_shard_has_judged_by_all_that_wa
         assert_eq!(begun, Err(SubscribeError::AccessNeeded), "{too_old:?}");
     }
     fanout.admit(judged(S1, ANN, Some(3)), &mut effects);
-    // Somebody's loss passes between the judgement and the subscription of another.
+    // Ann's access fence arrives between Bob's access check and his subscription.
     fanout.on_fence(Seq(0), fence(5, ANN, FenceKind::Access), &mut effects);
     let begun = fanout.enter(judged(S2, BOB, Some(4)), &mut Vec::new());
     assert_eq!(begun, Err(SubscribeError::AccessNeeded));
-    // What has nothing to do with access does not count.
+    // A fence that does not concern access leaves the check valid.
     fanout.on_fence(Seq(0), fence(6, ANN, FenceKind::Mute), &mut effects);
     fanout.admit(judged(S2, BOB, Some(5)), &mut Vec::new());
 }
@@ -63,7 +63,7 @@ fn a_loss_of_one_user_ends_that_users_subscriptions_for_now_and_no_others() {
     fanout.admit(judged(S1, ANN, Some(3)), &mut effects);
     fanout.admit(judged(S2, BOB, Some(3)), &mut effects);
     batch(&mut fanout, 1..=2);
-    // The grant is newer than the loss; what the shard knew when it judged is not.
+    // The grant (version 9) is newer than the fence, but the access check (version 3) is not.
     fanout.on_fence(Seq(2), fence(5, ANN, FenceKind::Access), &mut effects);
     batch(&mut fanout, 3..=4);
     assert_eq!(seqs(fanout.get(S1, usize::MAX)), [1, 2]);
@@ -71,7 +71,7 @@ fn a_loss_of_one_user_ends_that_users_subscriptions_for_now_and_no_others() {
     assert_eq!(
         (ended.position, ended.code),
         (at(2), Code::Unavailable.number()),
-        "the client asks again"
+        "the client resubscribes"
     );
     assert_eq!(seqs(fanout.get(S2, usize::MAX)), [1, 2, 3, 4]);
     assert_eq!(fanout.get(S2, usize::MAX), Take::Nothing);
@@ -126,24 +126,24 @@ fn a_deleted_channel_ends_every_subscription_and_is_given_up() {
     assert_eq!((ended.position, ended.code), (at(0), Code::Unavailable.number()));
 }
 
-/// Users of the model; a session's is its number modulo this, and one more.
+/// The number of users. Session `n` belongs to user `n % USERS + 1`.
 const USERS: u64 = 3;
 
 #[derive(Debug, Clone)]
 enum Step {
     Append(u64),
-    /// The channel becomes private, or its list loses something: these users get in from then on.
+    /// The channel becomes private, or its access list shrinks. Only these users have access afterwards.
     Close(Vec<u64>),
-    /// It is public again.
+    /// The channel becomes public.
     Open,
     Lose(u64),
     Gain(u64),
-    /// A role is gone: these users get in from then on.
+    /// A role is deleted. Only those of these users who had access keep it.
     LoseAll(Vec<u64>),
     Mute(u64),
     Feed(usize),
     Reopen(usize),
-    /// The shard is asked whether a session's user gets in; the answer may be used later.
+    /// The shard checks the access of a session's user. A later step may use the result.
     Judge(u64),
     Subscribe(u64),
     Take(u64),
@@ -172,7 +172,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// What the shard has applied, in its order: an entry, or a change of who gets in, with its fence if it has one.
+/// An element of the shard's log: an entry, or an access change with its fence, if any.
 #[derive(Debug, Clone)]
 enum Applied {
     Entry,
@@ -183,7 +183,7 @@ enum Applied {
     },
 }
 
-/// A subscription: what was applied when its right was judged, and what it has got.
+/// A subscription: the length of `applied` when its access was checked, and the last entry that it received.
 #[derive(Debug, Clone, Copy)]
 struct ModelSubscription {
     judged: usize,
@@ -194,7 +194,7 @@ struct World {
     fanout: ChannelFanout,
     applied: Vec<Applied>,
     fed: usize,
-    /// So much was applied when a replica told last that the channel is public.
+    /// The length of `applied` at the last replica that reported the channel as public.
     public_at: usize,
     version: u64,
     judged: BTreeMap<u64, (u64, usize)>,
@@ -220,7 +220,7 @@ impl World {
         }
     }
 
-    /// Who got in when so much was applied.
+    /// Whether the channel is private, and its access list, after the first `upto` elements of the log.
     fn state(&self, upto: usize) -> (bool, Vec<u64>) {
         let mut changes = self.applied[..upto].iter().rev();
         let last = changes.find_map(|applied| match applied {
@@ -250,7 +250,7 @@ impl World {
         fences.next_back().unwrap_or(0)
     }
 
-    /// Up to where a subscription may read: the place of the first loss after its judgement.
+    /// The last entry that a subscription may read: the position of the first loss of access after its check.
     fn cap(&self, session: u64, judged: usize) -> Option<u64> {
         let lost = (judged..=self.applied.len()).find(|upto| !self.lets_in(user_of(session), *upto));
         lost.map(|upto| self.head(upto))
@@ -335,7 +335,7 @@ impl World {
         self.fed = upto;
     }
 
-    /// The feed goes on at a replica that has applied what the edge holds, and maybe not all that it was told.
+    /// Reopens the feed at a replica that has all of the edge's entries, but may lack fences that the edge has seen.
     fn reopen(&mut self, lag: usize) {
         let from = self.fanout.position().expect("open").seq.0;
         let mut state = self.applied.len();
@@ -355,7 +355,7 @@ impl World {
             .on_opened(EPOCH, Seq(from), head, &table, &mut Vec::new());
         self.fed = known;
         if !self.state(state).0 {
-            // It was public then: whoever had lost access before has it.
+            // The channel was public at that point, so earlier losses of access no longer apply.
             self.public_at = self.public_at.max(state);
             for held in self.sessions.values_mut() {
                 held.judged = held.judged.max(state);
@@ -376,7 +376,7 @@ impl World {
         };
         match self.fanout.enter(ask, &mut Vec::new()) {
             Ok(begun) => {
-                // In a public channel the edge goes by what it was told.
+                // In a public channel, the edge decides by the state that the feed has reported.
                 let judged = judged.map_or(0, |(_, when)| when);
                 let judged = match self.fanout.is_private() {
                     true => judged,
@@ -396,7 +396,7 @@ impl World {
         let cap = self.cap(session, held.judged);
         assert!(
             cap.is_none_or(|cap| seq <= cap),
-            "{seq} reaches {} who lost access behind {cap:?}",
+            "{seq} reaches user {}, who lost access after {cap:?}",
             user_of(session)
         );
         self.sessions.insert(session, ModelSubscription { seq, ..held });
@@ -431,7 +431,7 @@ impl World {
         }
     }
 
-    /// Everything is told: whoever is subscribed still gets in, and has everything.
+    /// Delivers everything. Each remaining subscriber must still have access, and must have received all entries.
     fn settle(&mut self) {
         self.feed(usize::MAX - self.fed);
         for _ in 0..self.applied.len() + 5 {
@@ -444,7 +444,7 @@ impl World {
         }
         let now = self.applied.len();
         for (session, held) in &self.sessions {
-            assert!(self.lets_in(user_of(*session), now), "{session} reads on");
+            assert!(self.lets_in(user_of(*session), now), "{session} is subscribed without access");
             assert_eq!(held.seq, self.head(now));
         }
     }

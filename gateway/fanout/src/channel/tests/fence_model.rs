@@ -7,27 +7,27 @@ use throng_protocol::model::FenceKind;
 use super::fences::{ask, end, rights, table};
 use super::*;
 
-/// Users of the model; a session's is its number modulo this.
+/// The number of users. Session `n` belongs to user `n % USERS`.
 const USERS: u64 = 3;
 
 #[derive(Debug, Clone)]
 enum Step {
     Append(u64),
-    /// The group changes: a user is kicked, or muted, and may come back.
+    /// A user is kicked or muted, and may come back with a fresh grant.
     Fence {
         user: u64,
         mute: bool,
     },
-    /// The feed goes on; by chance a batch of entries gets lost on the way.
+    /// The feed delivers the next `count` elements of the log. With `lose`, only the fences among them arrive.
     Feed {
         count: usize,
         lose: bool,
     },
-    /// The feed goes on elsewhere, at a replica that has applied less.
+    /// The feed reopens at a replica that lags by up to `lag` elements.
     Reopen {
         lag: usize,
     },
-    /// An answer to an earlier follow: the feed goes on at the end of the log, whatever is held.
+    /// A late reply to an earlier follow request: the feed opens at the end of the log, regardless of the ring's head.
     Late,
     Subscribe {
         session: u64,
@@ -38,7 +38,7 @@ enum Step {
         session: u64,
         budget: usize,
     },
-    /// A page for a session that is behind the ring: read now, used after other things happened.
+    /// Reads a catch-up page for a session that is behind the ring. A later `UsePage` applies it.
     ReadPage(u64),
     UsePage,
     ReadGap,
@@ -68,7 +68,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// One thing in the order a shard applied it.
+/// An element of the shard's log.
 #[derive(Debug, Clone, Copy)]
 enum Applied {
     Entry,
@@ -86,23 +86,23 @@ struct Read {
     from: u64,
     to: u64,
     fenced: u64,
-    /// Entries up to here were gone.
+    /// Retention had removed the entries up to here when the page was read.
     gone: u64,
 }
 
-/// A shard, a feed of it, and what each session must and must not get.
+/// A shard, its feed to the channel, and a model of the entries that each session must and must not receive.
 struct World {
     fanout: ChannelFanout,
     applied: Vec<Applied>,
-    /// How much of it the feed has told.
+    /// The number of elements of `applied` that the feed has delivered.
     fed: usize,
     version: u64,
-    /// Entries up to here are gone.
+    /// Retention has removed the entries up to here.
     gone: u64,
     grants: [Rights; USERS as usize],
     sessions: BTreeMap<u64, ModelSubscription>,
     ended: BTreeMap<u64, u64>,
-    /// The feed is to be followed anew.
+    /// The channel has requested a new feed.
     lost: bool,
     gap: Option<u64>,
     gap_page: Option<Read>,
@@ -134,7 +134,7 @@ impl World {
         entries.count() as u64
     }
 
-    /// The fences, with their places.
+    /// The fences among the first `upto` elements of the log, with their positions.
     fn fences(&self, upto: usize) -> Vec<(Fence, u64)> {
         let mut seq = 0;
         let mut fences = Vec::new();
@@ -157,7 +157,7 @@ impl World {
             .map_or(0, |(fence, _)| fence.version)
     }
 
-    /// Up to where a right reaches.
+    /// The last entry that a grant may read; `None` if no later fence ends it.
     fn cap(&self, rights: Rights) -> Option<u64> {
         let fences = self.fences(self.applied.len()).into_iter();
         let mut ending = fences.filter(|(fence, _)| {
@@ -224,7 +224,7 @@ impl World {
         }
     }
 
-    /// A page as the shard's leader has it now.
+    /// Reads a page from the current state of the shard's leader.
     fn read(&self, from: u64) -> Read {
         Read {
             from,
@@ -257,7 +257,7 @@ impl World {
                             .on_batch(EPOCH, Seq(seq - 1), &entries(seq..=seq), effects);
                     }
                 }
-                // Those among what is gone lie before what is kept.
+                // A fence in the removed range is reported at the last removed entry.
                 Applied::Fence(fence) => self.fanout.on_fence(Seq(seq.max(self.gone)), *fence, effects),
             }
         }
@@ -265,10 +265,10 @@ impl World {
     }
 
     fn reopen(&mut self, lag: usize, effects: &mut Vec<Effect>) {
-        // What is gone after it is passed.
+        // The feed skips the entries that retention has removed.
         let from = self.fanout.position().expect("open").seq.0.max(self.gone);
         self.lost = false;
-        // A replica opens a feed once it has applied what the edge holds.
+        // A replica opens a feed only once it has applied all of the edge's entries.
         let mut state = self.applied.len();
         while state > 0 && state + lag > self.applied.len() && self.head(state - 1) >= from {
             state -= 1;
@@ -276,7 +276,7 @@ impl World {
         self.open(state, from, effects);
     }
 
-    /// The fences that the edge lacks for a feed after `from`, at a replica that has applied so much; and the last of them.
+    /// The last fence version and the table for a feed after `from`, at a replica that has applied `state` elements.
     fn table(&self, state: usize, from: u64) -> (u64, FenceTable) {
         let known = self.fences(state).into_iter().filter(|(_, after)| *after <= from);
         let known: Vec<(Fence, u64)> = known.collect();
@@ -302,7 +302,7 @@ impl World {
         )
     }
 
-    /// A feed opens after `from`, at a replica that has applied so much.
+    /// Opens a feed after `from`, at a replica that has applied `state` elements.
     fn open(&mut self, state: usize, from: u64, effects: &mut Vec<Effect>) {
         let (last, table) = self.table(state, from);
         let head = Seq(self.head(state));
@@ -360,7 +360,7 @@ impl World {
         let seq = begun.position.seq.0;
         for (fence, after) in self.fences(self.applied.len()) {
             if fence.kind.ends_reading() && fence.number == by.number && fence.version <= by.version {
-                assert!(seq >= after, "begins before the fence it was readmitted behind");
+                assert!(seq >= after, "a readmitted user starts before the fence");
             }
         }
         self.sessions
@@ -373,13 +373,13 @@ impl World {
         let next = seq == held.seq + 1 || (held.seq < seq && seq - 1 <= self.gone);
         assert!(
             next,
-            "every entry once and in order, but for those gone: {seq} behind {}",
+            "every retained entry once and in order: {seq} after {}",
             held.seq
         );
         let cap = self.cap(held.rights);
         assert!(
             cap.is_none_or(|cap| seq <= cap),
-            "{seq} lies behind a fence at {cap:?}"
+            "{seq} is past a fence at {cap:?}"
         );
         self.sessions.insert(session, ModelSubscription { seq, ..held });
     }
@@ -426,7 +426,7 @@ impl World {
         }
     }
 
-    /// What was lost last shows only in the head that is asked for.
+    /// Reports the log's head, which is the only way to detect that the last entries were lost.
     fn look(&mut self) {
         let mut effects = Vec::new();
         self.fanout.on_head(EPOCH, Seq(self.log()), &mut effects);
@@ -460,10 +460,10 @@ impl World {
         for (session, held) in &self.sessions {
             match self.cap(held.rights) {
                 Some(cap) => {
-                    let ended = *self.ended.get(session).expect("it is told where it ends");
+                    let ended = *self.ended.get(session).expect("it has received Ended");
                     let had = held.seq.max(self.gone);
-                    assert!(ended <= had, "it waits for nothing: {held:?} and {ended}");
-                    // One that began after the fence before it was told got nothing at all.
+                    assert!(ended <= had, "Ended names an undelivered entry: {held:?} and {ended}");
+                    // A subscription that started past the fence, before the fence arrived, has received nothing at all.
                     assert!(had >= cap, "everything before the fence: {held:?} of {cap}");
                 }
                 None => assert_eq!(

@@ -76,7 +76,7 @@ fn a_fence_ends_the_older_subscriptions_of_its_user_at_its_place_and_no_others()
         (ended.position, ended.code, ended.request, ended.channel),
         (at(3), Code::NotMember.number(), 101, CHANNEL)
     );
-    assert!(fanout.unsubscribe(0, S1), "the shell ends what is over");
+    assert!(fanout.unsubscribe(0, S1), "the caller removes an ended subscription");
     assert_eq!(fanout.get(S1, usize::MAX), Take::Nothing);
     assert_eq!(seqs(fanout.get(S2, usize::MAX)), [1, 2, 3, 4, 5, 6]);
     assert_eq!(fanout.get(S2, usize::MAX), Take::Nothing);
@@ -166,7 +166,7 @@ fn catching_up_by_pages_stops_at_the_fence() {
     assert_eq!(fanout.advance(S1, EPOCH, Seq(0), Seq(5), 7), Advance::NotTold);
     fanout.on_fence(Seq(3), kick(ANN, 7), &mut effects);
     assert_eq!(fanout.advance(S1, EPOCH, Seq(0), Seq(5), 7), Advance::To(Seq(3)));
-    assert_eq!(fanout.behind(S1), None, "nothing more is the session's");
+    assert_eq!(fanout.behind(S1), None, "the session has reached its cap");
     assert_eq!(end(fanout.get(S1, usize::MAX)).position, at(3));
 }
 
@@ -183,8 +183,8 @@ fn fences_of_a_feed_that_opens_are_judged_as_those_that_pass() {
     assert_eq!(end(fanout.get(S1, 0)).position, at(4));
 }
 
-/// Kicked, back and kicked again while no feed came: a table from after both has the second fence
-/// only, and the first is the one that ends what was begun before.
+/// Ann is kicked, readmitted and kicked again while the feed is down. A table from after both kicks has only the
+/// second fence, but the first one must end her old subscription.
 #[test]
 fn a_late_answer_to_an_earlier_follow_does_not_hide_the_first_of_two_fences() {
     let mut fanout = opened(3, RingLimits::default());
@@ -194,7 +194,7 @@ fn a_late_answer_to_an_earlier_follow_does_not_hide_the_first_of_two_fences() {
     fanout.on_fence(Seq(6), kick(BOB, 10), &mut effects);
     fanout.on_page(EPOCH, Seq(3), &entries(4..=6), 10, &mut effects);
     assert_eq!(fanout.get(S1, usize::MAX), Take::Nothing);
-    // The feed that was asked for then tells both, each at its place.
+    // The newly requested feed delivers both fences at their positions.
     fanout.on_opened(EPOCH, Seq(3), Seq(6), &table(0, 0, &[]), &mut effects);
     batch(&mut fanout, 4..=4);
     fanout.on_fence(Seq(4), kick(ANN, 5), &mut effects);
@@ -204,8 +204,8 @@ fn a_late_answer_to_an_earlier_follow_does_not_hide_the_first_of_two_fences() {
     assert_eq!(end(fanout.get(S1, usize::MAX)).position, at(4));
 }
 
-/// The feed went elsewhere and back while its node had more to tell: part of it, the kick too, came
-/// while nobody listened.
+/// The edge switched to another node and back while the first node was still sending. Some of that node's events,
+/// including the kick, were dropped in between.
 #[test]
 fn what_an_earlier_feed_still_brings_does_not_hide_a_fence() {
     let mut fanout = opened(3, RingLimits::default());
@@ -256,7 +256,7 @@ fn a_partial_table_adds_to_the_fences_held() {
     assert!(is_stale(&mut fanout, ANN) && is_stale(&mut fanout, BOB));
 }
 
-/// The channel was given up and followed again while the answer to its last follow was in flight.
+/// The channel was unfollowed and followed again while the reply to its last follow request was in flight.
 #[test]
 fn a_partial_table_does_not_open_a_channel() {
     let mut fanout = ChannelFanout::new(0, CHANNEL, RingLimits::default(), &mut Vec::new());
@@ -307,7 +307,7 @@ fn a_floor_above_what_was_told_has_older_grants_ask_again() {
     batch(&mut fanout, 1..=2);
     fanout.on_opened(EPOCH, Seq(2), Seq(2), &table(9, 12, &[]), &mut effects);
     batch(&mut fanout, 3..=4);
-    assert_eq!(seqs(fanout.get(S1, usize::MAX)), [1, 2], "what was certain");
+    assert_eq!(seqs(fanout.get(S1, usize::MAX)), [1, 2], "the entries before the missed fences");
     let ended = end(fanout.get(S1, 0));
     assert_eq!((ended.position, ended.code), (at(2), Code::Unavailable.number()));
     assert_eq!(seqs(fanout.get(S2, usize::MAX)), [1, 2, 3, 4]);

@@ -3,7 +3,7 @@
 use super::fences::{ask, end, rights, table};
 use super::*;
 
-/// The log begins with this entry, as its feed tells.
+/// The feed reports that the log now starts at `oldest`.
 fn kept(fanout: &mut ChannelFanout, oldest: u64) -> Vec<Effect> {
     let mut effects = Vec::new();
     fanout.on_kept(EPOCH, Seq(oldest), &mut effects);
@@ -41,7 +41,7 @@ fn the_ring_holds_nothing_that_is_gone() {
         epoch: EPOCH,
         from: Seq(2),
     };
-    assert_eq!(fanout.get(S1, usize::MAX), behind, "a page says what is gone");
+    assert_eq!(fanout.get(S1, usize::MAX), behind, "a page will report the removed range");
     kept(&mut fanout, 10);
     assert_eq!((fanout.ring_bytes(), fanout.position()), (0, Some(at(9))));
 }
@@ -52,16 +52,16 @@ fn a_gap_that_is_gone_is_passed_and_not_asked_for_again() {
     fanout.begin(S1, at(3), None, &mut Vec::new()).expect("open");
     let refetch = vec![Effect::Refetch { from: Seq(3) }];
     assert_eq!(batch(&mut fanout, 20..=20), refetch);
-    // By a page whose shard knew of the same fences.
+    // A page closes the gap, but only if its shard knew no further fences.
     let mut effects = Vec::new();
     assert!(fanout.note_kept(EPOCH, Seq(19)));
-    assert!(!fanout.note_kept(EPOCH, Seq(18)), "it was read before 18 went");
+    assert!(!fanout.note_kept(EPOCH, Seq(18)), "the page predates the removal of 18");
     fanout.on_page(EPOCH, Seq(18), &entries(19..=20), 4, &mut effects);
-    assert_eq!(effects, refetch, "a fence is not told yet");
+    assert_eq!(effects, refetch, "a fence has not arrived yet");
     effects.clear();
     fanout.on_page(EPOCH, Seq(18), &entries(19..=20), 0, &mut effects);
     assert_eq!((effects, fanout.position()), (vec![news(S1)], Some(at(20))));
-    // By the feed, also where nothing is left.
+    // The feed's notice also moves the ring forward, even if no entry is left.
     assert_eq!(kept(&mut fanout, 31), vec![]);
     assert_eq!(fanout.position(), Some(at(30)));
 }
@@ -74,7 +74,7 @@ fn a_fence_among_what_is_gone_turns_nobody_away_who_was_a_member_since() {
         ..table(0, 5, &[(UserNumber(1), 5, 9)])
     };
     fanout.on_opened(EPOCH, Seq(12), Seq(12), &fences, &mut Vec::new());
-    // Kicked after entry 3, back since, and gone away after entry 7.
+    // The user was kicked after entry 3, rejoined, and disconnected after entry 7.
     let back = ask(S1, rights(UserNumber(1), 6, 5), at(7));
     let begun = fanout.enter(back, &mut Vec::new()).expect("open");
     assert_eq!((begun.position, begun.start), (at(9), Start::FullRetention));

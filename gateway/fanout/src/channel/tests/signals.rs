@@ -18,7 +18,7 @@ fn signal(users: &[u64], fenced: u64) -> Signal {
     }
 }
 
-/// A channel whose sessions 1 to `sessions` are of the users of these numbers.
+/// A channel with the sessions 1 to `sessions`. Session `n` belongs to user `n`.
 fn town(sessions: u64) -> ChannelFanout {
     let mut effects = Vec::new();
     let mut fanout = ChannelFanout::new(0, CHANNEL, SMALL, &mut effects);
@@ -35,7 +35,7 @@ fn town(sessions: u64) -> ChannelFanout {
     fanout
 }
 
-/// The sessions that hear a signal, asked for two at a time.
+/// The sessions that receive a signal, collected in steps of two.
 fn hearers(fanout: &ChannelFanout, signal: &Signal) -> Vec<u64> {
     let mut heard = Vec::new();
     for worker in WORKERS {
@@ -64,7 +64,7 @@ fn a_signal_to_some_is_heard_on_all_their_devices_and_by_nobody_else() {
     let second = ask(seat(11), rights(UserNumber(2), 1, 0), Position::default());
     fanout.admit(second, &mut Vec::new());
     assert_eq!(hearers(&fanout, &signal(&[2, 5, 99], 0)), [2, 5, 11]);
-    // A name that nobody has stands for nobody, not for everybody.
+    // User number 0 stands for an unknown name. It must not turn the signal into a broadcast.
     assert!(hearers(&fanout, &signal(&[0], 0)).is_empty());
 }
 
@@ -77,7 +77,7 @@ fn a_user_with_many_sessions_takes_no_signal_from_others() {
     }
     let heard = hearers(&fanout, &signal(&[1, 2], 0));
     assert!(heard.contains(&2));
-    assert!(heard.contains(&1_199), "the newest is told");
+    assert!(heard.contains(&1_199), "the newest session receives it");
     assert!(heard.len() <= 1 + WORKERS.len() * NAMED_SESSIONS_MAX);
 }
 
@@ -85,7 +85,7 @@ fn a_user_with_many_sessions_takes_no_signal_from_others() {
 fn whoever_a_fence_has_ended_hears_nothing_behind_it() {
     let mut fanout = town(3);
     let behind = signal(&[], 5);
-    assert!(!fanout.hears(&behind), "the fence has not been told");
+    assert!(!fanout.hears(&behind), "the fence has not arrived");
     let kick = Fence {
         version: 5,
         number: UserNumber(2),
@@ -93,7 +93,7 @@ fn whoever_a_fence_has_ended_hears_nothing_behind_it() {
     };
     fanout.on_fence(Seq(0), kick, &mut Vec::new());
     assert!(fanout.hears(&behind));
-    // Its end has not been delivered yet.
+    // Its `Ended` frame has not been delivered yet.
     assert!(fanout.is_subscribed(seat(2)));
     assert_eq!(hearers(&fanout, &behind), [1, 3]);
     assert!(hearers(&fanout, &signal(&[2], 5)).is_empty());
@@ -105,7 +105,7 @@ fn a_channel_whose_feed_has_not_opened_tells_no_signal() {
     assert!(!fanout.hears(&signal(&[], 0)));
     fanout.on_opened(EPOCH, Seq(0), Seq(0), &table(0, 0, &[]), &mut Vec::new());
     assert!(fanout.hears(&signal(&[], 0)));
-    // Another feed is asked for: until it has opened, fences may be missing.
+    // Until the newly requested feed opens, fences may be missing.
     fanout.on_follow();
     assert!(!fanout.hears(&signal(&[], 0)));
 }

@@ -6,7 +6,7 @@ use super::*;
 
 const EVERYBODY: [u64; 3] = [1, 2, 3];
 
-/// An entry by user 1 for user 2.
+/// A targeted entry from user 1 to user 2.
 fn whisper(seq: u64, kind: EntryKind, target: u64, hole: Hole) -> Entry {
     let said = Qualities {
         targets: vec![UserId::new("two").expect("valid")],
@@ -26,7 +26,7 @@ fn whisper(seq: u64, kind: EntryKind, target: u64, hole: Hole) -> Entry {
     }
 }
 
-/// What the session of each user is handed of everything.
+/// Subscribes each user at the start of the log. Returns the entries that each one receives.
 fn handed(fanout: &mut ChannelFanout, copies: &mut Copies) -> Vec<Vec<message::Entry>> {
     let take = |user| {
         let seat = seat(user);
@@ -36,7 +36,7 @@ fn handed(fanout: &mut ChannelFanout, copies: &mut Copies) -> Vec<Vec<message::E
         let mut entries = Vec::new();
         for bytes in frames {
             let deliver = delivery(&bytes);
-            assert_eq!(deliver.prev, prev, "nobody sees a gap");
+            assert_eq!(deliver.prev, prev, "no subscriber sees a gap");
             prev = deliver.entries[0].seq;
             entries.extend(deliver.entries);
         }
