@@ -5,20 +5,20 @@ use throng_protocol::cluster::{Direction, Entry, Page, PagePlace};
 use throng_protocol::ids::{Seq, UserNumber};
 use throng_protocol::limits::PAGE_BYTES_TARGET;
 
-/// A page that is being put together, from its near end on.
+/// A page under construction, filled outward from its anchor.
 #[derive(Debug)]
 pub struct Cut<'a> {
     place: &'a PagePlace,
     direction: Direction,
     reader: Option<UserNumber>,
-    /// From the near end on.
+    /// In the direction of the read: nearest to the anchor first.
     entries: Vec<Entry>,
     bytes: usize,
     full: bool,
 }
 
 impl<'a> Cut<'a> {
-    /// The page at a place, for a reader; for everybody without one.
+    /// Starts the page at `place`. With a `reader`, entries count toward the byte target at the size that this user receives.
     pub fn new(place: &'a PagePlace, direction: Direction, reader: Option<UserNumber>) -> Self {
         Self {
             place,
@@ -30,7 +30,7 @@ impl<'a> Cut<'a> {
         }
     }
 
-    /// The entry that comes next; `None` if the page is ready.
+    /// The next entry that the page needs; `None` if it is complete.
     pub fn next(&self) -> Option<Seq> {
         let (from, to) = (self.place.from, self.place.to);
         let next = match (self.direction, self.entries.last()) {
@@ -42,7 +42,7 @@ impl<'a> Cut<'a> {
         (!self.full && (from..to).contains(&next)).then_some(next)
     }
 
-    /// Takes what it needs of a piece with ascending entries, each the one after the other; `false` if that is nothing.
+    /// Copies the entries that the page needs next from `piece`, which is consecutive and ascending. `false` if it lacks the next one.
     pub fn take(&mut self, piece: &[Entry]) -> bool {
         let Some(next) = self.next() else { return true };
         let Some(first) = piece.first() else { return false };
@@ -73,12 +73,11 @@ impl<'a> Cut<'a> {
                 return;
             }
             self.entries.push(entry.clone());
-            // Whatever comes next is over it, and is not to be looked for.
+            // At the byte target no further entry fits, so the caller need not fetch one.
             self.full = self.bytes >= PAGE_BYTES_TARGET;
         }
     }
 
-    /// The page.
     pub fn page(self) -> Page {
         let PagePlace {
             epoch,

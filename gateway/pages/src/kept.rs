@@ -11,45 +11,45 @@ use throng_protocol::ids::Seq;
 
 use crate::Unit;
 
-/// Entries of a log, each the one after the other, as they were when their blocks had certain states.
+/// A cache entry: consecutive log entries, and the states of their blocks when they were read.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Kept {
-    /// The oldest entry that the log kept then.
+    /// The log's oldest retained entry at the time of the read.
     oldest: Seq,
     /// The entry after the last one.
     end: Seq,
-    /// The oldest message that a change among the entries shows; 0 for none.
+    /// The oldest retained message that a change among the entries targets; 0 for none.
     shown: Seq,
-    /// Their block, and those of the messages that changes among them show.
+    /// The states of the entries' own block, and of the blocks of the messages that their changes target.
     blocks: Vec<BlockState>,
-    /// They are too large to be kept as one piece, and are left out.
+    /// The range is too large for one cache entry, so `entries` is empty.
     too_large: bool,
     entries: Vec<Entry>,
 }
 
-/// What a kept piece is worth for a page whose place was confirmed.
+/// The result of revalidating a cache entry against the shard's description of a page ([`PagePlace`]).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Worth {
-    /// The entries are as they were at that moment.
+    /// Valid: the entries match the log at the time of the shard's reply.
     Holds,
-    /// Something in them has changed, or they are of another log.
+    /// Stale: an entry has changed, or the entries are from another log.
     Changed,
-    /// Entries have come since.
+    /// Valid but incomplete: the page needs entries that were appended later.
     Short,
-    /// It is to be looked for in smaller pieces.
+    /// The range is too large for one cache entry. Look it up in smaller units.
     TooLarge,
-    /// It was read after the place was confirmed, and something had changed by then: the shard is to be asked again. If it is still so then, the log was
-    /// put back to an earlier state, and the piece is of no use.
+    /// The cache entry is newer than the shard's reply, so query the shard again. If it is still newer then, the log was
+    /// restored to an earlier state, and the cache entry must be discarded.
     Later,
-    /// That is not known: the shard is to be asked about these blocks too.
+    /// Undecided: query the shard again, and include these blocks.
     Ask(Vec<Block>),
 }
 
 impl Kept {
-    /// The format in which it stands on disk: another number for whatever makes the bytes differ.
+    /// The version of the on-disk encoding. Increase it whenever the encoded bytes change.
     pub const FORMAT: u32 = 1;
 
-    /// What a core node has just read.
+    /// Builds a cache entry from a core node's reply. If the reply was truncated, the unit is marked as too large.
     pub fn new(unit: Unit, read: Stretch) -> Self {
         let Stretch { page, blocks } = read;
         let from = unit.first.max(page.oldest);
@@ -71,7 +71,7 @@ impl Kept {
         }
     }
 
-    /// What was read of pieces that follow each other: the first one, and of the others those that had room in the answer.
+    /// Splits one read of consecutive units into cache entries: the first unit, and the following ones that the reply covers in full.
     pub fn each(units: &[Unit], read: &Stretch) -> Vec<(Unit, Self)> {
         let end = read.page.entries.last().map_or(Seq(0), |last| last.seq).next();
         let is_whole = |unit: &Unit| end >= unit.end().min(read.page.head.next());
@@ -105,12 +105,11 @@ impl Kept {
         }
     }
 
-    /// The entries.
     pub fn entries(&self) -> &[Entry] {
         &self.entries
     }
 
-    /// One of them.
+    /// The entry with this `seq`, if it is in the cached range.
     pub fn entry(&self, seq: Seq) -> Option<&Entry> {
         let place = seq.0.checked_sub(self.entries.first()?.seq.0)?;
         self.entries.get(usize::try_from(place).ok()?)
@@ -121,17 +120,17 @@ impl Kept {
         self.end
     }
 
-    /// The blocks on whose changes it depends, with the states in which it shows them.
+    /// The blocks that it depends on, in their states at the time of the read.
     pub fn blocks(&self) -> &[BlockState] {
         &self.blocks
     }
 
-    /// These blocks alone.
+    /// Like [`Self::blocks`], without the states.
     pub fn depends_on(&self) -> impl Iterator<Item = Block> {
         self.blocks.iter().map(|was| was.block)
     }
 
-    /// What it is worth for a page at a place.
+    /// Revalidates this cache entry of `unit` for the page at `place`.
     pub fn worth(&self, unit: Unit, place: &PagePlace) -> Worth {
         if self.too_large {
             return Worth::TooLarge;
@@ -147,7 +146,7 @@ impl Kept {
         }
     }
 
-    /// Why it does not show what the log had when a place was confirmed.
+    /// Compares the snapshot with the log's state in `place`; `None` if they agree.
     fn outdated(&self, place: &PagePlace) -> Option<Worth> {
         let (mut unknown, mut is_later, mut has_changed) = (false, self.oldest > place.oldest, false);
         for was in &self.blocks {
@@ -158,7 +157,7 @@ impl Kept {
             }
         }
         let is_other = |(seq, ts): &(Seq, _)| self.entry(*seq).is_some_and(|entry| entry.ts != *ts);
-        // A change to a message that retention has taken shows nothing of it any more.
+        // Once retention removes a message, its changes lose their content too.
         let is_gone = self.shown > Seq(0) && self.shown < place.oldest;
         if is_gone || place.last.iter().any(is_other) {
             Some(Worth::Changed)
@@ -171,12 +170,12 @@ impl Kept {
         }
     }
 
-    /// Which entries are read when it is too short: the last one again, which tells whether the log is still the same.
+    /// The range to read after [`Worth::Short`]. It overlaps the last cached entry, to verify that the log is still the same.
     pub fn rest(&self, unit: Unit) -> (Seq, Seq) {
         (Seq(self.end.0.saturating_sub(1)).max(unit.first), unit.end())
     }
 
-    /// The same with what has come since, or without all entries if they have become too large. `None` if something in it has changed meanwhile.
+    /// Extends the snapshot by a read of [`Self::rest`], which may make it too large. `None` if it is stale or the read was truncated.
     pub fn with(&self, rest: Stretch, unit: Unit) -> Option<Self> {
         let Stretch { page, blocks } = rest;
         let (last, again) = (self.entries.last()?, page.entries.first()?);
@@ -200,12 +199,12 @@ impl Kept {
         })
     }
 
-    /// Bytes of the entries, as those of pages are counted.
+    /// The size of the entries, as counted for the byte limit of pages.
     pub fn bytes(&self) -> usize {
         self.entries.iter().map(Entry::size).sum()
     }
 
-    /// Bytes that it takes in memory, about.
+    /// The approximate size in memory.
     pub fn size(&self) -> usize {
         let of_entry = |entry: &Entry| size_of::<Entry>() + entry.size();
         size_of::<Self>()
@@ -213,12 +212,12 @@ impl Kept {
             + self.entries.iter().map(of_entry).sum::<usize>()
     }
 
-    /// As it stands on disk.
+    /// The on-disk encoding, versioned by [`Self::FORMAT`].
     pub fn to_bytes(&self) -> Bytes {
         cluster::encode(self)
     }
 
-    /// Reads it from there.
+    /// Decodes [`Self::to_bytes`]; `None` if the bytes are malformed.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         cluster::decode(bytes).ok()
     }

@@ -4,18 +4,16 @@ use throng_protocol::block::Block;
 use throng_protocol::ids::{ChannelNumber, Epoch, Seq};
 use throng_protocol::limits::BLOCK_ENTRIES;
 
-/// Entries of a part of a block: with the largest bodies they stay below what a stretch holds.
+/// The number of entries in a part of a block. Even with the largest bodies, a part stays below `STRETCH_BYTES_MAX`.
 const PART_ENTRIES: u32 = 5;
 
-/// Entries of a whole block.
+/// The number of entries in a whole block.
 const WHOLE: u32 = BLOCK_ENTRIES as u32;
 
-/// A piece of a log: a whole block, or a part of one whose messages are too large to be kept together.
+/// A cache key: a whole block of a log, or a part of a block that is too large for one cache entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Unit {
-    /// The channel.
     pub channel: ChannelNumber,
-    /// The incarnation of its log.
     pub epoch: Epoch,
     /// Its first entry.
     pub first: Seq,
@@ -23,7 +21,7 @@ pub struct Unit {
 }
 
 impl Unit {
-    /// The block with an entry.
+    /// The whole block that contains `seq`.
     pub fn of_block(channel: ChannelNumber, epoch: Epoch, seq: Seq) -> Self {
         Self {
             channel,
@@ -33,7 +31,7 @@ impl Unit {
         }
     }
 
-    /// The part of the block with an entry of it.
+    /// The part of this block that contains `seq`.
     pub fn part_with(self, seq: Seq) -> Self {
         let within = seq.0.saturating_sub(self.first.0);
         let from = within - within % u64::from(PART_ENTRIES);
@@ -49,7 +47,7 @@ impl Unit {
         self.entries == WHOLE
     }
 
-    /// The parts of the block with the entries `from..to` that are in it, ascending.
+    /// The parts of this unit's block that overlap `from..to`, ascending.
     pub fn parts_with(self, (from, to): (Seq, Seq)) -> Vec<Self> {
         let whole = Self::of_block(self.channel, self.epoch, self.first);
         let (mut next, to) = (from.max(whole.first), to.min(whole.end()));
@@ -62,13 +60,13 @@ impl Unit {
         parts
     }
 
-    /// All pieces that may hold an entry.
+    /// Both units under which an entry may be cached: its block and its part.
     pub fn all_with(channel: ChannelNumber, epoch: Epoch, seq: Seq) -> [Self; 2] {
         let block = Self::of_block(channel, epoch, seq);
         [block, block.part_with(seq)]
     }
 
-    /// The block that it is of.
+    /// The block that contains this unit.
     pub fn block(self) -> Block {
         Block::of(self.first)
     }
@@ -78,7 +76,7 @@ impl Unit {
         Seq(self.first.0.saturating_add(self.entries.into()))
     }
 
-    /// As it stands on disk.
+    /// The key's on-disk encoding.
     pub fn to_bytes(self) -> [u8; Self::BYTES] {
         let mut bytes = [0; Self::BYTES];
         bytes[..8].copy_from_slice(&self.channel.0.to_le_bytes());
@@ -88,10 +86,10 @@ impl Unit {
         bytes
     }
 
-    /// Its size there.
+    /// The size of the encoded key.
     pub const BYTES: usize = 24;
 
-    /// Reads it from there.
+    /// Decodes [`Self::to_bytes`].
     pub fn from_bytes(bytes: [u8; Self::BYTES]) -> Self {
         Self {
             channel: ChannelNumber(u64::from_le_bytes(part(&bytes, 0))),
@@ -102,7 +100,7 @@ impl Unit {
     }
 }
 
-/// The bytes from a place on.
+/// The `LEN` bytes at offset `from`.
 fn part<const LEN: usize>(bytes: &[u8; Unit::BYTES], from: usize) -> [u8; LEN] {
     let mut part = [0; LEN];
     part.copy_from_slice(&bytes[from..from + LEN]);
