@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn a_grant_from_before_a_fence_is_stale_and_one_from_after_begins_at_its_place() {
+    fn a_grant_before_a_fence_is_stale_and_a_later_one_starts_at_the_fence() {
         let mut fences = Fences::default();
         assert!(fences.pass(Seq(40), fence(7, 1, FenceKind::Kick)).is_some());
         assert_eq!(fences.judge(rights(1, 6, 0)), Judged::Stale);
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_grant_that_knows_more_fences_than_were_told_waits() {
+    fn a_grant_that_names_an_unknown_fence_must_wait() {
         let mut fences = Fences::default();
         assert_eq!(fences.judge(rights(1, 9, 7)), Judged::NotTold);
         fences.pass(Seq(40), fence(8, 2, FenceKind::Left));
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mute_ends_nothing_and_is_told_all_the_same() {
+    fn a_mute_ends_no_subscription_but_advances_the_known_version() {
         let mut fences = Fences::default();
         assert_eq!(fences.pass(Seq(40), fence(7, 1, FenceKind::Mute)), None);
         assert_eq!(
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fence_that_comes_late_or_twice_changes_nothing() {
+    fn a_late_or_duplicate_fence_changes_nothing() {
         let mut fences = Fences::default();
         fences.pass(Seq(40), fence(7, 1, FenceKind::Kick));
         assert_eq!(fences.pass(Seq(40), fence(7, 1, FenceKind::Kick)), None);
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn beyond_the_bound_the_oldest_fences_become_the_floor() {
+    fn beyond_the_limit_the_oldest_fences_fold_into_the_floor() {
         let mut fences = Fences::with_max(2);
         for (version, number) in [(3, 1), (5, 2), (7, 3)] {
             fences.pass(Seq(version * 10), fence(version, number, FenceKind::Kick));
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_raises_what_is_known_and_never_lowers_it() {
+    fn a_table_never_lowers_the_known_version() {
         let mut fences = Fences::default();
         fences.pass(Seq(40), fence(7, 1, FenceKind::Kick));
         let old = |version, after| Fenced {

@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_frames_go_when_either_bound_is_passed() {
+    fn the_oldest_frames_are_evicted_when_either_limit_is_exceeded() {
         let mut by_count = ring(2, 1_000);
         let mut by_bytes = ring(100, 25);
         for seq in 1..=3 {
@@ -346,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_over_the_byte_bound_is_held_alone() {
+    fn a_frame_over_the_byte_limit_is_stored_alone() {
         let mut ring = ring(10, 5);
         ring.push(Seq(1), Ts(10), frame(3));
         ring.push(Seq(2), Ts(20), frame(100));
@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn a_budget_cuts_but_never_to_nothing() {
+    fn a_byte_budget_limits_a_read_but_admits_at_least_one_frame() {
         let mut ring = ring(10, 1_000);
         for seq in 1..=4 {
             ring.push(Seq(seq), Ts(seq * 10), frame(10));
@@ -377,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_behind_a_cap_is_taken() {
+    fn a_read_stops_at_the_cap() {
         let mut ring = ring(10, 1_000);
         for seq in 1..=4 {
             ring.push(Seq(seq), Ts(seq * 10), frame(10));
@@ -392,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_stamp_is_located_only_where_the_ring_is_certain() {
+    fn a_timestamp_is_located_only_if_the_ring_can_determine_it() {
         let mut ring = ring(2, 1_000);
         for seq in 1..=3 {
             ring.push(Seq(seq), Ts(seq * 10), frame(10));
@@ -411,7 +411,7 @@ mod tests {
         /// A log's timestamps increase strictly, regardless of the leader's clock: with the clock, or by one while the
         /// clock is behind.
         #[test]
-        fn what_the_ring_locates_is_what_a_search_of_the_whole_log_finds(
+        fn locating_a_timestamp_agrees_with_a_search_of_the_whole_log(
             leaps in proptest::collection::vec(proptest::prop_oneof![0u64..3, 0u64..1_000], 1..40),
             frames_max in 1usize..12,
             asked in 0u64..30_000,

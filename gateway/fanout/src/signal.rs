@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_signal_is_heard_once_and_not_by_whoever_sent_it() {
+    fn a_signal_is_delivered_once_and_not_to_its_sending_session() {
         let mut hearing = Hearing::default();
         hearing.own(0, 7);
         assert_eq!(hearing.hear(10, &signal(7, 10, false)), Heard::Known);
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn a_late_signal_is_not_heard() {
+    fn a_late_signal_is_dropped() {
         let mut hearing = Hearing::default();
         assert_eq!(hearing.hear(SIGNAL_LATE_MS, &signal(1, 0, false)), Heard::Yes);
         assert_eq!(
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn too_many_signals_are_dropped_and_those_of_low_priority_first() {
+    fn signals_over_the_rate_limit_are_dropped_and_low_priority_ones_first() {
         let mut hearing = Hearing::default();
         let mut heard = |first: u64, low| {
             let count = u64::from(SIGNALS_HEARD_RATE.burst) * 2;
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_is_told_the_channel_or_the_whole_group() {
+    fn a_signal_frame_names_its_channel_or_only_the_group() {
         let group = GroupId::new("town").expect("valid");
         let hall = ChannelId::new("hall").expect("valid");
         let told = |channel: Option<&ChannelId>| {

@@ -211,7 +211,7 @@ fn chunk(take: Take) -> Chunk {
 }
 
 #[test]
-fn a_new_channel_asks_to_be_followed_at_its_head_and_subscribes_nobody_before_it_is() {
+fn a_new_channel_follows_the_head_and_refuses_subscriptions_until_it_opens() {
     let mut effects = Vec::new();
     let mut fanout = ChannelFanout::new(0, CHANNEL, RingLimits::default(), &mut effects);
     assert_eq!(
@@ -225,7 +225,7 @@ fn a_new_channel_asks_to_be_followed_at_its_head_and_subscribes_nobody_before_it
 }
 
 #[test]
-fn a_subscription_begins_where_its_position_says() {
+fn the_requested_position_determines_where_a_subscription_starts() {
     let mut fanout = opened(10, RingLimits::default());
     let mut begin = |position, log| fanout.begin(S1, position, log, &mut Vec::new());
     let of = |seq, head, start| {
@@ -250,7 +250,7 @@ fn a_subscription_begins_where_its_position_says() {
 }
 
 #[test]
-fn an_entry_is_encoded_once_however_many_take_it() {
+fn an_entry_is_encoded_once_for_all_subscribers() {
     let mut fanout = opened(0, RingLimits::default());
     fanout.begin_all(&Vec::from_iter(0..100));
     batch(&mut fanout, 1..=5);
@@ -311,7 +311,7 @@ fn bodies(frames: &[Bytes]) -> Vec<(u64, String, u8)> {
 }
 
 #[test]
-fn nothing_of_a_recalled_message_is_handed_out_of_the_ring_whoever_comes() {
+fn the_ring_never_serves_the_content_of_a_recalled_message() {
     let mut fanout = opened(0, RingLimits::default());
     fanout.begin(S1, at(0), None, &mut Vec::new()).expect("open");
     let feed = |fanout: &mut ChannelFanout, prev, entries: &[Entry]| {
@@ -352,7 +352,7 @@ fn nothing_of_a_recalled_message_is_handed_out_of_the_ring_whoever_comes() {
 }
 
 #[test]
-fn copies_are_bounded_and_made_again_for_whoever_is_further_behind() {
+fn copies_are_bounded_and_recreated_for_lagging_subscribers() {
     let mut fanout = opened(0, RingLimits::default());
     fanout.begin_all(&[1, 3, 5]);
     let large = |seq| Entry {
@@ -373,7 +373,7 @@ fn copies_are_bounded_and_made_again_for_whoever_is_further_behind() {
 }
 
 #[test]
-fn copies_are_not_handed_out_in_another_epoch() {
+fn copies_are_not_reused_in_another_epoch() {
     let mut fanout = opened(0, RingLimits::default());
     fanout.begin(S1, at(0), None, &mut Vec::new()).expect("open");
     let mut copies = Copies::own();
@@ -386,7 +386,7 @@ fn copies_are_not_handed_out_in_another_epoch() {
 }
 
 #[test]
-fn a_worker_is_told_once_however_many_sessions_it_serves_until_its_round_is_over() {
+fn a_worker_is_notified_once_per_round_for_all_its_sessions() {
     let mut fanout = opened(0, RingLimits::default());
     fanout.begin_all(&[1, 3, 5, 2]);
     assert_eq!(batch(&mut fanout, 1..=1), vec![news(S2), news(S1)]);
@@ -403,7 +403,7 @@ fn a_worker_is_told_once_however_many_sessions_it_serves_until_its_round_is_over
 }
 
 #[test]
-fn a_round_goes_through_all_sessions_again_when_something_came_while_it_was_under_way() {
+fn a_round_repeats_if_entries_arrive_while_it_runs() {
     let mut fanout = opened(0, RingLimits::default());
     fanout.begin_all(&[1, 3, 5]);
     let step = |fanout: &mut ChannelFanout| {
@@ -433,7 +433,7 @@ fn a_round_goes_through_all_sessions_again_when_something_came_while_it_was_unde
 }
 
 #[test]
-fn nothing_is_said_of_a_session_before_it_is_attached() {
+fn a_session_gets_no_wake_up_or_delivery_before_it_is_attached() {
     let mut fanout = opened(0, RingLimits::default());
     let begin = |fanout: &mut ChannelFanout| {
         let ask = fences::ask(S1, fences::rights(UserNumber(1), 1, 0), at(0));
@@ -458,7 +458,7 @@ fn nothing_is_said_of_a_session_before_it_is_attached() {
 }
 
 #[test]
-fn a_step_looks_at_a_bounded_number_of_sessions() {
+fn a_step_scans_a_bounded_number_of_sessions() {
     let mut fanout = opened(0, RingLimits::default());
     for session in 0..3_000 {
         let place = seat(session * 2);
@@ -515,7 +515,7 @@ fn a_subscriber_behind_the_ring_is_served_from_pages_then_from_the_ring() {
 }
 
 #[test]
-fn a_gap_is_asked_for_once_and_repaired_by_pages() {
+fn a_gap_is_refetched_once_and_repaired_by_pages() {
     let mut fanout = opened(0, RingLimits::default());
     fanout.begin(S1, at(0), None, &mut Vec::new()).expect("open");
     assert_eq!(batch(&mut fanout, 4..=5), vec![Effect::Refetch { from: Seq(0) }]);
@@ -537,7 +537,7 @@ fn a_gap_is_asked_for_once_and_repaired_by_pages() {
 }
 
 #[test]
-fn a_lost_feed_goes_on_from_what_is_held() {
+fn a_lost_feed_resumes_from_the_head_of_the_ring() {
     let mut fanout = opened(5, RingLimits::default());
     let mut effects = Vec::new();
     fanout.on_lost(&mut effects);
@@ -548,7 +548,7 @@ fn a_lost_feed_goes_on_from_what_is_held() {
 }
 
 #[test]
-fn a_feed_that_does_not_go_on_from_what_is_held_is_asked_for_anew_and_not_listened_to() {
+fn a_feed_that_opens_after_a_gap_is_ignored_and_requested_again() {
     let mut fanout = opened(5, RingLimits::default());
     let mut effects = Vec::new();
     fanout.on_opened(EPOCH, Seq(9), Seq(9), &FenceTable::default(), &mut effects);
@@ -601,7 +601,7 @@ fn entries_of_another_epoch_are_ignored() {
 }
 
 #[test]
-fn a_channel_is_unfollowed_only_after_its_last_subscriber_was_gone_for_a_while() {
+fn a_channel_without_subscribers_is_unfollowed_after_the_linger_time() {
     let mut fanout = opened(0, RingLimits::default());
     let mut effects = Vec::new();
     fanout.begin(S1, at(0), None, &mut effects).expect("open");
@@ -621,7 +621,7 @@ fn a_channel_is_unfollowed_only_after_its_last_subscriber_was_gone_for_a_while()
 }
 
 #[test]
-fn acks_are_cumulative_and_never_beyond_what_was_handed_out() {
+fn acks_are_cumulative_and_clamped_to_the_cursor() {
     let lag = |unsent_max, unacked_max| Lag {
         unsent_max,
         unacked_max,
@@ -816,7 +816,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(throng_tools::cases(256)))]
 
     #[test]
-    fn every_subscriber_gets_every_entry_behind_its_position_once_and_in_order(
+    fn every_subscriber_gets_every_entry_after_its_position_once_and_in_order(
         steps in proptest::collection::vec(step(), 1..120),
         frames_max in 1..9usize,
     ) {
@@ -844,7 +844,7 @@ proptest! {
 }
 
 #[test]
-fn a_head_that_the_feed_has_not_brought_is_read_and_one_of_another_epoch_is_not() {
+fn a_newer_head_triggers_a_refetch_only_in_the_same_epoch() {
     let mut fanout = opened(3, SMALL);
     let mut effects = Vec::new();
     fanout.on_head(EPOCH, Seq(3), &mut effects);

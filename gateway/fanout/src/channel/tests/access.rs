@@ -38,7 +38,7 @@ fn judged(seat: Seat, number: UserNumber, judged: Option<u64>) -> Ask {
 }
 
 #[test]
-fn nobody_begins_in_a_private_channel_before_its_shard_has_judged_by_all_that_was_told() {
+fn a_private_channel_requires_an_access_check_that_covers_all_access_fences() {
     let mut fanout = private();
     let mut effects = Vec::new();
     assert!(fanout.is_private());
@@ -57,7 +57,7 @@ fn nobody_begins_in_a_private_channel_before_its_shard_has_judged_by_all_that_wa
 }
 
 #[test]
-fn a_loss_of_one_user_ends_that_users_subscriptions_for_now_and_no_others() {
+fn an_access_fence_makes_only_its_user_resubscribe() {
     let mut fanout = private();
     let mut effects = Vec::new();
     fanout.admit(judged(S1, ANN, Some(3)), &mut effects);
@@ -78,7 +78,7 @@ fn a_loss_of_one_user_ends_that_users_subscriptions_for_now_and_no_others() {
 }
 
 #[test]
-fn a_public_channel_that_becomes_private_ends_everybodys_subscriptions_and_a_loss_elsewhere_none() {
+fn making_a_channel_private_ends_all_subscriptions_but_unrelated_fences_do_not() {
     let mut fanout = opened(0, RingLimits::default());
     let mut effects = Vec::new();
     for (seat, number) in [(S1, ANN), (S2, BOB)] {
@@ -102,7 +102,7 @@ fn a_public_channel_that_becomes_private_ends_everybodys_subscriptions_and_a_los
 }
 
 #[test]
-fn who_was_kicked_is_told_that_and_not_to_ask_again() {
+fn a_kick_after_an_access_fence_ends_the_subscription_with_not_member() {
     let mut fanout = private();
     let mut effects = Vec::new();
     fanout.admit(judged(S1, ANN, Some(3)), &mut effects);
@@ -112,7 +112,7 @@ fn who_was_kicked_is_told_that_and_not_to_ask_again() {
 }
 
 #[test]
-fn a_deleted_channel_ends_every_subscription_and_is_given_up() {
+fn a_deleted_channel_ends_every_subscription_and_is_unfollowed() {
     let mut fanout = opened(0, SMALL);
     let mut effects = Vec::new();
     fanout
@@ -454,7 +454,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: throng_tools::cases(2_000), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn nothing_behind_a_loss_of_access_reaches_who_has_lost_it(
+    fn a_user_receives_no_entry_after_losing_access(
         steps in proptest::collection::vec(step(), 1..120)
     ) {
         let mut world = World::new();

@@ -479,7 +479,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: throng_tools::cases(1_000), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn nothing_behind_a_fence_reaches_an_older_grant_and_everything_before_it_does(
+    fn an_older_grant_receives_all_entries_before_a_fence_and_none_after_it(
         steps in proptest::collection::vec(step(), 1..150)
     ) {
         let mut world = World::new();

@@ -62,7 +62,7 @@ pub(super) fn end(take: Take) -> Ended {
 }
 
 #[test]
-fn a_fence_ends_the_older_subscriptions_of_its_user_at_its_place_and_no_others() {
+fn a_fence_ends_only_the_older_subscriptions_of_its_user_at_its_position() {
     let mut fanout = opened(0, RingLimits::default());
     let mut effects = Vec::new();
     fanout.admit(ask(S1, rights(ANN, 1, 0), at(0)), &mut effects);
@@ -83,7 +83,7 @@ fn a_fence_ends_the_older_subscriptions_of_its_user_at_its_place_and_no_others()
 }
 
 #[test]
-fn a_session_that_had_everything_is_woken_for_its_end() {
+fn a_caught_up_session_is_woken_for_its_ended_frame() {
     let mut fanout = opened(3, RingLimits::default());
     let mut effects = Vec::new();
     fanout.admit(ask(S1, rights(ANN, 1, 0), at(3)), &mut effects);
@@ -93,7 +93,7 @@ fn a_session_that_had_everything_is_woken_for_its_end() {
 }
 
 #[test]
-fn a_subscription_by_a_grant_that_knows_the_fence_goes_on() {
+fn a_subscription_with_a_grant_newer_than_the_fence_continues() {
     let mut fanout = opened(0, RingLimits::default());
     let mut effects = Vec::new();
     fanout.on_fence(Seq(0), kick(ANN, 5), &mut effects);
@@ -108,7 +108,7 @@ fn a_subscription_by_a_grant_that_knows_the_fence_goes_on() {
 }
 
 #[test]
-fn whoever_was_readmitted_begins_at_or_behind_the_fence_and_not_before_it_is_told() {
+fn a_readmitted_user_waits_for_the_fence_and_never_starts_before_it() {
     let mut fanout = opened(10, RingLimits::default());
     let mut effects = Vec::new();
     let early = fanout.enter(ask(S1, rights(ANN, 8, 7), at(4)), &mut effects);
@@ -127,7 +127,7 @@ fn whoever_was_readmitted_begins_at_or_behind_the_fence_and_not_before_it_is_tol
 }
 
 #[test]
-fn a_ring_that_has_a_gap_begins_nobody_before_a_fence() {
+fn no_subscription_starts_before_its_fence_while_the_ring_has_a_gap() {
     let mut fanout = opened(3, RingLimits::default());
     let mut effects = Vec::new();
     fanout.on_fence(Seq(8), kick(ANN, 7), &mut effects);
@@ -141,7 +141,7 @@ fn a_ring_that_has_a_gap_begins_nobody_before_a_fence() {
 }
 
 #[test]
-fn a_page_whose_shard_knew_more_fences_than_were_told_is_read_again() {
+fn a_page_whose_shard_knew_more_fences_is_refetched() {
     let mut fanout = opened(0, RingLimits::default());
     let mut effects = Vec::new();
     fanout.admit(ask(S1, rights(ANN, 1, 0), at(0)), &mut effects);
@@ -171,7 +171,7 @@ fn catching_up_by_pages_stops_at_the_fence() {
 }
 
 #[test]
-fn fences_of_a_feed_that_opens_are_judged_as_those_that_pass() {
+fn fences_in_the_table_of_a_reopened_feed_end_subscriptions_too() {
     let mut fanout = opened(0, RingLimits::default());
     let mut effects = Vec::new();
     fanout.admit(ask(S1, rights(ANN, 1, 0), at(0)), &mut effects);
@@ -207,7 +207,7 @@ fn a_late_answer_to_an_earlier_follow_does_not_hide_the_first_of_two_fences() {
 /// The edge switched to another node and back while the first node was still sending. Some of that node's events,
 /// including the kick, were dropped in between.
 #[test]
-fn what_an_earlier_feed_still_brings_does_not_hide_a_fence() {
+fn leftover_events_of_an_earlier_feed_do_not_hide_a_fence() {
     let mut fanout = opened(3, RingLimits::default());
     let mut effects = Vec::new();
     fanout.admit(ask(S1, rights(ANN, 1, 0), at(3)), &mut effects);
@@ -282,7 +282,7 @@ fn fences_of_another_epoch_are_no_base_for_a_partial_table() {
 }
 
 #[test]
-fn a_reset_judges_by_its_table_in_the_same_epoch_and_in_another() {
+fn a_reset_applies_its_fence_table_in_the_same_epoch_and_in_a_new_one() {
     for (epoch, place) in [(EPOCH, 7), (Epoch(2), 5)] {
         let mut fanout = opened(0, RingLimits::default());
         let mut effects = Vec::new();
@@ -299,7 +299,7 @@ fn a_reset_judges_by_its_table_in_the_same_epoch_and_in_another() {
 }
 
 #[test]
-fn a_floor_above_what_was_told_has_older_grants_ask_again() {
+fn a_floor_above_the_known_fences_makes_older_grants_resubscribe() {
     let mut fanout = opened(0, RingLimits::default());
     let mut effects = Vec::new();
     fanout.admit(ask(S1, rights(ANN, 1, 0), at(0)), &mut effects);

@@ -273,7 +273,7 @@ fn a_reader_that_falls_out_of_the_ring_is_moved_to_the_head() {
 }
 
 #[test]
-fn a_ring_that_overflows_between_two_notices_makes_nobody_slow() {
+fn a_ring_overflow_between_two_notices_marks_no_subscriber_as_slow() {
     let mut scene = scene_with(40);
     scene.burst(60);
     next_notice(&mut scene);

@@ -11,7 +11,7 @@ fn kept(fanout: &mut ChannelFanout, oldest: u64) -> Vec<Effect> {
 }
 
 #[test]
-fn whoever_comes_from_before_what_is_kept_begins_with_the_oldest_entry() {
+fn resuming_in_the_removed_range_starts_at_the_oldest_retained_entry() {
     let mut fanout = opened(0, RingLimits::default());
     batch(&mut fanout, 1..=9);
     assert_eq!(kept(&mut fanout, 6), vec![]);
@@ -30,7 +30,7 @@ fn whoever_comes_from_before_what_is_kept_begins_with_the_oldest_entry() {
 }
 
 #[test]
-fn the_ring_holds_nothing_that_is_gone() {
+fn the_ring_evicts_entries_that_retention_removed() {
     let mut fanout = opened(0, RingLimits::default());
     batch(&mut fanout, 1..=9);
     fanout.begin(S1, at(2), None, &mut Vec::new()).expect("open");
@@ -47,7 +47,7 @@ fn the_ring_holds_nothing_that_is_gone() {
 }
 
 #[test]
-fn a_gap_that_is_gone_is_passed_and_not_asked_for_again() {
+fn a_gap_that_retention_removed_is_skipped_and_not_refetched() {
     let mut fanout = opened(3, RingLimits::default());
     fanout.begin(S1, at(3), None, &mut Vec::new()).expect("open");
     let refetch = vec![Effect::Refetch { from: Seq(3) }];
@@ -67,7 +67,7 @@ fn a_gap_that_is_gone_is_passed_and_not_asked_for_again() {
 }
 
 #[test]
-fn a_fence_among_what_is_gone_turns_nobody_away_who_was_a_member_since() {
+fn a_fence_in_the_removed_range_does_not_move_a_readmitted_user_to_the_head() {
     let mut fanout = ChannelFanout::new(0, CHANNEL, SMALL, &mut Vec::new());
     let fences = FenceTable {
         oldest: Seq(10),
@@ -81,7 +81,7 @@ fn a_fence_among_what_is_gone_turns_nobody_away_who_was_a_member_since() {
 }
 
 #[test]
-fn a_subscription_of_which_all_that_is_left_is_gone_ends_where_it_is() {
+fn a_capped_subscription_ends_at_its_cursor_if_retention_removed_the_rest() {
     let mut fanout = opened(0, SMALL);
     let mut effects = Vec::new();
     let by = rights(UserNumber(1), 1, 0);

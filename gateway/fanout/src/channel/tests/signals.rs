@@ -49,7 +49,7 @@ fn hearers(fanout: &ChannelFanout, signal: &Signal) -> Vec<u64> {
 }
 
 #[test]
-fn every_subscriber_hears_a_signal_once_however_many_steps_it_takes() {
+fn every_attached_subscriber_receives_a_signal_once_across_steps() {
     let mut fanout = town(9);
     assert_eq!(hearers(&fanout, &signal(&[], 0)), (1..=9).collect::<Vec<_>>());
     fanout.unsubscribe(0, seat(4));
@@ -59,7 +59,7 @@ fn every_subscriber_hears_a_signal_once_however_many_steps_it_takes() {
 }
 
 #[test]
-fn a_signal_to_some_is_heard_on_all_their_devices_and_by_nobody_else() {
+fn a_targeted_signal_reaches_all_devices_of_its_recipients_and_no_others() {
     let mut fanout = town(5);
     let second = ask(seat(11), rights(UserNumber(2), 1, 0), Position::default());
     fanout.admit(second, &mut Vec::new());
@@ -69,7 +69,7 @@ fn a_signal_to_some_is_heard_on_all_their_devices_and_by_nobody_else() {
 }
 
 #[test]
-fn a_user_with_many_sessions_takes_no_signal_from_others() {
+fn a_user_with_many_sessions_does_not_crowd_out_other_recipients() {
     let mut fanout = town(2);
     for session in 100..1_200 {
         let another = ask(seat(session), rights(UserNumber(1), 1, 0), Position::default());
@@ -82,7 +82,7 @@ fn a_user_with_many_sessions_takes_no_signal_from_others() {
 }
 
 #[test]
-fn whoever_a_fence_has_ended_hears_nothing_behind_it() {
+fn a_fenced_subscriber_receives_no_later_signal() {
     let mut fanout = town(3);
     let behind = signal(&[], 5);
     assert!(!fanout.hears(&behind), "the fence has not arrived");
@@ -100,7 +100,7 @@ fn whoever_a_fence_has_ended_hears_nothing_behind_it() {
 }
 
 #[test]
-fn a_channel_whose_feed_has_not_opened_tells_no_signal() {
+fn a_channel_delivers_no_signal_until_its_feed_opens() {
     let mut fanout = ChannelFanout::new(0, CHANNEL, SMALL, &mut Vec::new());
     assert!(!fanout.hears(&signal(&[], 0)));
     fanout.on_opened(EPOCH, Seq(0), Seq(0), &table(0, 0, &[]), &mut Vec::new());

@@ -46,7 +46,7 @@ fn handed(fanout: &mut ChannelFanout, copies: &mut Copies) -> Vec<Vec<message::E
 }
 
 #[test]
-fn only_its_sender_and_its_targets_are_handed_a_message_for_some() {
+fn only_the_sender_and_recipients_receive_a_targeted_message() {
     for mut copies in [Copies::shared(), Copies::own()] {
         let mut fanout = opened(0, RingLimits::default());
         let entries = [
@@ -71,7 +71,7 @@ fn only_its_sender_and_its_targets_are_handed_a_message_for_some() {
 }
 
 #[test]
-fn a_recalled_message_for_some_is_emptied_for_them_as_well() {
+fn a_recall_empties_a_targeted_message_for_its_recipients_too() {
     let mut fanout = opened(0, RingLimits::default());
     let entries = [
         whisper(1, EntryKind::Message, 0, Hole::None),
@@ -85,7 +85,7 @@ fn a_recalled_message_for_some_is_emptied_for_them_as_well() {
 }
 
 #[test]
-fn nothing_of_a_message_that_retention_removed_is_left_in_a_change_to_it_nor_in_the_count_of_bytes() {
+fn retention_empties_changes_to_a_removed_message_and_frees_their_bytes() {
     let mut fanout = opened(0, RingLimits::default());
     let entries = [
         whisper(1, EntryKind::Message, 0, Hole::None),
