@@ -231,7 +231,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_stands_on_disk_is_read_by_the_build_that_names_the_same_format() {
+    fn the_on_disk_encoding_matches_its_format_version() {
         let unit = Unit::of_block(ChannelNumber(7), Epoch(1), Seq(301));
         let entry = Entry {
             seq: Seq(301),
