@@ -11,7 +11,7 @@ use throng_protocol::ids::ChannelNumber;
 use throng_protocol::limits::{AUDIENCE_BYTES_MAX, AUDIENCE_INTERVAL_MS, TYPING_TTL_MS, TYPISTS_NAMED_MAX};
 use throng_protocol::message::{Audience, Message, Typist};
 
-use crate::crew::Seat;
+use crate::partition::Seat;
 
 /// Least time between two reports of a channel's viewer count.
 const VIEWERS_INTERVAL_MS: u64 = 1_000;
@@ -196,7 +196,7 @@ mod tests {
     use throng_protocol::ids::{SessionId, UserId, UserNumber};
 
     use super::*;
-    use crate::crew::WorkerNumber;
+    use crate::partition::WorkerNumber;
 
     fn seat(session: u64) -> Seat {
         Seat {

@@ -26,13 +26,13 @@ use throng_protocol::model::{DeliveryPolicy, Fence};
 
 use crate::LINGER_MS;
 use crate::copies::Copies;
-use crate::crew::{Crews, Seat, WorkerNumber};
+use crate::partition::{Partitions, Seat, WorkerNumber};
 use crate::effect::Effect;
-use crate::fences::{Fences, Judged, Rights};
+use crate::fences::{Fences, GrantCheck, Rights};
 use crate::frames;
 use crate::pacer::{Pacer, Source};
 use crate::policy::Mode;
-use crate::ring::{Edition, Ring, RingLimits};
+use crate::ring::{Revision, Ring, RingLimits};
 use crate::subscriber::{Backlog, Lag, Subscriber};
 use crate::subscription::{Advance, Ask, Chunk, SubscribeError, Subscription, Take};
 
@@ -45,7 +45,7 @@ struct Open {
     refetching: bool,
     /// No feed is known to continue from the ring's head, so fences in between could be missed.
     /// Feed events are ignored until a feed opens that does continue there.
-    apart: bool,
+    out_of_sync: bool,
     /// The oldest entry that retention has left in the log, as last reported.
     oldest: Seq,
 }
@@ -57,7 +57,7 @@ pub struct ChannelFanout {
     limits: RingLimits,
     open: Option<Open>,
     fences: Fences,
-    crews: Crews,
+    partitions: Partitions,
     /// Index of the subscriptions by user, for fences and targeted signals.
     seats: BTreeSet<(UserNumber, Seat)>,
     unused_since_ms: Option<u64>,
@@ -78,7 +78,7 @@ impl ChannelFanout {
             limits,
             open: None,
             fences: Fences::default(),
-            crews: Crews::default(),
+            partitions: Partitions::default(),
             seats: BTreeSet::new(),
             unused_since_ms: Some(now_ms),
             encoded: 0,
@@ -109,13 +109,13 @@ impl ChannelFanout {
                 if from < fences.oldest {
                     // Retention has removed everything up to `from`, and the table covers the fences in that range.
                     open.keep_from(fences.oldest);
-                    if open.pass_gone(self.limits, epoch, from) {
-                        self.tell_workers(effects);
+                    if open.skip_removed(self.limits, epoch, from) {
+                        self.notify_workers(effects);
                     }
                 }
                 let Some(open) = &mut self.open else { return };
-                open.apart = from > open.ring.head();
-                if open.apart {
+                open.out_of_sync = from > open.ring.head();
+                if open.out_of_sync {
                     // This answers an earlier follow request. Its table has only each user's last fence, and an earlier
                     // fence may lie between the ring's head and `from`.
                     let position = self.position().unwrap_or_default();
@@ -130,7 +130,7 @@ impl ChannelFanout {
                     ring,
                     known: from,
                     refetching: false,
-                    apart: false,
+                    out_of_sync: false,
                     oldest: fences.oldest,
                 });
             }
@@ -147,7 +147,7 @@ impl ChannelFanout {
             .as_mut()
             .filter(|open| open.epoch == epoch && open.ring.head() >= head)
         {
-            open.apart = false;
+            open.out_of_sync = false;
             return self.take_fences(fences, effects);
         }
         // Must precede the new ring: fences are only known to be complete up to the old ring's head.
@@ -165,13 +165,13 @@ impl ChannelFanout {
             ring,
             known: head,
             refetching,
-            apart: false,
+            out_of_sync: false,
             oldest: fences.oldest.max(known),
         });
         if same {
-            self.tell_workers(effects);
+            self.notify_workers(effects);
         } else {
-            for (seat, subscriber) in self.crews.iter_mut() {
+            for (seat, subscriber) in self.partitions.iter_mut() {
                 // The client learns the new epoch from its next delivery.
                 (subscriber.cursor, subscriber.acked, subscriber.backlog) = (head, head, Backlog::None);
                 if subscriber.is_capped() {
@@ -179,7 +179,7 @@ impl ChannelFanout {
                     wake(seat, subscriber, effects);
                 }
             }
-            self.fences.forget_places();
+            self.fences.forget_positions();
             self.pacer.restart();
         }
         self.take_fences(fences, effects);
@@ -187,39 +187,39 @@ impl ChannelFanout {
 
     /// Handles a fence from the feed. It lies between entry `after` and the next one.
     pub fn on_fence(&mut self, after: Seq, fence: Fence, effects: &mut Vec<Effect>) {
-        let Some(open) = self.open.as_mut().filter(|open| !open.apart) else {
+        let Some(open) = self.open.as_mut().filter(|open| !open.out_of_sync) else {
             return;
         };
         // Fenced subscribers are still owed the entries before the fence.
         open.known = open.known.max(after);
         open.refetch_if_behind(effects);
-        if let Some(fenced) = self.fences.pass(after, fence) {
+        if let Some(fenced) = self.fences.record(after, fence) {
             self.cap(fenced, effects);
         }
-        if self.fences.shuts(self.channel, &fence) {
-            self.look_again(after, &fence, effects);
+        if self.fences.record_access_fence(self.channel, &fence) {
+            self.recheck_access(after, &fence, effects);
         }
     }
 
     /// Caps the subscriptions whose users may have lost access to the channel through this fence. Only the shard can
     /// decide that, so the clients resubscribe, and those that still have access resume at their position.
-    fn look_again(&mut self, after: Seq, fence: &Fence, effects: &mut Vec<Effect>) {
-        let everybody = fence.number == UserNumber(0);
+    fn recheck_access(&mut self, after: Seq, fence: &Fence, effects: &mut Vec<Effect>) {
+        let is_for_all = fence.number == UserNumber(0);
         let lapse = |seat: Seat, subscriber: &mut Subscriber, effects: &mut Vec<Effect>| {
             if after < subscriber.cap {
                 (subscriber.cap, subscriber.lapsed) = (after, true);
                 wake(seat, subscriber, effects);
             }
         };
-        if everybody {
-            for (seat, subscriber) in self.crews.iter_mut() {
+        if is_for_all {
+            for (seat, subscriber) in self.partitions.iter_mut() {
                 lapse(seat, subscriber, effects);
             }
             return;
         }
         let first = (fence.number, Seat::MIN);
         for (_, seat) in self.seats.range(first..=(fence.number, Seat::MAX)) {
-            let subscriber = self.crews.get_mut(*seat);
+            let subscriber = self.partitions.get_mut(*seat);
             if let Some(subscriber) = subscriber.filter(|subscriber| subscriber.version < fence.version) {
                 lapse(*seat, subscriber, effects);
             }
@@ -228,7 +228,7 @@ impl ChannelFanout {
 
     /// Handles the channel's deletion: ends all subscriptions at their cursors. Clients learn the cause when they resubscribe.
     pub fn on_gone(&mut self, effects: &mut Vec<Effect>) {
-        for (seat, subscriber) in self.crews.iter_mut() {
+        for (seat, subscriber) in self.partitions.iter_mut() {
             (subscriber.cap, subscriber.lapsed) = (subscriber.cursor, true);
             wake(seat, subscriber, effects);
         }
@@ -237,7 +237,7 @@ impl ChannelFanout {
 
     /// Ends the subscriptions of users whose grants have expired, at their cursors. The clients subscribe again.
     pub fn expire(&mut self, is_expired: impl Fn(UserNumber) -> bool, effects: &mut Vec<Effect>) {
-        for (seat, subscriber) in self.crews.iter_mut() {
+        for (seat, subscriber) in self.partitions.iter_mut() {
             if !subscriber.is_capped() && is_expired(subscriber.number) {
                 (subscriber.cap, subscriber.lapsed) = (subscriber.cursor, true);
                 wake(seat, subscriber, effects);
@@ -260,11 +260,11 @@ impl ChannelFanout {
     fn lapse_if_unknown(&mut self, table: &FenceTable, effects: &mut Vec<Effect>) {
         let Some(open) = &self.open else { return };
         let missed_access = self.fences.missed_access(table);
-        if table.floor <= self.fences.told() && !missed_access {
+        if table.floor <= self.fences.known_version() && !missed_access {
             return;
         }
         let head = open.ring.head();
-        for (seat, subscriber) in self.crews.iter_mut() {
+        for (seat, subscriber) in self.partitions.iter_mut() {
             if (missed_access || subscriber.version < table.floor) && !subscriber.is_capped() {
                 (subscriber.cap, subscriber.lapsed) = (head.max(subscriber.cursor), true);
                 wake(seat, subscriber, effects);
@@ -279,7 +279,7 @@ impl ChannelFanout {
         }
         let first = (fenced.number, Seat::MIN);
         for (_, seat) in self.seats.range(first..=(fenced.number, Seat::MAX)) {
-            let Some(subscriber) = self.crews.get_mut(*seat) else {
+            let Some(subscriber) = self.partitions.get_mut(*seat) else {
                 continue;
             };
             if subscriber.version < fenced.version && (fenced.after < subscriber.cap || subscriber.lapsed) {
@@ -293,7 +293,7 @@ impl ChannelFanout {
     /// Handles ascending entries from the feed; `prev` precedes the first. Duplicates are ignored. A batch after a gap is
     /// dropped, and the missing range is refetched.
     pub fn on_batch(&mut self, epoch: Epoch, prev: Seq, entries: &[Entry], effects: &mut Vec<Effect>) {
-        if self.open.as_ref().is_some_and(|open| !open.apart) {
+        if self.open.as_ref().is_some_and(|open| !open.out_of_sync) {
             self.take_entries(epoch, prev, entries, effects);
         }
     }
@@ -313,7 +313,7 @@ impl ChannelFanout {
         }
         self.encoded += open.extend(self.channel, entries);
         if !self.pacer.is_coalescing() {
-            self.tell_workers(effects);
+            self.notify_workers(effects);
         }
     }
 
@@ -330,9 +330,9 @@ impl ChannelFanout {
     ) {
         let Some(open) = &mut self.open else { return };
         open.refetching = false;
-        if fenced <= self.fences.told() {
-            if open.pass_gone(self.limits, epoch, prev) {
-                self.tell_workers(effects);
+        if fenced <= self.fences.known_version() {
+            if open.skip_removed(self.limits, epoch, prev) {
+                self.notify_workers(effects);
             }
             self.take_entries(epoch, prev, entries, effects);
         }
@@ -354,7 +354,7 @@ impl ChannelFanout {
     /// be delivering, and some of its events, including fences, may have been dropped while another feed was current.
     pub fn on_follow(&mut self) {
         if let Some(open) = &mut self.open {
-            open.apart = true;
+            open.out_of_sync = true;
         }
     }
 
@@ -377,12 +377,12 @@ impl ChannelFanout {
     ) -> Result<Subscription, SubscribeError> {
         let open = self.open.as_ref().ok_or(SubscribeError::NotOpen)?;
         let head = open.known;
-        let fence = match self.fences.judge(ask.rights) {
-            Judged::Holds(fence) => fence,
-            Judged::Stale => return Err(SubscribeError::Stale),
-            Judged::NotTold => return Err(SubscribeError::NotTold),
+        let fence = match self.fences.check_grant(ask.rights) {
+            GrantCheck::Valid(fence) => fence,
+            GrantCheck::Stale => return Err(SubscribeError::Stale),
+            GrantCheck::FenceMissing => return Err(SubscribeError::NotTold),
         };
-        if !self.fences.lets_in(ask.judged) {
+        if !self.fences.is_access_checked(ask.judged) {
             return Err(SubscribeError::AccessNeeded);
         }
         let (seq, start) = open.begin(ask, fence)?;
@@ -409,14 +409,14 @@ impl ChannelFanout {
         };
         self.remove(ask.seat);
         self.seats.insert((ask.rights.number, ask.seat));
-        self.crews.insert(ask.seat, subscriber);
+        self.partitions.insert(ask.seat, subscriber);
         self.unused_since_ms = None;
         Ok(begun)
     }
 
     /// Enables deliveries once the client knows of its subscription, and wakes the session. `false` if it is not subscribed.
     pub fn attach(&mut self, seat: Seat, effects: &mut Vec<Effect>) -> bool {
-        let attached = self.crews.attach(seat);
+        let attached = self.partitions.attach(seat);
         if attached {
             effects.push(Effect::Wake { seat });
         }
@@ -424,7 +424,7 @@ impl ChannelFanout {
     }
 
     fn remove(&mut self, seat: Seat) -> bool {
-        let removed = self.crews.remove(seat);
+        let removed = self.partitions.remove(seat);
         if let Some(subscriber) = &removed {
             self.seats.remove(&(subscriber.number, seat));
         }
@@ -441,7 +441,7 @@ impl ChannelFanout {
 
     /// The group version up to which the feed has delivered all fences.
     pub fn told(&self) -> u64 {
-        self.fences.told()
+        self.fences.known_version()
     }
 
     /// The version up to which a reopened feed may omit fences, in the epoch of [`Self::position`].
@@ -456,7 +456,7 @@ impl ChannelFanout {
 
     /// Whether a session is subscribed.
     pub fn is_subscribed(&self, seat: Seat) -> bool {
-        self.crews.get(seat).is_some()
+        self.partitions.get(seat).is_some()
     }
 
     /// Ends a subscription; `false` if there was none.
@@ -472,17 +472,17 @@ impl ChannelFanout {
     /// until it breaks. Returns whether the round continues, because sessions remain or new entries have arrived.
     pub fn step(&mut self, worker: WorkerNumber, each: impl FnMut(SessionId) -> ControlFlow<()>) -> bool {
         let head = self.open.as_ref().map_or(Seq(0), |open| open.ring.head());
-        let crew = self.crews.crew_mut(worker);
+        let partition = self.partitions.partition_mut(worker);
         let pacer = &self.pacer;
-        crew.is_some_and(|crew| match self.open.as_ref().filter(|_| pacer.is_active()) {
-            Some(open) => crew.step(|subscriber| pacer.is_due(&open.ring, subscriber), each),
-            None => crew.step(|subscriber| subscriber.is_due(head), each),
+        partition.is_some_and(|partition| match self.open.as_ref().filter(|_| pacer.is_active()) {
+            Some(open) => partition.step(|subscriber| pacer.is_due(&open.ring, subscriber), each),
+            None => partition.step(|subscriber| subscriber.is_due(head), each),
         })
     }
 
     /// Takes a session's next frames, up to about `budget` bytes. `copies` belongs to the session's worker.
     pub fn take(&mut self, seat: Seat, budget: usize, copies: &mut Copies) -> Take {
-        let (Some(open), Some(subscriber)) = (&self.open, self.crews.get_mut(seat)) else {
+        let (Some(open), Some(subscriber)) = (&self.open, self.partitions.get_mut(seat)) else {
             return Take::Nothing;
         };
         if !subscriber.attached {
@@ -502,11 +502,11 @@ impl ChannelFanout {
                 return take;
             }
         }
-        let edition = Edition {
+        let revision = Revision {
             epoch: open.epoch,
             replaced: open.ring.replaced(),
         };
-        copies.follow(edition, open.ring.base());
+        copies.evict_stale(revision, open.ring.base());
         match open.ring.behind(
             subscriber.number,
             subscriber.cursor,
@@ -534,7 +534,7 @@ impl ChannelFanout {
     /// The cursor of a session that must catch up from pages. `None` if the ring can serve it, it skips entries,
     /// or its subscription is over.
     pub fn behind(&self, seat: Seat) -> Option<(Epoch, Seq)> {
-        let (open, subscriber) = (self.open.as_ref()?, self.crews.get(seat)?);
+        let (open, subscriber) = (self.open.as_ref()?, self.partitions.get(seat)?);
         let skips = matches!(self.pacer.mode(&open.ring, subscriber), Mode::Notice | Mode::Pull);
         let behind = subscriber.cursor < open.ring.base() && !subscriber.is_over() && !skips;
         behind.then_some((open.epoch, subscriber.cursor))
@@ -542,7 +542,7 @@ impl ChannelFanout {
 
     /// Bytes that the ring holds for a session, up to an entry, without those that it will skip.
     pub fn unsent_bytes(&self, seat: Seat, until: Seq) -> usize {
-        let (Some(open), Some(subscriber)) = (&self.open, self.crews.get(seat)) else {
+        let (Some(open), Some(subscriber)) = (&self.open, self.partitions.get(seat)) else {
             return 0;
         };
         let mode = self.pacer.mode(&open.ring, subscriber);
@@ -555,9 +555,9 @@ impl ChannelFanout {
     /// whole page.
     pub fn advance(&mut self, seat: Seat, epoch: Epoch, from: Seq, to: Seq, fenced: u64) -> Advance {
         let current = self.open.as_ref().is_some_and(|open| open.epoch == epoch);
-        match self.crews.get_mut(seat) {
+        match self.partitions.get_mut(seat) {
             Some(subscriber) if current && subscriber.cursor == from => {
-                if fenced > self.fences.told() && !planted!("page_serves_behind_fence") {
+                if fenced > self.fences.known_version() && !planted!("page_serves_behind_fence") {
                     return Advance::NotTold;
                 }
                 subscriber.cursor = to.min(subscriber.cap).max(from);
@@ -573,7 +573,7 @@ impl ChannelFanout {
             .open
             .as_ref()
             .is_some_and(|open| open.epoch == position.epoch);
-        if let Some(subscriber) = self.crews.get_mut(seat).filter(|_| current) {
+        if let Some(subscriber) = self.partitions.get_mut(seat).filter(|_| current) {
             subscriber.acked = subscriber.acked.max(position.seq.min(subscriber.cursor));
         }
     }
@@ -628,7 +628,7 @@ impl ChannelFanout {
     pub fn lag(&self) -> Lag {
         let mut lag = Lag::default();
         if let Some(open) = &self.open {
-            for subscriber in self.crews.iter() {
+            for subscriber in self.partitions.iter() {
                 lag.include(open.ring.head(), subscriber);
             }
         }
@@ -636,9 +636,9 @@ impl ChannelFanout {
     }
 
     /// Starts a delivery round on each worker with attached subscribers, or makes a running round repeat.
-    fn tell_workers(&mut self, effects: &mut Vec<Effect>) {
-        for (worker, crew) in self.crews.workers() {
-            if crew.news() {
+    fn notify_workers(&mut self, effects: &mut Vec<Effect>) {
+        for (worker, partition) in self.partitions.workers() {
+            if partition.notify() {
                 effects.push(Effect::News { worker });
             }
         }

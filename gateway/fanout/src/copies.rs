@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use throng_protocol::ids::Seq;
 
-use crate::ring::Edition;
+use crate::ring::Revision;
 
 /// The cache's size limit, which a single frame may exceed. It covers the frames that most sessions of a round take next.
 /// Evicted frames are copied again for lagging subscribers.
@@ -19,7 +19,7 @@ const HELD_BYTES_MAX: usize = 64 * 1024;
 pub struct Copies {
     /// The edge has only one worker, so frames are not copied.
     shared: bool,
-    edition: Edition,
+    revision: Revision,
     /// The copies, in ascending order of `seq`.
     held: VecDeque<(Seq, Bytes)>,
     bytes: usize,
@@ -39,16 +39,16 @@ impl Copies {
     fn new(shared: bool) -> Self {
         Self {
             shared,
-            edition: Edition::default(),
+            revision: Revision::default(),
             held: VecDeque::new(),
             bytes: 0,
         }
     }
 
     /// Evicts the copies of frames that have left the ring, or all copies if the ring's revision has changed.
-    pub(crate) fn follow(&mut self, edition: Edition, base: Seq) {
-        if self.edition != edition {
-            self.edition = edition;
+    pub(crate) fn evict_stale(&mut self, revision: Revision, base: Seq) {
+        if self.revision != revision {
+            self.revision = revision;
             self.held.clear();
             self.bytes = 0;
         }
@@ -72,12 +72,12 @@ impl Copies {
         if let Some((_, copy)) = self.held.back().filter(|(held, _)| *held == seq) {
             return copy.clone();
         }
-        let place = self.held.partition_point(|(held, _)| *held < seq);
-        if let Some((_, copy)) = self.held.get(place).filter(|(held, _)| *held == seq) {
+        let index = self.held.partition_point(|(held, _)| *held < seq);
+        if let Some((_, copy)) = self.held.get(index).filter(|(held, _)| *held == seq) {
             return copy.clone();
         }
         let copy = Bytes::copy_from_slice(frame);
-        self.held.insert(place, (seq, copy.clone()));
+        self.held.insert(index, (seq, copy.clone()));
         self.bytes += copy.len();
         while self.bytes > HELD_BYTES_MAX && self.held.len() > 1 {
             self.drop_oldest();

@@ -2,7 +2,7 @@
 
 use throng_protocol::ids::{Position, Seq};
 
-use crate::crew::{Seat, WorkerNumber};
+use crate::partition::{Seat, WorkerNumber};
 
 /// An effect of one channel's fan-out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

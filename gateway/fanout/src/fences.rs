@@ -37,13 +37,13 @@ impl From<&GrantClaims> for Rights {
 
 /// The result of checking a grant against the known fences.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Judged {
+pub(crate) enum GrantCheck {
     /// The grant is valid. Deliveries start no earlier than this position, that of the user's last kick or leave.
-    Holds(Seq),
+    Valid(Seq),
     /// The grant predates the user's last fence or the floor, and must be renewed.
     Stale,
     /// The grant names a fence that has not arrived here yet.
-    NotTold,
+    FenceMissing,
 }
 
 /// The fences of a channel's group.
@@ -85,7 +85,7 @@ impl Fences {
     }
 
     /// The version up to which fences are known.
-    pub fn told(&self) -> u64 {
+    pub fn known_version(&self) -> u64 {
         self.last.max(self.floor)
     }
 
@@ -95,7 +95,7 @@ impl Fences {
     }
 
     /// Forgets the stored fences when the epoch changes, because their positions refer to the old log.
-    pub fn forget_places(&mut self) {
+    pub fn forget_positions(&mut self) {
         self.users.clear();
         self.by_version.clear();
         self.floor_after = Seq(0);
@@ -110,11 +110,11 @@ impl Fences {
     /// Whether the channel is private and the table covers fences that did not arrive as events. Any of them may have
     /// revoked a user's access.
     pub fn missed_access(&self, table: &FenceTable) -> bool {
-        table.private && table.last > self.told()
+        table.private && table.last > self.known_version()
     }
 
     /// Records a fence's effect on access. Returns whether it is new and may have revoked access to this private channel.
-    pub fn shuts(&mut self, channel: ChannelNumber, fence: &Fence) -> bool {
+    pub fn record_access_fence(&mut self, channel: ChannelNumber, fence: &Fence) -> bool {
         match fence.kind {
             FenceKind::Channel(of) if of == channel => self.private = true,
             FenceKind::Access => {}
@@ -127,17 +127,17 @@ impl Fences {
     }
 
     /// Whether the channel is public, or the shard's access check covered the last known access fence. `judged` is its fence version.
-    pub fn lets_in(&self, judged: Option<u64>) -> bool {
+    pub fn is_access_checked(&self, judged: Option<u64>) -> bool {
         !self.private || judged.is_some_and(|judged| judged >= self.access)
     }
 
     /// Merges a table. Returns its fences that were not known.
     pub fn take(&mut self, table: &FenceTable) -> Vec<Fenced> {
-        if table.last > self.told() {
+        if table.last > self.known_version() {
             self.access = self.access.max(table.last);
         }
         // A lagging replica may not know yet that the channel is private.
-        self.private = table.private || (self.private && table.last < self.told());
+        self.private = table.private || (self.private && table.last < self.known_version());
         self.floor = self.floor.max(table.floor);
         let fresh = table
             .fenced
@@ -151,7 +151,7 @@ impl Fences {
     }
 
     /// Records a fence from the feed. Returns it if it is new and ends its user's reading, which a mute, for example, does not.
-    pub fn pass(&mut self, after: Seq, fence: Fence) -> Option<Fenced> {
+    pub fn record(&mut self, after: Seq, fence: Fence) -> Option<Fenced> {
         self.last = self.last.max(fence.version);
         self.held = self.held.max(fence.version);
         let fenced = Fenced {
@@ -183,21 +183,21 @@ impl Fences {
     }
 
     /// Checks a grant against the known fences.
-    pub fn judge(&self, rights: Rights) -> Judged {
+    pub fn check_grant(&self, rights: Rights) -> GrantCheck {
         let fenced = self.users.get(&rights.number);
         let fenced_since = fenced.is_some_and(|fenced| fenced.version > rights.version);
         if (rights.version < self.floor || fenced_since) && !planted!("edge_keeps_grant") {
-            return Judged::Stale;
+            return GrantCheck::Stale;
         }
-        if rights.fenced > self.told() {
-            return Judged::NotTold;
+        if rights.fenced > self.known_version() {
+            return GrantCheck::FenceMissing;
         }
         let folded = (1..=self.floor).contains(&rights.fenced);
         let unknown = if folded { self.floor_after } else { Seq(0) };
         if planted!("return_reads_absence") {
-            return Judged::Holds(Seq(0));
+            return GrantCheck::Valid(Seq(0));
         }
-        Judged::Holds(fenced.map_or(unknown, |fenced| fenced.after))
+        GrantCheck::Valid(fenced.map_or(unknown, |fenced| fenced.after))
     }
 }
 
@@ -226,52 +226,52 @@ mod tests {
     #[test]
     fn a_grant_before_a_fence_is_stale_and_a_later_one_starts_at_the_fence() {
         let mut fences = Fences::default();
-        assert!(fences.pass(Seq(40), fence(7, 1, FenceKind::Kick)).is_some());
-        assert_eq!(fences.judge(rights(1, 6, 0)), Judged::Stale);
-        assert_eq!(fences.judge(rights(1, 8, 7)), Judged::Holds(Seq(40)));
-        assert_eq!(fences.judge(rights(2, 6, 0)), Judged::Holds(Seq(0)));
+        assert!(fences.record(Seq(40), fence(7, 1, FenceKind::Kick)).is_some());
+        assert_eq!(fences.check_grant(rights(1, 6, 0)), GrantCheck::Stale);
+        assert_eq!(fences.check_grant(rights(1, 8, 7)), GrantCheck::Valid(Seq(40)));
+        assert_eq!(fences.check_grant(rights(2, 6, 0)), GrantCheck::Valid(Seq(0)));
     }
 
     #[test]
     fn a_grant_that_names_an_unknown_fence_must_wait() {
         let mut fences = Fences::default();
-        assert_eq!(fences.judge(rights(1, 9, 7)), Judged::NotTold);
-        fences.pass(Seq(40), fence(8, 2, FenceKind::Left));
-        assert_eq!(fences.judge(rights(1, 9, 7)), Judged::Holds(Seq(0)));
+        assert_eq!(fences.check_grant(rights(1, 9, 7)), GrantCheck::FenceMissing);
+        fences.record(Seq(40), fence(8, 2, FenceKind::Left));
+        assert_eq!(fences.check_grant(rights(1, 9, 7)), GrantCheck::Valid(Seq(0)));
     }
 
     #[test]
     fn a_mute_ends_no_subscription_but_advances_the_known_version() {
         let mut fences = Fences::default();
-        assert_eq!(fences.pass(Seq(40), fence(7, 1, FenceKind::Mute)), None);
+        assert_eq!(fences.record(Seq(40), fence(7, 1, FenceKind::Mute)), None);
         assert_eq!(
-            (fences.told(), fences.judge(rights(1, 6, 0))),
-            (7, Judged::Holds(Seq(0)))
+            (fences.known_version(), fences.check_grant(rights(1, 6, 0))),
+            (7, GrantCheck::Valid(Seq(0)))
         );
     }
 
     #[test]
     fn a_late_or_duplicate_fence_changes_nothing() {
         let mut fences = Fences::default();
-        fences.pass(Seq(40), fence(7, 1, FenceKind::Kick));
-        assert_eq!(fences.pass(Seq(40), fence(7, 1, FenceKind::Kick)), None);
-        assert_eq!(fences.pass(Seq(30), fence(5, 1, FenceKind::Left)), None);
-        assert_eq!(fences.judge(rights(1, 8, 7)), Judged::Holds(Seq(40)));
-        assert_eq!(fences.told(), 7);
+        fences.record(Seq(40), fence(7, 1, FenceKind::Kick));
+        assert_eq!(fences.record(Seq(40), fence(7, 1, FenceKind::Kick)), None);
+        assert_eq!(fences.record(Seq(30), fence(5, 1, FenceKind::Left)), None);
+        assert_eq!(fences.check_grant(rights(1, 8, 7)), GrantCheck::Valid(Seq(40)));
+        assert_eq!(fences.known_version(), 7);
     }
 
     #[test]
     fn beyond_the_limit_the_oldest_fences_fold_into_the_floor() {
         let mut fences = Fences::with_max(2);
         for (version, number) in [(3, 1), (5, 2), (7, 3)] {
-            fences.pass(Seq(version * 10), fence(version, number, FenceKind::Kick));
+            fences.record(Seq(version * 10), fence(version, number, FenceKind::Kick));
         }
         assert_eq!((fences.floor, fences.users.len()), (3, 2));
-        assert_eq!(fences.judge(rights(9, 2, 0)), Judged::Stale, "the floor applies to every user");
-        assert_eq!(fences.judge(rights(9, 3, 0)), Judged::Holds(Seq(0)));
+        assert_eq!(fences.check_grant(rights(9, 2, 0)), GrantCheck::Stale, "the floor applies to every user");
+        assert_eq!(fences.check_grant(rights(9, 3, 0)), GrantCheck::Valid(Seq(0)));
         assert_eq!(
-            fences.judge(rights(1, 4, 3)),
-            Judged::Holds(Seq(30)),
+            fences.check_grant(rights(1, 4, 3)),
+            GrantCheck::Valid(Seq(30)),
             "a folded fence's position is at most the floor's"
         );
     }
@@ -279,7 +279,7 @@ mod tests {
     #[test]
     fn a_table_never_lowers_the_known_version() {
         let mut fences = Fences::default();
-        fences.pass(Seq(40), fence(7, 1, FenceKind::Kick));
+        fences.record(Seq(40), fence(7, 1, FenceKind::Kick));
         let old = |version, after| Fenced {
             number: UserNumber(1),
             version,
@@ -294,7 +294,7 @@ mod tests {
             fenced: vec![old(4, 12)],
         };
         assert_eq!(fences.take(&behind), vec![]);
-        assert_eq!((fences.told(), fences.judge(rights(1, 6, 0))), (7, Judged::Stale));
+        assert_eq!((fences.known_version(), fences.check_grant(rights(1, 6, 0))), (7, GrantCheck::Stale));
         let ahead = FenceTable {
             oldest: Seq(1),
             private: false,
@@ -304,7 +304,7 @@ mod tests {
             fenced: vec![old(11, 55)],
         };
         assert_eq!(fences.take(&ahead), vec![old(11, 55)]);
-        assert_eq!((fences.told(), fences.floor), (12, 9));
-        assert_eq!(fences.judge(rights(2, 8, 0)), Judged::Stale);
+        assert_eq!((fences.known_version(), fences.floor), (12, 9));
+        assert_eq!(fences.check_grant(rights(2, 8, 0)), GrantCheck::Stale);
     }
 }

@@ -135,7 +135,7 @@ pub fn empty(seq: Seq, hole: Hole) -> message::Entry {
         seq,
         ts: Ts(0),
         kind: EntryKind::Message.number(),
-        sender: nobody(),
+        sender: placeholder_sender(),
         sender_number: UserNumber(0),
         client_message_id: ClientMessageId(0),
         body: Bytes::new(),
@@ -151,7 +151,7 @@ pub fn empty(seq: Seq, hole: Hole) -> message::Entry {
 }
 
 /// The sender named in placeholders.
-fn nobody() -> UserId {
+fn placeholder_sender() -> UserId {
     UserId::new("-").expect("invariant: the name is a constant that is valid")
 }
 

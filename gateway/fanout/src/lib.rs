@@ -16,7 +16,7 @@
 mod audience;
 mod channel;
 mod copies;
-mod crew;
+mod partition;
 mod effect;
 mod fences;
 mod frames;
@@ -30,7 +30,7 @@ mod subscription;
 pub use audience::{AudienceFanout, ViewerReports};
 pub use channel::ChannelFanout;
 pub use copies::Copies;
-pub use crew::{Seat, WorkerNumber};
+pub use partition::{Seat, WorkerNumber};
 pub use effect::Effect;
 pub use fences::{FENCES_MAX, Rights};
 pub use frames::{client_entry, empty};

@@ -17,7 +17,7 @@ pub const RING_FRAMES_MAX: usize = 2_048;
 
 /// Identifies the state of a ring's frames, to invalidate copies. It changes with the epoch, and when a frame is replaced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct Edition {
+pub(crate) struct Revision {
     pub epoch: Epoch,
     pub replaced: u64,
 }
@@ -291,9 +291,9 @@ impl Ring {
 
     /// The timestamp of an entry, if it is in the ring.
     pub fn ts_of(&self, seq: Seq) -> Option<Ts> {
-        let place = self.slots.partition_point(|slot| slot.seq < seq);
+        let index = self.slots.partition_point(|slot| slot.seq < seq);
         self.slots
-            .get(place)
+            .get(index)
             .filter(|slot| slot.seq == seq)
             .map(|slot| slot.ts)
     }

@@ -247,7 +247,7 @@ mod tests {
     fn a_signal_frame_names_its_channel_or_only_the_group() {
         let group = GroupId::new("town").expect("valid");
         let hall = ChannelId::new("hall").expect("valid");
-        let told = |channel: Option<&ChannelId>| {
+        let signalled = |channel: Option<&ChannelId>| {
             let fed = FedSignal {
                 id: 1,
                 to_group: channel.is_none(),
@@ -265,12 +265,12 @@ mod tests {
             let mut bytes = bytes::BytesMut::from(&Signal::new(9, &group, channel, fed).frame[..]);
             let frame = throng_protocol::frame::decode(&mut bytes).expect("framed");
             match Message::decode(&frame.expect("whole")) {
-                Ok(Some(Message::Signalled(told))) => told,
+                Ok(Some(Message::Signalled(signalled))) => signalled,
                 other => panic!("{other:?}"),
             }
         };
-        assert_eq!(told(Some(&hall)).channel.as_ref(), Some(&hall));
-        let whole = told(None);
+        assert_eq!(signalled(Some(&hall)).channel.as_ref(), Some(&hall));
+        let whole = signalled(None);
         assert_eq!(
             (whole.channel, whole.group.as_str(), whole.sent_ms),
             (None, "town", 5)

@@ -52,7 +52,7 @@ impl Subscriber {
     }
 
     /// Whether it is attached and not capped, and thus receives signals.
-    pub fn hears(&self) -> bool {
+    pub fn is_live(&self) -> bool {
         self.attached && !self.is_capped()
     }
 

@@ -5,7 +5,7 @@ use smallvec::SmallVec;
 use throng_protocol::ids::{Epoch, Position, Seq, Ts};
 use throng_protocol::message::{RequestId, Start};
 
-use crate::crew::Seat;
+use crate::partition::Seat;
 use crate::fences::Rights;
 
 /// Where a new subscription's deliveries begin.

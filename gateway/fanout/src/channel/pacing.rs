@@ -25,7 +25,7 @@ impl ChannelFanout {
             was_coalesced: self.pacer.is_coalescing(),
         };
         if self.pacer.update(now_ms, &open.ring, conditions) {
-            self.tell_workers(effects);
+            self.notify_workers(effects);
         }
     }
 
@@ -48,7 +48,7 @@ impl ChannelFanout {
 
     /// The mode of subscribers that keep up: of those that allow skipping, if there are any.
     pub fn mode(&self) -> Mode {
-        let allow_skip = self.crews.iter().any(|subscriber| subscriber.options.allow_skip);
+        let allow_skip = self.partitions.iter().any(|subscriber| subscriber.options.allow_skip);
         self.pacer.usual_mode(allow_skip)
     }
 

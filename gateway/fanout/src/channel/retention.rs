@@ -5,7 +5,7 @@ use throng_protocol::ids::{Epoch, Seq};
 use throng_protocol::model::Hole;
 
 use super::{ChannelFanout, Open};
-use crate::crew::Seat;
+use crate::partition::Seat;
 use crate::effect::Effect;
 use crate::frames::emptied;
 use crate::ring::{Ring, RingLimits};
@@ -17,13 +17,13 @@ impl ChannelFanout {
         let Some(open) = self
             .open
             .as_mut()
-            .filter(|open| open.epoch == epoch && !open.apart)
+            .filter(|open| open.epoch == epoch && !open.out_of_sync)
         else {
             return;
         };
         open.keep_from(oldest);
-        if open.pass_gone(self.limits, epoch, Seq(oldest.0.saturating_sub(1))) {
-            self.tell_workers(effects);
+        if open.skip_removed(self.limits, epoch, Seq(oldest.0.saturating_sub(1))) {
+            self.notify_workers(effects);
         }
     }
 
@@ -50,7 +50,7 @@ impl ChannelFanout {
     /// is below `next`, nothing is left to deliver, and it ends at the cursor.
     pub fn passed(&mut self, seat: Seat, epoch: Epoch, from: Seq, next: Seq) {
         let current = self.open.as_ref().is_some_and(|open| open.epoch == epoch);
-        if let Some(subscriber) = self.crews.get_mut(seat).filter(|_| current)
+        if let Some(subscriber) = self.partitions.get_mut(seat).filter(|_| current)
             && subscriber.cursor == from
             && next > subscriber.cap
         {
@@ -74,7 +74,7 @@ impl Open {
 
     /// Restarts the ring after `prev` if retention has removed all entries between the ring's head and there, since they
     /// will never arrive. Returns whether it did.
-    pub(super) fn pass_gone(&mut self, limits: RingLimits, epoch: Epoch, prev: Seq) -> bool {
+    pub(super) fn skip_removed(&mut self, limits: RingLimits, epoch: Epoch, prev: Seq) -> bool {
         let gone = epoch == self.epoch && prev > self.ring.head() && prev < self.oldest;
         if gone {
             self.ring = Ring::new(limits, prev);

@@ -3,7 +3,7 @@
 use throng_protocol::ids::{SessionId, UserNumber};
 
 use super::ChannelFanout;
-use crate::crew::{Seat, WorkerNumber};
+use crate::partition::{Seat, WorkerNumber};
 use crate::signal::{NAMED_SESSIONS_MAX, Signal};
 use crate::subscriber::Subscriber;
 
@@ -16,13 +16,13 @@ impl ChannelFanout {
 
     /// Whether the feed has delivered all fences up to a version.
     pub fn knows_fences(&self, version: u64) -> bool {
-        let fed = self.open.as_ref().is_some_and(|open| !open.apart);
-        fed && self.fences.told() >= version
+        let fed = self.open.as_ref().is_some_and(|open| !open.out_of_sync);
+        fed && self.fences.known_version() >= version
     }
 
     /// Whether a session is attached, and no fence has ended its subscription.
     pub fn is_live(&self, seat: Seat) -> bool {
-        self.crews.get(seat).is_some_and(Subscriber::hears)
+        self.partitions.get(seat).is_some_and(Subscriber::is_live)
     }
 
     /// Calls `each` for a worker's recipients of a signal. A broadcast visits at most `most` sessions, starting at `from`, and
@@ -36,16 +36,16 @@ impl ChannelFanout {
         mut each: impl FnMut(SessionId),
     ) -> Option<SessionId> {
         if signal.users.is_empty() {
-            return self.crews.hearers(worker, from, most, each);
+            return self.partitions.live_sessions(worker, from, most, each);
         }
         let of_worker = |session| Seat { worker, session };
         let (first, last) = (of_worker(SessionId(0)), of_worker(SessionId(u64::MAX)));
         // Newest first: older sessions may belong to connections that have died unnoticed.
         let of_user = |user: &UserNumber| self.seats.range((*user, first)..=(*user, last)).rev();
-        let hears = |seat: &Seat| self.crews.get(*seat).is_some_and(Subscriber::hears);
+        let is_live = |seat: &Seat| self.partitions.get(*seat).is_some_and(Subscriber::is_live);
         for user in &signal.users {
-            let hearing = of_user(user).filter(|(_, seat)| hears(seat));
-            for (_, seat) in hearing.take(NAMED_SESSIONS_MAX) {
+            let live = of_user(user).filter(|(_, seat)| is_live(seat));
+            for (_, seat) in live.take(NAMED_SESSIONS_MAX) {
                 each(seat.session);
             }
         }

@@ -698,7 +698,7 @@ struct Model {
     held: BTreeMap<u64, u64>,
     refetch: Option<u64>,
     /// The notified workers whose rounds have not finished.
-    told: BTreeSet<WorkerNumber>,
+    notified: BTreeSet<WorkerNumber>,
     /// The sessions that were woken or visited in a round, and have not been drained. Any other session may have
     /// something to take only if its worker was notified.
     woken: BTreeSet<u64>,
@@ -748,7 +748,7 @@ impl Model {
                 Effect::News { worker } => {
                     let theirs = self.held.keys().any(|session| seat(*session).worker == worker);
                     assert!(theirs, "a worker without sessions is notified");
-                    assert!(self.told.insert(worker), "notified twice");
+                    assert!(self.notified.insert(worker), "notified twice");
                 }
                 Effect::Refetch { from } => assert_eq!(self.refetch.replace(from.0), None),
                 other => panic!("unexpected {other:?}"),
@@ -756,14 +756,14 @@ impl Model {
         }
     }
 
-    fn assert_told(&self, session: u64) {
-        let told = self.told.contains(&seat(session).worker);
-        assert!(told || self.woken.contains(&session), "a wake-up was lost");
+    fn assert_notified(&self, session: u64) {
+        let notified = self.notified.contains(&seat(session).worker);
+        assert!(notified || self.woken.contains(&session), "a wake-up was lost");
     }
 
     /// Only a notified worker runs a round.
     fn round(&mut self, fanout: &mut ChannelFanout, worker: WorkerNumber, most: usize) {
-        if !self.told.contains(&worker) {
+        if !self.notified.contains(&worker) {
             return;
         }
         let mut named = 0;
@@ -777,7 +777,7 @@ impl Model {
             }
         });
         if !goes_on {
-            self.told.remove(&worker);
+            self.notified.remove(&worker);
         }
     }
 
@@ -789,7 +789,7 @@ impl Model {
             }
             Take::Ended(_) => panic!("no fence has passed"),
             Take::Behind { epoch, from } => {
-                self.assert_told(session);
+                self.assert_notified(session);
                 let held = self.held.get_mut(&session).expect("only subscribers are behind");
                 assert_eq!((epoch, from.0), (EPOCH, *held));
                 let to = (from.0 + page).min(self.log);
@@ -798,7 +798,7 @@ impl Model {
                 *held = to;
             }
             Take::Chunk(chunk) => {
-                self.assert_told(session);
+                self.assert_notified(session);
                 let held = self.held.get_mut(&session).expect("only subscribers get chunks");
                 for (prev, seqs) in decoded(&chunk.frames) {
                     assert_eq!((prev, seqs), (*held, vec![*held + 1]));
@@ -830,7 +830,7 @@ proptest! {
         while model.refetch.is_some() {
             model.apply(&mut fanout, &Step::Page { count: 3 });
         }
-        while let Some(worker) = model.told.first().copied() {
+        while let Some(worker) = model.notified.first().copied() {
             model.apply(&mut fanout, &Step::Round { worker: worker.0, most: 2 });
         }
         let sessions: Vec<u64> = model.held.keys().copied().collect();

@@ -144,7 +144,7 @@ enum Step {
     Feed(usize),
     Reopen(usize),
     /// The shard checks the access of a session's user. A later step may use the result.
-    Judge(u64),
+    CheckAccess(u64),
     Subscribe(u64),
     Take(u64),
     ReadPage(u64),
@@ -164,7 +164,7 @@ fn step() -> impl Strategy<Value = Step> {
         1 => user().prop_map(Step::Mute),
         6 => (1..5_usize).prop_map(Step::Feed),
         1 => (0..4_usize).prop_map(Step::Reopen),
-        3 => session().prop_map(Step::Judge),
+        3 => session().prop_map(Step::CheckAccess),
         5 => session().prop_map(Step::Subscribe),
         5 => session().prop_map(Step::Take),
         2 => session().prop_map(Step::ReadPage),
@@ -230,7 +230,7 @@ impl World {
         last.unwrap_or((false, Vec::new()))
     }
 
-    fn lets_in(&self, user: u64, upto: usize) -> bool {
+    fn has_access(&self, user: u64, upto: usize) -> bool {
         let (private, allowed) = self.state(upto);
         !private || allowed.contains(&user)
     }
@@ -252,7 +252,7 @@ impl World {
 
     /// The last entry that a subscription may read: the position of the first loss of access after its check.
     fn cap(&self, session: u64, judged: usize) -> Option<u64> {
-        let lost = (judged..=self.applied.len()).find(|upto| !self.lets_in(user_of(session), *upto));
+        let lost = (judged..=self.applied.len()).find(|upto| !self.has_access(user_of(session), *upto));
         lost.map(|upto| self.head(upto))
     }
 
@@ -298,9 +298,9 @@ impl World {
             }
             Step::Feed(count) => self.feed(*count),
             Step::Reopen(lag) => self.reopen(*lag),
-            Step::Judge(session) => {
+            Step::CheckAccess(session) => {
                 let now = self.applied.len();
-                if self.lets_in(user_of(*session), now) {
+                if self.has_access(user_of(*session), now) {
                     self.judged.insert(*session, (self.last_fence(now), now));
                 }
             }
@@ -444,7 +444,7 @@ impl World {
         }
         let now = self.applied.len();
         for (session, held) in &self.sessions {
-            assert!(self.lets_in(user_of(*session), now), "{session} is subscribed without access");
+            assert!(self.has_access(user_of(*session), now), "{session} is subscribed without access");
             assert_eq!(held.seq, self.head(now));
         }
     }

@@ -427,7 +427,7 @@ impl World {
     }
 
     /// Reports the log's head, which is the only way to detect that the last entries were lost.
-    fn look(&mut self) {
+    fn report_head(&mut self) {
         let mut effects = Vec::new();
         self.fanout.on_head(EPOCH, Seq(self.log()), &mut effects);
         if let Some(Effect::Refetch { from }) = effects.pop() {
@@ -444,7 +444,7 @@ impl World {
                 count: 9,
                 lose: false,
             });
-            self.look();
+            self.report_head();
             self.run(&Step::ReadGap);
             self.run(&Step::UseGap);
             for session in 0..5 {

@@ -4,11 +4,11 @@ use throng_protocol::limits::{BODY_BYTES_MAX, SKIPPED_CHANGES_MAX};
 use throng_protocol::message::{SkipReason, Skipped};
 use throng_protocol::model::DeliveryMode;
 
-use super::scene::{CONFIDANT, Scene, messages};
+use super::scene::{RECIPIENT, Scene, messages};
 use super::*;
 use crate::{COALESCE_INTERVAL_MS, NOTICE_INTERVAL_MS};
 
-/// Users who allow skipping, besides [`CONFIDANT`].
+/// Users who allow skipping, besides [`RECIPIENT`].
 const SCREEN: u64 = 1;
 const OTHER_SCREEN: u64 = 3;
 /// Users who do not.
@@ -203,7 +203,7 @@ fn a_skip_reveals_no_change_to_a_targeted_message() {
         (1..=changes).for_each(|target| scene.append(EntryKind::Modify, target, false));
         (changes..70).for_each(|_| scene.append(EntryKind::Message, 0, true));
         next_notice(&mut scene);
-        (last_skip(&mut scene, SCREEN), last_skip(&mut scene, CONFIDANT))
+        (last_skip(&mut scene, SCREEN), last_skip(&mut scene, RECIPIENT))
     };
     let [none, one, many] = [0, 1, 70].map(skips);
     assert_eq!((&one.0, &many.0), (&none.0, &none.0));

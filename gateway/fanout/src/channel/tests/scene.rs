@@ -14,7 +14,7 @@ use super::*;
 use crate::COALESCE_SUBSCRIBERS;
 
 /// The only recipient of targeted messages.
-pub(super) const CONFIDANT: u64 = 2;
+pub(super) const RECIPIENT: u64 = 2;
 
 #[derive(Debug, Default)]
 pub(super) struct Client {
@@ -116,7 +116,7 @@ impl Scene {
             ..Qualities::default()
         };
         let qualities = KeptQualities {
-            target_numbers: vec![UserNumber(CONFIDANT)],
+            target_numbers: vec![UserNumber(RECIPIENT)],
             ..said.into()
         };
         if frames::ends(kind).is_some() {

@@ -7,7 +7,7 @@ use super::*;
 const EVERYBODY: [u64; 3] = [1, 2, 3];
 
 /// A targeted entry from user 1 to user 2.
-fn whisper(seq: u64, kind: EntryKind, target: u64, hole: Hole) -> Entry {
+fn targeted(seq: u64, kind: EntryKind, target: u64, hole: Hole) -> Entry {
     let said = Qualities {
         targets: vec![UserId::new("two").expect("valid")],
         ..Qualities::default()
@@ -27,7 +27,7 @@ fn whisper(seq: u64, kind: EntryKind, target: u64, hole: Hole) -> Entry {
 }
 
 /// Subscribes each user at the start of the log. Returns the entries that each one receives.
-fn handed(fanout: &mut ChannelFanout, copies: &mut Copies) -> Vec<Vec<message::Entry>> {
+fn received(fanout: &mut ChannelFanout, copies: &mut Copies) -> Vec<Vec<message::Entry>> {
     let take = |user| {
         let seat = seat(user);
         fanout.begin(seat, at(0), None, &mut Vec::new()).expect("open");
@@ -51,12 +51,12 @@ fn only_the_sender_and_recipients_receive_a_targeted_message() {
         let mut fanout = opened(0, RingLimits::default());
         let entries = [
             entry(1),
-            whisper(2, EntryKind::Message, 0, Hole::None),
-            whisper(3, EntryKind::Modify, 2, Hole::None),
+            targeted(2, EntryKind::Message, 0, Hole::None),
+            targeted(3, EntryKind::Modify, 2, Hole::None),
             entry(4),
         ];
         fanout.on_batch(EPOCH, Seq(0), &entries, &mut Vec::new());
-        let [sender, target, other] = &handed(&mut fanout, &mut copies)[..] else {
+        let [sender, target, other] = &received(&mut fanout, &mut copies)[..] else {
             panic!("three users");
         };
         assert_eq!(sender, target);
@@ -74,11 +74,11 @@ fn only_the_sender_and_recipients_receive_a_targeted_message() {
 fn a_recall_empties_a_targeted_message_for_its_recipients_too() {
     let mut fanout = opened(0, RingLimits::default());
     let entries = [
-        whisper(1, EntryKind::Message, 0, Hole::None),
-        whisper(2, EntryKind::Recall, 1, Hole::Recalled),
+        targeted(1, EntryKind::Message, 0, Hole::None),
+        targeted(2, EntryKind::Recall, 1, Hole::Recalled),
     ];
     fanout.on_batch(EPOCH, Seq(0), &entries, &mut Vec::new());
-    let all = handed(&mut fanout, &mut Copies::shared());
+    let all = received(&mut fanout, &mut Copies::shared());
     let holes: Vec<u8> = all.iter().map(|entries| entries[0].hole).collect();
     assert_eq!(holes, [1, 1, Hole::Targeted.number()]);
     assert!(all.iter().flatten().all(|entry| entry.body.is_empty()));
@@ -88,9 +88,9 @@ fn a_recall_empties_a_targeted_message_for_its_recipients_too() {
 fn retention_empties_changes_to_a_removed_message_and_frees_their_bytes() {
     let mut fanout = opened(0, RingLimits::default());
     let entries = [
-        whisper(1, EntryKind::Message, 0, Hole::None),
+        targeted(1, EntryKind::Message, 0, Hole::None),
         entry(2),
-        whisper(3, EntryKind::Modify, 1, Hole::None),
+        targeted(3, EntryKind::Modify, 1, Hole::None),
     ];
     fanout.on_batch(EPOCH, Seq(0), &entries, &mut Vec::new());
     fanout.on_kept(EPOCH, Seq(3), &mut Vec::new());

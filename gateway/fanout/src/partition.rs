@@ -35,42 +35,42 @@ impl Seat {
 }
 
 /// The most sessions that one step scans. A step holds the channel's lock, and most sessions may have nothing to take.
-const LOOKS_MAX: usize = 1_024;
+const SCAN_MAX: usize = 1_024;
 
 /// The state of a worker's delivery round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 enum Round {
     /// The last round has finished, and no entries were released since.
     #[default]
-    Over,
+    Idle,
     /// The worker was notified, but has not started the round.
-    Told,
+    Notified,
     /// The round resumes at session `from`. `again` is set if entries were released since it started.
-    Under { from: SessionId, again: bool },
+    Running { from: SessionId, again: bool },
 }
 
 /// The subscribers of one worker.
 #[derive(Debug, Default)]
-pub(crate) struct Crew {
+pub(crate) struct Partition {
     subscribers: BTreeMap<SessionId, Subscriber>,
     /// The number of attached subscribers.
     attached: usize,
     round: Round,
 }
 
-impl Crew {
+impl Partition {
     /// Records that new entries are available. Returns whether the worker must be notified.
-    pub fn news(&mut self) -> bool {
+    pub fn notify(&mut self) -> bool {
         match &mut self.round {
-            Round::Over if self.attached > 0 => {
-                self.round = Round::Told;
+            Round::Idle if self.attached > 0 => {
+                self.round = Round::Notified;
                 true
             }
-            Round::Under { again, .. } => {
+            Round::Running { again, .. } => {
                 *again = true;
                 false
             }
-            Round::Over | Round::Told => false,
+            Round::Idle | Round::Notified => false,
         }
     }
 
@@ -82,26 +82,26 @@ impl Crew {
         mut each: impl FnMut(SessionId) -> ControlFlow<()>,
     ) -> bool {
         let (start, again) = match self.round {
-            Round::Under { from, again } => (from, again),
-            Round::Over | Round::Told => (SessionId(0), false),
+            Round::Running { from, again } => (from, again),
+            Round::Idle | Round::Notified => (SessionId(0), false),
         };
-        for (looks, (&session, subscriber)) in self.subscribers.range(start..).enumerate() {
-            if looks == LOOKS_MAX {
-                self.round = Round::Under { from: session, again };
+        for (scanned, (&session, subscriber)) in self.subscribers.range(start..).enumerate() {
+            if scanned == SCAN_MAX {
+                self.round = Round::Running { from: session, again };
                 return true;
             }
             if subscriber.attached && due(subscriber) && each(session).is_break() {
                 let from = SessionId(session.0.saturating_add(1));
-                self.round = Round::Under { from, again };
+                self.round = Round::Running { from, again };
                 return true;
             }
         }
         self.round = match again {
-            true => Round::Under {
+            true => Round::Running {
                 from: SessionId(0),
                 again: false,
             },
-            false => Round::Over,
+            false => Round::Idle,
         };
         again
     }
@@ -109,77 +109,77 @@ impl Crew {
 
 /// The subscribers of a channel.
 #[derive(Debug, Default)]
-pub(crate) struct Crews {
+pub(crate) struct Partitions {
     /// Indexed by worker number.
-    crews: Vec<Crew>,
+    partitions: Vec<Partition>,
 }
 
-impl Crews {
+impl Partitions {
     pub fn get(&self, seat: Seat) -> Option<&Subscriber> {
-        self.crew(seat.worker)?.subscribers.get(&seat.session)
+        self.partition(seat.worker)?.subscribers.get(&seat.session)
     }
 
     pub fn get_mut(&mut self, seat: Seat) -> Option<&mut Subscriber> {
-        self.crew_mut(seat.worker)?.subscribers.get_mut(&seat.session)
+        self.partition_mut(seat.worker)?.subscribers.get_mut(&seat.session)
     }
 
-    fn crew(&self, worker: WorkerNumber) -> Option<&Crew> {
-        self.crews.get(usize::from(worker.0))
+    fn partition(&self, worker: WorkerNumber) -> Option<&Partition> {
+        self.partitions.get(usize::from(worker.0))
     }
 
-    pub fn crew_mut(&mut self, worker: WorkerNumber) -> Option<&mut Crew> {
-        self.crews.get_mut(usize::from(worker.0))
+    pub fn partition_mut(&mut self, worker: WorkerNumber) -> Option<&mut Partition> {
+        self.partitions.get_mut(usize::from(worker.0))
     }
 
     /// Adds a subscriber that is not attached, replacing the seat's previous one.
     pub fn insert(&mut self, seat: Seat, subscriber: Subscriber) {
-        let place = usize::from(seat.worker.0);
-        if place >= self.crews.len() {
-            self.crews.resize_with(place + 1, Crew::default);
+        let index = usize::from(seat.worker.0);
+        if index >= self.partitions.len() {
+            self.partitions.resize_with(index + 1, Partition::default);
         }
         self.remove(seat);
-        if let Some(crew) = self.crews.get_mut(place) {
-            crew.subscribers.insert(seat.session, subscriber);
+        if let Some(partition) = self.partitions.get_mut(index) {
+            partition.subscribers.insert(seat.session, subscriber);
         }
     }
 
     pub fn remove(&mut self, seat: Seat) -> Option<Subscriber> {
-        let crew = self.crew_mut(seat.worker)?;
-        let removed = crew.subscribers.remove(&seat.session);
-        crew.attached -= usize::from(removed.is_some_and(|subscriber| subscriber.attached));
+        let partition = self.partition_mut(seat.worker)?;
+        let removed = partition.subscribers.remove(&seat.session);
+        partition.attached -= usize::from(removed.is_some_and(|subscriber| subscriber.attached));
         removed
     }
 
     /// Enables deliveries to a subscriber; `false` if the seat has none.
     pub fn attach(&mut self, seat: Seat) -> bool {
-        let Some(crew) = self.crew_mut(seat.worker) else {
+        let Some(partition) = self.partition_mut(seat.worker) else {
             return false;
         };
-        let Some(subscriber) = crew.subscribers.get_mut(&seat.session) else {
+        let Some(subscriber) = partition.subscribers.get_mut(&seat.session) else {
             return false;
         };
         if !std::mem::replace(&mut subscriber.attached, true) {
-            crew.attached += 1;
+            partition.attached += 1;
         }
         true
     }
 
     /// Calls `each` for up to `most` live sessions of a worker, starting at `from`. Returns where to continue,
     /// or `None` at the end.
-    pub fn hearers(
+    pub fn live_sessions(
         &self,
         worker: WorkerNumber,
         from: SessionId,
         most: usize,
         mut each: impl FnMut(SessionId),
     ) -> Option<SessionId> {
-        let mut named = 0;
-        for (looks, (&session, subscriber)) in self.crew(worker)?.subscribers.range(from..).enumerate() {
-            if looks == LOOKS_MAX || named == most {
+        let mut visited = 0;
+        for (scanned, (&session, subscriber)) in self.partition(worker)?.subscribers.range(from..).enumerate() {
+            if scanned == SCAN_MAX || visited == most {
                 return Some(session);
             }
-            if subscriber.hears() {
-                named += 1;
+            if subscriber.is_live() {
+                visited += 1;
                 each(session);
             }
         }
@@ -187,21 +187,21 @@ impl Crews {
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &Subscriber> {
-        self.crews.iter().flat_map(|crew| crew.subscribers.values())
+        self.partitions.iter().flat_map(|partition| partition.subscribers.values())
     }
 
     pub fn iter_mut(&mut self) -> impl Iterator<Item = (Seat, &mut Subscriber)> {
-        numbered(&mut self.crews).flat_map(|(worker, crew)| {
-            let subscribers = crew.subscribers.iter_mut();
+        numbered(&mut self.partitions).flat_map(|(worker, partition)| {
+            let subscribers = partition.subscribers.iter_mut();
             subscribers.map(move |(&session, subscriber)| (Seat { worker, session }, subscriber))
         })
     }
 
-    pub fn workers(&mut self) -> impl Iterator<Item = (WorkerNumber, &mut Crew)> {
-        numbered(&mut self.crews)
+    pub fn workers(&mut self) -> impl Iterator<Item = (WorkerNumber, &mut Partition)> {
+        numbered(&mut self.partitions)
     }
 }
 
-fn numbered(crews: &mut [Crew]) -> impl Iterator<Item = (WorkerNumber, &mut Crew)> {
-    (0..).map(WorkerNumber).zip(crews)
+fn numbered(partitions: &mut [Partition]) -> impl Iterator<Item = (WorkerNumber, &mut Partition)> {
+    (0..).map(WorkerNumber).zip(partitions)
 }
