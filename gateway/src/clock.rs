@@ -3,18 +3,17 @@
 use throng_protocol::steady::FOLLOWED_MS;
 use tokio::time::{Duration, Instant};
 
-/// What tells an edge the time.
+/// The source of an edge's wall-clock time.
 #[derive(Debug, Clone, Copy)]
 pub enum TimeSource {
-    /// A clock in Unix milliseconds, which may be set while the edge runs, as that of a machine: by its operator, by a time
-    /// server, or after the machine was asleep.
+    /// A function that returns Unix milliseconds. Like a system clock, it may be stepped while the edge runs: by an operator, by
+    /// NTP, or after a suspend.
     Clock(fn() -> u64),
-    /// It is so many Unix milliseconds now, and from here on time only passes.
+    /// A start time in Unix milliseconds, which then advances monotonically.
     From(u64),
 }
 
-/// A clock as it was when it was last looked at, moved on by one that only goes forward: what began by it does not end because
-/// the clock was set.
+/// One wall-clock reading, advanced by the monotonic clock, so that a step of the wall clock does not expire running timers.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Clock {
     source: TimeSource,
@@ -23,7 +22,7 @@ pub(crate) struct Clock {
 }
 
 impl Clock {
-    /// What it says now is the time.
+    /// Starts at the current time of `source`.
     pub fn start(source: TimeSource) -> Self {
         let unix_ms = match source {
             TimeSource::Clock(now_ms) => now_ms(),
@@ -36,7 +35,7 @@ impl Clock {
         }
     }
 
-    /// A clock for what begins now, by which the time is right although it was set since this one began.
+    /// A new clock from a fresh reading of the source, which includes any steps since this one started.
     pub fn again(&self) -> Self {
         match self.source {
             TimeSource::Clock(_) => Self::start(self.source),
@@ -44,8 +43,8 @@ impl Clock {
         }
     }
 
-    /// The same moment by a clock that is ahead of the source by so much, for a time that was reckoned by this one. What little clocks
-    /// differ by is left as it is.
+    /// Converts a time of this clock to a clock that is `ahead_ms` ahead of the source. An offset of up to [`FOLLOWED_MS`] between
+    /// the two clocks is ignored.
     pub fn by_other(&self, ahead_ms: i64, unix_ms: u64) -> u64 {
         let (said, is) = (
             self.now_ms(),
@@ -62,7 +61,7 @@ impl Clock {
         self.unix_ms.saturating_add(passed)
     }
 
-    /// The moment of a time; a time far ahead is capped at a day, and asked for again then.
+    /// Converts a time to a timer deadline of at most a day from now. The caller recomputes it when the timer fires.
     pub fn instant(&self, unix_ms: u64) -> Instant {
         const DAY: Duration = Duration::from_secs(24 * 3_600);
         let wait = Duration::from_millis(unix_ms.saturating_sub(self.now_ms()));

@@ -6,7 +6,7 @@
 //!  throng/1   │                 ▲ lanes, bulk stream                   │       ▲
 //!             └─────────────────┼──────────────────────────────────────┘       │
 //!                               ├──── channels: hot rings ◄───────── feeds ────┤
-//!                               └──── presence: who is online ◄───── lanes ────┘
+//!                               └──── presence: online users ◄────── lanes ────┘
 //! ```
 //!
 //! An edge verifies tokens, holds sessions, follows each channel with local subscribers once, and forwards

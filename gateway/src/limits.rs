@@ -11,13 +11,13 @@ use throng_transport::rpc::RPC_IN_FLIGHT_MAX;
 
 use distance::ByDistance;
 
-/// How long a client's request may take at an edge, redirects and elections included; afterwards it
-/// is refused with `unavailable` and the client retries. Half an election more would only hide it.
+/// The deadline of a client request at the edge, including redirects and elections. Afterwards it is refused with `unavailable`
+/// and the client retries; waiting longer would only hide the outage.
 pub(crate) const REQUEST_BUDGET: Duration = Duration::from_millis(1_500);
 
-/// How long one attempt at one node may take before another node is asked: a node that was killed answers nothing, and a leader
-/// that is alive recognises a repeat. A packet that is lost is repeated after two round trips at most, and takes a third; the
-/// fourth is for jitter and the node's work. What is left of [`REQUEST_BUDGET`] is enough to ask another node.
+/// The timeout of one attempt at one node. A killed node never answers, and a live leader deduplicates the retry. A lost packet is
+/// retransmitted within two round trips and takes a third; the fourth covers jitter and processing. The rest of
+/// [`REQUEST_BUDGET`] suffices to try another node.
 pub(crate) const ATTEMPT: ByDistance = ByDistance {
     least: Duration::from_millis(900),
     round_trips: 4,
@@ -39,89 +39,85 @@ pub(crate) const LANE_UNIT_BYTES: usize = 2 * 1024;
 /// The longest wait in that queue: it leaves time for a whole [`ATTEMPT`] within [`REQUEST_BUDGET`].
 pub(crate) const LANE_WAIT_MAX: Duration = Duration::from_millis(500);
 
-/// How long a kick or mute may take at an edge: the core waits for all shards of the group before it
-/// answers, and says after two seconds which are missing.
+/// The deadline of a kick or mute. The core waits for all shards of the group, and after two seconds reports the missing ones.
 pub(crate) const FENCE_BUDGET: Duration = Duration::from_secs(4);
 
-/// What an attempt at a kick or mute may take on top of [`ATTEMPT`]: the core's two seconds.
+/// Added to [`ATTEMPT`] for a kick or mute: the core's two seconds.
 pub(crate) const FENCE_WORK: Duration = Duration::from_secs(2);
 
-/// How long a signal for several shards waits for one of them to charge it before it also asks the next. It exceeds a round trip to
-/// another continent, and lets three shards be asked within [`REQUEST_BUDGET`].
+/// The hedging delay of a signal for several shards: how long one may take to charge it before the next is tried. It exceeds an
+/// intercontinental round trip, and allows three shards within [`REQUEST_BUDGET`].
 pub(crate) const SIGNAL_HEDGE_DELAY: Duration = Duration::from_millis(400);
 
-/// Wait before a node is asked again while an election runs.
+/// The pause before a retry during an election.
 pub(crate) const ELECTION_WAIT: Duration = Duration::from_millis(50);
 
-/// After what time an answer is late, and the node is asked whether it is there: a commit of a busy disk, and twice what the way
-/// there and back takes, so that jitter alone makes no answer late.
+/// The latency above which a reply is late and its node is probed: a commit on a busy disk, or two round trips if that is longer,
+/// so that jitter alone does not trigger it.
 pub(crate) const LATE: ByDistance = ByDistance {
     least: Duration::from_millis(250),
     round_trips: 2,
     most: Duration::from_secs(1),
 };
 
-/// How often such a node is asked until it answers. Each question is a new packet, and finds out that a link is back; QUIC
-/// repeats the old ones at ever longer intervals.
+/// The interval of probes to an unresponsive node. Each is a new packet, and so detects a restored link sooner than QUIC's
+/// retransmissions, which back off.
 pub(crate) const PULSE_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Questions to such a node that wait for an answer at once: as many as are asked while one of them waits.
+/// Probes in flight to one node: as many as are sent within the timeout of one.
 pub(crate) const PULSES_MAX: usize = 10;
 
-/// The question from which on a new connection is tried beside the one that is silent: after a second. Where much waits to be
-/// sent over the old one, QUIC lets no new packet out.
+/// From this probe on, after about a second, a new connection is tried beside the silent one. With a large backlog, QUIC sends no
+/// new packet on the old one.
 pub(crate) const RENEW_FROM: u32 = 4;
 
-/// How often the cluster's map is read again.
+/// The refresh interval of the cluster map.
 pub(crate) const MAP_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Shortest time between two readings of the map when there is reason to doubt it.
+/// The minimum interval between two refreshes of a map that may be stale.
 pub(crate) const MAP_INTERVAL_MIN: Duration = Duration::from_millis(250);
 
 /// How long a request waits for a map with a shard that its client names: [`MAP_INTERVAL_MIN`] and an intercontinental round trip.
 pub(crate) const MAP_REFRESH_WAIT: Duration = Duration::from_millis(600);
 
-/// Milliseconds by which a first attempt may be ahead of the core's clock and is left as it is; the core takes ten times as many.
+/// Milliseconds by which a first attempt's time may be ahead of the core's clock without being converted. The core allows 10 times more.
 pub(crate) const ATTEMPT_AHEAD_MS: u64 = 60 * 1_000;
 
-/// How often an edge asks core nodes for the time until a majority has said it.
+/// The interval of clock queries to core nodes until a majority has answered.
 pub(crate) const CORE_CLOCK_FIRST: Duration = Duration::from_secs(1);
 
-/// How often an edge compares its clock with the core's: a clock that was set holds for new messages soon after.
+/// Their interval afterwards: short enough that new messages soon follow a clock step.
 pub(crate) const CORE_CLOCK_INTERVAL: Duration = Duration::from_secs(10);
 
-/// How often core nodes are asked which shards they lead.
+/// The interval at which core nodes are polled for the shards that they lead.
 pub(crate) const REACH_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The same while an edge is not ready, since it is to serve as soon as it can, and while nothing comes from any of them.
-/// As often it looks whether something has.
+/// That interval while the edge is not ready, so that it serves as soon as it can, and while all nodes are silent. Also the
+/// interval at which the edge checks for received packets.
 pub(crate) const REACH_INTERVAL_DOUBT: Duration = Duration::from_millis(100);
 
-/// How long a node may take to say so: a new connection from another continent, and a lost packet.
+/// The timeout of such a poll: enough for a new intercontinental connection and a lost packet.
 pub(crate) const REACH_ANSWER: Duration = Duration::from_millis(2_500);
 
-/// How long what a node has said counts: an election whose first votes are split, and two questions and an answer from
-/// another continent around it.
+/// How long a poll's result is valid: an election with a split vote, plus two polls and an intercontinental reply.
 pub(crate) const REACH_LAST: Duration = Duration::from_secs(3);
 
-/// How much longer leaders may be missing until clients are told, while core nodes answer: between core nodes that are 300 ms
-/// apart an election takes up to 2.9 s, and no other edge has these leaders either.
+/// How much longer leaders may be missing before clients are notified, while core nodes answer. An election between nodes 300 ms
+/// apart takes up to 2.9 s, and other edges lack the same leaders.
 pub(crate) const ELECTION_SPARE: Duration = Duration::from_millis(1_500);
 
-/// How long no core node at all may give a sign, beside two round trips, until an edge says that it does not reach the core.
-/// After a cut of a second and a half the first sign comes in time, also from another continent: half a second may have gone
-/// by before the cut, and a tenth passes until the next question.
+/// How long all core nodes may be silent, plus two round trips, before the edge reports that it cannot reach the core. It tolerates
+/// an interruption of 1.5 s, even between continents: up to 0.5 s may have passed before it, and 0.1 s passes until the next poll.
 pub(crate) const REACH_SILENT: Duration = Duration::from_secs(2);
 
-/// How long it takes until all clients of a full edge are told whether it serves: those that go elsewhere come there one after
-/// the other, and a person does not notice the wait.
+/// The time over which a full edge spreads its availability notices, so that clients do not reach other edges all at once. It is
+/// too short for a person to notice.
 pub(crate) const SERVICE_SPREAD: Duration = Duration::from_millis(300);
 
-/// Sessions from which on it takes that long. Fewer are told sooner, in proportion.
+/// The number of sessions at which that spread is reached. It is proportionally shorter for fewer.
 pub(crate) const SERVICE_SPREAD_SESSIONS: u32 = 10_000;
 
-/// Clients that an edge which stops sends to others in a second: each costs them a handshake or a few, at half a millisecond of
-/// a processor.
+/// Clients per second that a draining edge redirects. Each costs other edges one or more handshakes, at 0.5 ms of CPU time each.
 pub(crate) const LEAVING_PER_SECOND: u32 = 20_000;
 
 /// The age at which a grant in use is renewed. Core nodes of older releases accept it for five minutes.
@@ -163,24 +159,23 @@ pub(crate) const UNKNOWN_APP_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// Longest life of a token, from `iat` to `exp`, in seconds: 24 hours.
 pub(crate) const TOKEN_LIFETIME_MAX_S: u64 = 24 * 3_600;
 
-/// How far an app's clock may be ahead when a token's `iat` is judged, in seconds.
+/// The clock skew allowed for a token's `iat` and `nbf`, in seconds.
 pub(crate) const TOKEN_LEEWAY_S: u64 = 5;
 
 /// The poll interval of cached keys. Sessions of a removed key must end within 2 s, which leaves time for a slow round trip.
 pub(crate) const APP_KEYS_POLL: Duration = Duration::from_millis(500);
 
-/// How long after its last client an app counts as in use: whoever comes back within the hour waits for no keys.
+/// How long after its last client an app counts as in use, so that a client who returns within the hour finds the keys cached.
 pub(crate) const APP_USED_LAST: Duration = Duration::from_secs(3_600);
 
 /// Concurrent requests of one poll: enough for [`APPS_MAX`] apps in one round trip.
 pub(crate) const APP_KEYS_READS_MAX: usize = 64;
 
-/// Users looked up at once before their tokens are verified, which needs keys that the edge does not hold. Others wait for
-/// the keys first: strangers with made-up tokens cost the core little.
+/// Concurrent lookups of users whose tokens still wait for their app's keys. Further logins fetch the keys first, so that forged
+/// tokens cost the core little.
 pub(crate) const EARLY_LOOK_UPS_MAX: usize = 64;
 
-/// How long core nodes are not asked about users who arrive, after one that did not know the question: it is of an older
-/// version, and is upgraded within minutes.
+/// How long the edge avoids prefetch or revalidation requests after finding the core too old for them. Upgrades take minutes.
 pub(crate) const OLDER_CORE_LAST: Duration = Duration::from_secs(60);
 
 /// Apps whose keys are cached. Only apps with open sessions may exceed it.
@@ -202,18 +197,17 @@ pub(crate) const ERASURE_REPEAT: Duration = Duration::from_secs(10);
 /// Most names, erased within the lifetime of a token, whose old tokens are refused; about 50 bytes each.
 pub(crate) const ERASED_NAMES_MAX: usize = 200_000;
 
-/// How long a request waits for management if the edge has a cached grant or quoted channel to fall back on: some
-/// round trips between regions, and short of what a sender notices.
+/// How long a request waits for management if the edge has a cached grant or quoted channel to fall back on: a few round trips
+/// between regions, but less than a sender notices.
 pub(crate) const SOON: Duration = Duration::from_millis(400);
 
-/// How long what is known of a channel goes for true where management was asked in vain: an outage costs one quote in that
-/// time the wait.
+/// How long cached channel metadata is used without a refresh after one has failed. An outage thus delays one quote per interval.
 pub(crate) const SILENCE_TRUSTED: Duration = Duration::from_secs(5);
 
-/// Channels held by name.
+/// The capacity of the caches of channel names and of log epochs.
 pub(crate) const CHANNEL_NAMES_MAX: usize = 50_000;
 
-/// Bytes one turn of a session's writer takes from a channel; the next channel's turn comes after.
+/// Bytes that a session writes for one channel before the next channel gets its turn.
 pub(crate) const TURN_BYTES: usize = 64 * 1024;
 
 /// How long one pass of a delivery round may wait and run before the edge is overloaded: two notices.
@@ -236,7 +230,7 @@ pub(crate) const CATCH_UP_QUEUE: Bounds = Bounds {
 /// The longest wait in that queue. No client request depends on it, and the subscriber then queues again.
 pub(crate) const CATCH_UP_WAIT_MAX: Duration = Duration::from_secs(60);
 
-/// Pieces of logs read at once from core nodes to be kept. A piece is up to 1 MiB, and the answers to sends wait while it crosses the link.
+/// Concurrent history cache fills. An entry is up to 1 MiB, and delays the replies to sends while it crosses the link.
 /// A fill that is shed becomes an ordinary read on a core node.
 pub(crate) const PAGE_FILL_QUEUE: Bounds = Bounds {
     capacity: 16,
@@ -244,14 +238,14 @@ pub(crate) const PAGE_FILL_QUEUE: Bounds = Bounds {
     backlog: 4_096,
 };
 
-/// How long after a question about pages to one shard the next one follows. Each costs the core a round among its nodes, whoever goes along, and
-/// nobody who reads notices the wait.
+/// The batching interval of revalidations per shard. A batch costs the core one quorum round whatever its size, and readers do not
+/// notice the delay.
 pub(crate) const PAGE_QUESTIONS_APART: Duration = Duration::from_millis(10);
 
-/// Questions about pages under way at once to one shard: a crowd is answered within some round trips to another continent.
+/// Revalidation batches in flight per shard: enough to serve a burst of readers within a few intercontinental round trips.
 pub(crate) const PAGE_QUESTIONS_AT_ONCE: usize = 32;
 
-/// Readers that wait for one shard to be asked about their pages, one for each client of a full edge. Each takes 200 bytes, and a question that nobody else has 1 KiB.
+/// Readers waiting for revalidation per shard: one per client of a full edge. Each takes 200 bytes, or 1 KiB if its query is unique.
 pub(crate) const PAGE_READERS_WAITING_MAX: usize = 100_000;
 
 /// The queue of those readers. Capacity and reserve are as many as the concurrent requests can carry.
@@ -261,62 +255,61 @@ pub(crate) const PAGE_READERS_QUEUE: Bounds = Bounds {
     backlog: PAGE_READERS_WAITING_MAX,
 };
 
-/// Places in logs of which is known that somebody has asked for them: a second reader is worth keeping a page for.
+/// The capacity of the history cache's tables of blocks, such as the recently requested ones. A second reader makes a page worth caching.
 pub(crate) const PAGES_NOTED_MAX: usize = 100_000;
 
-/// Channels of which is known where their log ended.
+/// Channels whose last known head is cached.
 pub(crate) const PAGE_ENDS_MAX: usize = 50_000;
 
-/// What is left of a reader's time when a core node reads the page, as its pieces have not come: a round trip to another continent, and the work.
+/// The part of a deadline reserved for a direct read if cache fills are too slow: an intercontinental round trip, plus processing.
 pub(crate) const PAGE_CORE_READ: Duration = Duration::from_millis(500);
 
-/// How often the place of a page is asked for: once more for blocks that changes in it show, and once more as something has changed meanwhile.
+/// Revalidations per page: the first, one for the blocks that its changes refer to, and one for a concurrent change.
 pub(crate) const PAGE_ROUNDS_MAX: usize = 3;
 
-/// How long a piece waits for its turn to be read. Above that, readers are better served by a core node.
+/// The longest wait of a cache fill in its queue. Beyond it, a direct read on a core node is faster.
 pub(crate) const PAGE_TURN: Duration = Duration::from_millis(500);
 
-/// How long pages of a place come from a core node when it changes too fast to be kept.
+/// How long a block that changes too fast bypasses the cache.
 pub(crate) const PAGE_RESTLESS_LAST: Duration = Duration::from_secs(1);
 
-/// Earlier changes of a message that are looked for when it is taken back, since they show it too.
+/// Earlier changes that are evicted with an edited or removed message, since they also contain its content.
 pub(crate) const CHAINED_CHANGES_MAX: usize = 64;
 
-/// How long the edge's own disk may take for a piece of history: a core node is asked sooner than a reader gives up.
+/// The timeout of a disk cache read. It leaves time to read from a core node before the reader's deadline.
 pub(crate) const PAGE_DISK_ANSWER: Duration = Duration::from_millis(500);
 
-/// How long the edge's own disk may take to open what was kept before. The edge serves nobody before that.
+/// The timeout for opening the disk cache. The edge serves no clients until then.
 pub(crate) const PAGE_DISK_OPENING: Duration = Duration::from_secs(20);
 
-/// How long a disk is left alone that did not answer.
+/// How long the disk is bypassed after a timeout.
 pub(crate) const PAGE_DISK_PAUSE: Duration = Duration::from_secs(60);
 
-/// Places of a session's resumes that are worked on at once.
+/// Positions of a session's resumes that are processed concurrently.
 pub(crate) const RESUME_CONCURRENCY: usize = 32;
 
-/// Bytes of the bodies of a session's sends that wait for a send before them in the same channel;
-/// in-flight requests alone would let one session hold 8 MB.
+/// Bytes of a session's sends that may be queued behind earlier sends to the same channel. The limit on in-flight requests alone
+/// would let one session hold 8 MB.
 pub(crate) const SENDS_WAITING_BYTES_MAX: usize = 1024 * 1024;
 
-/// Frames of a session that are read before its answers are written and its timers are looked at: some tens of microseconds.
+/// Frames that a session reads before it writes its responses and checks its timers: tens of microseconds of work.
 pub(crate) const TURN_STEPS_MAX: usize = 16;
 
-/// Frames of a session: four times what acks of a thousand busy channels take. Above it the session
-/// is read more slowly, so that no client has more than a tenth of a core.
+/// A session's frames: four times the acks of a thousand busy channels. Above it backpressure applies, so that no client uses more
+/// than a tenth of a CPU core.
 pub(crate) const FRAMES_RATE: Rate = Rate {
     per_second: 20_000,
     burst: 20_000,
 };
 
-/// Pings, pongs, errors and unknown frames of a session: an honest client sends one in 25 s. The
-/// burst leaves room for people who try things out.
+/// A session's pings, pongs, errors and unknown frames. A well-behaved client sends one in 25 s; the burst allows for manual tests.
 pub(crate) const ATTENTION_RATE: Rate = Rate {
     per_second: 20,
     burst: 200,
 };
 
-/// Signals of a session to channels and to users: a cursor that moves ten times a second, two devices that look for a way to
-/// each other, and a hand that is quicker now and then.
+/// A session's signals to channels and users: a cursor that moves ten times a second. The burst covers call setup between two
+/// devices, and occasional faster input.
 pub(crate) const SIGNALS_RATE: Rate = Rate {
     per_second: 10,
     burst: 50,
@@ -331,11 +324,10 @@ pub(crate) const TYPING_REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Sessions that are woken for an `Audience` while the channel's lock is held once.
 pub(crate) const AUDIENCE_WAKES_MAX: usize = 128;
 
-/// Users that a signal names at most to count as one to users: those of a call, which are in few shards.
+/// The most recipients of a signal without a channel that counts under [`SIGNALS_RATE`]: the users of a call, who are on few shards.
 pub(crate) const FEW_USERS: usize = 8;
 
-/// Signals of a session to whole groups, or to more than [`FEW_USERS`]: each asks many shards, and is of calls, not of
-/// cursors.
+/// A session's signals to whole groups, or to more than [`FEW_USERS`]. Each goes to many shards, and is meant for calls, not cursors.
 pub(crate) const GROUP_SIGNALS_RATE: Rate = Rate {
     per_second: 1,
     burst: 10,
@@ -345,45 +337,45 @@ pub(crate) const GROUP_SIGNALS_RATE: Rate = Rate {
 /// token until a login is refused, so an entry matters for seconds.
 pub(crate) const SIGN_OUTS_CACHED_MAX: usize = 10_000;
 
-/// Users named in one frame that says who is online: 10 KB at most, so that nothing on the lane waits for long.
+/// Users per frame of a presence report: at most 10 KB, so that it does not block the lane for long.
 pub(crate) const ONLINE_PER_FRAME_MAX: usize = 1_000;
 
-/// How long nothing may come over a presence lane before its node is taken for dead: two beats of it may be late. From far away
-/// a beat that is lost twice comes five round trips late.
+/// The idle timeout of a presence lane, after which its node is presumed dead. It tolerates two late heartbeats. On a distant link,
+/// a heartbeat that is lost twice arrives five round trips late.
 pub(crate) const PRESENCE_SILENCE: ByDistance = ByDistance {
     least: PRESENCE_BEAT.saturating_mul(3),
     round_trips: 8,
     most: PRESENCE_BEAT.saturating_mul(6),
 };
 
-/// Signals on their way to the sessions of one worker; one to named users counts as many as there are sessions of theirs, of
-/// which 300 users may have a third of this. 16 MB at most. What comes on top makes the oldest go, those of low priority first.
+/// The capacity of a worker's signal queue: at most 16 MB. A signal to named users counts once per session, so one to 300 users may
+/// take a third of it. On overflow the oldest signals are dropped, those of low priority first.
 pub(crate) const SIGNALS_PASSING_MAX: usize = 16 * 1_024;
 
-/// Signals that wait for a client that takes no datagrams and is slow: a second of a quick cursor.
+/// Signals queued for a slow client's volatile lane: about a second of cursor movements.
 pub(crate) const VOLATILE_QUEUE_MAX: usize = 16;
 
-/// Priority of the volatile lane: signals are late at once, and small.
+/// Priority of the volatile lane: signals are small, and soon stale.
 pub(crate) const VOLATILE_PRIORITY: i32 = 1;
 
-/// A session's subscribes, unsubscribes and reads of members and profiles: each may cost a read at the core. The burst is
-/// twice what a client brings that returns with all subscriptions it may have, and leaves again.
+/// A session's subscribes, unsubscribes and reads of members and profiles: each may cost a read at the core. The burst is twice
+/// the cost of a client that resumes the maximum number of subscriptions and ends them again.
 pub(crate) const PLACES_RATE: Rate = Rate {
     per_second: 200,
     burst: 4_000,
 };
 
-/// How often the signals of all connections below the frames are looked at.
+/// The interval at which flood detection samples the QUIC counters of all connections.
 pub(crate) const FLOOD_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Signals of a connection within [`FLOOD_INTERVAL`] above which it is closed: fifty a second, where
-/// a client that roams and loses packets sends a few a minute.
+/// QUIC control frames, such as pings and resets, per [`FLOOD_INTERVAL`] above which a connection is closed: 50 a second. A roaming
+/// client on a lossy link sends a few a minute.
 pub(crate) const FLOOD_SIGNALS_MAX: u64 = 250;
 
-/// Names of users that one request looks up at once: a message may name hundreds, which nobody may have.
+/// Concurrent lookups of user names per request. A message may name hundreds of users, and unknown names are never cached.
 pub(crate) const USER_READS_MAX: usize = 16;
 
-/// Shards asked at once where one user was mentioned: all of a usual cluster, and not all of a very large one.
+/// Shards queried concurrently for a user's mentions: all those of a typical cluster, but not of a very large one.
 pub(crate) const MENTION_READS_MAX: usize = 32;
 
 /// Rows of an inbox that one `ReadInbox` covers: as many as its response has items.
@@ -401,8 +393,8 @@ pub(crate) const INBOX_NEWS_BYTES_MAX: usize = 256 * 1024;
 /// Wait before a failed read of a page is tried again.
 pub(crate) const PAGE_RETRY: Duration = Duration::from_millis(200);
 
-/// How long a node may take to open a feed before another one is asked: a connection takes two round trips and the feed a third,
-/// and a first packet that is lost is repeated after a second.
+/// The timeout for opening a feed, after which another node is tried. Connecting takes two round trips and the feed a third, and a
+/// lost first packet is retransmitted after a second.
 pub(crate) const FOLLOW_TIMEOUT: ByDistance = ByDistance {
     least: Duration::from_secs(2),
     round_trips: 8,
@@ -421,28 +413,27 @@ pub(crate) const POLICY_WAIT: Duration = Duration::from_millis(750);
 /// Concurrent policy reads. After a restart an edge needs the policies of thousands of channels at once.
 pub(crate) const POLICY_READS_MAX: usize = 256;
 
-/// First wait before a channel is followed elsewhere; doubled up to [`FOLLOW_BACKOFF_MAX`].
+/// The initial backoff before a feed fails over; doubled up to [`FOLLOW_BACKOFF_MAX`].
 pub(crate) const FOLLOW_BACKOFF_MIN: Duration = Duration::from_millis(50);
 
-/// Longest wait before a channel is followed elsewhere; it ends when a node answers again.
+/// The maximum backoff before a feed fails over. It ends early when a silent node recovers or a leader changes.
 pub(crate) const FOLLOW_BACKOFF_MAX: Duration = Duration::from_secs(1);
 
-/// How often a channel's head is asked for while its feed does not come from the leader: a replica may
-/// fall behind without saying so, and this bounds how late its deliveries are.
+/// The poll interval of a channel's head while its feed does not come from the leader. A replica may lag silently, and this bounds
+/// the delay of its deliveries.
 pub(crate) const HEAD_INTERVAL: Duration = Duration::from_secs(2);
 
-/// How old a leader's last answer may be before one of its channels asks for its head: one that was
-/// deposed behind a partition says nothing. One answer serves all channels of the shard.
+/// The maximum age of a leader's last reply before one of its channels polls its head: a leader that was deposed behind a
+/// partition gives no notice. One reply serves all channels of the shard.
 pub(crate) const HEAD_INTERVAL_LED: Duration = Duration::from_secs(10);
 
-/// Heads asked for at once, all channels together: after an election everybody wants to know, and
-/// the first answer tells who leads.
+/// Concurrent head polls of all channels. After an election all of them poll, but the first reply already reveals the leader.
 pub(crate) const HEAD_READS_MAX: usize = 16;
 
 /// Feed requests that wait for a lane's writer.
 pub(crate) const FEED_QUEUE_MAX: usize = 1_024;
 
-/// How long the last frames of a connection may take to arrive before it is closed all the same.
+/// The grace period for a connection's last frames to arrive before it is closed.
 pub(crate) const FAREWELL: Duration = Duration::from_millis(500);
 
 /// Priority of the bulk stream; live lanes have 0 and the control stream 1.
@@ -458,28 +449,27 @@ pub(crate) const PAGE_FRAME_BYTES: usize = throng_protocol::limits::FRAME_BYTES_
 /// and padding, rounded up.
 pub(crate) const ENTRY_OVERHEAD: usize = 160;
 
-/// Pause after a connection over TCP that the system did not hand out.
+/// The pause after a failed TCP `accept`.
 pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Between two commands of this edge for one session shard that say what users have read. Other devices do not wait for it: they are
-/// told by a signal.
+/// The batching interval of read positions per session shard. The user's other devices do not wait for it: they are notified over
+/// the presence lane.
 pub(crate) const READS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Most reports of what users have read that wait for one shard, some 200 bytes each: ten commands. Further ones are refused, and clients
-/// report again.
+/// Read positions queued per shard, at about 200 bytes each: ten commands. Further ones are refused, and clients retry.
 pub(crate) const READS_WAITING_MAX: usize = 10_000;
 
-/// Bytes of one list with its version and all names: below the largest frame, with room for what stands around them.
+/// Bytes of one list with its version and all names: below the largest frame, with room for the envelope.
 pub(crate) const LIST_BYTES_MAX: usize = 176 * 1024;
 
-/// Rows of a list that say what their last message says: three screens of a phone.
+/// Rows of a list that include the content of their last message: three screens of a phone.
 pub(crate) const LIST_CONTENTS_MAX: usize = 50;
 
 /// Channels after which a response computes no further capped group. More rows with previews would not fit in it.
 pub(crate) const LIST_CAPPED_ROWS_MAX: usize = 1_000;
 
-/// How often message shards are asked what has changed, and a client is told that its list has: a list that is a second old is current for a
-/// person.
+/// The poll interval of list updates, and the minimum interval between a client's `ListChanged` frames. To a person, a list that is
+/// a second old is current.
 pub(crate) const LIST_NEWS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The burst of the budget of list requests is this fraction of a second's worth. A window of one second thus admits 1.05 times the
@@ -504,10 +494,10 @@ pub(crate) const LIST_RETRY_AFTER_MAX: Duration = Duration::from_secs(10);
 /// The least time between two batches of list updates to one session. With [`LIST_NEWS_INTERVAL`] it stays below the promised 2 s.
 pub(crate) const LIST_NEWS_SPACING: Duration = Duration::from_millis(500);
 
-/// Entries per second above which a channel's list updates are summaries: nobody reads so fast.
+/// Entries per second above which a channel's list updates are summaries: faster than a person can read.
 pub(crate) const LIST_BUSY_RATE: u64 = 50;
 
-/// Time between two clients that are told news of their lists: nobody is asked for these, and 20,000 a second leave an edge most of its time.
+/// The spacing between the list updates of different sessions. They need no request to the core, and 20,000 a second cost little CPU time.
 pub(crate) const LIST_NEWS_STEP: Duration = Duration::from_micros(50);
 
 /// Bytes of list updates queued for one session: a second's for a user in 1,000 busy groups. Above it the client requests its list.
@@ -565,13 +555,13 @@ pub(crate) const APP_READS_PER_BURST_MIN: u32 = 256;
 pub(crate) const REFUSALS_CACHED_MAX: usize = 32 * 1_024;
 
 /// A session's retries that bypass the refusal cache. The burst covers the unanswered sends of a client that reconnects, and the
-/// rate is what a flood gains by posing as retries.
+/// rate bounds the gain of a flood that poses as retries.
 pub(crate) const RETRIES_RATE: Rate = Rate {
     per_second: 2,
     burst: 16,
 };
 
-/// The age of its first attempt from which a send or change counts as a retry: more than the way from a distant client takes.
+/// The age of its first attempt from which a send or change counts as a retry: more than the latency from a distant client.
 pub(crate) const RETRY_AGE_MIN_MS: u64 = 500;
 
 /// Requests per session that are remembered as refused by a leader; an SDK has one send in flight per channel.
@@ -580,5 +570,5 @@ pub(crate) const UNSTORED_MAX: usize = 16;
 /// How long they are remembered. A delayed attempt from another connection may still be stored, so this must end.
 pub(crate) const UNSTORED_TTL_MS: u64 = 5_000;
 
-/// The wait for a connection over its user's cap. Nobody knows when another one closes, and each retry costs a handshake.
+/// The retry delay for a connection over its user's cap. It is unknown when another one will close, and each retry costs a handshake.
 pub(crate) const CONNECTION_RETRY_MS: u32 = 5_000;

@@ -42,7 +42,7 @@ pub(crate) use rate_limits::LimitOutcome;
 type Labels = Vec<(String, String)>;
 
 metrics! {
-    /// The counters of an edge. Clones count together.
+    /// The metrics of an edge. Clones share their values.
     #[derive(Debug, Clone, Default)]
     pub(crate) struct Metrics {
         /// Identity, region and version of this edge; always 1.
@@ -127,7 +127,7 @@ metrics! {
         pub unacked_max: Gauge = "unacked_max",
         /// Exported without the prefix, like `level`.
         build: Family<Labels, Gauge>,
-        /// The level of the cluster; 0 until a core node has told it.
+        /// The cluster version; 0 until a core node has reported it.
         pub level: Gauge,
     }
 }
@@ -142,7 +142,7 @@ impl Metrics {
         )
     }
 
-    /// Says what edge this is.
+    /// Sets the metrics that identify this edge and its build.
     pub fn identify(&self, edge: EdgeId, region: Option<&Region>) {
         let labels = [
             ("edge", format!("edge-{edge}")),
@@ -159,12 +159,12 @@ impl Metrics {
         self.build.get_or_create(&labels).set(1);
     }
 
-    /// Takes over when certificates end.
+    /// Updates the expiry times of the certificates.
     pub fn observe_certificates(&self, lifetimes: &[Lifetime]) {
         self.certificates.observe(lifetimes);
     }
 
-    /// Takes over how the ways to the core nodes are now.
+    /// Updates the statistics of the links to the core nodes.
     pub fn observe_core_nodes(&self, ways: &[LinkStats]) {
         self.core_nodes.observe(ways);
     }
@@ -181,7 +181,7 @@ impl Metrics {
             .inc();
     }
 
-    /// Takes over what the listener has counted.
+    /// Copies the listener's handshake counters.
     pub fn observe_handshakes(&self, counts: &HandshakeCounts) {
         self.connections_max.set(gauge(counts.connections_max));
         self.handshakes_open.set(gauge(counts.open));
@@ -206,7 +206,7 @@ impl Metrics {
         self.worker_connections.get_or_create(&labels).clone()
     }
 
-    /// Takes over what the workers have counted.
+    /// Copies the counters of datagrams forwarded between workers.
     pub fn observe_handed(&self, counts: &HandedCounts) {
         for (done, count) in [("handed", counts.handed), ("lost", counts.lost)] {
             self.handed_datagrams
@@ -216,13 +216,13 @@ impl Metrics {
         }
     }
 
-    /// Takes over what the workers have written to live lanes.
+    /// Copies the workers' totals of writes to live lanes.
     pub fn observe_delivered(&self, frames: u64, bytes: u64) {
         self.deliveries.inner().store(frames, Ordering::Relaxed);
         self.delivered_bytes.inner().store(bytes, Ordering::Relaxed);
     }
 
-    /// A registry with everything in it.
+    /// Builds a registry with all metrics.
     pub fn registry(&self) -> Registry {
         let mut registry = Registry::default();
         registry.register(
@@ -240,14 +240,14 @@ impl Metrics {
     }
 }
 
-/// The registry as Prometheus reads it.
+/// Encodes the registry in the OpenMetrics text format.
 pub(crate) fn render(registry: &Registry) -> Result<String, std::fmt::Error> {
     let mut text = String::new();
     encode(&mut text, registry)?;
     Ok(text)
 }
 
-/// A count as a gauge takes it.
+/// Converts a count to a gauge value, saturating.
 pub(crate) fn gauge(value: usize) -> i64 {
     i64::try_from(value).unwrap_or(i64::MAX)
 }

@@ -46,22 +46,22 @@ pub struct Gateway {
     process: Arc<Process>,
     current: Current,
     workers: Arc<Workers>,
-    /// Where clients come by WebSocket, if they may.
+    /// The WebSocket listener, if enabled.
     web_socket: Option<Arc<WebSocketPort>>,
     clients: TaskTracker,
     stop: CancellationToken,
     listen: SocketAddr,
     observe: Option<SocketAddr>,
-    /// Other edges, as clients are told.
+    /// The other edges, to which clients are redirected.
     edges: watch::Sender<Arc<[String]>>,
 }
 
-/// Where an edge listens for clients.
+/// The QUIC listener for clients.
 #[derive(Debug)]
 pub enum ClientSide {
-    /// An endpoint of the runtime that the edge is started in.
+    /// One endpoint, served on the runtime that starts the edge.
     Endpoint(ServerEndpoint),
-    /// A port, each worker of which gets a thread.
+    /// A port with several workers, each served on its own thread.
     Port(ServerPort),
 }
 
@@ -89,26 +89,26 @@ impl ClientSide {
     }
 }
 
-/// What an edge stands on: its clock and its networks.
+/// The clock, sockets and storage of an edge, for callers that provide their own.
 #[derive(Debug)]
 pub struct GatewayParts {
-    /// What tells it the time.
+    /// The source of wall-clock time.
     pub time: TimeSource,
-    /// Where it listens for clients.
+    /// The QUIC listener for clients.
     pub clients: ClientSide,
-    /// Where it connects to core nodes from.
+    /// The endpoint for connections to core nodes.
     pub cluster: ClusterEndpoint,
-    /// Where it serves HTTP, if it does.
+    /// The listener for the HTTP monitoring endpoints, if enabled.
     pub observe: Option<TcpListener>,
-    /// Where it takes clients by WebSocket, if it does.
+    /// The WebSocket listener, if enabled.
     pub web_socket: Option<WebSocketPort>,
-    /// What it keeps of logs, if it keeps anything.
+    /// The storage of the history cache, if enabled.
     pub pages: Option<PageStore>,
 }
 
 impl Gateway {
-    /// Starts an edge. It listens when this returns; the core need not be there yet, requests are
-    /// refused as unavailable until it is. Must be called inside a tokio runtime.
+    /// Starts an edge, which is listening when this returns. Until the core is reachable, requests are refused as unavailable.
+    /// Must be called inside a tokio runtime.
     pub async fn start(config: GatewayConfig) -> Result<Self, GatewayError> {
         Self::start_behind(config, Vec::new()).await
     }
@@ -132,7 +132,7 @@ impl Gateway {
         Self::open(config, settings, TimeSource::Clock(now_ms), balancers).await
     }
 
-    /// [`Self::start`] with another clock than the machine's.
+    /// [`Self::start`] with another time source than the system clock.
     pub async fn start_by(config: GatewayConfig, time: TimeSource) -> Result<Self, GatewayError> {
         let settings = config.settings();
         Self::open(config, settings, time, Vec::new()).await
@@ -185,8 +185,7 @@ impl Gateway {
         })
     }
 
-    /// [`Self::start`] on parts that are there already; of the settings, those that say where they
-    /// would come from are not read.
+    /// [`Self::start`] on existing parts. The fields of `config` from which these would be built are not used.
     pub fn start_on(config: GatewayConfig, parts: GatewayParts) -> Result<Self, GatewayError> {
         let settings = config.settings();
         Self::start_on_with_settings(config, settings, parts)
@@ -260,22 +259,22 @@ impl Gateway {
         Ok(gateway)
     }
 
-    /// Where clients connect to.
+    /// The address of the QUIC listener for clients.
     pub fn listen_addr(&self) -> SocketAddr {
         self.listen
     }
 
-    /// Where clients connect to by WebSocket.
+    /// The address of the WebSocket listener, if enabled.
     pub fn web_socket_addr(&self) -> Option<SocketAddr> {
         self.web_socket.as_ref()?.local_addr().ok()
     }
 
-    /// Where the HTTP endpoints are.
+    /// The address of the HTTP monitoring endpoints, if enabled.
     pub fn observe_addr(&self) -> Option<SocketAddr> {
         self.observe
     }
 
-    /// Why the edge is not ready for clients, in short; `None` if it is. [`Self::missing`] says more.
+    /// A short reason why the edge is not ready for clients; `None` if it is ready. [`Self::missing`] gives the details.
     pub fn unready(&self) -> Option<&'static str> {
         let draining = self.current.get().is_draining();
         self.missing().map(|missing| match draining {
@@ -286,7 +285,7 @@ impl Gateway {
         })
     }
 
-    /// What the edge lacks to serve clients, and what to do about it; `None` if nothing. What `/readyz` says.
+    /// Why the edge cannot serve clients, with the remedy, as reported by `/readyz`; `None` if it is ready.
     pub fn missing(&self) -> Option<String> {
         monitoring::missing(&self.current.get())
     }
@@ -311,8 +310,8 @@ impl Gateway {
         })
     }
 
-    /// Tells clients to go to other edges, takes nobody new, and waits until all have left or the
-    /// time is over; then closes what is left and stops. Returns how many clients had to be closed.
+    /// Graceful shutdown: refuses new clients, redirects the connected ones to other edges, and waits up to `within` for them to
+    /// leave. Then closes the remaining connections and stops. Returns how many had to be closed.
     pub fn drain(self, within: Duration) -> BoxFuture<'static, usize> {
         Box::pin(async move {
             let until = Instant::now() + within;
@@ -325,13 +324,13 @@ impl Gateway {
             let all_left = timeout_at(until, self.clients.wait()).await.is_ok();
             let left = if all_left { 0 } else { self.clients.len() };
             if left > 0 {
-                // Sessions end themselves at the deadline and say so to their clients.
+                // Sessions close themselves at the deadline, and notify their clients.
                 let _ = timeout(FAREWELL * 2, self.clients.wait()).await;
             }
             self.workers
                 .close(u32::from(Code::Draining.number()), "the edge has stopped");
             let _ = timeout(FAREWELL, self.workers.wait_idle()).await;
-            // Core nodes would go on counting this edge for seconds if the process ended before they have heard of it.
+            // Close the cluster connections explicitly, or core nodes would count this edge as connected for seconds.
             self.stop.cancel();
             self.process.endpoint.close(0, "the edge has stopped");
             let _ = timeout(FAREWELL, self.process.endpoint.wait_idle()).await;

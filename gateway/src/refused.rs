@@ -7,17 +7,17 @@ use throng_protocol::code::Code;
 use throng_protocol::message::{self, RequestId};
 use throng_protocol::rate_limit::{Kind, Limited};
 
-/// Why a request is not carried out.
+/// Why a request was refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{text}")]
 pub(crate) struct Refused {
     pub code: Code,
     pub text: String,
-    /// The grant it was judged by is older than a fence: nobody is told before a fresh one says so.
+    /// The grant is older than a fence. The request is retried with a fresh grant before the client gets an error.
     pub stale: bool,
-    /// The grant it was judged by does not let into the channel: told as if there were no such channel.
+    /// The grant gives no access to the channel. Reported as if the channel did not exist.
     pub no_access: bool,
-    /// The core nodes that could carry it out are of an older release and were not asked.
+    /// The request was not sent, because all core nodes that could execute it run an older release.
     pub older: bool,
     /// The rate limit that refused it.
     pub limited: Option<Box<Limited>>,
@@ -81,7 +81,7 @@ impl Refused {
         error
     }
 
-    /// The grant given along is older than a fence of its user.
+    /// The request's grant is older than a fence of its user.
     pub fn stale() -> Self {
         Self {
             stale: true,
@@ -89,12 +89,12 @@ impl Refused {
         }
     }
 
-    /// There is no such channel, or none that the user may know of: the two are told alike.
+    /// The channel does not exist, or is hidden from the user. The two cases must be indistinguishable.
     pub fn channel_unknown() -> Self {
         Self::new(Code::ChannelUnknown, "the group has no such channel")
     }
 
-    /// The grant given along does not let into the channel.
+    /// The request's grant gives no access to the channel.
     pub fn no_access() -> Self {
         Self {
             no_access: true,
@@ -117,12 +117,12 @@ impl Refused {
         limited.is_some_and(|limited| matches!(limited.kind, Kind::SlowMode | Kind::Change))
     }
 
-    /// Nobody could carry it out in time; the client may try again.
+    /// A transient failure, such as a timeout; the client may retry.
     pub fn unavailable(text: impl Into<String>) -> Self {
         Self::new(Code::Unavailable, text)
     }
 
-    /// Nobody was asked, as the core nodes do not know it yet.
+    /// The request was not sent, because the core nodes do not support it yet.
     pub fn older() -> Self {
         Self {
             older: true,
@@ -143,7 +143,7 @@ impl Refused {
         Self::new(Code::NotSupported, text)
     }
 
-    /// A core node gave a reply to another request.
+    /// Logs a reply whose type does not match the request, and returns an internal error.
     pub fn unexpected(reply: &Reply) -> Self {
         tracing::error!(?reply, "a core node's reply type does not match the request");
         Self::new(Code::Internal, "unexpected reply type from the core")

@@ -75,10 +75,10 @@ impl Context {
     }
 }
 
-/// What a request that succeeded is answered with.
+/// The response to a successful request.
 pub(crate) struct Answer {
     pub message: Message,
-    /// Deliveries begin once the message is written.
+    /// The channel whose deliveries start once `message` is written.
     pub attach: Option<Arc<Channel>>,
 }
 
@@ -91,10 +91,10 @@ impl From<Message> for Answer {
     }
 }
 
-/// What comes of a request.
+/// The future of a handler.
 type Carried = BoxFuture<'static, Result<Answer, Refused>>;
 
-/// Says which function of [`Requests`] carries a request out.
+/// Maps request types to their handler methods on [`Requests`].
 macro_rules! carry_out {
     ($($request:ident by $function:ident,)*) => {
         $(impl throng_protocol::message::CarryOut<throng_protocol::message::$request, $crate::requests::Carried>
@@ -108,18 +108,18 @@ macro_rules! carry_out {
 }
 use carry_out;
 
-/// One session's requests.
+/// The request handlers of one session.
 #[derive(Clone)]
 pub(crate) struct Requests {
     pub context: Arc<Context>,
     pub member: Arc<Member>,
-    /// That of the connection: the client reckons by it.
+    /// The connection's clock, on which the client bases its timestamps.
     pub clock: Clock,
 }
 
 impl Requests {
-    /// When something was tried first, by the core's clock. A time that the core accepts unchanged was most
-    /// likely reckoned by another edge, and stays.
+    /// Converts the time of a first attempt to the core's clock. A time that the core would accept stays unchanged, since it is
+    /// most likely based on another edge's clock.
     fn first_attempt(&self, unix_ms: u64) -> u64 {
         let now_ms = self.core_now_ms();
         let taken = now_ms.saturating_sub(IDEMPOTENCY_WINDOW_MS)..=now_ms.saturating_add(ATTEMPT_AHEAD_MS);
@@ -129,19 +129,19 @@ impl Requests {
         }
     }
 
-    /// What the core's clock says.
+    /// The current time on the core's clock.
     fn core_now_ms(&self) -> u64 {
         let ahead_ms = self.context.upstream.core_ahead_ms();
         self.clock.again().now_ms().saturating_add_signed(ahead_ms)
     }
 
-    /// A moment that the client has reckoned, by the core's clock.
+    /// Converts a time from the client's clock to the core's.
     fn by_core(&self, unix_ms: u64) -> u64 {
         self.clock
             .by_other(self.context.upstream.core_ahead_ms(), unix_ms)
     }
 
-    /// Asks a channel's shard by the right of the session's user, which is renewed when it is outdated.
+    /// Calls a channel's shard with the user's grant. Renews an outdated grant and retries.
     async fn ask(
         &self,
         group: &GroupId,
@@ -154,7 +154,7 @@ impl Requests {
             let request = request(&info, granted.grant.clone());
             match self.context.upstream.call_shard(info.shard, &request, by).await {
                 Ok(reply) => return Ok((info, reply)),
-                // With memory of its own, which a message need not bring with it.
+                // Boxed to keep the future of a send small.
                 Err(refused) => Box::pin(self.confirm(refused, &mut granted, &info, by)).await?,
             }
         }
@@ -203,7 +203,7 @@ impl Requests {
         result.map_err(|refused| refused.needing_third_level(feature))
     }
 
-    /// The channel and the user's right in it: whoever may not know that it exists is not told.
+    /// The user's grant and the channel. Errors do not reveal to a non-member whether the channel exists.
     async fn readable(
         &self,
         group: &GroupId,
@@ -214,8 +214,8 @@ impl Requests {
         Ok((granted, known.info))
     }
 
-    /// The same, with what else is known of the channel. Both are asked for at once, and who is no member is answered by that
-    /// alone.
+    /// Like [`Self::readable`], with all cached metadata of the channel. Both lookups run concurrently, and a refused grant takes
+    /// precedence over the channel's result.
     async fn readable_known(
         &self,
         group: &GroupId,
@@ -230,7 +230,7 @@ impl Requests {
         match known {
             Ok(known) => Ok((granted, known)),
             Err(refused) => {
-                // Which channels there are not is told to members only, and a grant that is held may be of one who was.
+                // Only members may learn that a channel does not exist, and a cached grant may be a former member's.
                 if refused.code == Code::ChannelUnknown && !granted.fresh {
                     Box::pin(directory.fresh_grant(who, group, by)).await?;
                 }
@@ -239,7 +239,7 @@ impl Requests {
         }
     }
 
-    /// A page that the shard judges by the grant, which is renewed when it is outdated.
+    /// Reads a page, which the shard authorizes by the grant. Renews an outdated grant and retries.
     async fn page(
         &self,
         info: &ChannelInfo,
@@ -263,15 +263,14 @@ impl Requests {
         }
     }
 
-    /// Asks a channel's shard whether the user gets in; the version up to which it knew the fences of the group then.
+    /// Checks the user's access at the channel's shard. Returns the version up to which the shard knew the group's fences.
     async fn let_in(&self, info: &ChannelInfo, granted: &mut Granted, by: Deadline) -> Result<u64, Refused> {
         let page = self.page(info, PageAsk::newest(), granted, by).await?;
         Ok(page.fenced)
     }
 
-    /// What follows from a refusal: one that a grant may be the reason of is confirmed with a fresh
-    /// one; a channel that its shard does not know is on its way there if management still knows it. Returns
-    /// if the request is to be tried again.
+    /// Returns `Ok` if a refused request should be retried: as in [`Self::confirm_grant`], or because management knows a channel
+    /// that has not reached its shard yet.
     async fn confirm(
         &self,
         refused: Refused,
@@ -292,8 +291,7 @@ impl Requests {
         Ok(())
     }
 
-    /// What follows from a refusal that a grant may be the reason of; any other stands. Returns if the request is to be
-    /// tried again.
+    /// Renews a grant that may have caused a refusal. Returns `Ok` if the request should be retried, and otherwise the error.
     async fn confirm_grant(
         &self,
         refused: Refused,
@@ -319,15 +317,15 @@ impl Requests {
         }
         let judged = granted.rights.version;
         self.renew(granted, group, by).await?;
-        // The same grant again would be refused again; one that others had asked for may be from before this request.
+        // The same grant would be refused again. But a coalesced renewal, which is not fresh, may predate this request.
         let same = granted.fresh && granted.rights.version == judged && refused.code != Code::NotMember;
         if same { Err(refused) } else { Ok(()) }
     }
 
-    /// Asks management for the right anew; what it refuses is what the client is told.
+    /// Fetches a fresh grant from management, whose refusal is the error for the client.
     async fn renew(&self, granted: &mut Granted, group: &GroupId, by: Deadline) -> Result<(), Refused> {
         if granted.fresh {
-            // It was asked for before the fence, or together with others who asked before it.
+            // Even the fresh grant predated the fence, so pause before the next one.
             by.wait(ELECTION_WAIT).await;
         }
         if by.passed() {

@@ -19,24 +19,23 @@ use read::{Seconds, brief};
 use crate::limits::{TOKEN_LEEWAY_S, TOKEN_LIFETIME_MAX_S};
 use crate::refused::Refused;
 
-/// What a good token says.
+/// The claims of a valid token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Verified {
-    /// The app.
+    /// The `app` claim.
     pub app: AppId,
-    /// The user.
+    /// The `sub` claim.
     pub user: UserId,
-    /// The end of its life, Unix milliseconds.
+    /// The `exp` claim, in Unix milliseconds.
     pub expires_ms: u64,
 }
 
-/// Verifies a token at a time with the keys of the app it names: what an edge does with the keys that
-/// the cluster has, for tools and tests that have some of their own.
+/// Verifies a token at `now_ms` as an edge does, for tools and tests. `keys` returns the keys of the app that the token names.
 pub fn verify(token: &str, now_ms: u64, keys: impl FnOnce(&AppId) -> Vec<AppKey>) -> Result<Verified, Code> {
     explain(token, now_ms, keys).map_err(|(code, _)| code)
 }
 
-/// The same, with the text that a refused client is told.
+/// Like [`verify`], but an error includes the message that the client would get.
 pub fn explain(
     token: &str,
     now_ms: u64,
@@ -99,7 +98,7 @@ impl Token<'_> {
         })
     }
 
-    /// Judges the times by the edge's clock, which is told along: whoever reads the text compares it with the back end's.
+    /// Checks `exp`, `iat`, `nbf` and the lifetime. Clock-related errors include the edge's time, for comparison with the back end's.
     fn check_times(&self, now_ms: u64) -> Result<(), Refused> {
         let now = Seconds::of_unix_ms(now_ms);
         let (iat, exp) = (self.iat, self.exp);

@@ -53,7 +53,7 @@ use crate::upstream::readiness::Reach;
 
 pub(crate) use crate::upstream::identity::Choice;
 
-/// When a request must be answered, and how long a node may work on it.
+/// The deadline of a request, and the extra processing time that each attempt allows the node.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Deadline {
     at: Instant,
@@ -61,7 +61,7 @@ pub(crate) struct Deadline {
 }
 
 impl Deadline {
-    /// For a request that has just come.
+    /// The deadline of an ordinary request that starts now.
     pub fn start() -> Self {
         Self {
             at: Instant::now() + REQUEST_BUDGET,
@@ -69,7 +69,7 @@ impl Deadline {
         }
     }
 
-    /// For a kick or mute, which the core answers when all shards of the group have it; also for a device's registration, which waits for other shards too.
+    /// The deadline of a request for which the core waits for other shards: a kick, a mute or a device's registration.
     pub fn fence() -> Self {
         Self {
             at: Instant::now() + FENCE_BUDGET,
@@ -77,7 +77,7 @@ impl Deadline {
         }
     }
 
-    /// The same, but no later than so much from now.
+    /// Caps the deadline at `wait` from now.
     pub fn at_most(self, wait: Duration) -> Self {
         Self {
             at: self.at.min(Instant::now() + wait),
@@ -85,7 +85,7 @@ impl Deadline {
         }
     }
 
-    /// The same, later by a wait that is not to count.
+    /// Extends the deadline by a wait that should not count.
     pub fn extended(self, waited: Duration) -> Self {
         Self {
             at: self.at + waited,
@@ -111,14 +111,14 @@ impl Deadline {
     }
 }
 
-/// The way to the core nodes.
+/// The client of the core nodes.
 #[derive(Debug)]
 pub(crate) struct Upstream {
     pool: ClusterPool,
     binding: Binding,
     places: Places,
     map: watch::Sender<Option<Arc<ClusterMap>>>,
-    /// Notified when something suggests that the map is old.
+    /// Notified when the map may be stale.
     doubt: Notify,
     leaders: Leaders,
     pulses: Pulses,
@@ -139,8 +139,7 @@ pub(crate) struct PageAsk {
     pub anchor: Anchor,
     pub direction: Direction,
     pub limit: u32,
-    /// The reader's, judged by the shard; `None` for what the edge judges itself by the page's count
-    /// of fences.
+    /// The reader's grant, which the shard checks. `None` if the edge authorizes readers itself, by the page's fence version.
     pub grant: Option<Grant>,
 }
 
@@ -166,17 +165,17 @@ impl PageAsk {
     }
 }
 
-/// Why one attempt at one node has no reply.
+/// Why an attempt at one node returned no reply.
 enum Miss {
     /// The node refused the request, or the queue for its lane shed it.
     Refused(Refusal),
-    /// The node is of an older release and was not asked.
+    /// The request was not sent, because the node runs an older release.
     Older,
     /// There was no answer.
     Silent {
-        /// What is known of why.
+        /// The cause, as far as it is known.
         text: String,
-        /// Whether the node may have heard the question.
+        /// Whether the node may have received the request.
         sent: bool,
     },
 }
@@ -211,12 +210,12 @@ impl Upstream {
         }
     }
 
-    /// Other addresses of core nodes, where these are looked for from now on.
+    /// Replaces the configured addresses of the core nodes.
     pub fn configure(&self, cores: Vec<CoreAddress>) {
         self.places.configure(cores);
     }
 
-    /// Carries out a request that the leader of a shard answers.
+    /// Executes a request on a shard's leader.
     pub async fn call_shard(
         &self,
         shard: ShardId,
@@ -228,7 +227,7 @@ impl Upstream {
         self.call(Some(shard), &nodes, request, by).await
     }
 
-    /// Carries out a request of the plane that a key is placed on.
+    /// Executes a request on the leader of the shard that owns `key`.
     pub async fn call_key(
         &self,
         key: PlacementKey<'_>,
@@ -242,12 +241,12 @@ impl Upstream {
         self.call(Some(shard.id), &shard.voters, request, by).await
     }
 
-    /// Carries out a request that any node answers.
+    /// Executes a request on any core node.
     pub async fn call_any(&self, request: &Request, by: Deadline) -> Result<Reply, Refused> {
         self.call(None, &self.all_nodes(), request, by).await
     }
 
-    /// A page of a channel's log, as a core node reads it.
+    /// Reads a page of a channel's log from the core, bypassing the history cache.
     pub async fn page(&self, info: &ChannelInfo, ask: PageAsk, by: Deadline) -> Result<Page, Refused> {
         let request = ChannelRequest::Page {
             anchor: ask.anchor,
@@ -263,7 +262,7 @@ impl Upstream {
         }
     }
 
-    /// Entries `from..to` of a channel's log, to be kept.
+    /// Reads the entries `from..to` of a channel's log, to fill the history cache.
     pub async fn stretch(
         &self,
         info: &ChannelInfo,
@@ -306,7 +305,7 @@ impl Upstream {
         let mut named = shard.and_then(|shard| self.leader(shard));
         let mut last = Cow::from("no core node was reached");
         let (mut tries, mut stopped, mut older) = (0, 0, 0);
-        // An attempt that may have been carried out all the same, as no answer says otherwise.
+        // Whether an earlier attempt may have been executed.
         let mut open = false;
         while !by.passed() {
             let node = named.take().unwrap_or_else(|| self.next(shard, &nodes, tries));
@@ -330,7 +329,7 @@ impl Upstream {
                     if tries >= nodes.len() {
                         self.doubt(by).await;
                     }
-                    // Others may have found out meanwhile.
+                    // A concurrent call may have found the new leader.
                     named = shard.and_then(|shard| self.leader(shard));
                     continue;
                 }
@@ -340,7 +339,7 @@ impl Upstream {
                     self.unlearn(shard, node);
                     self.metrics.redirects.inc();
                     last = "the shard has no leader now".into();
-                    // A leader that is gone is named until its followers notice.
+                    // Followers keep naming a dead leader until they detect the failure.
                     named = leader.filter(|leader| *leader != node && !self.is_silent(*leader));
                     if named.is_none() || tries > nodes.len() {
                         self.doubt(by).await;
@@ -359,8 +358,8 @@ impl Upstream {
                     code: Code::StoreFailed,
                     text,
                 } => {
-                    // The replica of this node has stopped; the others may go on without it, and with
-                    // what it had accepted.
+                    // This node's store has stopped. The other replicas may continue without it, and commit entries that it had
+                    // accepted.
                     self.unlearn(shard, node);
                     (stopped, open) = (stopped + 1, true);
                     if stopped >= nodes.len() {
@@ -373,7 +372,7 @@ impl Upstream {
         Err(Refused::unavailable(last))
     }
 
-    /// Fails a call to a shard that is down, before it takes a place on a lane.
+    /// Fails a call to a shard that is down, before it takes a slot on a lane.
     async fn check_callable(
         &self,
         shard: Option<ShardId>,
@@ -394,7 +393,7 @@ impl Upstream {
         Ok(())
     }
 
-    /// Nodes in the order they are asked in: each call begins with another one.
+    /// The order in which to try `nodes`, rotated with each call to spread the load.
     fn in_order(&self, nodes: &[NodeId]) -> Vec<NodeId> {
         let first = self.turn.fetch_add(1, Ordering::Relaxed);
         let mut order: Vec<NodeId> = nodes.to_vec();
@@ -402,7 +401,7 @@ impl Upstream {
         order
     }
 
-    /// Has the map read again, and waits a moment for an election.
+    /// Triggers a refresh of the map, and pauses briefly for an election.
     async fn doubt(&self, by: Deadline) {
         self.doubt.notify_one();
         by.wait(jittered(ELECTION_WAIT)).await;
@@ -426,7 +425,7 @@ impl Upstream {
         let (asked, round_trip) = (Instant::now(), self.round_trip(node));
         let until = by.at().min(asked + by.work + ATTEMPT.of(round_trip));
         let result = self.ask_within(node, request, until, LATE.of(round_trip)).await;
-        // Where little time was left, no answer says nothing of the node.
+        // A timeout that a short deadline caused is no evidence about the node.
         let cut_short = by.passed() && asked.elapsed() < LATE.of(round_trip) * 2;
         if matches!(result, Err(Miss::Silent { .. })) && !cut_short {
             self.missed(shard, node, asked);
@@ -434,13 +433,13 @@ impl Upstream {
         result
     }
 
-    /// Asks a node.
+    /// Calls one node once, bypassing the lane's queue.
     async fn ask(&self, node: NodeId, request: &Request, until: Instant) -> Result<Reply, Miss> {
         let late = LATE.of(self.round_trip(node));
         self.ask_within(node, request, until, late).await
     }
 
-    /// Asks a node where it is looked for; has it looked for elsewhere if it is not there, and asked again if its answer takes longer
+    /// Calls one node once. Starts a trial of its other address if connecting fails, and probes the node if its reply takes longer
     /// than `late`.
     async fn ask_within(
         &self,
@@ -474,7 +473,7 @@ impl Upstream {
                 Err(error) => Err(Miss::silent(format!("core node {node}: {error}"), true)),
             }
         });
-        // One timer at a time: most answers come before the first.
+        // Arm one timer at a time: most replies arrive before the first fires.
         let late = Instant::now() + late;
         let mut answered = timeout_at(late.min(until), &mut asked).await;
         if answered.is_err() && late < until {
@@ -491,8 +490,8 @@ impl Upstream {
         })
     }
 
-    /// Finds out whether a node is where the other source has it, if it is not at this address: nobody waits for that, as it takes
-    /// longer than a request may wait for one node, and whoever asks goes on where the node was.
+    /// Tries a node's address from the other source, if it is unreachable at `addr`. This may outlast an attempt, so it runs in the
+    /// background, and calls use the old address meanwhile.
     fn look_elsewhere(&self, node: NodeId, addr: Option<SocketAddr>, source: Source) {
         let trial = self
             .places
@@ -530,9 +529,9 @@ impl Upstream {
     }
 }
 
-/// What a refusal comes to that is not asked around any more. Told as final while an earlier attempt may
-/// have been carried out, it would say that nothing was done. Asked once more, there is no earlier
-/// attempt, and the client knows that there was one.
+/// Converts a refusal that ends the retries. If an earlier attempt may have been executed, a final error would wrongly imply that
+/// nothing happened, so it becomes `unavailable`. The client's retry then gets the real error, and the client knows that an earlier
+/// attempt is in doubt.
 pub(crate) fn final_refusal(refusal: Refusal, maybe_done: bool) -> Refused {
     match refusal {
         Refusal::Code { text, .. } if maybe_done => Refused::unavailable(text),
@@ -552,7 +551,7 @@ pub(crate) fn notify_reply(reply: Reply) -> Result<cluster::NotifyReply, Refused
     }
 }
 
-/// Some of a wait, so that callers do not come back all at once.
+/// Between half and all of `wait`, at random, so that callers do not retry in lockstep.
 pub(crate) fn jittered(wait: Duration) -> Duration {
     wait.mul_f64(rand::rng().random_range(0.5..=1.0))
 }

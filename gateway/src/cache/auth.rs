@@ -37,7 +37,7 @@ type ReadKeys = (Instant, Option<Vec<AppKey>>);
 pub(crate) struct Auth {
     upstream: Arc<Upstream>,
     keyring: Mutex<Keyring>,
-    /// Apps that were not known, and when that was asked.
+    /// Negative cache: unknown apps, with the start of the read that did not find them.
     unknown: Cache<AppId, Instant>,
     asked: Coalesce<AppId, Result<ReadKeys, Refused>>,
 }
@@ -99,13 +99,13 @@ impl Auth {
         }
     }
 
-    /// Whom a token claims to be of, if the keys that could verify it have to be asked for.
+    /// The unverified app and user of a token, if the app's keys must be fetched first.
     pub fn claimed_without_keys(&self, token: &Token<'_>) -> Option<(AppId, UserId)> {
         let (app, user) = (token.app.clone(), token.user.clone());
         let now = Instant::now();
         let held = self.keyring.lock().get(&app, now);
         let is_held = held.is_some_and(|held| held.read + APP_KEYS_TTL >= now);
-        // An app that was unknown a moment ago has no users.
+        // An app that was just found not to exist has no users to prefetch.
         let is_missed = self
             .unknown
             .get(&app)
@@ -113,7 +113,7 @@ impl Auth {
         (!is_held && !is_missed).then_some((app, user))
     }
 
-    /// Verifies a token at a time, and watches the key that signed it. Also returns its `iat` in Unix milliseconds.
+    /// Verifies a token at `now_ms`, and watches the key that signed it. Also returns its `iat` in Unix milliseconds.
     pub async fn verify(
         &self,
         token: Token<'_>,
@@ -130,8 +130,8 @@ impl Auth {
         Ok((token.accept(now_ms)?, issued_ms, key.watch()))
     }
 
-    /// An app's keys as they were when a client came with its token, or at most so long before. That there is no such app
-    /// is no answer from before it came: it may have been made since.
+    /// An app's keys, read at most `age_max` before the client arrived at `came`. An app is reported as unknown only by a read that
+    /// started after `came`, because it may just have been created.
     async fn keys(
         &self,
         app: &AppId,
@@ -153,7 +153,7 @@ impl Auth {
                 .or(missed.map(|read| read + UNKNOWN_APP_INTERVAL_MIN));
             let later = async {
                 match due.filter(|due| *due > Instant::now()) {
-                    // Others may have read them by then.
+                    // Loop again afterwards: another caller may have read the keys by then.
                     Some(due) => {
                         sleep_until(due).await;
                         Ok(())
@@ -165,11 +165,11 @@ impl Auth {
         }
     }
 
-    /// Reads an app's keys, or waits with others who do.
+    /// Reads an app's keys, or joins a read in flight.
     async fn read(&self, app: &AppId) -> Result<(), Refused> {
         let (upstream, asked_app) = (Arc::clone(&self.upstream), app.clone());
         let asked = self.asked.ask(app.clone(), || async move {
-            // Before the question: what is added while it is answered counts as added later.
+            // Taken before the request, so that a key added while it is in flight counts as added after the read.
             let read = Instant::now();
             let request = Request::Meta(MetaRequest::App { app: asked_app });
             match upstream

@@ -10,8 +10,7 @@ use futures_util::future::Shared;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-/// A map that forgets what was not asked for lately: two halves, the older of which is dropped when
-/// the younger is full.
+/// An approximate LRU cache with two generations: when the young half is full, it replaces the old half.
 #[derive(Debug)]
 pub(crate) struct Cache<K, V> {
     halves: Mutex<Halves<K, V>>,
@@ -103,7 +102,7 @@ impl<K: Hash + Eq + Clone, V: Clone> Cache<K, V> {
         }
     }
 
-    /// Changes a value without counting that as a use. Returns whether there is one.
+    /// Changes a value without counting that as a use. Returns whether the key was present.
     pub fn update(&self, key: &K, change: impl FnOnce(&mut V)) -> bool {
         let Halves { young, old, .. } = &mut *self.halves.lock();
         for half in [young, old] {
@@ -123,7 +122,7 @@ impl<K: Hash + Eq + Clone, V: Clone> Cache<K, V> {
         entries.filter_map(|entry| pick(&entry.0.0, &entry.0.1)).collect()
     }
 
-    /// Holds a key from now on; whether it did not before.
+    /// Inserts a key with the default value. Returns whether the key was new.
     pub fn note(&self, key: K) -> bool
     where
         V: Default,
@@ -157,7 +156,7 @@ impl<K: Hash + Eq + Clone, V: Clone> Cache<K, V> {
 
 type Flight<V> = Shared<oneshot::Receiver<V>>;
 
-/// Lets all who ask the same at once wait for one answer.
+/// Request coalescing (single flight): concurrent callers with the same key share one request.
 #[derive(Debug)]
 pub(crate) struct Coalesce<K, V> {
     flights: Arc<Mutex<HashMap<K, Flight<V>>>>,
@@ -176,7 +175,7 @@ where
     K: Hash + Eq + Clone + Send + 'static,
     V: Clone + Send + Sync + 'static,
 {
-    /// The answer to a question. `None` if the task that asked died.
+    /// Starts the request for `key`, or joins the one in flight. `None` if its task died.
     pub async fn ask<F>(&self, key: K, question: impl FnOnce() -> F) -> Option<V>
     where
         F: Future<Output = V> + Send + 'static,
@@ -184,8 +183,8 @@ where
         self.join(key, question).await.map(|(answer, _)| answer)
     }
 
-    /// The same, for answers that change: one that others had asked for before this call came, and that is `outdated`,
-    /// is asked for anew. And whether the answer is from after this call came for certain.
+    /// Like [`Self::ask`], but repeats the request if this call joined one in flight and its result is `outdated`. Also returns
+    /// whether the result is from a request that certainly started after this call.
     pub async fn ask_anew<F>(
         &self,
         key: K,
@@ -196,14 +195,14 @@ where
         F: Future<Output = V> + Send + 'static,
     {
         match self.join(key.clone(), &question).await? {
-            // What others ask for by now, they ask for after this call came.
+            // Any request in flight now started after this call.
             (answer, false) if outdated(&answer) => Some((self.join(key, question).await?.0, true)),
             answered => Some(answered),
         }
     }
 
-    /// Asks, or waits with others who do; and whether this call asked. In a task of its own, so that nobody's leaving ends
-    /// it for the others.
+    /// Starts or joins a request, and also returns whether this call started it. The request runs in its own task, so that
+    /// cancelling one caller does not cancel it for the others.
     async fn join<F>(&self, key: K, question: impl FnOnce() -> F) -> Option<(V, bool)>
     where
         F: Future<Output = V> + Send + 'static,
@@ -224,7 +223,7 @@ where
                     tokio::spawn(async move {
                         let value = asking.await;
                         drop(landing);
-                        // Nobody waits any more if it fails.
+                        // Fails only if no caller is waiting any more.
                         let _ = answer.send(value);
                     });
                     (flight, true)
@@ -235,7 +234,7 @@ where
     }
 }
 
-/// Ends a question even if its task panics.
+/// Removes an in-flight request on drop, even if its task panics.
 struct Landing<K: Hash + Eq, V> {
     flights: Arc<Mutex<HashMap<K, Flight<V>>>>,
     key: K,
@@ -281,7 +280,7 @@ mod tests {
         assert_eq!(entries, [(0, 0), (1, 7), (2, 8), (3, 7)]);
     }
 
-    /// A question that is answered with how often it was put, from when the first answer may come on.
+    /// A request whose result is its call count. All calls block until the returned `Notify` is notified once.
     fn counting() -> (Arc<Notify>, impl Fn() -> BoxFuture<'static, usize>) {
         let (asked, answer) = (Arc::new(AtomicUsize::new(0)), Arc::new(Notify::new()));
         let may_come = Arc::clone(&answer);

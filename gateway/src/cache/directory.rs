@@ -30,10 +30,10 @@ use generations::Generations;
 use grants::HeldGrant;
 pub(crate) use prefetch::Opens;
 
-/// The epoch of a channel's log unless it was made anew, or another channel had its name.
+/// The epoch of a channel's log, unless the log was rebuilt or the channel reuses a deleted channel's name.
 const FIRST_EPOCH: Epoch = Epoch(1);
 
-/// A user of an app, as the token and the core say.
+/// An authenticated user: the app and name from the token, and the number from the core.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Identity {
     pub app: AppId,
@@ -46,22 +46,22 @@ type GrantKey = (AppId, GroupId, UserNumber);
 type ChannelKey = (AppId, GroupId, ChannelId);
 type Answered<T> = Result<T, Refused>;
 
-/// A grant, and whether it was made for this very request.
+/// A grant, and whether it was issued for this request.
 #[derive(Debug, Clone)]
 pub(crate) struct Granted {
     pub grant: Grant,
-    /// What it says.
+    /// Decoded from `grant`.
     pub rights: Rights,
     pub fresh: bool,
 }
 
-/// A channel by its name.
+/// A channel's cached metadata.
 #[derive(Debug, Clone)]
 pub(crate) struct KnownChannel {
     pub info: Arc<ChannelInfo>,
-    /// Whether only members on its access list get in.
+    /// Whether access is restricted to the members on its access list.
     pub private: bool,
-    /// When management was last asked for it in vain.
+    /// When a refresh from management last failed with a retryable error.
     unanswered: Option<Instant>,
 }
 
@@ -75,24 +75,24 @@ impl KnownChannel {
     }
 }
 
-/// What the edge knows of users, members and channels.
+/// A read-through cache of user numbers, grants and channel metadata.
 #[derive(Debug)]
 pub(crate) struct Directory {
     upstream: Arc<Upstream>,
     started: Instant,
     users: Cache<UserKey, UserNumber>,
     grants: Cache<GrantKey, HeldGrant>,
-    /// A grant that is forgotten while it is asked for is then not held.
+    /// Prevents caching a grant that was invalidated while its lookup was in flight.
     asking: Generations<GrantKey>,
     channels: Cache<ChannelKey, KnownChannel>,
-    /// Epochs of logs that are not the first of their channel.
+    /// Log epochs other than [`FIRST_EPOCH`].
     epochs: Cache<ChannelNumber, Epoch>,
-    /// Bounds what is looked up for users whose tokens are not verified yet.
+    /// Bounds the concurrent lookups for users whose tokens are not verified yet.
     early: Semaphore,
-    /// When a core node last did not know the question about a user who arrives.
+    /// When the core last turned out to be too old for `UserRequest::Arrive`.
     older_core: Mutex<Option<Instant>>,
     asked_users: Coalesce<UserKey, Answered<UserNumber>>,
-    /// By generation as well: an answer from before a membership changed is nobody's after it.
+    /// Keyed by generation too, so that a lookup after a membership change never joins a request from before it.
     asked_grants: Coalesce<(GrantKey, u64), Answered<Grant>>,
     asked_channels: Coalesce<ChannelKey, Answered<KnownChannel>>,
     asked_versions: Coalesce<(AppId, GroupId), Answered<u64>>,
@@ -123,7 +123,7 @@ impl Directory {
         self.grants.resize(capacity(connections_max));
     }
 
-    /// A user's number.
+    /// A user's number. Registers the user if necessary.
     pub async fn user(&self, app: &AppId, user: &UserId, by: Deadline) -> Result<UserNumber, Refused> {
         let key = (app.clone(), user.clone());
         if let Some(number) = self.users.get(&key) {
@@ -147,7 +147,7 @@ impl Directory {
         Ok(number)
     }
 
-    /// A user's number, if there is one: a name that nobody has gets none by being asked for.
+    /// A user's number, or `None` for an unknown name. Never registers a user.
     pub async fn known_user(
         &self,
         app: &AppId,
@@ -174,7 +174,7 @@ impl Directory {
         }
     }
 
-    /// The numbers of users, in their order. A name that nobody has stands for nobody.
+    /// The numbers of `users`, in order, with 0 for unknown names.
     pub async fn numbers(
         &self,
         app: &AppId,
@@ -197,7 +197,7 @@ impl Directory {
         self.upstream.is_key_down(PlacementKey::Group(app, group))
     }
 
-    /// A version that a group had when this was asked, or later.
+    /// A group's version, read after this call began.
     pub async fn version(&self, app: &AppId, group: &GroupId, by: Deadline) -> Result<u64, Refused> {
         let question = || {
             let (upstream, app, group) = (Arc::clone(&self.upstream), app.clone(), group.clone());
@@ -209,7 +209,7 @@ impl Directory {
         within(by, asked).await?.0
     }
 
-    /// A group's version, and the shards that may know where a user was mentioned in it.
+    /// A group's version, and the shards that may hold mentions of the user in it.
     pub async fn extent(
         &self,
         who: &Identity,
@@ -225,19 +225,19 @@ impl Directory {
         self.users.retain_values(|number| !erased.contains(number));
     }
 
-    /// The epoch that a channel's log most likely has.
+    /// The most likely epoch of a channel's log.
     pub fn epoch(&self, channel: ChannelNumber) -> Epoch {
         self.epochs.get(&channel).unwrap_or(FIRST_EPOCH)
     }
 
-    /// Takes note of the epoch that a channel's log has.
+    /// Records the epoch of a channel's log, unless it is the first.
     pub fn note_epoch(&self, channel: ChannelNumber, epoch: Epoch) {
         if epoch != FIRST_EPOCH {
             self.epochs.insert(channel, epoch);
         }
     }
 
-    /// A channel by name. Channels are never renamed, so what is found stays found until its shard says otherwise.
+    /// Resolves a channel's name. Channels are never renamed, so a cached entry is used until the shard reports the channel unknown.
     pub async fn channel(
         &self,
         app: &AppId,
@@ -248,7 +248,7 @@ impl Directory {
         Ok(self.known_channel(app, group, channel, by).await?.info)
     }
 
-    /// The same, with whether it was private when it was asked for.
+    /// Like [`Self::channel`], but also returns whether the channel was private when it was fetched.
     pub async fn known_channel(
         &self,
         app: &AppId,
@@ -259,12 +259,12 @@ impl Directory {
         let key = (app.clone(), group.clone(), channel.clone());
         match self.channels.get(&key) {
             Some(known) => Ok(known),
-            // Others may have asked before the channel was made.
+            // A request in flight may predate the channel's creation.
             None => Box::pin(self.ask_channel(key, is_unknown, by)).await,
         }
     }
 
-    /// A channel as management knows it now; an answer that others had asked for is no good if it is `outdated`.
+    /// Fetches a channel from management and caches it. Repeats a joined request whose result is `outdated`.
     async fn ask_channel(
         &self,
         key: ChannelKey,
@@ -284,8 +284,8 @@ impl Directory {
         Ok(known)
     }
 
-    /// The same as management says now: what is private since, or has another channel's name, is known then. Where management
-    /// does not answer soon, as it was known before, which other requests go on with meanwhile.
+    /// Refreshes a channel from management, to detect that it has become private or that its name was reused. Falls back to the
+    /// cached entry if management does not answer within [`SOON`]. Other requests use that entry meanwhile.
     pub async fn channel_now(
         &self,
         app: &AppId,
@@ -305,7 +305,7 @@ impl Directory {
         }
         match self.ask_channel(key.clone(), |_| true, by.at_most(SOON)).await {
             Err(refused) if refused.code.class() == Class::Retryable => {
-                // Nobody waits for it again so soon.
+                // Skip further refreshes for `SILENCE_TRUSTED`.
                 let unanswered = Some(Instant::now());
                 self.channels.update(&key, |known| known.unanswered = unanswered);
                 Ok(held)
@@ -318,7 +318,7 @@ impl Directory {
         }
     }
 
-    /// Those of some channels that a member gets into, as management knows it now.
+    /// Those of `channels` that a member may access, according to management. Not cached.
     pub async fn accessible(
         &self,
         who: &Identity,
@@ -338,7 +338,7 @@ impl Directory {
         }
     }
 
-    /// A group's version, and some users, with 0 in place of those who are no members now.
+    /// A group's version, and `users` with 0 in place of non-members.
     pub async fn members_among(
         &self,
         app: &AppId,
@@ -354,7 +354,7 @@ impl Directory {
         }
     }
 
-    /// Whether a channel that its shard does not know is there still; refuses if it was deleted.
+    /// Checks with management that a channel which its shard does not know still exists. Fails if it was deleted or replaced.
     pub async fn confirm_channel(&self, info: &ChannelInfo, by: Deadline) -> Result<(), Refused> {
         let ChannelInfo {
             app,

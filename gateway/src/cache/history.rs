@@ -41,43 +41,43 @@ use revalidation::{Asked, Revalidator};
 #[derive(Debug)]
 pub(crate) struct HistoryCache {
     upstream: Arc<Upstream>,
-    /// `None` if nothing is kept.
+    /// `None` if the cache is disabled.
     store: Option<PageStore>,
     revalidator: Arc<Revalidator>,
-    /// What is being read from core nodes.
+    /// Cache fills in flight.
     reading: Coalesce<Unit, Result<Arc<Kept>, Refused>>,
-    /// Places that somebody has asked for lately.
+    /// Recently requested blocks. The second request of a block caches it.
     lately: Cache<(ChannelNumber, Block), ()>,
-    /// Places that changed too fast to be kept, and when that was.
+    /// Blocks that changed too fast to be cached, and when that was detected.
     restless: Cache<(ChannelNumber, Block), Instant>,
-    /// Where logs ended when somebody read them last.
+    /// The epoch and head of each log, as of its last read.
     ends: Cache<ChannelNumber, (Epoch, Seq)>,
-    /// The last change of a block that took something back, as feeds have brought it.
+    /// The `seq` of the last edit, recall or deletion that a feed has delivered for a message in each block.
     taken_back: Cache<(ChannelNumber, Epoch, Block), Seq>,
-    /// Bounds what is read from core nodes at once for those who catch up,
+    /// Bounds the concurrent reads from core nodes for catch-up.
     catch_up: FairGate,
-    /// and what is read to be kept.
+    /// Bounds the concurrent cache fills.
     reads: FairGate,
-    /// When a core node last did not know the questions.
+    /// When the core last turned out to be too old for revalidation requests.
     older_core: Mutex<Option<Instant>>,
     metrics: Metrics,
 }
 
-/// What comes of looking for a piece of a page.
+/// The result of looking up one cache entry of a page.
 enum Found {
     Kept(Arc<Kept>),
-    /// It is to be looked for in smaller pieces.
+    /// The unit is too large to cache; try a smaller one.
     TooLarge,
-    /// The shard is to be asked again, also about these blocks.
+    /// Revalidate again, including these blocks.
     Ask(Vec<Block>),
-    /// It cannot be read.
+    /// The entry could not be read.
     Nothing,
 }
 
-/// What comes of putting a page together.
+/// The result of assembling a page from cache entries.
 enum Made {
     Page(Page),
-    /// As with [`Found`].
+    /// Revalidate again, including these blocks.
     Ask(Vec<Block>),
     Nothing,
 }
@@ -100,7 +100,7 @@ impl HistoryCache {
         }
     }
 
-    /// A page of a channel's log for a reader, or for a subscriber who catches up and whom the edge judges.
+    /// Reads a page of a channel's log. Without a grant in `ask` it is a catch-up read, which the edge authorizes itself.
     pub async fn page(
         self: &Arc<Self>,
         info: &ChannelInfo,
@@ -108,7 +108,7 @@ impl HistoryCache {
         reader: Option<UserNumber>,
         by: Deadline,
     ) -> Result<Page, Refused> {
-        // One entry says where a log ends.
+        // A read of one entry only probes the log, and bypasses the cache.
         let is_history = ask.limit > 1;
         if is_history
             && let Some(store) = &self.store
@@ -142,9 +142,9 @@ impl HistoryCache {
         Ok(page)
     }
 
-    /// Whether a page is worth keeping, or is kept: somebody has asked for the place before.
+    /// The admission policy: whether a page is cached already, or its block was requested recently.
     fn is_asked_for_often(&self, store: &PageStore, channel: ChannelNumber, ask: &PageAsk) -> bool {
-        // Two who look up a day hardly ever mean the same one.
+        // Reads by timestamp are not cached: two readers rarely use the same one.
         let Some(place) = place_of(channel, ask) else {
             return false;
         };
@@ -159,7 +159,7 @@ impl HistoryCache {
         near.is_some_and(|[first, _]| store.has(&first)) || !self.lately.note(place)
     }
 
-    /// The pieces with the ends of a page, the near one first, by where the log ended last.
+    /// The units with the two ends of a page, the one at the anchor first. Estimated from the log's last known head.
     fn near(&self, channel: ChannelNumber, ask: &PageAsk) -> Option<[Unit; 2]> {
         let (epoch, head) = self.ends.get(&channel)?;
         let Anchor::Seq(Seq(anchor)) = ask.anchor else {
@@ -176,8 +176,8 @@ impl HistoryCache {
         Some(ends.map(|seq| Unit::of_block(channel, epoch, Seq(seq).clamp(Seq(1), head.max(Seq(1))))))
     }
 
-    /// A page from what is kept, or is read to be kept. `None` if a core node is to read it: the log changes all the time, or the pieces are too large
-    /// or too slow.
+    /// Serves a page from the cache, filling it on a miss. `None` if a core node must read the page instead: the log changes too
+    /// fast, or the entries are too large or too slow to fetch.
     async fn from_kept(
         self: &Arc<Self>,
         store: &PageStore,
@@ -214,7 +214,7 @@ impl HistoryCache {
                         asked.add(store.look(&unit).await.iter().flat_map(|kept| kept.depends_on()));
                     }
                 }
-                // What is still being read is kept when it comes.
+                // Fills in flight continue, and their results are cached.
                 Ok(Made::Nothing) | Err(_) => return Ok(None),
             }
         }
@@ -224,7 +224,7 @@ impl HistoryCache {
         Ok(None)
     }
 
-    /// Puts a page together whose place was confirmed.
+    /// Assembles a page for a revalidated range.
     async fn make(
         self: &Arc<Self>,
         store: &PageStore,
@@ -252,7 +252,7 @@ impl HistoryCache {
         Made::Page(cut.page())
     }
 
-    /// A piece of a log as it was when the place was confirmed.
+    /// Finds or fetches the cache entry of `unit` that is valid for the revalidated `place`.
     async fn find(
         self: &Arc<Self>,
         store: &PageStore,
@@ -277,7 +277,7 @@ impl HistoryCache {
             let shorter = shorter.clone();
             async move { pages.read(&info, unit, shorter, &place).await }
         };
-        // Others may have begun to read it before the place was confirmed.
+        // A fill in flight may have started before the revalidation.
         let is_outdated = |read: &Result<Arc<Kept>, Refused>| {
             let worth = read.as_ref().map(|kept| kept.worth(unit, place));
             matches!(worth, Ok(Worth::Changed | Worth::Short))
@@ -288,16 +288,16 @@ impl HistoryCache {
                 Worth::Holds => Found::Kept(kept),
                 Worth::TooLarge => Found::TooLarge,
                 Worth::Ask(beside) => Found::Ask(beside),
-                // It has changed since.
+                // The log has changed since the revalidation.
                 Worth::Later | Worth::Changed | Worth::Short => Found::Ask(Vec::new()),
             },
-            // The log was made anew meanwhile.
+            // The log was rebuilt meanwhile.
             Some(Err(refused)) if refused.code == Code::TargetUnknown => Found::Ask(Vec::new()),
             Some(Err(_)) | None => Found::Nothing,
         }
     }
 
-    /// Reads a piece from the core and keeps it. Of one that has only grown, what has come since is enough.
+    /// Fetches a unit from the core and caches it. If a `shorter` entry is still valid, only the rest is fetched.
     async fn read(
         &self,
         info: &ChannelInfo,
@@ -305,7 +305,7 @@ impl HistoryCache {
         shorter: Option<Arc<Kept>>,
         place: &PagePlace,
     ) -> Result<Arc<Kept>, Refused> {
-        // Who waits for long is better served by a core node.
+        // After a long wait, a direct read on a core node is faster.
         let turn = self.reads.enter(1, PAGE_TURN, || flow_of(info)).await;
         let _turn = turn.map_err(|reason| self.metrics.shed("cache_fill", reason))?;
         if let Some(shorter) = shorter {
@@ -315,7 +315,7 @@ impl HistoryCache {
                 return Ok(self.keep(unit, longer, is_full));
             }
         }
-        // What a page needs crosses the link together.
+        // Fetch all units of the page in one request.
         let units = self.missing(unit, place);
         if let [first, .., last] = units[..] {
             let read = self.stretch(info, unit.epoch, (first.first, last.end())).await?;
@@ -338,7 +338,7 @@ impl HistoryCache {
         Ok(read)
     }
 
-    /// The pieces that a page needs beside one of them: the two blocks, or parts of the same block. None if others of them are kept.
+    /// All units of a page, including `unit`: its blocks, or its parts of one block. Empty if any other of them is cached.
     fn missing(&self, unit: Unit, place: &PagePlace) -> Vec<Unit> {
         let last = Seq(place.to.0.saturating_sub(1));
         let mut units = match unit.is_block() {
@@ -356,13 +356,13 @@ impl HistoryCache {
         }
     }
 
-    /// Keeps a piece, on disk too if it is a block that will not soon be longer. Smaller ones stay in memory: a [`PagePlace`] need not name an entry of
-    /// theirs, so after a restart it would not be known whether the log is still the same.
+    /// Caches an entry, on disk too if `on_disk` is set and it is a whole block. Smaller units stay in memory: a [`PagePlace`] need
+    /// not name any of their entries, so after a restart the edge could not verify that the log is the same.
     fn keep(&self, unit: Unit, kept: Kept, on_disk: bool) -> Arc<Kept> {
         let kept = Arc::new(kept);
         if let Some(store) = &self.store {
             store.insert(unit, Arc::clone(&kept), on_disk && unit.is_block());
-            // A feed may have brought a change while the piece was being read. One that it brings later finds the piece.
+            // A feed may have delivered a change during the fill. Checked after the insert, so that a later change finds the entry.
             let key = |block| (unit.channel, unit.epoch, block);
             let mut blocks = kept.blocks().iter();
             if blocks.any(|was| {
@@ -376,8 +376,8 @@ impl HistoryCache {
         kept
     }
 
-    /// Takes out what changes have taken back, which a feed has brought. Readers would not get it any more, and it is not to stay on a disk
-    /// either.
+    /// Evicts the content that edits, recalls and deletions in `entries` have replaced. Revalidation already hides it from readers,
+    /// but it must not stay on disk either.
     pub fn forget_changed(self: &Arc<Self>, channel: ChannelNumber, epoch: Epoch, entries: &[Entry]) {
         if self.store.is_none() {
             return;
@@ -396,7 +396,7 @@ impl HistoryCache {
         }
     }
 
-    /// Removes a message, and the changes of it that show it, from the last one on: each names the one before.
+    /// Evicts a message and its earlier changes, which also contain its content. Each change links to the one before it.
     async fn forget(&self, channel: ChannelNumber, epoch: Epoch, target: Seq, mut change: Seq) {
         let Some(store) = &self.store else { return };
         for _ in 0..CHAINED_CHANGES_MAX {
@@ -420,12 +420,12 @@ impl HistoryCache {
     }
 }
 
-/// The queue of a channel's reads.
+/// The fair queuing flow of a channel's reads: its group.
 fn flow_of(info: &ChannelInfo) -> Option<Flow> {
     Some(Flow::group(&info.app, &info.group))
 }
 
-/// The place of a page, as it is noted; `None` for one at a time stamp.
+/// The block of a page's anchor, under which its requests are tracked; `None` for a timestamp anchor.
 fn place_of(channel: ChannelNumber, ask: &PageAsk) -> Option<(ChannelNumber, Block)> {
     match ask.anchor {
         Anchor::Seq(seq) => Some((channel, Block::of(seq))),

@@ -2,21 +2,21 @@
 
 use tokio::time::Duration;
 
-/// The round trip that is assumed to a node as long as none was measured: one to another continent.
+/// The round-trip time assumed until one is measured: an intercontinental one.
 const FAR: Duration = Duration::from_millis(250);
 
-/// How long something may take at a node: some round trips, within bounds.
+/// A timeout of some round trips, clamped to a range.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ByDistance {
-    /// What it may take however near the node is: its work, and pauses of busy machines.
+    /// The lower bound, which covers processing and the pauses of busy machines.
     pub least: Duration,
     pub round_trips: u32,
-    /// What nobody waits beyond, however far it is.
+    /// The upper bound, however far away the node is.
     pub most: Duration,
 }
 
 impl ByDistance {
-    /// The time at a node with this round trip, as far as one was measured.
+    /// The timeout for a node with this round-trip time, if one was measured.
     pub fn of(self, round_trip: Option<Duration>) -> Duration {
         let travel = round_trip.unwrap_or(FAR).saturating_mul(self.round_trips);
         travel.clamp(self.least, self.most)
@@ -28,8 +28,8 @@ mod tests {
     use super::*;
     use crate::limits::{ATTEMPT, FOLLOW_TIMEOUT, LATE, PRESENCE_SILENCE, REQUEST_BUDGET};
 
-    /// What an answer takes over a link where the question, or the answer, is lost so often in a row: QUIC repeats a packet after
-    /// a round trip, four times its deviation and 25 ms for the acknowledgement, and then after twice that.
+    /// The latency of a request that loses `lost` packets in a row. QUIC's probe timeout is a round trip plus four times its
+    /// deviation plus 25 ms of ack delay, and doubles with each loss.
     fn answer(round_trip: Duration, jitter: Duration, lost: u32) -> Duration {
         let repeated = round_trip + 4 * jitter + Duration::from_millis(25);
         round_trip + jitter + repeated * (2u32.pow(lost) - 1)
@@ -46,9 +46,9 @@ mod tests {
             );
             assert!(ATTEMPT.of(known) > answered(1), "{round_trip:?}: one lost packet");
             assert!(PRESENCE_SILENCE.of(known) > answered(1) + PRESENCE_SILENCE.least / 3);
-            // A connection, whose packets are repeated later, and the question.
+            // A handshake, whose lost packet is retransmitted only after a second, and then the request.
             assert!(FOLLOW_TIMEOUT.of(known) > answered(0) * 3 + Duration::from_secs(1));
-            // Enough is left to ask the node that another one names.
+            // Enough time is left to follow a redirect.
             assert!(REQUEST_BUDGET - ATTEMPT.of(known) > answered(0), "{round_trip:?}");
         }
     }

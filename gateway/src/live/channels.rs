@@ -44,13 +44,13 @@ pub(crate) struct Channels {
     lanes: Lanes,
     metrics: Metrics,
     overload: Arc<Overload>,
-    /// Bounds the heads asked for at once.
+    /// Bounds the concurrent polls of channel heads.
     heads: Semaphore,
     /// Bounds the concurrent reads of delivery policies.
     policy_reads: Semaphore,
     /// Ends all feeds.
     stop: CancellationToken,
-    /// Where feeds run, whoever asks for them.
+    /// The edge's main runtime. Feeds run there, even if a worker starts them.
     runtime: Handle,
     followed: Mutex<HashMap<ChannelNumber, Arc<Channel>>>,
 }
@@ -81,7 +81,7 @@ impl Channels {
         }
     }
 
-    /// The channel, followed from now on if it was not.
+    /// Returns a followed channel, and starts its feed if it has none.
     pub fn follow(self: &Arc<Self>, info: &ChannelInfo) -> Arc<Channel> {
         let mut followed = self.followed.lock();
         if let Some(channel) = followed.get(&info.number) {
@@ -122,7 +122,7 @@ impl Channels {
         channels
     }
 
-    /// Sets the gauges that are read off the channels.
+    /// Updates the gauges that are computed from all channels.
     pub fn observe(&self) {
         let channels = self.all();
         let (mut bytes, mut subscribers, mut unacked) = (0, 0, 0);

@@ -52,7 +52,7 @@ struct Followed {
     home: Option<ShardId>,
 }
 
-/// The sessions of an edge that hear of changes in their lists.
+/// The sessions of an edge that receive list updates.
 #[derive(Debug)]
 pub(crate) struct Lists {
     pub app_defaults: Arc<AppDefaults>,
@@ -81,7 +81,7 @@ impl Lists {
         &self.turns.budget
     }
 
-    /// For a session that hears of nothing yet.
+    /// Creates the watch of a new session, which receives no updates yet.
     pub fn watch(&self) -> Arc<Watch> {
         Arc::new(Watch::new(Arc::clone(&self.turns)))
     }
@@ -167,7 +167,7 @@ impl Lists {
         }
     }
 
-    /// A session is over.
+    /// Removes a session that has ended.
     pub fn leave(&self, app: &AppId, session: SessionId, watch: &Watch) {
         self.app_defaults.leave(app, session);
         self.recovery.leave(session);

@@ -27,14 +27,14 @@ pub(crate) trait Sink: Receiver {
     fn stop(&self);
 }
 
-/// Whether a subscription fits.
+/// The result of reserving a slot for a subscription.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reserved {
-    /// It has a place now.
+    /// A slot was reserved.
     New,
-    /// It had one already.
+    /// The channel already had one.
     Held,
-    /// The session has as many as allowed.
+    /// The session is at its subscription limit.
     Full,
 }
 
@@ -61,7 +61,7 @@ pub(crate) struct Member {
     pub who: Identity,
     pub login: Login,
     pub egress: Arc<dyn Sink>,
-    /// What the client is to hear of the list.
+    /// The client's pending list updates and other notifications.
     pub watch: Arc<Watch>,
     pub inbox: LiveInbox,
     pub retries: Mutex<Retries>,
@@ -171,7 +171,7 @@ impl Member {
         admitted.map(Some)
     }
 
-    /// From now on, and as long as it lives, the session hears signals to its user.
+    /// Registers the session with presence, so that it receives the events addressed to its user until it is dropped.
     pub fn appear(self: &Arc<Self>) {
         self.live.presence.enter(self);
     }
@@ -183,7 +183,7 @@ impl Member {
         }
     }
 
-    /// Makes room for a subscription.
+    /// Reserves a slot for a subscription.
     pub fn reserve(&self, channel: &Arc<Channel>) -> Reserved {
         let mut subscriptions = self.subscriptions.lock();
         let number = channel.info().number;
@@ -197,7 +197,7 @@ impl Member {
         Reserved::New
     }
 
-    /// Holds a subscription that has begun, unless it is over already.
+    /// Records a subscription that has started, or frees its slot if it has already ended.
     pub fn hold(&self, channel: &Arc<Channel>, history_until: Seq) {
         let mut subscriptions = self.subscriptions.lock();
         let number = channel.info().number;
@@ -211,7 +211,7 @@ impl Member {
         }
     }
 
-    /// A subscription is over; its place is free unless it has begun anew meanwhile.
+    /// Frees the slot of a subscription that has ended, unless it was restarted meanwhile.
     pub fn ended(&self, channel: &Channel) {
         let mut subscriptions = self.subscriptions.lock();
         if !channel.is_subscribed(self.seat) {
@@ -225,7 +225,7 @@ impl Member {
         held.is_some_and(|held| held.channel.unsubscribe(self.seat))
     }
 
-    /// Records an ack; one for a channel that is not subscribed says nothing.
+    /// Records an ack. One for a channel that is not subscribed is ignored.
     pub fn acked(&self, channel: ChannelNumber, position: Position) {
         let channel = self
             .subscriptions

@@ -10,7 +10,7 @@ use throng_protocol::model::KeptQualities;
 
 use crate::limits::{ENTRY_OVERHEAD, PAGE_FRAME_BYTES};
 
-/// Bytes an entry takes in a frame for a reader, rounded up. Where a frame ends says nothing of what is for others.
+/// An upper bound of an entry's encoded size for a reader. Withheld entries have a fixed size, so frame boundaries do not leak theirs.
 pub(crate) fn weight(entry: &Entry, reader: UserNumber) -> usize {
     if !entry.is_for(reader) {
         return ENTRY_OVERHEAD;
@@ -23,13 +23,13 @@ pub(crate) fn weight(entry: &Entry, reader: UserNumber) -> usize {
     entry.body.len() + entry.sender.as_str().len() + texts + ENTRY_OVERHEAD
 }
 
-/// Bytes of a text: its length, its terminator, its place in a vector, and padding.
+/// The encoded size of a string, with its length prefix, terminator, vector offset and padding.
 fn text(text: &str) -> usize {
     text.len() + 16
 }
 
-/// The answer to a sync or history. Entries that do not fit into one frame are left out at the far
-/// end, where the client goes on asking. What is not for the reader is withheld.
+/// The response to a `Sync` or `History`. Entries that do not fit into one frame are dropped at the end far from the anchor, where
+/// the client continues. Messages targeted at other users are withheld.
 pub(crate) fn answer(
     request: RequestId,
     channel: ChannelNumber,
@@ -76,8 +76,8 @@ pub(crate) fn answer(
     .into()
 }
 
-/// A page as deliveries of several entries each, to whoever has everything up to `from`. If entries are gone after it,
-/// the first frame says so.
+/// Encodes a page as `Deliver` frames for a subscriber at `from`. If retention has removed entries after `from`, the first frame
+/// carries `oldest`.
 pub(crate) fn deliveries(channel: ChannelNumber, from: Seq, page: &Page, reader: UserNumber) -> Vec<Bytes> {
     let (mut frames, mut prev) = (Vec::new(), from);
     let mut oldest = if page.prev > from { page.oldest } else { Seq(0) };

@@ -30,13 +30,13 @@ use online::Online;
 pub(crate) struct Presence {
     clock: Clock,
     upstream: Arc<Upstream>,
-    /// Where this edge is.
+    /// This edge's location, which is reported on each lane.
     place: Arc<EdgePlace>,
-    /// Where lanes run, whoever asks for them.
+    /// The edge's main runtime. Lanes run there, even if a worker starts them.
     runtime: Handle,
     /// Ends all lanes.
     stop: CancellationToken,
-    /// As many as there are session shards; each has a lane from its first user on.
+    /// At most one entry per session shard. Its lane starts with its first user.
     shards: Mutex<BTreeMap<ShardId, Arc<Online>>>,
 }
 
@@ -52,21 +52,21 @@ impl Presence {
         }
     }
 
-    /// A session begins.
+    /// Registers a new session.
     pub fn enter(&self, member: &Arc<Member>) {
         if let Some(shard) = self.shard_of(&member.who.app, &member.who.user) {
             self.of_shard(shard).enter(member);
         }
     }
 
-    /// A session is over.
+    /// Removes a session that has ended.
     pub fn leave(&self, who: &Identity, session: SessionId) {
         if let Some(online) = self.of_user(who) {
             online.leave(who.number, session);
         }
     }
 
-    /// A session has become active or idle.
+    /// Marks a session as active or idle.
     pub fn set_active(&self, who: &Identity, session: SessionId, active: bool) {
         if let Some(online) = self.of_user(who) {
             online.set_active(who.number, session, active);
@@ -114,7 +114,7 @@ impl Presence {
         self.shards.lock().values().cloned().collect()
     }
 
-    /// The map is there, since whoever has a session was looked up by it. Shards stay what they are.
+    /// The user's session shard, which never changes. The map is known, because the user was looked up with it.
     fn shard_of(&self, app: &AppId, user: &UserId) -> Option<ShardId> {
         let map = self.upstream.current_map()?;
         // A cluster without session shards has no presence, but erasure must find its sessions too.

@@ -15,7 +15,7 @@ metrics! {
 }
 
 impl Certificates {
-    /// Takes over which are in use now.
+    /// Updates the series of the certificates in use.
     pub fn observe(&self, lifetimes: &[Lifetime]) {
         for lifetime in lifetimes {
             let labels = |renews: &str| {

@@ -18,12 +18,12 @@ pub(crate) struct LinkStats {
     pub node: NodeId,
     /// Whether the node has answered lately.
     pub reached: bool,
-    /// Of all connections to it together.
+    /// Combined for all connections to it.
     pub path: PathStats,
 }
 
 metrics! {
-    /// Figures by core node: there are as many as the cluster's map has.
+    /// Metrics with one series per core node, so their number is bounded by the cluster map.
     #[derive(Debug, Clone, Default)]
     pub(super) struct CoreNodes {
         /// Whether a core node is reachable from this edge: 1 or 0.

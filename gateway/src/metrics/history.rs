@@ -7,7 +7,7 @@ use throng_protocol::cluster::{Entry, Page};
 use super::metrics;
 
 metrics! {
-    /// Pages: how many were handed to readers, and what had to be read for that.
+    /// The pages served to readers, and the reads that they caused.
     #[derive(Debug, Clone, Default)]
     pub(crate) struct PageCounts {
         /// History pages served.

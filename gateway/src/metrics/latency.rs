@@ -5,13 +5,12 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::histogram::Histogram;
 use tokio::time::Duration;
 
-/// Upper bounds in seconds: from a commit within a machine to a request that no client waits for any more. Each is a series of
-/// its own in Prometheus.
+/// Bucket bounds in seconds, from a local commit to a request that clients have given up on. Each adds a Prometheus series.
 const BUCKETS: [f64; 13] = [
     0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 10.0,
 ];
 
-/// Durations by how long they were. Clones count together.
+/// A histogram of durations. Clones share their values.
 #[derive(Debug, Clone)]
 pub(crate) struct Durations(Histogram);
 

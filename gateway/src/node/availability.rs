@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use super::state::State;
 use super::workers::Workers;
 
-/// Follows whether the edge can serve anybody, for as long as there is a way to the core.
+/// Announces each change of the edge's availability or of the other edges, for one incarnation's state.
 pub(super) async fn keep(
     state: Arc<State>,
     workers: Arc<Workers>,
@@ -29,7 +29,7 @@ pub(super) async fn keep(
         }
         let serves = !*cut_off.borrow_and_update();
         let edges = Arc::clone(&others.borrow_and_update());
-        // Before anybody is told: those who go elsewhere may try this edge as well.
+        // Pause before notifying clients: those that reconnect may try this edge too.
         workers.pause_new(!serves && !edges.is_empty());
         tracing::debug!(serves, "notifying clients of this edge's availability");
         let reason = match serves {

@@ -14,15 +14,15 @@ pub enum GatewayError {
     /// Another process listens there.
     #[error("{address} is in use: another process listens there; stop it or choose another address")]
     AddressInUse {
-        /// The address.
+        /// The listen address.
         address: SocketAddr,
     },
     /// The address cannot be listened on for another reason.
     #[error("cannot listen on {address}: {reason}")]
     Listen {
-        /// The address.
+        /// The listen address.
         address: SocketAddr,
-        /// What the system said.
+        /// The operating system's error.
         reason: String,
     },
     /// A thread that serves clients does not start.
@@ -38,7 +38,7 @@ pub enum GatewayError {
     OtherIdentity {
         /// The id of the configuration.
         expected: u64,
-        /// Who the certificate names.
+        /// The identity in the certificate.
         found: PeerId,
     },
 }
@@ -56,7 +56,7 @@ impl From<BindError> for GatewayError {
 }
 
 impl GatewayError {
-    /// A TCP address that could not be listened on.
+    /// The error for a failure to listen on `address`.
     pub(crate) fn listen(address: SocketAddr, error: &std::io::Error) -> Self {
         if error.kind() == std::io::ErrorKind::AddrInUse {
             return Self::AddressInUse { address };

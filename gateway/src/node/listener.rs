@@ -15,7 +15,7 @@ use super::state::Current;
 use crate::limits::ACCEPT_PAUSE;
 use crate::session::{self, Context, Worker};
 
-/// Where clients are taken in, and who serves them.
+/// The context of a worker's accept loops.
 #[derive(Debug, Clone)]
 pub(super) struct Place {
     pub current: Current,
@@ -24,7 +24,7 @@ pub(super) struct Place {
     pub clients: TaskTracker,
 }
 
-/// Takes clients in until the endpoint is closed.
+/// Accepts QUIC clients until the endpoint is closed.
 pub(super) async fn run(place: Place) {
     while let Some(handshake) = place.endpoint.accept().await {
         let context = Arc::clone(&place.current.get().sessions);
@@ -75,7 +75,7 @@ fn count_failure(context: &Context, from: SocketAddr, error: &HandshakeError) {
     tracing::debug!(%from, %error, "handshake failed");
 }
 
-/// Takes clients in that come by WebSocket, for ever.
+/// Accepts WebSocket clients until dropped.
 pub(super) async fn run_web_socket(place: Place, port: Arc<WebSocketPort>) {
     let listener = match port.listen() {
         Ok(listener) => listener,
@@ -88,7 +88,7 @@ pub(super) async fn run_web_socket(place: Place, port: Arc<WebSocketPort>) {
                 tokio::spawn(screen(place.clone(), handshake));
             }
             Err(error) => {
-                // As when the process has too many files open: others close theirs.
+                // Typically the process is out of file descriptors, until other connections close.
                 tracing::warn!(%error, "cannot accept a WebSocket connection");
                 sleep(ACCEPT_PAUSE).await;
             }

@@ -29,14 +29,14 @@ use super::state::Current;
 use crate::limits::FAREWELL;
 use crate::session::Worker;
 
-/// What a worker serves clients with.
+/// The dependencies that all workers share.
 #[derive(Debug, Clone)]
 pub(super) struct Serving {
     pub current: Current,
     /// The tasks of all clients.
     pub clients: TaskTracker,
     pub stop: CancellationToken,
-    /// Where clients come that no UDP gets through to.
+    /// The fallback for clients that cannot use UDP.
     pub web_socket: Option<Arc<WebSocketPort>>,
 }
 
@@ -73,7 +73,7 @@ pub(super) struct Workers {
 }
 
 impl Workers {
-    /// One worker in the runtime this is called in.
+    /// Starts a single worker on the current runtime.
     pub fn here(endpoint: ServerEndpoint, serving: Serving) -> Self {
         let (worker, endpoint) = (serving.worker(WorkerNumber(0), 1), Arc::new(endpoint));
         tokio::spawn(serving.serve(Arc::clone(&worker), Arc::clone(&endpoint)));
@@ -83,7 +83,7 @@ impl Workers {
         }
     }
 
-    /// A thread for each worker of a port. They end when the workers are closed.
+    /// Starts a thread for each worker of a port. The threads end when the workers are closed.
     pub fn on_threads(port: ServerPort, serving: &Serving) -> Result<Self, GatewayError> {
         let mut workers = Self {
             endpoints: Vec::new(),
@@ -105,43 +105,42 @@ impl Workers {
         Ok(workers)
     }
 
-    /// How many they are.
     pub fn count(&self) -> usize {
         self.workers.len()
     }
 
-    /// Shows another certificate to clients that connect from now on.
+    /// Replaces the certificate for new connections.
     pub fn renew(&self, tls: &ServerTls) {
         self.endpoints.iter().for_each(|endpoint| endpoint.renew(tls));
     }
 
-    /// Lets web pages of these origins connect, and no others.
+    /// Sets the web origins that may connect.
     pub fn set_origins(&self, origins: &[String]) {
         if let Some(first) = self.endpoints.first() {
             first.origins().set(origins);
         }
     }
 
-    /// Other limits for clients that connect from now on: the workers of a port have them together.
+    /// Replaces the limits for new connections. The workers of a port share them.
     pub fn set_limits(&self, limits: Limits) {
         if let Some(first) = self.endpoints.first() {
             first.set_limits(limits);
         }
     }
 
-    /// Takes nobody new.
+    /// Refuses new connections for good.
     pub fn refuse_new(&self) {
         self.endpoints.iter().for_each(|endpoint| endpoint.refuse_new());
     }
 
-    /// Takes nobody new while this is set, and nobody afterwards either if [`Self::refuse_new`] was called.
+    /// Refuses new connections while `pause` is set. Clearing it does not undo [`Self::refuse_new`].
     pub fn pause_new(&self, pause: bool) {
         self.endpoints
             .iter()
             .for_each(|endpoint| endpoint.pause_new(pause));
     }
 
-    /// What became of first packets: the workers of a port count together.
+    /// The handshake counters, which the workers of a port share.
     pub fn handshakes(&self) -> HandshakeCounts {
         let first = self.endpoints.first();
         first.map_or_else(HandshakeCounts::default, |endpoint| endpoint.handshakes())
@@ -158,7 +157,7 @@ impl Workers {
         })
     }
 
-    /// Datagrams that came to another worker than their client's; counted together as well.
+    /// The shared counters of datagrams that arrived at another worker than their connection's.
     pub fn handed(&self) -> HandedCounts {
         let first = self.endpoints.first();
         first.map_or_else(HandedCounts::default, |endpoint| endpoint.handed())
@@ -195,7 +194,7 @@ fn start(
     told.recv().map_err(ended)?
 }
 
-/// The life of a worker's thread.
+/// The main function of a worker's thread.
 fn run(
     part: PortWorker,
     worker: Arc<Worker>,
@@ -215,7 +214,7 @@ fn run(
             return;
         }
         serving.serve(worker, Arc::clone(&endpoint)).await;
-        // Clients are still told that it is over.
+        // Give the close frames time to reach the clients.
         let _ = timeout(FAREWELL, endpoint.wait_idle()).await;
     });
 }

@@ -98,7 +98,7 @@ impl Requests {
             })
             .await;
         let (info, reply) = match asked {
-            // Whoever shows a quote names a channel that another member was in.
+            // A quote may name a channel that its sender could access and this reader cannot.
             Err(refused) if refused.code == Code::ChannelUnknown => return Ok(not_permitted(read)),
             asked => asked?,
         };
@@ -139,7 +139,7 @@ impl Requests {
     }
 }
 
-/// The messages of a channel that is closed to the user, or of none: the two are told alike.
+/// The response for a channel that is inaccessible or does not exist. The two cases must be indistinguishable.
 fn not_permitted(read: ReadMessages) -> Answer {
     let entries = read.seqs.iter().map(|seq| empty(*seq, Hole::NoPermission));
     Message::from(Page {
@@ -154,7 +154,7 @@ fn not_permitted(read: ReadMessages) -> Answer {
     .into()
 }
 
-/// The ack of what is stored under a key, which may be a change.
+/// The ack of the message or change that is stored under an idempotency key.
 fn acked(request: RequestId, info: &ChannelInfo, reply: &Reply) -> Result<Answer, Refused> {
     let Reply::Changed {
         epoch,

@@ -66,7 +66,7 @@ impl Requests {
         let watch = &self.member.watch;
         let is_general = read.only.is_empty();
         if is_general && read.live {
-            // Before anything is read: what changes meanwhile is told.
+            // Enable updates before reading, so that no concurrent change is missed.
             watch.begin(read.personal);
             if read.inbox {
                 watch.begin_inbox();
@@ -126,7 +126,7 @@ impl Requests {
         let same = groups.iter().zip(&held);
         let same = same.filter(|(_, held)| **held != HeldRows::Unknown);
         let same: BTreeSet<&GroupId> = same.map(|(found, _)| &found.group).collect();
-        // One that had come further than the shard is of another cluster.
+        // A client version that is ahead of the shard is from another cluster.
         let knows = |read: &ChannelRead| read.changed <= known.session && known.session <= reads.index;
         let known_of = |found: &Membership, place: &ChannelPlace, read: &ChannelRead| {
             let known = known.shards.get(&place.shard).copied();
@@ -141,7 +141,7 @@ impl Requests {
             following.confirm(&counts.channels);
         }
         if !groups.iter().all(|found| is_whole(found, &counts, outage)) {
-            // The log of a new channel is about to be there.
+            // A new channel's log is still being created, so the client must request the list again.
             watch.note(Cause::User);
         }
         let changes = Changes {
@@ -423,7 +423,7 @@ impl Requests {
     }
 }
 
-/// Whether all channels of a group were there when they were counted: the log of a new one may come later.
+/// Whether the available shards have counted all channels of a group. The log of a new channel may not exist yet.
 fn is_whole(found: &Membership, counts: &Counts, outage: &Outage) -> bool {
     let places = found.open.iter().flat_map(|open| &open.channels);
     let mut places = places.filter(|place| !outage.lacks_rows(place.shard));

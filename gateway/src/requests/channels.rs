@@ -23,7 +23,7 @@ impl Requests {
         }
         .of(&who.app, &read.group);
         let (directory, by) = (&self.context.directory, Deadline::start());
-        // Without one the list is told all the same: management has judged who asks for it.
+        // A failed prefetch does not fail the request, which management authorizes itself.
         let granted = async { Ok::<_, Refused>(directory.grant(who, &read.group, by).await) };
         let told = self.call_group(&read.group, &request, by);
         let (reply, _) = tokio::try_join!(told, granted)?;

@@ -15,22 +15,22 @@ use crate::limits::ELECTION_WAIT;
 use crate::refused::Refused;
 use crate::upstream::Deadline;
 
-/// What shards have counted.
+/// The unread counts that the message shards returned.
 #[derive(Debug, Default)]
 pub(super) struct Counts {
     pub channels: BTreeMap<ChannelNumber, Counted>,
-    /// How far each shard had come.
+    /// The log index at which each shard counted; the lowest, if it got several requests.
     pub shards: BTreeMap<ShardId, u64>,
 }
 
-/// The channels of groups that let their user in, in the order of the groups.
+/// The channels that the user may access, in the order of `groups`.
 pub(super) fn open_channels(groups: &[Membership]) -> impl Iterator<Item = &ChannelPlace> {
     let open = groups.iter().filter_map(|found| found.open.as_ref());
     open.flat_map(|open| &open.channels)
 }
 
 impl Requests {
-    /// Up to where the user has read the channels of groups, in their order: nowhere in a cluster without session shards.
+    /// The user's read positions, in the order of [`open_channels`]. Empty in a cluster without session shards.
     pub(super) async fn reads(&self, groups: &[Membership], by: Deadline) -> Result<UserReads, Refused> {
         self.reads_with(groups, false, by).await
     }
@@ -76,7 +76,7 @@ impl Requests {
         Ok(asked.into_iter().reduce(join).unwrap_or_default())
     }
 
-    /// Has shards count.
+    /// Requests unread counts from the message shards, concurrently.
     pub(super) async fn counts(
         &self,
         asks: Vec<(ShardId, Vec<GroupAsk>)>,
@@ -101,7 +101,7 @@ impl Requests {
         Ok(all)
     }
 
-    /// Returns when to try again after a refusal: if something was taken from the user in between.
+    /// Waits briefly and returns `Ok` if the request should be retried, because a fence made its grant stale.
     pub(super) async fn after(&self, refused: Refused, by: Deadline) -> Result<(), Refused> {
         if !refused.stale {
             return Err(refused);

@@ -52,7 +52,7 @@ impl Requests {
         let Identity { app, user, number } = self.member.who.clone();
         let request = GroupRequest::Join { user, number }.of(&app, &group);
         let joined = self.group_command(id, &group, &request).await;
-        // The grant held, if any, may be of the membership before.
+        // A cached grant may belong to an earlier membership.
         let Identity { app, number, .. } = &self.member.who;
         self.context.directory.doubt_grant(app, &group, *number);
         joined
@@ -62,8 +62,7 @@ impl Requests {
         let Leave { request: id, group } = leave;
         let who = &self.member.who;
         let request = GroupRequest::Leave { number: who.number }.of(&who.app, &group);
-        // Its fence ends the subscriptions of all the user's sessions, this one's too: each gets what is before it, and
-        // the end.
+        // The fence ends the subscriptions of all the user's sessions, including this one, after the entries that precede it.
         let left = self.group_command(id, &group, &request).await;
         self.after_revocation(&group, who.number, &left);
         left
@@ -128,11 +127,11 @@ impl Requests {
         self.fence(request, &group, number, &asked, by).await
     }
 
-    /// The number of the user a right is taken from. A name that has none stands for nobody, by a number that
-    /// is never issued: management refuses it as anybody who is no member.
+    /// The number of the user to kick or mute. An unknown name yields 0, which is never issued, so management refuses it like any
+    /// other non-member.
     async fn target(&self, group: &GroupId, user: &UserId, by: Deadline) -> Result<UserNumber, Refused> {
         let directory = &self.context.directory;
-        // Who has which name is told to members only.
+        // Only members may resolve names.
         directory.grant(&self.member.who, group, by).await?;
         let known = directory.known_user(&self.member.who.app, user, by).await?;
         Ok(known.unwrap_or_default())
@@ -164,13 +163,13 @@ impl Requests {
         }
     }
 
-    /// What management says now: a grant that is held may be from before a change.
+    /// Always fetches a fresh grant, because a cached one may predate a change.
     async fn read_rights(&self, read: ReadRights) -> Result<Answer, Refused> {
         let directory = &self.context.directory;
         let (who, by) = (&self.member.who, Deadline::start());
         let mut granted = directory.fresh_grant(who, &read.group, by).await?;
         if !granted.fresh {
-            // Others had asked for it before this question came.
+            // The lookup joined a request that started before this one.
             granted = directory.fresh_grant(who, &read.group, by).await?;
         }
         let claims = granted.grant.read();
@@ -192,7 +191,7 @@ impl Requests {
         Ok(Message::from(rights).into())
     }
 
-    /// A moment by the core's clock, as the client reckons it.
+    /// Converts a time from the core's clock to the client's.
     fn by_client(&self, unix_ms: u64) -> u64 {
         let by_core = self.by_core(unix_ms);
         match by_core >= unix_ms {

@@ -54,8 +54,8 @@ impl Requests {
                 after,
             })
         };
-        // Both shards are asked at once. What the second one says is told only if the first lets the user in, and holds if the
-        // log is the one that was asked about.
+        // Query both shards concurrently. The session shard's reply is used only if the channel's shard grants access and the
+        // guessed epoch is right.
         let likely = self.context.directory.epoch(channel);
         let early = request(granted.grant.clone(), likely);
         let early = async { Ok::<_, Refused>(self.ask_own_shard(&early, by).await) };
@@ -79,7 +79,7 @@ impl Requests {
         }
     }
 
-    /// Asks the session shard of the user once.
+    /// Calls the user's session shard, without renewing the grant.
     async fn ask_own_shard(&self, request: &Request, by: Deadline) -> Result<Reply, Refused> {
         self.context
             .upstream
@@ -87,7 +87,7 @@ impl Requests {
             .await
     }
 
-    /// Asks the session shard of the user, by a grant that is renewed when it has expired. The answer may be there already.
+    /// Calls the user's session shard, and renews an outdated grant. `early` is a result to use for the first attempt.
     async fn ask_session_shard(
         &self,
         granted: &mut Granted,
@@ -97,7 +97,7 @@ impl Requests {
         by: Deadline,
     ) -> Result<Reply, Refused> {
         if !self.context.upstream.places(self.session_key(), by).await? {
-            // Not for the moment: a cluster keeps the shards it began with.
+            // Not retryable: a cluster never gains session shards.
             let text = "the cluster has no session shards, which store hidden messages";
             return Err(Refused::new(Code::Forbidden, text));
         }

@@ -39,7 +39,7 @@ impl Requests {
         Ok(self.page_answer(history.request, channel, page, direction))
     }
 
-    /// A page of a channel, by the right of the session's user.
+    /// Reads a page of a channel with the user's grant.
     async fn read(
         &self,
         group: &GroupId,

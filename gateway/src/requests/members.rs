@@ -27,7 +27,7 @@ impl Requests {
 
     async fn find_members(&self, find: FindMembers) -> Result<Answer, Refused> {
         let (app, by) = (&self.member.who.app, Deadline::start());
-        // Registers nobody: an unknown name resolves to a number that is no member's.
+        // Registers no user: an unknown name resolves to a number that is no member's.
         let numbers = self.context.directory.numbers(app, &find.users, by).await?;
         self.members(find.request, &find.group, MemberQuery::Find(numbers), by)
             .await

@@ -25,7 +25,7 @@ impl Requests {
         let by = Deadline::start();
         let (who, directory) = (&self.member.who, &self.context.directory);
         let (version, shards) = directory.extent(who, &read.group, by).await?;
-        // Roles come and go without a fence: only management knows which the user has now.
+        // Roles change without a fence, so the grant must be as new as the group's version.
         let granted = directory.grant_since(who, &read.group, version, by).await?;
         // The id of the key that seals grants is the incarnation number.
         let cursor = Cursor::open_in(granted.grant.key_id, &read.since, &shards, read.newer)
@@ -42,7 +42,7 @@ impl Requests {
             more,
             missing,
         } = cursor.merge(answers.try_collect().await?, limit);
-        // Apart from the time that shards had which did not answer.
+        // A new deadline: unresponsive shards may have used up the first.
         let by = Deadline::start();
         let mentions = self.open_ones(mentions, &read.group, by).await?;
         Ok(Message::from(Mentioned {
@@ -55,7 +55,7 @@ impl Requests {
         .into())
     }
 
-    /// Those in channels that are there and let the user in: inboxes know neither, and management does.
+    /// Keeps the mentions in channels that still exist and are accessible. Inboxes know neither, so management is queried.
     async fn open_ones(
         &self,
         mut mentions: Vec<Mention>,
@@ -69,12 +69,12 @@ impl Requests {
         let channels = channels.into_iter().cloned().collect();
         let (who, directory) = (&self.member.who, &self.context.directory);
         let open = directory.accessible(who, group, channels, by).await?;
-        // Another channel may have the name since.
+        // Compare numbers, because the name may have been reused.
         mentions.retain(|mention| open.iter().any(|info| info.number == mention.number));
         Ok(mentions)
     }
 
-    /// What one shard knows; `None` if it does not answer in time.
+    /// The user's mentions on one shard; `None` after a retryable failure, such as a timeout.
     async fn mentions_of(
         &self,
         ask: Ask,

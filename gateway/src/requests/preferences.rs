@@ -32,7 +32,7 @@ impl Requests {
                     *up_to = Position::default();
                 }
             }
-            // A channel that is closed to the user cannot be kept.
+            // The user must have access to the channel.
             _ => drop(self.let_in(&info, &mut granted, by).await?),
         }
         let request = UserRequest::Keep {
@@ -83,7 +83,7 @@ impl Requests {
                 "the list is partial: request it again first",
             ));
         }
-        // A version from elsewhere may name places that are yet to come: what comes there is unread.
+        // A version from elsewhere may have indexes beyond the shards'. They are capped below, so later entries stay unread.
         let mut seen = version.shards;
         for (shard, index) in position.into_iter().flat_map(InboxPosition::counted) {
             let known = seen.entry(shard).or_default();
@@ -118,7 +118,7 @@ impl Requests {
         }
     }
 
-    /// Asks the user's session shard.
+    /// Calls the user's session shard.
     async fn ask_session(&self, request: UserRequest, by: Deadline) -> Result<Reply, Refused> {
         let placed = self.session_key();
         if !self.context.upstream.places(placed, by).await? {

@@ -41,7 +41,7 @@ impl Requests {
         Ok(Message::from(online).into())
     }
 
-    /// The users' numbers, with 0 in place of non-members and unknown names. Registers nobody.
+    /// The users' numbers, with 0 in place of non-members and unknown names. Registers no user.
     async fn visible_members(&self, read: &ReadOnline, by: Deadline) -> Result<Vec<UserNumber>, Refused> {
         let who = &self.member.who;
         let users = self.context.directory.numbers(&who.app, &read.users, by).await?;

@@ -17,21 +17,21 @@ use crate::limits::{READS_INTERVAL, READS_WAITING_MAX};
 use crate::refused::Refused;
 use crate::upstream::{Deadline, Upstream};
 
-/// Whoever waits for what holds after a report.
+/// The callers that wait for the stored position after a report.
 type Answers = Vec<oneshot::Sender<Result<ReadUpTo, Refused>>>;
 
-/// What waits for one shard.
+/// The pending reports for one shard.
 #[derive(Debug, Default)]
 struct Queue {
-    /// By user and channel, in the order in which they came.
+    /// By user and channel, each in arrival order.
     waiting: BTreeMap<(UserId, ChannelNumber), Vec<(UserRead, Answers)>>,
-    /// How many there are.
+    /// The total number of reports in `waiting`.
     count: usize,
-    /// Whether somebody sends it.
+    /// Whether a task is sending this queue.
     is_sent: bool,
 }
 
-/// Reports of an edge's users.
+/// The pending read reports of an edge, by session shard.
 #[derive(Debug)]
 pub(crate) struct Reads {
     upstream: Arc<Upstream>,
@@ -39,7 +39,7 @@ pub(crate) struct Reads {
 }
 
 impl Queue {
-    /// Puts a report to the others; `false` if there are too many.
+    /// Queues a report, or merges it into the previous one; `false` if the queue is full.
     fn push(&mut self, read: UserRead, answer: oneshot::Sender<Result<ReadUpTo, Refused>>) -> bool {
         let of_place = self.waiting.entry((read.user.clone(), read.channel)).or_default();
         match of_place.last_mut() {
@@ -56,7 +56,7 @@ impl Queue {
         true
     }
 
-    /// The next ones, as many as one command takes.
+    /// Takes as many reports as fit into one command.
     fn next(&mut self) -> (Vec<UserRead>, Vec<Answers>) {
         let (mut reads, mut answers) = (Vec::new(), Vec::new());
         while reads.len() < READS_MAX
@@ -76,7 +76,7 @@ impl Queue {
     }
 }
 
-/// Whether the later place of two reports says what both do.
+/// Whether two reports can be merged into one with the higher position.
 fn are_one(one: &UserRead, later: &UserRead) -> bool {
     !one.back && !later.back && one.read.generation == later.read.generation
 }
@@ -89,7 +89,7 @@ impl Reads {
         }
     }
 
-    /// Reports to a session shard up to where a user has read; what holds then.
+    /// Reports a read position to a session shard, and returns the stored position.
     pub async fn report(
         self: &Arc<Self>,
         shard: ShardId,
@@ -113,12 +113,12 @@ impl Reads {
         match timeout_at(by.at(), answered).await {
             Ok(Ok(holds)) => holds,
             Ok(Err(_)) => Err(Refused::unavailable("the edge is stopping")),
-            // It may be taken note of all the same; to report it again does no harm.
+            // The report may still be stored, but a retry is harmless.
             Err(_) => Err(Refused::unavailable("the session shard does not answer")),
         }
     }
 
-    /// Sends what waits for a shard until nothing does.
+    /// Sends a shard's queue in batches until it is empty.
     async fn send(self: Arc<Self>, shard: ShardId) {
         loop {
             let next = Instant::now() + READS_INTERVAL;
@@ -135,7 +135,7 @@ impl Reads {
             };
             for (place, answers) in answers.into_iter().enumerate() {
                 for answer in answers {
-                    // Whoever has gone does not want it.
+                    // The caller may have been cancelled.
                     let _ = answer.send(match &holds {
                         Ok(holds) => Ok(holds[place]),
                         Err(refused) => Err(refused.clone()),
@@ -191,7 +191,7 @@ mod tests {
         for seq in [5, 9, 7] {
             assert!(push(read(0, seq, false)));
         }
-        // Each of these is one by itself.
+        // Reports that move the position back are never merged.
         for seq in 0..READS_MAX as u64 + 10 {
             assert!(push(read(1, seq, true)));
         }

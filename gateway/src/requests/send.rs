@@ -23,7 +23,7 @@ impl Requests {
     async fn send(&self, send: message::Send) -> Result<Answer, Refused> {
         let came = Instant::now();
         let (mut qualities, unquotable) = match &send.qualities {
-            // With memory of its own, which a plain message need not bring with it.
+            // Boxed to keep the future of a plain send small.
             Some(said) => Box::pin(self.resolved(&send, said)).await?,
             None => (None, None),
         };
@@ -75,9 +75,9 @@ impl Requests {
         }
     }
 
-    /// What a message is beside its body, with the numbers of what it names. A name that nobody has stands for
-    /// nobody. A quoted channel must exist. But only the shard knows whether the message is stored already, so the send
-    /// goes there even if the channel is unknown; the refusal for that case is returned too.
+    /// Resolves the names in a message's options to numbers; unknown users become 0. A quoted channel must exist, but only the shard
+    /// knows whether the send is a retry of a stored message. So the send proceeds even if that channel is unknown, and the refusal
+    /// for that case is returned too.
     async fn resolved(
         &self,
         send: &message::Send,
@@ -86,7 +86,7 @@ impl Requests {
         let mut qualities = KeptQualities::from(said.clone());
         let by = Deadline::start();
         let directory = &self.context.directory;
-        // Who has which name is told to members only, and nothing is looked up for a channel that is not there.
+        // Only members may resolve names, and nothing is looked up for a channel that does not exist.
         let (mut granted, _) = self.readable(&send.group, &send.channel, by).await?;
         let app = &self.member.who.app;
         let mut unquotable = None;
@@ -104,8 +104,8 @@ impl Requests {
         Ok((Some(Box::new(qualities)), unquotable))
     }
 
-    /// Who may be meant by the mentions of a message: whoever is there when this is asked, as a version of the group; 0 if that is
-    /// not known. Only for a member of the group.
+    /// The current group version, which determines the members that `mentions` apply to; 0 if there are no mentions or it is
+    /// unknown. The caller must have checked the user's membership.
     pub(super) async fn as_of(
         &self,
         group: &GroupId,
@@ -118,14 +118,14 @@ impl Requests {
         }
         match directory.version(&self.member.who.app, group, by).await {
             Ok(version) => Ok(version),
-            // The message is not held up: whoever came a moment ago may then not find it among their mentions.
+            // Do not fail the message. Members that have just joined may then miss it in their mentions.
             Err(refused) if refused.code == Code::Unavailable => Ok(0),
             Err(refused) => Err(refused),
         }
     }
 
-    /// The channel of a message that a send quotes, if its sender is in it. Management says so, and the channel's shard only
-    /// where that does not answer: one that is away holds no quote up.
+    /// Resolves a quoted channel, if the sender may access it. Management decides, and the channel's shard is only the fallback, so
+    /// that an outage of either does not block the quote.
     async fn quotable(
         &self,
         send: &message::Send,
@@ -142,7 +142,7 @@ impl Requests {
         if !private {
             return Ok(info);
         }
-        // Whoever may not read the other channel does not learn by this that it exists.
+        // A sender without access must not learn that the quoted channel exists.
         let soon = by.at_most(SOON);
         match directory
             .accessible(who, &send.group, vec![channel.clone()], soon)

@@ -16,7 +16,7 @@ use crate::live::channels::Typing;
 use crate::refused::Refused;
 use crate::upstream::Deadline;
 
-/// A shard that passes a signal on, and the users it names there.
+/// A shard that relays a signal, and the recipients named on it.
 type Recipients = (ShardId, Vec<UserNumber>);
 
 carry_out! {
@@ -41,7 +41,7 @@ impl Requests {
         } = signal;
         let directory = &self.context.directory;
         let who = &self.member.who;
-        // Who has which name, and which channels there are, is told to members only.
+        // Only members may resolve user names, or learn which channels exist.
         let (mut granted, info) = match &channel {
             Some(channel) => {
                 let (granted, info) = self.readable(&group, channel, by).await?;
@@ -56,7 +56,7 @@ impl Requests {
             None => {
                 let asked = directory.members_among(&who.app, &group, numbers, by);
                 let (version, members) = asked.await?;
-                // A shard that knows no groups cannot say that a grant is old.
+                // Session shards hold no fences, so they cannot detect a stale grant.
                 granted = directory.grant_since(who, &group, version, by).await?;
                 self.session_shards(&users, &members, by).await?
             }
@@ -140,8 +140,8 @@ impl Requests {
         Ok(shards.into_iter().map(|shard| (shard, users.to_vec())).collect())
     }
 
-    /// The session shards of users, which know where they are online. In a cluster from before there were any, users hear
-    /// what goes to channels that they are subscribed to.
+    /// The session shards of `users`, which know where they are online. In a cluster without session shards, the signal goes to
+    /// the message shards, and reaches the users through their subscriptions.
     async fn session_shards(
         &self,
         users: &[UserId],
@@ -157,7 +157,7 @@ impl Requests {
         Ok(shards.into_iter().collect())
     }
 
-    /// Has one shard pass a signal on. Repeated, it is the same signal: sessions hear it once.
+    /// Sends a signal to one shard. Retries keep its id, so sessions deduplicate it.
     async fn pass(
         &self,
         shard: ShardId,

@@ -23,16 +23,16 @@ use crate::live::member::Reserved;
 use crate::refused::Refused;
 use crate::upstream::{Deadline, PageAsk};
 
-/// Where a time stamp lies in a log.
+/// The position of a timestamp in a log.
 #[derive(Debug, Clone, Copy)]
 struct Located {
-    /// The last entry that is not later; seq 0 if there is none.
+    /// The last entry at or before the timestamp; seq 0 if there is none.
     position: Position,
-    /// Its time stamp.
+    /// That entry's timestamp.
     ts: Ts,
     /// The end of the log, if it was read.
     log: Option<Position>,
-    /// The stamp is later than all of the log.
+    /// The timestamp is later than every entry of the log.
     ahead: bool,
 }
 
@@ -64,12 +64,12 @@ impl Requests {
         }
     }
 
-    /// Its places were taken apart before it comes here.
+    /// Not called in practice: the session splits a resume into one subscribe per position.
     async fn resumed(&self, resume: Resume) -> Result<Answer, Refused> {
         Ok(done(resume.request))
     }
 
-    /// Begins the deliveries of a channel.
+    /// Subscribes to a channel. Deliveries start once the response is written.
     pub async fn subscribe(
         &self,
         id: RequestId,
@@ -81,7 +81,7 @@ impl Requests {
         if begun.is_err()
             && let Some(channel) = reserved
         {
-            // Another request may have begun the same subscription meanwhile, which then goes on.
+            // Frees the slot, unless a concurrent request has started the same subscription.
             self.member.ended(&channel);
         }
         begun
@@ -99,7 +99,7 @@ impl Requests {
         let KnownChannel { info, private, .. } = known;
         let (mut located, mut log, mut judged) = (None, None, None);
         if private {
-            // Its feed opens while its shard says whether the user gets in.
+            // Open the feed while the shard checks the user's access.
             self.context.live.channels.follow(&info);
             judged = Some(self.let_in(&info, &mut granted, by).await?);
         }
@@ -111,7 +111,7 @@ impl Requests {
             if !self.opened(&channel, by).await? {
                 continue;
             }
-            // Before anything that depends on the channel: whoever does not get in is not told that it exists.
+            // Check access before any other channel-specific error, which would reveal that the channel exists.
             if channel.is_private() && judged.is_none() {
                 judged = Some(self.let_in(&info, &mut granted, by).await?);
             }
@@ -134,7 +134,7 @@ impl Requests {
                 position: located.map_or(place.position, |located| located.position),
                 located: located.is_some(),
                 log: log.or(located.and_then(|located| located.log)),
-                // What a shard said of a channel that has become public since is no part of the right.
+                // The shard's access check is irrelevant if the channel has become public since.
                 judged: judged.filter(|_| channel.is_private()),
             };
             match channel.subscribe(ask, options) {
@@ -166,7 +166,7 @@ impl Requests {
         }
     }
 
-    /// Waits until the channel's feed is open; `false` if it is to be followed anew, as its shard did not know it.
+    /// Waits until the channel's feed is open; `false` if the caller should follow it again, because its shard did not know it.
     async fn opened(&self, channel: &Channel, by: Deadline) -> Result<bool, Refused> {
         match channel.opened(by).await {
             Some(Opening::Open) => return Ok(true),
@@ -183,7 +183,7 @@ impl Requests {
         }
     }
 
-    /// Makes ready for another attempt at a subscription.
+    /// Prepares another attempt after the fan-out has refused a subscription.
     async fn prepare(
         &self,
         error: SubscribeError,
@@ -205,15 +205,14 @@ impl Requests {
                     )),
                 }
             }
-            // Either nothing was read yet, or the log that was is of another epoch than the feed,
-            // which is about to follow.
+            // Either the head has not been read yet, or its epoch differs from that of the feed, which is about to catch up.
             SubscribeError::HeadNeeded | SubscribeError::NotOpen => Ok(()),
-            // The shard is asked with the next attempt.
+            // The next attempt checks access at the shard.
             SubscribeError::AccessNeeded => Ok(()),
         }
     }
 
-    /// The end of the log.
+    /// Reads the head of the log.
     async fn head(
         &self,
         channel: &Channel,
@@ -229,7 +228,7 @@ impl Requests {
         })
     }
 
-    /// Finds the last entry with this time stamp or an earlier one: in the ring, or in the log.
+    /// Finds the last entry at or before `ts`: in the hot ring if possible, otherwise in the log.
     async fn locate(
         &self,
         channel: &Channel,

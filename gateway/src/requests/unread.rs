@@ -50,7 +50,7 @@ impl Requests {
             name: Some((mark.group.clone(), mark.channel.clone())),
         };
         if !mark.back {
-            // Nothing is lost if they do not hear it: they are told again when it is stored.
+            // Best effort: the user's other devices are notified again once the position is stored.
             let told = DeviceRead {
                 user: who.number,
                 group: mark.group.clone(),
@@ -103,7 +103,7 @@ impl Requests {
         Err(Refused::new(Code::TargetUnknown, text))
     }
 
-    /// Refuses a place that a log does not have.
+    /// Refuses a position that is beyond the log's head, or in another epoch.
     pub(super) async fn is_place(
         &self,
         info: &ChannelInfo,
@@ -127,7 +127,7 @@ impl Requests {
         loop {
             match self.unread(&read, by).await {
                 Ok(Some(unread)) => return Ok(Message::from(unread).into()),
-                // What is closed to the user or gone is not among the channels the next time; the log of a new one is there.
+                // Retry: by then an inaccessible or deleted channel is no longer listed, and a new channel's log exists.
                 Ok(None) if !by.passed() => by.wait(ELECTION_WAIT).await,
                 Ok(None) => return Err(Refused::unavailable("a channel of the group is being created")),
                 Err(refused) => self.after(refused, by).await?,
@@ -135,7 +135,7 @@ impl Requests {
         }
     }
 
-    /// What is unread in a page of a group's channels; `None` if a channel of it is not there.
+    /// The unread counts of a page of a group's channels; `None` if a shard did not count one of them.
     async fn unread(&self, read: &ReadUnread, by: Deadline) -> Result<Option<Unread>, Refused> {
         let (membership, more) = self.channels_of(&read.group, read.after.clone(), by).await?;
         let groups = [membership];
@@ -164,7 +164,7 @@ impl Requests {
         }))
     }
 
-    /// A page of the channels of a group that let the user in, and whether there are more.
+    /// A page of a group's channels that the user may access, and whether there are more.
     pub(super) async fn channels_of(
         &self,
         group: &GroupId,
@@ -226,7 +226,7 @@ impl Requests {
     }
 }
 
-/// Up to where the user has read a channel, the one at a place of the question: by itself, or with everything.
+/// The user's read position in the channel at index `number` of `reads`, taking a `MarkAllRead` into account.
 pub(super) fn read_up_to(reads: &UserReads, number: usize, unread: &ChannelUnread) -> Read {
     let read = reads.channels.get(number).and_then(|read| read.read);
     let held = read.unwrap_or_default();

@@ -13,10 +13,10 @@ use crate::limits::{
     SETTING_WRITES_RATE, SIGNALS_RATE, TYPING_RATE,
 };
 
-/// Frame types that ask for nothing but attention: ping, pong, error.
+/// Frame types that carry no request: ping, pong, error.
 const ATTENTION: [u8; 3] = [20, 21, 23];
 
-/// What a session has asked lately. Methods return the milliseconds to read nothing for.
+/// A session's token buckets. `frame` and `request` return the milliseconds for which to stop reading.
 #[derive(Debug, Default)]
 pub(super) struct Budget {
     frames: Bucket,
@@ -35,7 +35,7 @@ struct WriteBuckets {
 }
 
 impl Budget {
-    /// A frame came. Types this version does not know count as asking for attention.
+    /// Charges a received frame. Unknown types are charged like pings.
     pub fn frame(&mut self, now_ms: u64, kind: u8) -> u64 {
         let wait = self.frames.owe(FRAMES_RATE, now_ms, 1);
         let known = throng_protocol::message::Message::kind_name(kind).is_some();
@@ -80,8 +80,8 @@ impl Budget {
         self.places.owe(PLACES_RATE, now_ms, places)
     }
 
-    /// A signal is to be sent. One above its rate is refused, since nobody would hear it in time otherwise: returns
-    /// the milliseconds after which there is room for another.
+    /// Charges a signal. One above its rate is refused, because a delayed signal is useless. The error is the retry delay in
+    /// milliseconds.
     pub fn signal(&mut self, now_ms: u64, signal: &Signal) -> Result<(), u32> {
         let to_few = (1..=FEW_USERS).contains(&signal.users.len());
         let writes = self.writes.get_or_insert_default();
@@ -124,7 +124,7 @@ mod tests {
     #[test]
     fn a_client_that_keeps_the_rules_is_never_held_back() {
         let mut budget = Budget::default();
-        // Comes back with all its subscriptions, twice, then works for an hour.
+        // Resumes all its subscriptions twice, then runs for an hour.
         for _ in 0..2 * SUBSCRIPTIONS_MAX / RESUME_POSITIONS_MAX {
             assert_eq!(budget.request(0, &resume(RESUME_POSITIONS_MAX)), 0);
         }

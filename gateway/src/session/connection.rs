@@ -45,7 +45,7 @@ pub(crate) async fn accept(
     worker: Arc<Worker>,
     link: Arc<dyn Link>,
 ) -> Option<Box<Connection>> {
-    // Times count from the handshake: the control stream must not come late either.
+    // Timeouts run from the handshake, so they also cover the wait for the control stream.
     let clock = context.clock.again();
     let opened_ms = clock.now_ms();
     let opening = link.accept_bi();
@@ -60,7 +60,7 @@ pub(crate) async fn accept(
     };
     let mut writer = FrameWriter::new(send);
     writer.set_priority(CONTROL_PRIORITY);
-    // On the heap: a future that takes it by value holds it twice.
+    // Boxed, because a future that takes it by value would store it twice.
     Some(Box::new(Connection {
         session: ServerSession::new(opened_ms, context.name.clone()),
         flood: context.floods.watch(&link),
@@ -91,18 +91,18 @@ fn close(link: &dyn Link, code: Code, reason: &str) {
 
 /// How a connection ends.
 enum End {
-    /// The client has gone, or the link has failed.
+    /// The client has disconnected, or the link has failed.
     Gone,
     /// The client has finished its control stream.
     Finished,
-    /// An error that closes.
+    /// The edge closes the connection with an error.
     Close { code: Code, reason: String },
 }
 
 /// A client with a control stream.
 pub(crate) struct Connection {
     context: Arc<Context>,
-    /// The session's own: right when it began, and not set since.
+    /// The session's own clock, read when it began and unaffected by later steps of the wall clock.
     clock: Clock,
     link: Arc<dyn Link>,
     reader: FrameReader,
@@ -110,25 +110,25 @@ pub(crate) struct Connection {
     session: ServerSession,
     flood: FloodGuard,
     budget: Budget,
-    /// While there is one, nothing is read: the session is above a rate.
+    /// Backpressure: nothing is read until then, because the session has exceeded a rate.
     pause: Option<Instant>,
     drain: watch::Receiver<Option<DrainNotice>>,
-    /// When the client is told that the edge drains.
+    /// When to send the drain notice.
     tell_drain: Option<Instant>,
     service: watch::Receiver<Service>,
-    /// When the client is told whether the edge serves.
+    /// When to send the availability notice.
     tell_service: Option<Instant>,
     /// Allocated only while a request is in flight.
     work: Option<Box<Work>>,
-    /// There is one once the session is open.
+    /// Set once the session is open.
     requests: Option<Requests>,
     /// The key that signed the token of the open session.
     key: Option<KeyWatch>,
-    /// Frames of which some may be written in part: nothing else is written before them.
+    /// Frames that may be partly written, and so must precede any others.
     unwritten: Vec<Bytes>,
-    /// Channels whose deliveries begin when what is to be written is written.
+    /// Channels whose deliveries start after the next flush.
     attaching: Attaching,
-    /// The user is online when what is to be written is written: nothing is for a client before its welcome.
+    /// Register with presence after the next flush, so that no event precedes the `Welcome`.
     appears: bool,
     worker: Arc<Worker>,
 }
@@ -138,7 +138,7 @@ impl Connection {
     ///
     /// Every client has this future, so its rare states are boxed.
     pub async fn serve(mut self: Box<Self>) {
-        // An edge that drains takes nobody new.
+        // Notice a drain that began before this connection.
         self.drain.mark_changed();
         let end = loop {
             match self.turn().await {
@@ -160,7 +160,7 @@ impl Connection {
         }
     }
 
-    /// Writes what is to be written, then takes in the next thing that happens.
+    /// Flushes pending frames, then waits for the next event and handles it.
     async fn turn(&mut self) -> Result<(), End> {
         self.events()?;
         self.flush().await?;
@@ -191,7 +191,7 @@ impl Connection {
                 Told::Revoked(revocation) => self.session.close(Code::TokenInvalid, revocation.text()),
             },
             Ok(()) = self.drain.changed() => self.draining(),
-            // All clients at once would answer, or leave, at once.
+            // Add jitter, or all clients would react or reconnect at once.
             Ok(()) = self.service.changed() => {
                 let sessions = self.context.metrics.sessions.get();
                 let spread = spread_over(sessions).mul_f64(rand::random());
@@ -202,7 +202,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Takes in a step of the control stream, and the frames that have come with it.
+    /// Handles one step of the control stream, and the frames that have arrived with it.
     fn steps(&mut self, first: Result<Step, FrameReadError>) -> Result<(), End> {
         self.step(first)?;
         for _ in 1..TURN_STEPS_MAX {
@@ -218,7 +218,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Takes in an outcome. Acks of the core come in crowds, so those that are there with one share its write.
+    /// Handles an outcome. The core's acks arrive in bursts, so those that are ready share one write.
     fn outcomes(&mut self, first: Outcome) {
         let mut next = Some(first);
         while let Some(outcome) = next {
@@ -275,7 +275,7 @@ impl Connection {
         }
     }
 
-    /// Reads nothing for a time.
+    /// Applies backpressure: stops reading for `wait_ms`.
     fn hold_back(&mut self, wait_ms: u64) {
         if wait_ms > 0 {
             self.context.metrics.held_back.inc();
@@ -327,7 +327,7 @@ impl Connection {
         Some(Arc::clone(&requests.member.watch))
     }
 
-    /// Does what the machine says.
+    /// Executes the pending events of the session state machine.
     fn events(&mut self) -> Result<(), End> {
         while let Some(event) = self.session.poll_event() {
             match event {
@@ -357,7 +357,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Writes all frames of the machine.
+    /// Writes all pending frames, then starts the presence and deliveries that waited for them.
     async fn flush(&mut self) -> Result<(), End> {
         loop {
             self.unwritten = std::iter::from_fn(|| self.session.poll_transmit()).collect();
@@ -382,15 +382,15 @@ impl Connection {
         Ok(())
     }
 
-    /// Writes what is unwritten; a client that does not read it in time is given up.
+    /// Waits until `unwritten` is written. A client that does not read it in time is disconnected.
     async fn write(&mut self) -> Result<(), End> {
         loop {
-            // Only a closed session has no next wake-up, and it is not written to here.
+            // Only a closed session has no timeout, and this is not called for one.
             let (at_ms, reason) = self.session.poll_timeout().unwrap_or((0, Reason::Idle));
             let until = self.clock.instant(at_ms);
             let watch = self.watch();
             tokio::select! {
-                // Begun again after the other events, with the same frames.
+                // Cancel-safe: after another event, the write resumes with the remaining frames.
                 written = self.writer.write(&mut self.unwritten) => {
                     return written.map_err(|_| End::Gone);
                 }
@@ -525,7 +525,7 @@ impl Connection {
         self.session.service(&self.service.borrow_and_update());
     }
 
-    /// The edge drains. Clients with a session are told one after the other: they go to other edges at once.
+    /// Schedules the drain notice. Open sessions get it after a random delay, because their clients reconnect elsewhere at once.
     fn draining(&mut self) {
         let spread = self
             .drain
@@ -553,7 +553,7 @@ impl Connection {
             .drain(self.clock.now_ms(), left_ms, notice.reason, edges);
     }
 
-    /// Gives the last frames a moment to arrive: closing throws away what is on its way.
+    /// Gives the last frames time to arrive, because closing the connection discards data in flight.
     async fn farewell(&mut self) {
         let mut frames = std::mem::take(&mut self.unwritten);
         frames.extend(std::iter::from_fn(|| self.session.poll_transmit()));
@@ -563,7 +563,7 @@ impl Connection {
         let last = async {
             if self.writer.write(&mut frames).await.is_ok() {
                 self.writer.finish();
-                // Either way there is nothing more to wait for.
+                // Success or failure, there is nothing more to wait for.
                 let _ = self.writer.stopped().await;
             }
         };
@@ -579,7 +579,7 @@ async fn next_outcome(work: &mut Option<Box<Work>>) -> Outcome {
     }
 }
 
-/// Returns when the client is to hear something of its list; never before the session is open.
+/// Waits for the next notification of the session's watch; never returns before the session is open.
 async fn news(watch: Option<Arc<Watch>>) -> Told {
     match watch {
         Some(watch) => watch.next().await,
@@ -610,7 +610,7 @@ async fn revoked(key: &mut Option<KeyWatch>) {
     }
 }
 
-/// Waits for a moment, or for ever.
+/// Sleeps until `moment`; never returns for `None`.
 fn at(moment: Option<Instant>) -> impl Future<Output = ()> {
     match moment {
         Some(moment) => sleep_until(moment).left_future(),

@@ -30,7 +30,7 @@ use crate::upstream::{Deadline, PageAsk, jittered};
 use queue::Queue;
 use signals::Signals;
 
-/// What a session has to be handed, and the streams it goes to.
+/// A session's pending deliveries and outgoing streams.
 #[derive(Debug)]
 pub(crate) struct Egress {
     context: Arc<Context>,
@@ -39,22 +39,22 @@ pub(crate) struct Egress {
     seat: Seat,
     member: Weak<Member>,
     me: Weak<Self>,
-    /// Channels with something to take.
+    /// Channels with pending deliveries.
     queue: Mutex<Queue>,
-    /// It is on the list of those to be served.
+    /// Whether the session is in its worker's queue.
     listed: AtomicBool,
     lanes: Mutex<[Lane; LIVE_LANES as usize]>,
     /// Allocated by the first catch-up.
     bulk: Mutex<Option<Box<Bulk>>>,
     signals: Mutex<Option<Box<Signals>>>,
-    /// Nothing is delivered any more.
+    /// Set when all deliveries have ended.
     stopped: AtomicBool,
 }
 
 #[derive(Debug, Default)]
 struct Lane {
     stream: Option<FrameWriter>,
-    /// Its stream is with a task that waits for the client; channels wait here for that task.
+    /// A task owns the stream and waits for the client. Meanwhile channels queue in `backlog`.
     busy: bool,
     backlog: Queue,
 }
@@ -62,7 +62,7 @@ struct Lane {
 #[derive(Debug, Default)]
 struct Bulk {
     stream: Option<FrameWriter>,
-    /// A task reads pages.
+    /// A task is reading pages.
     busy: bool,
     queue: Queue,
 }
@@ -99,7 +99,7 @@ impl Egress {
         self.stopped.load(Ordering::Acquire)
     }
 
-    /// Hands over what the client takes at once, of all channels that have noted something for it.
+    /// Writes the pending frames of all queued channels, without blocking.
     pub fn deliver(&self) {
         self.listed.store(false, Ordering::Release);
         while !self.is_stopped() {
@@ -118,7 +118,7 @@ impl Egress {
         }
     }
 
-    /// Puts frames on a channel's lane; a task waits for the client if it does not take them at once.
+    /// Writes frames to a channel's lane. If that would block, or the lane is not open yet, a task takes over.
     fn write(&self, channel: &Arc<Channel>, mut frames: Frames, more: bool) {
         let mut lanes = self.lanes.lock();
         let Some((number, lane)) = lane_of(&mut *lanes, channel) else {
@@ -142,7 +142,7 @@ impl Egress {
         }
     }
 
-    /// What is to be written of what a channel had, and whether there is more.
+    /// The frames to write for a `Take`, and whether more are pending. Starts a catch-up if the session is behind the ring.
     fn frames(&self, channel: &Arc<Channel>, take: Take) -> Option<(Frames, bool)> {
         match take {
             Take::Nothing => None,
@@ -166,7 +166,7 @@ impl Egress {
         }
     }
 
-    /// Writes to a lane while it has to be waited for its client.
+    /// The task of a blocked lane: writes `frames`, and then the backlog until it is empty.
     async fn wait(self: Arc<Self>, number: usize, mut stream: Option<FrameWriter>, mut frames: Frames) {
         loop {
             let written = async {
@@ -196,7 +196,7 @@ impl Egress {
         }
     }
 
-    /// The channel whose turn it is on a busy lane; gives the stream back when there is none.
+    /// The next channel in a busy lane's backlog. If there is none, returns the stream to the lane.
     fn next(&self, number: usize, stream: &mut Option<FrameWriter>) -> Option<Arc<Channel>> {
         let mut lanes = self.lanes.lock();
         let lane = lanes.get_mut(number)?;
@@ -213,13 +213,13 @@ impl Egress {
         }
     }
 
-    /// The link is of no use: a client that stops its lanes cannot be delivered to.
+    /// Closes the connection after a write error: a client that stops its lanes cannot receive deliveries.
     fn fail(&self, error: &WriteError) {
         self.stop();
         self.link.close(CLOSE_NORMAL, &error.to_string());
     }
 
-    /// Serves a channel from pages until its ring has what the session lacks.
+    /// Serves a channel from pages until the session's cursor is back in the hot ring.
     fn catch_up(&self, channel: &Arc<Channel>) {
         let mut bulk = self.bulk();
         bulk.queue.push(channel);
@@ -294,7 +294,7 @@ impl Egress {
         let page = page?;
         self.context.metrics.catch_up_pages.inc();
         if page.epoch != epoch || (page.entries.is_empty() && page.prev <= from) {
-            // The feed is about to say that the log was rebuilt.
+            // The feed is about to report that the log was rebuilt.
             return Err(Refused::unavailable("the page is not contiguous with the ring"));
         }
         let Some(member) = self.member.upgrade() else {
@@ -319,7 +319,7 @@ impl Egress {
                 if let Some(allowance) = allowance {
                     allowance.debit(total(&frames));
                 }
-                // Nothing is left of what the session lacked: the ring goes on, or says that it is over.
+                // Without frames, the ring takes over: it continues the subscription or ends it.
                 Ok((!frames.is_empty()).then_some(frames))
             }
         }
@@ -382,7 +382,7 @@ impl Sink for Egress {
     }
 }
 
-/// A channel's live deliveries all come on one lane.
+/// A channel's lane. All its live deliveries use the same one, which keeps them in order.
 fn lane_of<'a>(lanes: &'a mut [Lane], channel: &Channel) -> Option<(usize, &'a mut Lane)> {
     let number = usize::try_from(channel.info().number.0 % u64::from(LIVE_LANES)).ok()?;
     Some((number, lanes.get_mut(number)?))
@@ -392,7 +392,7 @@ fn total(frames: &[Bytes]) -> u64 {
     frames.iter().map(|frame| frame.len() as u64).sum()
 }
 
-/// The stream, opened at its first use: its first byte says what it is for.
+/// Opens the stream on first use, and writes its type as the first byte.
 async fn opened<'a>(
     stream: &'a mut Option<FrameWriter>,
     link: &dyn Link,

@@ -17,7 +17,7 @@ use throng_transport::Link;
 
 use crate::limits::{FLOOD_INTERVAL, FLOOD_SIGNALS_MAX};
 
-/// All connections that are watched.
+/// The connections that are monitored for floods.
 #[derive(Debug, Default)]
 pub(crate) struct Floods {
     watched: Mutex<Watched>,
@@ -33,7 +33,7 @@ struct Watched {
 struct Entry {
     link: Weak<dyn Link>,
     flooded: Arc<Alarm>,
-    /// What the counter said last.
+    /// The counter's value at the last sample.
     seen: u64,
 }
 
@@ -44,7 +44,7 @@ struct Alarm {
     waker: AtomicWaker,
 }
 
-/// Connections looked at under one lock: a fraction of a millisecond.
+/// Connections sampled while the lock is held once: a fraction of a millisecond.
 const LOOKED_AT: usize = 256;
 
 impl Floods {
@@ -68,7 +68,7 @@ impl Floods {
         }
     }
 
-    /// Looks at all connections again and again.
+    /// Samples all connections periodically, until dropped.
     pub async fn keep_watch(&self) {
         loop {
             tokio::time::sleep(FLOOD_INTERVAL).await;
@@ -83,8 +83,8 @@ impl Floods {
         }
     }
 
-    /// Looks at some connections from this one on; where to go on. Whoever comes or goes meanwhile waits for
-    /// some of them at most, and the clients of its thread with it.
+    /// Samples one batch of connections from id `first`, and returns the next id. Batches bound how long a connect or disconnect
+    /// blocks its worker thread on the lock.
     fn look_at_some(&self, first: u64) -> Option<u64> {
         let mut watched = self.watched.lock();
         let mut last = None;
@@ -104,7 +104,7 @@ impl Floods {
     }
 }
 
-/// Watches a connection while it lives.
+/// Keeps a connection monitored until it is dropped.
 #[derive(Debug)]
 pub(crate) struct FloodGuard {
     floods: Arc<Floods>,

@@ -21,11 +21,11 @@ use crate::requests::{Answer, Requests};
 
 type SendKey = (GroupId, ChannelId);
 
-/// What has come of something in flight.
+/// The result of an in-flight operation.
 pub(super) enum Outcome {
-    /// A client was admitted or refused.
+    /// Authentication has succeeded or failed.
     Authenticated(Result<Box<Arrived>, Refused>),
-    /// A request, or one place of a resume, is done.
+    /// A request, or one position of a resume, has completed.
     Answered {
         request: RequestId,
         part: Part,
@@ -33,12 +33,12 @@ pub(super) enum Outcome {
     },
 }
 
-/// What else waits for an outcome.
+/// The follow-up work that waits for an outcome.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Part {
-    /// Nothing.
+    /// None: the request is independent.
     Whole,
-    /// The next send into the channel.
+    /// The next send or change to the channel.
     Send(SendKey),
     /// The rest of a resume.
     Place,
@@ -48,13 +48,13 @@ pub(super) enum Part {
 #[derive(Default)]
 pub(super) struct Work {
     running: FuturesUnordered<BoxFuture<'static, Outcome>>,
-    /// Sends and changes that wait for the one before them in the same channel; an entry means one runs.
+    /// Sends and changes queued behind a running one, by channel. An entry exists while one is running.
     sends: HashMap<SendKey, VecDeque<ServerRequest>>,
-    /// Bytes of the bodies of those that wait.
+    /// The payload bytes of the queued sends and changes.
     sends_bytes: usize,
     places: VecDeque<(RequestId, Place, SubscribeOptions)>,
     places_running: usize,
-    /// Places left of each resume.
+    /// The number of unfinished positions of each resume.
     resumes: HashMap<RequestId, usize>,
 }
 
@@ -63,12 +63,12 @@ impl Work {
         self.running.is_empty()
     }
 
-    /// Runs something that is no request.
+    /// Adds a future, bypassing the ordering of requests.
     pub fn run(&mut self, future: BoxFuture<'static, Outcome>) {
         self.running.push(future);
     }
 
-    /// Starts a request, or lets it wait for its turn.
+    /// Starts or queues a request.
     pub fn start(&mut self, requests: &Requests, request: ServerRequest) {
         match request {
             request @ (ServerRequest::Send(_) | ServerRequest::Change(_)) => self.write(requests, request),
@@ -85,7 +85,7 @@ impl Work {
         }
     }
 
-    /// Starts what writes into a channel, or lets it wait for what came before it.
+    /// Starts a send or change, or queues it behind the running one for its channel.
     fn write(&mut self, requests: &Requests, request: ServerRequest) {
         let Some((key, bytes)) = writes(&request) else {
             return;
@@ -106,8 +106,7 @@ impl Work {
         }
     }
 
-    /// What has come of the next thing that is done; pending for ever while nothing runs. After an
-    /// answer, [`Self::after`] must be called. Cancel-safe.
+    /// Waits for the next outcome; never returns while nothing runs. Call [`Self::after`] for each [`Outcome::Answered`]. Cancel-safe.
     pub async fn next(&mut self) -> Outcome {
         match self.running.next().await {
             Some(outcome) => outcome,
@@ -115,7 +114,7 @@ impl Work {
         }
     }
 
-    /// Starts what has waited for an answer. Tells whether that was the last place of a resume.
+    /// Starts the work that waited for an outcome. Returns whether that outcome completed a resume.
     pub fn after(&mut self, requests: &Requests, request: RequestId, part: Part) -> bool {
         match part {
             Part::Whole => false,
@@ -156,7 +155,7 @@ impl Work {
             Ok(admitted) => admitted,
             Err(refused) => return self.run(Box::pin(std::future::ready(answered(Err(refused))))),
         };
-        // What was read last is reported by a client that is about to close, and does not wait for the answer.
+        // A client reports its last read position just before it disconnects, so this request must outlive the session.
         let outlives_client = matches!(request, ServerRequest::MarkRead(_));
         let work = request.carry_out_by(requests.clone());
         self.running.push(match outlives_client {
@@ -196,7 +195,7 @@ impl Work {
     }
 }
 
-/// The channel that a request writes into, and the bytes it brings.
+/// The channel of a send or change, and its payload bytes.
 fn writes(request: &ServerRequest) -> Option<(SendKey, usize)> {
     match request {
         ServerRequest::Send(m) => Some((

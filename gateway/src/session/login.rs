@@ -35,7 +35,7 @@ pub(super) async fn arrive(
     let parsed = Token::read(token)?;
     check_served(&context.settings.borrow(), &parsed.app)?;
     let claimed = caches.auth.claimed_without_keys(&parsed);
-    // Where the keys have to be asked for, the user and the rate limits are read meanwhile.
+    // If the keys must be fetched, look up the user and the rate limits concurrently.
     let early = async {
         Ok::<_, Refused>(match claimed {
             Some((app, user)) => {

@@ -7,18 +7,18 @@ use tokio::time::{Duration, Instant};
 
 use crate::limits::{LEAVING_PER_SECOND, SERVICE_SPREAD, SERVICE_SPREAD_SESSIONS};
 
-/// What clients are told when the edge drains.
+/// The notice that clients get when the edge drains.
 #[derive(Debug, Clone)]
 pub(crate) struct DrainNotice {
     pub until: Instant,
-    /// How long it takes until all of them are told.
+    /// The time over which the notices are spread.
     pub spread: Duration,
     pub reason: String,
     pub edges: Arc<[String]>,
 }
 
 impl DrainNotice {
-    /// For so many clients of an edge that stops within a time. The last to be told have half of it left.
+    /// The notice for a drain that ends after `within`. Even the last client to be notified has half of that time left.
     pub fn new(clients: usize, within: Duration, edges: Arc<[String]>) -> Self {
         let clients = u32::try_from(clients).unwrap_or(u32::MAX);
         let in_turn = Duration::from_secs(1).mul_f64(f64::from(clients) / f64::from(LEAVING_PER_SECOND));
@@ -31,7 +31,7 @@ impl DrainNotice {
     }
 }
 
-/// What clients take for granted until they are told otherwise.
+/// The availability that clients assume until they get a notice.
 pub(crate) fn initial_service() -> Service {
     Service {
         serves: true,
@@ -40,7 +40,7 @@ pub(crate) fn initial_service() -> Service {
     }
 }
 
-/// How long it takes to tell so many sessions, one after the other.
+/// The time over which an availability notice is spread for this number of sessions.
 pub(super) fn spread_over(sessions: i64) -> Duration {
     let sessions = u32::try_from(sessions).unwrap_or(0).min(SERVICE_SPREAD_SESSIONS);
     SERVICE_SPREAD * sessions / SERVICE_SPREAD_SESSIONS

@@ -25,12 +25,10 @@ use crate::live::member::Sink;
 use lateness::Lateness;
 use signals::{Passing, Signals};
 
-/// Sessions served before others on the thread have a turn: what they wrote is sent then, in one batch,
-/// while it is still in the processor's cache.
+/// Sessions served before the loop yields. Their packets are then sent in one batch, while they are still in the CPU cache.
 const STEP: usize = 32;
 
-/// Who has something to take. Each channel and session is in it once: bounded by those there are. Signals are bounded
-/// by the room they take.
+/// A worker's pending work. Each channel and session is queued at most once, which bounds their queues. Signals have their own limit.
 #[derive(Debug, Default)]
 struct Waiting {
     channels: VecDeque<(Arc<Channel>, Lateness)>,
@@ -38,17 +36,17 @@ struct Waiting {
     signals: Signals<Hearers>,
 }
 
-/// Who is still to be told of a signal.
+/// The remaining recipients of a signal.
 #[derive(Debug)]
 enum Hearers {
-    /// Subscribers of a channel, from a session on.
+    /// The subscribers of a channel, starting at this session.
     Of(Arc<Channel>, SessionId),
-    /// These sessions.
+    /// An explicit list of sessions.
     These(Vec<Arc<dyn Sink>>),
 }
 
 impl Hearers {
-    /// The room they take where they wait.
+    /// The signal's cost in the queue.
     fn room(&self) -> usize {
         match self {
             Self::Of(..) => 1,
@@ -67,13 +65,13 @@ impl Waiting {
 #[derive(Debug)]
 pub(crate) struct Rounds {
     worker: WorkerNumber,
-    /// It is the only worker.
+    /// Whether this is the edge's only worker.
     alone: bool,
     waiting: Mutex<Waiting>,
     notify: Notify,
 }
 
-/// A channel's round that is under way.
+/// A channel's round in progress.
 #[derive(Debug)]
 struct Round {
     channel: Arc<Channel>,
@@ -91,8 +89,8 @@ impl Rounds {
         }
     }
 
-    /// For frames that a round of this worker hands out. Whoever comes for more by itself gets what all share: a copy
-    /// for one session alone is dearer than a count.
+    /// The frame copies for a new round. Sessions that take frames outside a round use the shared ones: for a single session, a copy
+    /// costs more than the reference count.
     fn copies(&self) -> Copies {
         match self.alone {
             true => Copies::shared(),
@@ -100,23 +98,23 @@ impl Rounds {
         }
     }
 
-    /// Begins a round of a channel that has none.
+    /// Queues a round for a channel. The caller ensures that it has none on this worker.
     pub(super) fn begin(&self, channel: &Arc<Channel>) {
         let round = (Arc::clone(channel), Lateness::new(Instant::now()));
         self.add(|waiting| waiting.channels.push_back(round));
     }
 
-    /// Adds a session that is not on the list.
+    /// Queues a session. The caller ensures that it is not queued yet.
     pub(super) fn push(&self, egress: Arc<Egress>) {
         self.add(|waiting| waiting.sessions.push_back(egress));
     }
 
-    /// Begins to tell a signal of a channel. Returns how many were dropped for it.
+    /// Queues a signal for a channel's subscribers. Returns how many signals were dropped to make room.
     pub(super) fn signal(&self, channel: &Arc<Channel>, signal: &Arc<Signal>) -> u64 {
         self.pass(Hearers::Of(Arc::clone(channel), SessionId(0)), signal)
     }
 
-    /// Begins to tell some sessions of a signal. Returns how many were dropped for it.
+    /// Queues a signal for some sessions. Returns how many signals were dropped to make room.
     pub(super) fn signal_to(&self, sessions: Vec<Arc<dyn Sink>>, signal: &Arc<Signal>) -> u64 {
         self.pass(Hearers::These(sessions), signal)
     }
@@ -138,7 +136,7 @@ impl Rounds {
         added
     }
 
-    /// Serves whoever has something to take, for ever.
+    /// Runs the delivery loop until dropped.
     pub async fn run(&self) {
         let mut rounds = VecDeque::new();
         let mut sessions = VecDeque::new();
@@ -164,7 +162,7 @@ impl Rounds {
         }
     }
 
-    /// Takes over what waits, and the signal whose turn it is.
+    /// Moves newly queued rounds and sessions into the loop's own queues, and pops the next signal.
     fn gather(
         &self,
         rounds: &mut VecDeque<Round>,
@@ -181,7 +179,7 @@ impl Rounds {
     }
 }
 
-/// What a step works with; kept for the room it has.
+/// Scratch buffers, reused between steps to avoid allocations.
 #[derive(Debug, Default)]
 struct Step {
     due: Vec<Due>,
@@ -190,7 +188,7 @@ struct Step {
 }
 
 impl Step {
-    /// Serves some sessions of a round; whether it goes on.
+    /// Serves the next sessions of a round. Returns whether the round continues.
     fn take(&mut self, worker: WorkerNumber, round: &mut Round) -> bool {
         let Round {
             channel,
@@ -213,7 +211,7 @@ impl Step {
         goes_on
     }
 
-    /// Tells some sessions of a signal; what is left of it.
+    /// Sends a signal to its next recipients. Returns it if any remain.
     fn tell(&mut self, worker: WorkerNumber, passing: Passing<Hearers>) -> Option<Passing<Hearers>> {
         let Passing { to, signal, .. } = passing;
         let left = match to {

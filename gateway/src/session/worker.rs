@@ -7,21 +7,19 @@ use throng_fanout::WorkerNumber;
 
 use super::rounds::Rounds;
 
-/// What the clients of a worker share.
+/// The shared state of one worker's sessions.
 #[derive(Debug)]
 pub(crate) struct Worker {
-    /// Which one of the edge's.
     pub number: WorkerNumber,
-    /// Serves what is delivered to them.
+    /// The worker's delivery loop.
     pub rounds: Rounds,
-    /// How many they are.
+    /// The worker's open connections.
     pub connections: Gauge,
-    /// What they were sent.
     pub delivered: Delivered,
 }
 
 impl Worker {
-    /// One worker of `count`.
+    /// Creates one of `count` workers.
     pub fn new(number: WorkerNumber, count: usize, connections: Gauge) -> Self {
         Self {
             number,
@@ -32,8 +30,8 @@ impl Worker {
     }
 }
 
-/// What a worker has written to live lanes. Counted by each for itself, and added up when somebody asks:
-/// a delivery touches nothing that other threads write to as often.
+/// A worker's counters of writes to live lanes. They are summed only for metrics, so that deliveries do not contend on a cache line
+/// with other threads.
 #[derive(Debug, Default)]
 pub(crate) struct Delivered {
     pub frames: AtomicU64,

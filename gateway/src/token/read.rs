@@ -15,30 +15,27 @@ use throng_protocol::ids::{AppId, NameError, UserId};
 use super::invalid;
 use crate::refused::Refused;
 
-/// A token as it is written. Nothing of it is verified.
+/// A parsed but unverified token.
 #[derive(Debug)]
 pub(crate) struct Token<'a> {
-    /// Header and claims as they are signed.
+    /// The signing input: the encoded header and claims.
     pub signed: &'a str,
-    /// The decoded signature. Decoding is strict, so it has only one spelling.
+    /// The decoded signature. Decoding is strict, so it has only one valid encoding.
     pub signature: Vec<u8>,
-    /// The algorithm it names.
     pub alg: String,
-    /// The key it names.
     pub kid: String,
-    /// The app it names.
     pub app: AppId,
-    /// The user it names.
+    /// The `sub` claim.
     pub user: UserId,
-    /// When it was made.
+    /// The time of issue.
     pub iat: Seconds,
-    /// When it ends.
+    /// The expiry time.
     pub exp: Seconds,
-    /// When it begins, if it says so.
+    /// The start of its validity, if given.
     pub nbf: Option<Seconds>,
 }
 
-/// What an edge looks at in a header. A member that is there twice is refused.
+/// The header members that an edge uses. Duplicates of them are refused.
 #[derive(Debug, Deserialize)]
 struct Header {
     #[serde(default, deserialize_with = "present")]
@@ -49,7 +46,7 @@ struct Header {
     crit: Option<Value>,
 }
 
-/// What an edge looks at in claims. A member that is there twice is refused.
+/// The claims that an edge uses. Duplicates of them are refused.
 #[derive(Debug, Deserialize)]
 struct Claims {
     #[serde(default, deserialize_with = "present")]
@@ -64,13 +61,13 @@ struct Claims {
     nbf: Option<Value>,
 }
 
-/// Tells `null` from a member that is not there.
+/// Distinguishes `null` from an absent member.
 fn present<'de, D: Deserializer<'de>>(value: D) -> Result<Option<Value>, D::Error> {
     Value::deserialize(value).map(Some)
 }
 
 impl<'a> Token<'a> {
-    /// Takes a token apart.
+    /// Parses a token without verifying it.
     pub fn read(token: &'a str) -> Result<Self, Refused> {
         let (signed, signature) = signed_part(token)?;
         let (header, claims) = signed.split_once('.').unwrap_or((signed, ""));
@@ -102,7 +99,7 @@ impl<'a> Token<'a> {
     }
 }
 
-/// Header and claims as they are signed, and the signature.
+/// Splits a token into the signing input and the signature.
 fn signed_part(token: &str) -> Result<(&str, &str), Refused> {
     if token.trim() != token {
         let text = "there is white space or a line end before or after the token: remove it";
@@ -127,7 +124,7 @@ fn signed_part(token: &str) -> Result<(&str, &str), Refused> {
     }
 }
 
-/// The bytes of a part.
+/// Decodes one base64url part.
 fn decoded(part: &str, text: &str) -> Result<Vec<u8>, Refused> {
     URL_SAFE_NO_PAD.decode(text).map_err(|_| {
         let foreign = |letter: &char| !letter.is_ascii_alphanumeric() && !['-', '_'].contains(letter);
@@ -141,10 +138,10 @@ fn decoded(part: &str, text: &str) -> Result<Vec<u8>, Refused> {
     })
 }
 
-/// A part that is a JSON object.
+/// Decodes a part that must be a JSON object.
 fn object<T: DeserializeOwned>(part: &str, text: &str) -> Result<T, Refused> {
     let json = decoded(part, text)?;
-    // A list would be read as the members in their order.
+    // serde would also accept an array, as the members in their order.
     if json.trim_ascii_start().first() != Some(&b'{') {
         return Err(invalid(format!("the token's {part} is not a JSON object")));
     }
@@ -173,7 +170,7 @@ fn text(name: &str, value: Option<Value>) -> Result<String, Refused> {
 
 /// A `NumericDate` (RFC 7519, 2): seconds since 1970, maybe with a fraction.
 fn seconds(name: &str, value: Option<Value>) -> Result<Seconds, Refused> {
-    /// In the year 5138, or milliseconds of 1973.
+    /// As seconds this is the year 5138, and as milliseconds 1973, so larger values are most likely milliseconds.
     const MILLISECONDS_FROM: f64 = 1e11;
     let number = match value {
         Some(Value::Number(number)) => number.as_f64().unwrap_or(f64::MAX),
@@ -218,10 +215,10 @@ fn kind(value: &Value) -> &'static str {
     }
 }
 
-/// Letters of a foreign text that are repeated to whoever sent it: a name's worth.
+/// The most characters of client input that an error message echoes: the length of a name.
 const BRIEF: usize = 64;
 
-/// A text from a token as a refusal repeats it.
+/// Truncates and quotes client input for an error message.
 pub(super) fn brief(text: &str) -> String {
     format!("{:?}", cut(text))
 }
@@ -238,18 +235,15 @@ fn cut(text: &str) -> String {
 pub(crate) struct Seconds(f64);
 
 impl Seconds {
-    /// A time of a clock.
     pub fn of_unix_ms(ms: u64) -> Self {
         Self(ms as f64 / 1_000.0)
     }
 
-    /// So many seconds later.
     pub fn plus(self, seconds: u64) -> Self {
         Self(self.0 + seconds as f64)
     }
 
-    /// Whether it is more than so many seconds after another time. What a back end adds up has an error of less than a
-    /// millisecond, and does not count.
+    /// Whether this is more than `seconds` after `other`. Allows 1 ms for the back end's floating-point rounding.
     pub fn is_beyond(self, other: Self, seconds: u64) -> bool {
         self.0 - other.0 > seconds as f64 + 0.001
     }
@@ -262,7 +256,7 @@ impl Seconds {
 
 impl fmt::Display for Seconds {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // To the millisecond, and without a fraction that is none.
+        // Millisecond precision, without trailing zeros.
         let text = format!("{:.3}", self.0);
         f.write_str(text.trim_end_matches('0').trim_end_matches('.'))
     }

@@ -43,7 +43,7 @@ fn token(payload: &Payload) -> String {
     signed(HS256, Some("1"), payload, SECRET)
 }
 
-/// A token of any header and claims, signed with the app's secret.
+/// A token with any header and claims, signed with the app's secret.
 fn written(header: &str, claims: &str) -> String {
     encoded(header, claims, &hmac::Key::new(hmac::HMAC_SHA256, SECRET))
 }
@@ -57,7 +57,7 @@ fn encoded(header: &str, claims: &str, key: &hmac::Key) -> String {
 
 const HEADER: &str = r#"{"alg":"HS256","kid":"1"}"#;
 
-/// A token that is good but for some members of its claims.
+/// A valid token, except that `members` override or extend its claims.
 fn claiming(members: &Value) -> String {
     let mut claims = json!({ "app": "app", "sub": "ann", "iat": NOW_S, "exp": NOW_S + 600 });
     for (name, value) in members.as_object().unwrap() {
@@ -76,7 +76,7 @@ fn checked(token: &str) -> Result<Verified, Refused> {
     explained.map_err(|(code, text)| Refused::new(code, text))
 }
 
-/// Refused as invalid, with these words in the text.
+/// Asserts that a token is refused as invalid, with all `words` in the message.
 #[track_caller]
 fn assert_told(token: &str, words: &[&str]) {
     let refused = checked(token).expect_err("it is no good token");
@@ -135,7 +135,7 @@ fn an_expired_token_is_told_so_but_only_if_it_was_good() {
     };
     assert_refused(&expiring(NOW_S - TOKEN_LEEWAY_S), Code::TokenExpired);
     assert!(checked(&expiring(NOW_S + 1)).is_ok());
-    // Whoever cannot sign is not told that the time is over.
+    // A token with a bad signature is invalid, not expired.
     let foreign = Payload {
         exp: NOW_S - 60,
         ..GOOD
@@ -198,7 +198,7 @@ fn times_may_have_a_fraction_or_be_written_with_an_exponent() {
         checked(&written(HEADER, claims)).unwrap().expires_ms,
         1_700_000_600_000
     );
-    // A day later as a back end reckons with fractions, wherever in a millisecond it is.
+    // A lifetime of exactly one day is accepted despite floating-point rounding, at any fraction of a second.
     for part in 0..1_000 {
         let iat = now + f64::from(part) * 0.000_987_3;
         let whole_day = json!({ "iat": iat, "exp": iat + TOKEN_LIFETIME_MAX_S as f64 });
@@ -234,7 +234,7 @@ fn assert_all_told(cases: &[(String, &[&str])]) {
     }
 }
 
-/// A sound token but for its header.
+/// A token with valid claims and this header.
 fn headed(header: &str) -> String {
     let claims = json!({ "app": "app", "sub": "ann", "iat": NOW_S, "exp": NOW_S + 60 });
     written(header, &claims.to_string())
@@ -328,7 +328,7 @@ fn each_refused_token_is_told_what_is_wrong_with_it() {
             claiming(&json!({ "exp": u64::MAX })),
             &["exp", "not a time in seconds"],
         ),
-        // The times, beside those of the edge.
+        // Errors about times state the token's value, and the edge's clock or the limit.
         (
             claiming(&json!({ "iat": NOW_S + 90 })),
             &["iat is 1700000090", "clock says 1700000000"],

@@ -10,17 +10,17 @@ use throng_protocol::placement::ClusterMap;
 
 use crate::config::CoreAddress;
 
-/// Who says where a node is.
+/// The source of a node's address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Source {
     Configuration,
     Map,
 }
 
-/// An address, and who says it.
+/// An address and its source.
 type NodeAddress = (String, Source);
 
-/// The addresses of core nodes. Clones share what was found out.
+/// The addresses of core nodes. Clones share their state.
 #[derive(Debug, Clone)]
 pub(super) struct Places {
     configured: Arc<RwLock<Vec<CoreAddress>>>,
@@ -29,9 +29,9 @@ pub(super) struct Places {
 
 #[derive(Debug, Default)]
 struct Found {
-    /// Nodes that were reached where the map has them, and not where the configuration has them.
+    /// Nodes that were reached at the map's address, but not at the configured one.
     moved: HashSet<NodeId>,
-    /// Nodes that are looked for elsewhere.
+    /// Nodes whose other address is being tried.
     tried: HashSet<NodeId>,
 }
 
@@ -43,7 +43,7 @@ impl Places {
         }
     }
 
-    /// Another configuration, which is believed first.
+    /// Replaces the configured addresses, which take precedence again.
     pub fn configure(&self, cores: Vec<CoreAddress>) {
         *self.configured.write() = cores;
         self.found.lock().moved.clear();
@@ -59,7 +59,7 @@ impl Places {
         self.configured.read().iter().map(|core| core.id).collect()
     }
 
-    /// Where to look for a node: where the configuration has it, unless it was found where the map has it.
+    /// A node's address: the configured one, unless there is none or the node was found at the map's.
     pub fn of(&self, node: NodeId, map: Option<&ClusterMap>) -> Option<NodeAddress> {
         let (configured, told) = self.both(node, map);
         match self.found.lock().moved.contains(&node) {
@@ -78,7 +78,7 @@ impl Places {
         )
     }
 
-    /// A node is where one source has it.
+    /// Records that a node was reached at the address from `source`.
     pub fn reached(&self, node: NodeId, source: Source) {
         let moved = &mut self.found.lock().moved;
         match source {
@@ -87,8 +87,8 @@ impl Places {
         };
     }
 
-    /// Where else to look for a node that is not reached where one source has it. `None` if nobody says anything else, or
-    /// somebody looks there already; whoever gets a place does, until [`Self::end_trial`].
+    /// Starts a trial of a node's other address after the one from `missed` has failed. `None` if there is no different address, or
+    /// a trial is running. Otherwise the caller must call [`Self::end_trial`].
     pub fn begin_trial(&self, node: NodeId, missed: Source, map: Option<&ClusterMap>) -> Option<NodeAddress> {
         let (configured, told) = self.both(node, map);
         let (configured, told) = configured.zip(told)?;
@@ -129,7 +129,7 @@ mod tests {
         assert_eq!(of(1, Some(&map)).as_deref(), Some("configured:1"));
         assert_eq!(of(2, Some(&map)).as_deref(), Some("told:2"));
         assert_eq!(of(2, None), None);
-        // One trial at a time, and none where there is nothing to choose.
+        // One trial at a time, and none for a node with only one address.
         let begin = |node, missed| places.begin_trial(NodeId(node), missed, Some(&map));
         let told = Some(("told:1".to_owned(), Source::Map));
         assert_eq!(begin(1, Source::Configuration), told);

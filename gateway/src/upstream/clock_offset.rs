@@ -17,7 +17,7 @@ use crate::clock::Clock;
 use crate::limits::{CORE_CLOCK_FIRST, CORE_CLOCK_INTERVAL, REACH_ANSWER};
 
 impl Upstream {
-    /// Compares the core's clock with the edge's, for ever.
+    /// Measures the clock offset periodically, until dropped.
     pub async fn keep_time(&self, clock: Clock) {
         let mut pause = CORE_CLOCK_FIRST;
         loop {
@@ -32,12 +32,12 @@ impl Upstream {
         }
     }
 
-    /// Milliseconds by which the core's clock is ahead of the edge's, or negative ones by which it is behind.
+    /// Milliseconds by which the core's clock is ahead of the edge's; negative if it is behind.
     pub fn core_ahead_ms(&self) -> i64 {
         self.core_ahead_ms.load(Ordering::Relaxed)
     }
 
-    /// How far a core node's clock is ahead, `None` if it does not say so.
+    /// Milliseconds by which one node's clock is ahead; `None` if the query fails.
     async fn ahead_of(&self, clock: Clock, node: NodeId) -> Option<i64> {
         let (asked_ms, asked) = (clock.again().now_ms(), Instant::now());
         let Ok(Reply::Clock(theirs_ms)) = self
@@ -51,7 +51,7 @@ impl Upstream {
     }
 }
 
-/// What the middle one of so many nodes says; `None` while no majority has answered.
+/// The median of the offsets; `None` unless a majority of `nodes` has answered.
 fn of_majority(nodes: usize, mut ahead: Vec<i64>) -> Option<i64> {
     ahead.sort_unstable();
     let middle = ahead.get(ahead.len() / 2).copied();

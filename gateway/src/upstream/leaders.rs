@@ -11,16 +11,16 @@ use super::Upstream;
 use super::unresponsive::Silences;
 use crate::limits::{ATTEMPT, LATE};
 
-/// What is known of leaders.
+/// The leader cache.
 #[derive(Debug, Default)]
 pub(super) struct Leaders {
     by_shard: Mutex<HashMap<ShardId, Led>>,
-    /// Counts changes of leaders, and silent nodes that answer again.
+    /// Incremented when a leader changes or a silent node recovers.
     changes: watch::Sender<u64>,
     silences: Mutex<Silences>,
 }
 
-/// Who leads a shard, and when it last answered as its leader.
+/// A shard's leader, and when it last answered as such.
 #[derive(Debug, Clone, Copy)]
 struct Led {
     node: NodeId,
@@ -32,8 +32,8 @@ impl Leaders {
         self.changes.send_modify(|changes| *changes += 1);
     }
 
-    /// A node has said what it leads. Where another one is known to lead, a request finds out who is right. One whose answers
-    /// are late gives way at once: it may be dead, and an edge whose clients only read makes no requests.
+    /// Applies a node's report of the shards that it leads. A conflict with a cached leader is left for requests to resolve, unless
+    /// that leader is `late`: it may be dead, and an edge whose clients only receive makes no requests.
     fn take(&self, node: NodeId, shards: &[ShardId], late: &BTreeSet<NodeId>) {
         let at = Instant::now();
         let mut leaders = self.by_shard.lock();
@@ -52,14 +52,14 @@ impl Leaders {
         }
     }
 
-    /// The node that led a shard when it was last heard.
+    /// The last known leader of a shard, even if it is silent.
     fn last(&self, shard: ShardId) -> Option<NodeId> {
         self.by_shard.lock().get(&shard).map(|led| led.node)
     }
 }
 
 impl Upstream {
-    /// The node that leads a shard, as far as its last answer tells; `None` while it is silent.
+    /// The last known leader of a shard; `None` while it is silent.
     pub fn leader(&self, shard: ShardId) -> Option<NodeId> {
         self.leaders.last(shard).filter(|node| !self.is_silent(*node))
     }
@@ -71,18 +71,18 @@ impl Upstream {
         led.is_some_and(|led| led.at.elapsed() < within)
     }
 
-    /// A node has said over a lane that it leads a shard.
+    /// Records that a node has accepted a lane as a shard's leader.
     pub fn leads(&self, shard: ShardId, node: NodeId) {
         self.heard(node);
         self.learn(Some(shard), node);
     }
 
-    /// A node has said by a lane that it does not lead a shard, or the lane does not work.
+    /// Forgets a node as a shard's leader, after a redirect or a broken lane.
     pub fn leads_not(&self, shard: ShardId, node: NodeId) {
         self.unlearn(Some(shard), node);
     }
 
-    /// A node has said what it leads.
+    /// Applies a node's report of all shards that it leads.
     pub(super) fn leads_these(&self, node: NodeId, shards: &[ShardId]) {
         let late = self.pulses.late();
         self.leaders.take(node, shards, &late);
@@ -92,13 +92,13 @@ impl Upstream {
         }
     }
 
-    /// Nothing has come over a lane from the leader of a shard since some time.
+    /// Records that a lane from a shard's leader has been silent since `since`.
     pub fn leader_silent(&self, shard: ShardId, node: NodeId, since: Instant) {
         self.missed(Some(shard), node, since);
     }
 
-    /// Whom to open a lane of a shard at, and how long to wait for an answer: its leader if one is known, and otherwise one
-    /// replica after the other, as calls do.
+    /// The node at which to open a shard's lane, and the timeout for that: the leader if it is known, and otherwise the replicas in
+    /// turn, as for calls.
     pub fn lane_to(&self, shard: ShardId, tries: usize) -> Option<(NodeId, Duration)> {
         let voters = self.candidates(shard);
         let in_turn = || (!voters.is_empty()).then(|| self.next(Some(shard), &voters, tries));
@@ -106,25 +106,25 @@ impl Upstream {
         Some((node, ATTEMPT.of(self.round_trip(node))))
     }
 
-    /// Waits until a shard is known to be led by another node than this one.
+    /// Waits until another node than `node` is known to lead a shard.
     pub async fn led_elsewhere(&self, shard: ShardId, node: NodeId) {
         let mut changes = self.leaders.changes.subscribe();
         while self.leader(shard).is_none_or(|leader| leader == node) {
             if changes.changed().await.is_err() {
-                // The upstream is gone, and soon whoever waits.
+                // The upstream has been dropped, and the caller is about to be.
                 return;
             }
         }
     }
 
-    /// Tells of changes of leaders, and of silent nodes that answer again.
+    /// Changes when a leader changes or a silent node recovers.
     pub fn leader_changes(&self) -> watch::Receiver<u64> {
         self.leaders.changes.subscribe()
     }
 
-    /// The node asked next where no leader is known: in turn, and one that is not silent if there is one. Where all are, the
-    /// link to them is away most likely, and whoever led a shard leads it still. It is asked first also when others are heard
-    /// again already: most likely these would only name it, a round trip later. Once it has given no answer since, they are asked.
+    /// The next node to try if no leader is usable: round-robin, skipping silent nodes. If all are silent, the link is most likely
+    /// down and the last leader still leads. After such an outage that leader is also tried first, even if others recover before it,
+    /// since they would only redirect to it. That ends once it misses another reply.
     pub(super) fn next(&self, shard: Option<ShardId>, nodes: &[NodeId], tries: usize) -> NodeId {
         let led = || shard.and_then(|shard| self.leaders.last(shard));
         if tries == 0
@@ -143,24 +143,24 @@ impl Upstream {
         self.leaders.silences.lock().is_silent(node)
     }
 
-    /// A node has answered.
+    /// Records that a node is responsive.
     pub(super) fn heard(&self, node: NodeId) {
         if self.leaders.silences.lock().heard(node, Instant::now()) {
             self.leaders.changed();
         }
     }
 
-    /// A node has not answered what it was asked at some time, as the leader of a shard or otherwise.
+    /// Records that a node did not answer a request sent at `asked`, optionally as the leader of `shard`.
     pub(super) fn missed(&self, shard: Option<ShardId>, node: NodeId, asked: Instant) {
-        // From then on it was asked whether it is there; what came before may have been on its way when it died.
+        // Probing began at this time. Earlier replies may have been in flight when the node died.
         let late = asked + LATE.of(self.round_trip(node));
-        // A connection that ends takes all questions with it at once, also when another one to the node has taken its place.
+        // A closed connection fails all its requests at once, even if a new connection to the node has replaced it.
         let at_once = Instant::now() < late;
         let since = if at_once { asked } else { late };
         if self.leaders.silences.lock().missed(node, since) {
             self.note_late(node);
         } else if !at_once {
-            // It is there, and does not get on with this shard: another one may lead it.
+            // The node is alive but makes no progress on this shard, so another one may lead it.
             self.unlearn(shard, node);
         }
     }
@@ -235,7 +235,7 @@ pub(super) mod tests {
         upstream.heard(node);
         upstream.missed(Some(shard), node, asked);
         assert_eq!(upstream.leader(shard), Some(node));
-        // Nothing has come since this question.
+        // The node has sent nothing since this request.
         upstream.missed(Some(shard), node, Instant::now() + Duration::from_nanos(1));
         assert_eq!(upstream.leader(shard), None);
     }
@@ -254,7 +254,7 @@ pub(super) mod tests {
             [a, b, c].map(|shard| leaders.last(shard)),
             [Some(one), Some(one), Some(two)]
         );
-        // It has given one up.
+        // The first node no longer leads `b`.
         leaders.take(one, &[a], &none);
         assert_eq!(leaders.last(b), None);
         leaders.take(two, &[b, c], &none);

@@ -15,7 +15,7 @@ use crate::limits::{MAP_INTERVAL, MAP_INTERVAL_MIN, MAP_REFRESH_WAIT};
 use crate::refused::Refused;
 
 impl Upstream {
-    /// The map as far as it is known.
+    /// The cached map; `None` until a core node has sent one.
     pub fn current_map(&self) -> Option<Arc<ClusterMap>> {
         self.map.borrow().clone()
     }
@@ -58,12 +58,12 @@ impl Upstream {
         Ok(self.map_by(by).await?.shard_ids(plane).collect())
     }
 
-    /// Whether there is a shard for a key: clusters from before there were session shards have none of these.
+    /// Whether a shard owns `key`. Clusters created before session shards existed have none for session keys.
     pub async fn places(&self, key: PlacementKey<'_>, by: Deadline) -> Result<bool, Refused> {
         Ok(self.map_by(by).await?.shard_of(key).is_some())
     }
 
-    /// The map, waited for if nobody has told it yet.
+    /// The cached map. Waits for the first one until the deadline.
     pub async fn map_by(&self, by: Deadline) -> Result<Arc<ClusterMap>, Refused> {
         if let Some(map) = self.current_map() {
             return Ok(map);
@@ -76,13 +76,13 @@ impl Upstream {
         }
     }
 
-    /// Keeps the map fresh, for ever.
+    /// Refreshes the map until dropped.
     pub async fn keep_map(&self) {
         loop {
             match self.ask_for_map().await {
                 Ok(Reply::Map(map)) => {
                     self.take_map(map);
-                    // Where no node has answered, another question would only hold up the next one for the map.
+                    // Only after a success: while no node answers, this query would just delay the next attempt for the map.
                     self.read_level().await;
                 }
                 Ok(other) => drop(Refused::unexpected(&other)),
@@ -90,14 +90,14 @@ impl Upstream {
             }
             sleep(MAP_INTERVAL_MIN).await;
             if self.current_map().is_some() {
-                // Either way it is time.
+                // Refresh after the interval, or sooner if the map may be stale.
                 let _ = timeout(MAP_INTERVAL, self.doubt.notified()).await;
             }
         }
     }
 
-    /// The map as a core node tells it. If none of the nodes in the known map answers, others of the configuration are asked: they
-    /// may have joined since, and the known ones be gone.
+    /// Fetches the map. If no node of the cached map answers, tries the other configured nodes: they may have joined since, and
+    /// replaced the known ones.
     async fn ask_for_map(&self) -> Result<Reply, Refused> {
         let question = Request::Meta(MetaRequest::Map);
         let asked = self.call_any(&question, Deadline::start()).await;
@@ -110,7 +110,7 @@ impl Upstream {
         }
     }
 
-    /// Reads the level of the cluster, which operators see. Core nodes that do not know the question are on the first.
+    /// Reads the cluster version. Core nodes that do not support the query are at version 1.
     async fn read_level(&self) {
         let question = Request::Node(NodeRequest::Upgrade(UpgradeRequest::Level));
         let level = match self.call_any(&question, Deadline::start()).await {
@@ -140,8 +140,8 @@ impl Upstream {
         }
         self.map.send_if_modified(|known| {
             let newer = known.as_ref().is_none_or(|known| map.version > known.version);
-            // Nodes tell where they have moved to in the same version; and each tells the addresses that its own configuration
-            // has, which may be spelled in other ways and are no news.
+            // Addresses can change within a version, when nodes move. Each node also reports them as spelled in its own
+            // configuration, so such differences are applied but not logged.
             let placed = |known: &Arc<ClusterMap>| map.version == known.version && map.nodes != known.nodes;
             let changed = newer || known.as_ref().is_some_and(placed);
             if newer {

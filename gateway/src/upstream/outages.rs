@@ -1,6 +1,6 @@
 //! A circuit breaker per shard: a shard is *down* once it has had no reachable leader for longer than an election.
 //!
-//! Requests to it then fail fast. The polls of `reach.rs` detect its recovery.
+//! Requests to it then fail fast. The polls of `readiness.rs` detect its recovery.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +21,7 @@ pub(super) struct Outages {
 }
 
 impl Outages {
-    /// Records the shards whose leaders have not been heard for [`REACH_LAST`].
+    /// Records the shards that have had no reachable leader for [`REACH_LAST`].
     pub fn update(&self, leaderless: &[ShardId], now: Instant) {
         let mut since = self.since.lock();
         let began = |shard: &ShardId| (*shard, since.get(shard).copied().unwrap_or(now));

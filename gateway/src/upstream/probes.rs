@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use super::Upstream;
 use crate::limits::{PULSE_INTERVAL, PULSES_MAX, REACH_ANSWER, RENEW_FROM};
 
-/// The nodes whose answers are late.
+/// The nodes that are being probed, because a reply was late.
 #[derive(Debug, Default)]
 pub(super) struct Pulses {
     late: Mutex<BTreeSet<NodeId>>,
@@ -25,21 +25,20 @@ pub(super) struct Pulses {
 }
 
 impl Pulses {
-    /// The nodes whose answers are late now.
     pub(super) fn late(&self) -> BTreeSet<NodeId> {
         self.late.lock().clone()
     }
 }
 
 impl Upstream {
-    /// A node's answer is late: it is asked until it answers.
+    /// Starts probing a node whose reply is late.
     pub(super) fn note_late(&self, node: NodeId) {
         if self.pulses.late.lock().insert(node) {
             self.pulses.grown.notify_one();
         }
     }
 
-    /// Asks nodes whose answers are late, for ever.
+    /// Probes the nodes with late replies, until dropped.
     pub async fn keep_pulse(&self) {
         let (mut asking, mut asked) = (FuturesUnordered::new(), BTreeSet::new());
         loop {
@@ -58,7 +57,7 @@ impl Upstream {
         }
     }
 
-    /// Asks a node what it leads until it says so, or is no node of the cluster any more.
+    /// Probes a node until it answers or has left the cluster.
     async fn ask_until_heard(&self, node: NodeId) -> NodeId {
         let mut asked = FuturesUnordered::new();
         let (mut next, mut count) = (Instant::now(), 0u32);
@@ -77,7 +76,7 @@ impl Upstream {
                         return node;
                     }
                     count += 1;
-                    // Every other question goes over the old connection all the same.
+                    // Every second probe still uses the old connection.
                     let renew = count >= RENEW_FROM && count.is_multiple_of(2);
                     asked.push(self.ask_pulse(node, renew));
                     next = Instant::now() + PULSE_INTERVAL;
@@ -91,7 +90,7 @@ impl Upstream {
             let (addr, _) = self.address(node).await.ok()?;
             let renewed = timeout(REACH_ANSWER, self.pool.renew(PeerId::Core(node), addr)).await;
             renewed.ok()?.ok()?;
-            // It has shown its certificate: whoever waits for it need not wait for its answer.
+            // The handshake proves that the node is alive, so waiting tasks need not wait for the probe's reply.
             self.heard(node);
         }
         self.leads_of(node).await

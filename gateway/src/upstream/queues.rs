@@ -28,7 +28,7 @@ impl LaneQueues {
 }
 
 impl Upstream {
-    /// The outcome of a request that a node's lane has shed. The lane of a dead node or a former leader says nothing about load, so
+    /// The outcome of a request that a node's lane has shed. The lane of a dead node or a former leader is no evidence of overload, so
     /// the call then continues elsewhere.
     pub(super) fn lane_refusal(&self, shard: Option<ShardId>, node: NodeId, reason: Shed) -> Refusal {
         let leader = shard.and_then(|shard| self.leader(shard));

@@ -33,20 +33,20 @@ const NAMED_MAX: usize = 20;
 /// Planes for which a starting edge waits, since their leaders may be about to report.
 const AWAITED: [Plane; 2] = [Plane::Management, Plane::Message];
 
-/// What core nodes have said, and when.
+/// The reports of the core nodes, and the readiness derived from them.
 #[derive(Debug, Default)]
 pub(super) struct Reach {
     told: Mutex<NodeReports>,
     ready: watch::Sender<bool>,
-    /// Set while the edge can serve nobody.
+    /// Set while the edge can serve no clients.
     cut_off: watch::Sender<bool>,
 }
 
-/// The last sign of a node.
+/// A node's last sign of life.
 #[derive(Debug, Clone, Copy)]
 struct Heard {
     at: Instant,
-    /// Bytes that had come from it by then.
+    /// The bytes received from it by then.
     bytes: u64,
     round_trip: Duration,
 }
@@ -56,13 +56,13 @@ struct NodeReports {
     /// When each node answered last.
     nodes: BTreeMap<NodeId, Instant>,
     heard: BTreeMap<NodeId, Heard>,
-    /// When a node last said that it leads a shard.
+    /// When a node last reported leading each shard.
     led: BTreeMap<ShardId, Instant>,
-    /// When a node last answered without saying what it leads, as those of an older version do.
+    /// When a node last answered without reporting its shards, as nodes of an older release do.
     untold: Option<Instant>,
-    /// Whether there was no sign of any node when this was looked at last.
+    /// Whether all nodes were silent at the last check.
     silent: bool,
-    /// When the first sign came after that.
+    /// When that silence ended.
     back: Option<Instant>,
     /// Since when the edge has had a map and the meta shard's leader, without interruption.
     connected: Option<Instant>,
@@ -70,14 +70,14 @@ struct NodeReports {
     started: bool,
 }
 
-/// What is out of an edge's reach.
+/// The parts of the core that an edge cannot reach.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Lack {
-    /// Whether it can serve clients all the same, though not all of them everything.
+    /// Whether the edge can still serve clients, though not every request.
     pub serves: bool,
-    /// Shards without a leader that it reaches, as far as it knows any.
+    /// The number of shards without a reachable leader; 0 if there is no map or no node answers.
     pub shards: usize,
-    /// What is missing, and what to do.
+    /// A description with the remedy.
     pub text: String,
 }
 
@@ -91,7 +91,7 @@ impl Lack {
     }
 }
 
-/// How far an edge serves.
+/// How much of the service is available.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Service {
     Whole,
@@ -106,11 +106,11 @@ impl NodeReports {
             Ok(Reply::Leads(shards)) => self.led.extend(shards.iter().map(|shard| (*shard, now))),
             _ => self.untold = Some(now),
         }
-        // Where nothing measures the way, answers are the only signs.
+        // Without path statistics, replies are the only signs of life.
         self.heard(node, now).at = now;
     }
 
-    /// Takes a look at what has come from a node: other than before is a sign of it.
+    /// Samples a node's path statistics. Any change in the bytes received is a sign of life.
     fn look(&mut self, node: NodeId, path: PathStats, now: Instant) {
         let heard = self.heard(node, now);
         if heard.bytes != path.bytes_received {
@@ -130,7 +130,7 @@ impl NodeReports {
         })
     }
 
-    /// Whether none of the nodes has given a sign for so long and two round trips.
+    /// Whether all `nodes` have been silent for longer than `wait` plus two round trips.
     fn all_silent(&self, nodes: &[NodeId], wait: Duration, now: Instant) -> bool {
         let is_silent = |node: &NodeId| {
             let heard = self.heard.get(node);
@@ -139,8 +139,7 @@ impl NodeReports {
         nodes.iter().all(is_silent)
     }
 
-    /// Whether the core has been heard again a moment ago, after it was silent: who leads is about to be told, and what clients
-    /// ask for waits for that.
+    /// Whether the core has just recovered from silence. Reports of leaders are then imminent, and client requests can wait for them.
     fn is_returning(&mut self, nodes: &[NodeId], now: Instant) -> bool {
         let silent = self.all_silent(nodes, REACH_SILENT, now);
         if std::mem::replace(&mut self.silent, silent) != silent {
@@ -149,12 +148,12 @@ impl NodeReports {
         self.back(now).is_some()
     }
 
-    /// Since when it is, as it was seen last.
+    /// When the silence ended, if that was within [`REACH_LAST`].
     fn back(&self, now: Instant) -> Option<Instant> {
         self.back.filter(|back| now.duration_since(*back) <= REACH_LAST)
     }
 
-    /// Whether the core is lost, and not only leaders that an election may replace yet.
+    /// Whether the core is lost, as opposed to lacking leaders that an election may still replace.
     fn is_lost(&self, map: Option<&ClusterMap>, seeds: &[NodeId], now: Instant) -> bool {
         let serves = |at| self.lack(map, seeds, at).is_none_or(|lack| lack.serves);
         let nodes: Vec<NodeId> = self.heard.keys().copied().collect();
@@ -185,7 +184,7 @@ impl NodeReports {
             .is_some_and(|since| now.duration_since(since) > REACH_LAST)
     }
 
-    /// What is out of reach; `None` if nothing is.
+    /// The unreachable parts of the core; `None` if there are none.
     fn lack(&self, map: Option<&ClusterMap>, seeds: &[NodeId], now: Instant) -> Option<Lack> {
         let fresh = |at: Option<&Instant>| at.is_some_and(|at| now.duration_since(*at) <= REACH_LAST);
         let nodes = match map {
@@ -245,12 +244,12 @@ fn list<T: std::fmt::Display>(items: &[T]) -> String {
 }
 
 impl Upstream {
-    /// What is missing to serve any client, and what to do; `None` if nothing is.
+    /// Why the edge can serve no clients, with the remedy; `None` if it can.
     pub fn missing(&self) -> Option<String> {
         self.lack().filter(|lack| !lack.serves).map(|lack| lack.text)
     }
 
-    /// What is out of reach, though the edge may serve clients; `None` if nothing is.
+    /// The unreachable parts of the core, even if the edge still serves; `None` if there are none.
     pub fn lack(&self) -> Option<Lack> {
         let map = self.current_map();
         let seeds = self.places.configured();
@@ -264,19 +263,19 @@ impl Upstream {
         told.is_lost(map.as_deref(), &seeds, Instant::now())
     }
 
-    /// Waits until nothing is out of reach, or the edge serves all the same when that has lasted.
+    /// Waits until all shards have reachable leaders, or the edge serves without some of them after its startup period.
     pub async fn reached(&self) {
         let mut ready = self.reach.ready.subscribe();
         // Fails only if the upstream is gone, which `self` rules out.
         let _ = ready.wait_for(|ready| *ready).await;
     }
 
-    /// Set while the edge can serve nobody. Until an edge that starts has looked for long enough, it is not.
+    /// Set while the edge can serve no clients. Never set during the startup period.
     pub fn cut_off(&self) -> watch::Receiver<bool> {
         self.reach.cut_off.subscribe()
     }
 
-    /// Asks the core nodes what they lead, for ever, and writes down when the edge can serve and when not.
+    /// Polls the core nodes for the shards that they lead and updates the readiness, until dropped.
     pub async fn keep_reach(&self) {
         let mut asked = FuturesUnordered::new();
         let mut waited_for = BTreeSet::new();
@@ -288,7 +287,7 @@ impl Upstream {
             if now >= ask_at || overdue || !*self.reach.ready.borrow() {
                 ask_at = now + REACH_INTERVAL;
                 for node in nodes {
-                    // An answer that is overdue may be lost. A question ends by itself, so that few are open at once.
+                    // An overdue reply may be lost, so poll again. Polls time out, which bounds the number in flight.
                     if waited_for.insert(node) || overdue {
                         asked.push(async move { (node, self.leads_of(node).await) });
                     }
@@ -303,7 +302,7 @@ impl Upstream {
                         waited_for.remove(&node);
                         if let Some(answer) = answer {
                             self.reach.told.lock().take(node, &answer, Instant::now());
-                            // What has come with it is no later sign.
+                            // Sample now, so that the reply's bytes do not count as a later sign of life.
                             self.look(&[node]);
                         }
                     }
@@ -314,8 +313,7 @@ impl Upstream {
         }
     }
 
-    /// Takes a look at what has come from the nodes, and says whether something is overdue: there were signs, and now there
-    /// are none of any node.
+    /// Samples the path statistics of `nodes`. Returns whether replies are overdue: there were signs of life, but now all are silent.
     fn look(&self, nodes: &[NodeId]) -> bool {
         let now = Instant::now();
         let mut told = self.reach.told.lock();
@@ -327,7 +325,7 @@ impl Upstream {
         !told.heard.is_empty() && told.all_silent(nodes, REACH_INTERVAL, now)
     }
 
-    /// Tells whoever waits, and the log, how far the edge can serve, if that is new.
+    /// Recomputes the readiness, notifies its watchers, and logs a change.
     fn judge(&self, began: Instant, said: &mut Option<Service>) {
         self.update_outages();
         let lack = self.lack();
@@ -336,7 +334,7 @@ impl Upstream {
             Some(lack) if lack.serves => Service::Part,
             Some(_) => Service::None,
         };
-        // An edge that starts has asked nobody yet.
+        // An edge that is starting has no reports yet.
         let starting = said.is_none() && began.elapsed() < REACH_LAST;
         let ready = match service {
             Service::Whole => true,
@@ -383,12 +381,12 @@ impl Upstream {
         self.outages.update(&leaderless, now);
     }
 
-    /// Whether the edge has reached the core for long enough to have heard from all leaders.
+    /// Whether the edge has reached the core for long enough to have reports from all leaders.
     pub(super) fn is_steady(&self) -> bool {
         self.reach.told.lock().is_steady(Instant::now())
     }
 
-    /// When the core was heard again after all of it was silent, if that is a moment ago.
+    /// When the core recovered from total silence, if that was within [`REACH_LAST`].
     pub(super) fn back(&self) -> Option<Instant> {
         self.reach.told.lock().back(Instant::now())
     }
@@ -410,7 +408,7 @@ impl Upstream {
     pub(super) async fn leads_of(&self, node: NodeId) -> Option<Answer> {
         let until = Instant::now() + REACH_ANSWER;
         let asked = match self.ask(node, &Request::Node(NodeRequest::Leads), until).await {
-            // It cannot say what it leads, but that it is there.
+            // An older node cannot report its shards, but can show that it is alive.
             Err(Miss::Older) => self.ask(node, &Request::Meta(MetaRequest::Map), until).await,
             asked => asked,
         };
@@ -432,7 +430,7 @@ impl Upstream {
 
 #[cfg(test)]
 impl Upstream {
-    /// As if the core had been heard again now, after all of it was silent.
+    /// Simulates that the core has just recovered from total silence.
     pub(super) fn come_back(&self) {
         self.reach.told.lock().back = Some(Instant::now());
     }
@@ -463,7 +461,7 @@ mod tests {
         ClusterMap::initial((1..=3).map(node).collect(), (1, 2, 0), 3)
     }
 
-    /// What a node says, by the places of shards in the map.
+    /// A node's report, with the shards given as indexes into the map.
     fn leads(map: &ClusterMap, places: &[usize]) -> Answer {
         let shards = places.iter().map(|place| map.shards[*place].id);
         Ok(Reply::Leads(shards.collect()))
@@ -487,14 +485,14 @@ mod tests {
         }
         let mapless = text(told.lack(None, &seeds, at(0)));
         assert!(mapless.contains("map"), "{mapless}");
-        // Signs of nodes that say nothing of leaders.
+        // Signs of life without a report of leaders.
         let signs = |bytes_received| PathStats {
             bytes_received,
             ..PathStats::default()
         };
         told.look(NodeId(1), signs(1), at(limit));
         assert_eq!(told.lack(Some(&map), &seeds, at(limit)), None, "an election");
-        // Node 2 is gone, which the others have not noticed or cannot mend.
+        // Node 2 is gone, and the others have not taken over its shard.
         for (node, places) in [(1, &[0, 3][..]), (3, &[2])] {
             told.take(NodeId(node), &leads(&map, places), at(limit));
         }
@@ -509,7 +507,7 @@ mod tests {
             None,
             "another leads"
         );
-        // All answer, and nobody leads.
+        // All nodes answer, but none leads a shard.
         for node in 1..=3 {
             told.take(NodeId(node), &leads(&map, &[]), at(limit * 3));
         }
@@ -537,7 +535,7 @@ mod tests {
         assert_eq!(told.lack(Some(&map), &[], at(2_500)), None);
         let lost = told.lack(Some(&map), &[], at(2_501)).unwrap();
         assert!(!lost.serves && lost.text.starts_with("no core node answers this edge (1, 2, 3)"));
-        // One of them acknowledges something, and has not answered yet.
+        // One node acknowledges packets, but has not replied yet.
         told.look(NodeId(1), far(100), at(2_600));
         assert!(told.lack(Some(&map), &[], at(2_600)).is_some(), "nothing new");
         told.look(NodeId(2), far(130), at(2_600));
@@ -560,14 +558,14 @@ mod tests {
             (serves, told.is_lost(Some(&map), &[], at(ms)))
         };
         assert_eq!(after(2_900), (true, false));
-        // The votes, the next question, and an answer from another continent.
+        // The election, the next poll, and an intercontinental reply.
         assert_eq!(after(2_900 + 500 + 300), (false, false));
         assert_eq!(after(4_600), (false, true));
     }
 
     #[test]
     fn a_starting_edge_waits_for_management_and_messages() {
-        // The meta shard, one of groups and two of channels.
+        // The meta shard, one management shard and two message shards.
         let (map, now) = (map(), Instant::now());
         let lack = |places: &[usize]| {
             let mut told = NodeReports::default();

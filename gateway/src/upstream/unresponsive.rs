@@ -2,31 +2,31 @@
 //!
 //! The followers of a killed leader keep redirecting to it until they detect the failure, so every call would
 //! waste a full attempt timeout until the election ends. An unresponsive node is therefore skipped until it
-//! responds again. Separate probes (`pulse.rs`) detect that, so no client request is spent on it.
+//! responds again. Separate probes (`probes.rs`) detect that, so no client request is spent on it.
 
 use std::collections::HashMap;
 
 use throng_protocol::ids::NodeId;
 use tokio::time::Instant;
 
-/// Who is silent. As many entries as there are core nodes.
+/// The unresponsive (silent) nodes. Bounded by the number of core nodes.
 #[derive(Debug, Default)]
 pub(super) struct Silences {
-    /// When nodes answered last, whatever they were asked.
+    /// When each node last answered any request.
     heard: HashMap<NodeId, Instant>,
-    /// Who is silent, and when it was seen last that they are.
+    /// The silent nodes, each with the time of its last missed reply.
     silent: HashMap<NodeId, Instant>,
 }
 
 impl Silences {
-    /// A node has answered; whether it was silent before.
+    /// Records a reply. Returns whether the node was silent.
     pub fn heard(&mut self, node: NodeId, now: Instant) -> bool {
         self.heard.insert(node, now);
         self.silent.remove(&node).is_some()
     }
 
-    /// A node gave no answer, which was late at some time. Whether it is silent: one that has answered something else since is
-    /// there.
+    /// Records a missing reply that became late at `late`. Returns whether the node is silent: it is not if it has answered
+    /// another request since.
     pub fn missed(&mut self, node: NodeId, late: Instant) -> bool {
         let silent = self.heard.get(&node).is_none_or(|heard| *heard < late);
         if silent {
@@ -39,7 +39,7 @@ impl Silences {
         self.silent.contains_key(&node)
     }
 
-    /// Whether a node was seen to be silent after a moment.
+    /// Whether a silent node has missed a reply after `moment`.
     pub fn is_silent_since(&self, node: NodeId, moment: Instant) -> bool {
         self.silent.get(&node).is_some_and(|seen| *seen > moment)
     }

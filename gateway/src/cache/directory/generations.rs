@@ -8,7 +8,7 @@ use std::hash::Hash;
 
 use parking_lot::Mutex;
 
-/// What is being asked about.
+/// The generations of the keys that have lookups in flight.
 #[derive(Debug)]
 pub(crate) struct Generations<K: Hash + Eq> {
     under_way: Mutex<UnderWay<K>>,
@@ -16,25 +16,24 @@ pub(crate) struct Generations<K: Hash + Eq> {
 
 #[derive(Debug)]
 struct UnderWay<K> {
-    /// The last generation given out. None is given twice: a question nobody waits for any more may
-    /// still be answered.
+    /// The last generation issued. None is reused, because the request of an abandoned lookup may still complete.
     last: u64,
     asked: HashMap<K, Asked>,
 }
 
-/// How many ask about a key, and since which change.
+/// The number of in-flight lookups of a key, and its current generation.
 #[derive(Debug)]
 struct Asked {
     asking: usize,
     generation: u64,
 }
 
-/// A question about a key, until it is dropped.
+/// A guard for one in-flight lookup.
 #[derive(Debug)]
 pub(crate) struct Question<'a, K: Hash + Eq> {
     of: &'a Generations<K>,
     key: K,
-    /// Equal for questions between which nothing changed.
+    /// Equal for overlapping lookups of a key with no invalidation between their starts.
     pub generation: u64,
 }
 
@@ -50,7 +49,7 @@ impl<K: Hash + Eq> Default for Generations<K> {
 }
 
 impl<K: Hash + Eq + Clone> Generations<K> {
-    /// Begins a question.
+    /// Registers a lookup of `key`.
     pub fn ask(&self, key: K) -> Question<'_, K> {
         let mut under_way = self.under_way.lock();
         let UnderWay { last, asked } = &mut *under_way;
@@ -70,7 +69,7 @@ impl<K: Hash + Eq + Clone> Generations<K> {
         }
     }
 
-    /// What is asked about has changed: answers to questions from before say nothing about it now.
+    /// Invalidates the in-flight lookups of `key`.
     pub fn changed(&self, key: &K) {
         let mut under_way = self.under_way.lock();
         let UnderWay { last, asked } = &mut *under_way;
@@ -82,7 +81,7 @@ impl<K: Hash + Eq + Clone> Generations<K> {
 }
 
 impl<K: Hash + Eq> Question<'_, K> {
-    /// Whether nothing has changed since it was asked.
+    /// Whether the key has not been invalidated since the lookup began.
     pub fn holds(&self) -> bool {
         let under_way = self.of.under_way.lock();
         let asked = under_way.asked.get(&self.key);

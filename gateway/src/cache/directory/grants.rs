@@ -157,7 +157,7 @@ impl Directory {
         self.grants.remove(&(app.clone(), group.clone(), number));
     }
 
-    /// Has a user's grant renewed at its next use, because the membership may have changed.
+    /// Marks a user's grant for renewal at its next use, because the membership may have changed.
     pub fn doubt_grant(&self, app: &AppId, group: &GroupId, number: UserNumber) {
         let key = (app.clone(), group.clone(), number);
         self.asking.changed(&key);

@@ -18,12 +18,11 @@ use crate::limits::OLDER_CORE_LAST;
 use crate::refused::Refused;
 use crate::upstream::Deadline;
 
-/// Groups, and channels of them, that a client is about to ask for.
+/// The groups, each optionally with a channel, that a client is about to open.
 pub(crate) type Opens = Vec<(GroupId, Option<ChannelId>)>;
 
 impl Directory {
-    /// The number of a user whose token is good. Of a user who is not known here, a core node tells it together with what the
-    /// client is about to ask for.
+    /// Resolves the number of a verified user and prefetches `opens`. If the number is not cached, one request does both.
     pub async fn arrive(
         self: &Arc<Self>,
         app: &AppId,
@@ -48,8 +47,8 @@ impl Directory {
         Ok(number)
     }
 
-    /// Looks a user up before the token is known to be good: nothing is made, and nobody is told. `None` for a user who is
-    /// known here or has no number, and while enough is looked up for strangers.
+    /// Looks a user up before the token is verified, without registering the user. `None` if the number is already cached, the
+    /// user is unknown, the lookup fails, or [`crate::limits::EARLY_LOOK_UPS_MAX`] lookups are in flight.
     pub async fn look_up_early(
         &self,
         app: &AppId,
@@ -64,8 +63,8 @@ impl Directory {
         self.look_up(app, user, false, opens, by).await.ok().flatten()
     }
 
-    /// Asks who a user is, and what there is of some places. `None` if a core node does not know such a question, or the user
-    /// has no number and gets none.
+    /// Fetches and caches a user's number with the grants and channels of `opens`, in one request. `None` if the core is too old
+    /// for that request, or if the user is unknown and `registers` is not set.
     async fn look_up(
         &self,
         app: &AppId,
@@ -129,7 +128,7 @@ impl Directory {
         Ok(number)
     }
 
-    /// Begins to ask for what is not known of places that a user is about to open: the first requests wait for the same answers.
+    /// Fetches the uncached grants and channels of `opens` in the background. The client's first requests join these lookups.
     fn look_ahead(self: &Arc<Self>, who: Identity, opens: Opens) {
         let lacks = |(group, channel): &(GroupId, Option<ChannelId>)| {
             let grant = self.held_grant(&who, group);
@@ -146,7 +145,7 @@ impl Directory {
         let directory = Arc::clone(self);
         tokio::spawn(async move {
             let (directory, who, by) = (&directory, &who, Deadline::start());
-            // Whoever needs what is refused is told so then.
+            // Errors are ignored here: the request that needs the value reports them.
             let asked = opens.into_iter().map(|(group, channel)| async move {
                 let known = async {
                     if let Some(channel) = &channel {
@@ -159,7 +158,7 @@ impl Directory {
         });
     }
 
-    /// Holds channels that management has just listed.
+    /// Caches channels that management has just listed.
     pub fn hold_channels(&self, listed: &[ListedChannel]) {
         for channel in listed {
             self.hold_channel(KnownChannel::new(channel.info.clone(), channel.private));

@@ -8,45 +8,45 @@ use std::path::{Path, PathBuf};
 
 use throng_pages::Kept;
 
-/// Says what the folder is of.
+/// The marker file, which records the cache's format, size and cluster.
 const MARK: &str = "throng-pages";
 
-/// Begins the last line of the mark, which names the cluster identity of the entries.
+/// The start of the marker file's last line, which names the cluster identity of the entries.
 const OWNER: &str = "\nEntries of ";
 
-/// Is locked while a process has the folder.
+/// The lock file, held while a process uses the directory.
 const LOCK: &str = "throng-pages.lock";
 
-/// Tells git to leave the folder out: it holds messages.
+/// Keeps the directory out of git, because it holds messages.
 const IGNORE: &str = ".gitignore";
 
-/// What foyer's files begin with.
+/// The prefix of foyer's file names.
 const FILES: &str = "foyer-storage-";
 
-/// The end of the name of the one that is no part: it has the log of removed pieces.
+/// The suffix of foyer's tombstone log, its only file that is not a block.
 const REMOVED: &str = "-00000000";
 
-/// Parts that the room is divided into, each a file: what is oldest leaves by them.
+/// The target number of foyer blocks. Each is a file, and the unit of eviction.
 const PARTS: usize = 64;
 
-/// Bounds of their size: each holds the largest piece at least, and places in it are numbers of 32 bits.
+/// The bounds of the block size: a block must hold the largest entry, and offsets in it have 32 bits.
 const PART_BYTES: (usize, usize) = (2 * 1024 * 1024, 1024 * 1024 * 1024);
 
-/// Bytes with which a part begins: a checksum, and how many pieces its first list has.
+/// The size of a block's header: a checksum, and the number of entries in its first index.
 const PART_START: usize = 12;
 
-/// More than that no list has room for.
+/// An upper bound of that number. A higher one means that the block is corrupt.
 const PART_PIECES_MAX: u32 = 4096;
 
-/// What a file's size is a multiple of.
+/// The alignment of file sizes.
 const ALIGNED: usize = 4096;
 
-/// A folder of an edge.
+/// The directory of one edge's disk cache.
 #[derive(Debug, Clone)]
 pub(super) struct Folder {
     path: PathBuf,
     bytes: usize,
-    /// The certificate authority of the cluster, which no other cluster has.
+    /// The file of the cluster's CA certificate, which identifies the cluster.
     ca: PathBuf,
 }
 
@@ -73,13 +73,13 @@ impl Folder {
         self.bytes
     }
 
-    /// The size of the parts.
+    /// The size of a foyer block.
     pub fn block_bytes(&self) -> usize {
         let (least, most) = PART_BYTES;
         (self.bytes / PARTS).clamp(least, most) / ALIGNED * ALIGNED
     }
 
-    /// Makes the folder ready, empty if what is in it is of no use. It belongs to this process until the file is dropped.
+    /// Creates and locks the directory, and empties it if its contents are unusable. Dropping the returned file releases the lock.
     pub async fn prepare(self) -> Result<(Self, File), String> {
         self.aside(|folder| {
             let lock = folder.lock()?;
@@ -89,7 +89,7 @@ impl Folder {
         .await
     }
 
-    /// Removes what was kept.
+    /// Removes all cached entries.
     pub async fn clear(&self) -> Result<(), String> {
         self.clone().aside(|folder| folder.remove_files()).await
     }
@@ -109,7 +109,7 @@ impl Folder {
         self.clone().aside(write).await
     }
 
-    /// The mark without its owner, and the owner.
+    /// Reads the marker file. Returns its content without the owner line, and the owner.
     fn read_mark(&self) -> Result<(Vec<u8>, Option<String>), String> {
         let mut mark =
             fs::read(self.path.join(MARK)).map_err(|error| format!("it cannot be read: {error}"))?;
@@ -121,7 +121,7 @@ impl Folder {
         Ok((mark, owner))
     }
 
-    /// Makes sure that the disk has the room, now and later.
+    /// Preallocates the files, so that the cache cannot run out of disk space later.
     pub async fn reserve(&self) -> Result<(), String> {
         let reserve = |folder: Self| {
             for path in folder.files()? {
@@ -137,7 +137,7 @@ impl Folder {
         self.clone().aside(reserve).await
     }
 
-    /// Does what may wait for a disk.
+    /// Runs disk IO on the blocking thread pool.
     async fn aside<T: Send + 'static>(
         self,
         work: impl FnOnce(Self) -> Result<T, String> + Send + 'static,
@@ -164,13 +164,13 @@ impl Folder {
         }
     }
 
-    /// Refuses a folder with files of others: nothing of theirs is to be removed, nor mixed with.
+    /// Refuses a directory with foreign files, so that they are neither deleted nor mixed with the cache.
     fn hold_nothing_else(&self) -> Result<(), String> {
         for entry in self.read()? {
             let name = entry.file_name();
             let name = name.to_string_lossy();
             let is_own = [MARK, LOCK, IGNORE].contains(&name.as_ref()) || name.starts_with(FILES);
-            // A disk of its own has this one.
+            // The root of a dedicated file system has `lost+found`.
             if !is_own && name != "lost+found" {
                 return Err(format!(
                     "it holds {name:?}, which is not part of a history cache: use an empty directory"
@@ -185,14 +185,14 @@ impl Folder {
         read.map_err(|error: io::Error| format!("it cannot be read: {error}"))
     }
 
-    /// The files with pieces.
+    /// The paths of foyer's files.
     fn files(&self) -> Result<Vec<PathBuf>, String> {
         let read = self.read()?.into_iter();
         let files = read.filter(|entry| entry.file_name().to_string_lossy().starts_with(FILES));
         Ok(files.map(|entry| entry.path()).collect())
     }
 
-    /// Empties the folder unless what is in it is of this cluster, format and size.
+    /// Empties the directory unless its contents are intact and of this cluster, format and size.
     fn check(&self) -> Result<(), String> {
         let ca = fs::read(&self.ca).map_err(|error| format!("{}: {error}", self.ca.display()))?;
         let header = format!(
@@ -222,8 +222,8 @@ impl Folder {
         written.map_err(|error| format!("it is not writable: {error}"))
     }
 
-    /// The first part that foyer has not begun so: it would take the part for an empty one, and say nothing. Damage further on is found by the
-    /// checksums of pieces.
+    /// The name of the first block file with an invalid header, which foyer would silently treat as empty. Corruption further on is
+    /// detected by the checksums of the entries.
     fn damaged(&self) -> Result<Option<String>, String> {
         let parts = self.files()?.into_iter();
         for path in parts.filter(|path| !path.to_string_lossy().ends_with(REMOVED)) {
@@ -252,7 +252,7 @@ impl Folder {
     }
 }
 
-/// Makes a folder that only its owner reads: it holds messages in plain text.
+/// Creates a directory that only its owner can read, because it holds messages in plain text.
 #[cfg(unix)]
 fn make_private(path: &Path) -> io::Result<()> {
     use std::os::unix::fs::DirBuilderExt as _;
@@ -265,7 +265,7 @@ fn make_private(path: &Path) -> io::Result<()> {
     fs::create_dir_all(path)
 }
 
-/// Reserves the room of a file; where the file system cannot do that, it is left as it is.
+/// Preallocates a file's space, unless the file system does not support that.
 #[cfg(target_os = "linux")]
 fn reserve(file: &File) -> io::Result<()> {
     use rustix::fs::{FallocateFlags, fallocate};

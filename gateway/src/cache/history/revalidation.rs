@@ -25,19 +25,19 @@ use crate::metrics::Metrics;
 use crate::refused::Refused;
 use crate::upstream::{Deadline, Upstream, final_refusal, jittered};
 
-/// What is asked about a page, whoever wants it.
+/// A revalidation query. All readers of the same page share it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Asked {
     pub channel: ChannelNumber,
     pub anchor: Anchor,
     pub direction: Direction,
     pub limit: u32,
-    /// Further blocks whose versions are wanted.
+    /// Further blocks whose versions are needed.
     pub beside: Vec<Block>,
 }
 
 impl Asked {
-    /// Asks about further blocks.
+    /// Adds blocks to `beside`.
     pub fn add(&mut self, blocks: impl IntoIterator<Item = Block>) {
         self.beside.extend(blocks);
         self.beside.sort_unstable();
@@ -45,31 +45,31 @@ impl Asked {
     }
 }
 
-/// Where the page lies, and why the reader may not have it, if so.
+/// The page's current range, and the refusal if the reader may not read it.
 type Told = Result<(Arc<PagePlace>, Option<Refusal>), Refused>;
 
-/// Somebody who waits for a page.
+/// A reader that waits for a revalidation.
 #[derive(Debug)]
 struct Reader {
     grant: Option<Grant>,
     answer: oneshot::Sender<Told>,
 }
 
-/// What waits for one shard.
+/// The pending revalidations of one shard.
 #[derive(Debug)]
 struct Queue {
     waiting: BTreeMap<Asked, Vec<Reader>>,
-    /// In the order in which they came.
+    /// The keys of `waiting`, in arrival order.
     order: VecDeque<Asked>,
-    /// How many readers there are.
+    /// The total number of readers in `waiting`.
     readers: usize,
-    /// Whether a question is about to be sent.
+    /// Whether a task is about to send the next batch.
     is_gathering: bool,
-    /// When the last one was sent.
+    /// When the last batch was sent.
     asked: Option<Instant>,
-    /// Bounds the questions under way: a shard without a leader is to hold no other up.
+    /// Bounds the batches in flight. It is per shard, so that a shard without a leader blocks no other.
     turns: Arc<Semaphore>,
-    /// Bounds the readers; further ones wait in turn.
+    /// Bounds the admitted readers; further ones wait in a fair queue.
     gate: Arc<FairGate>,
 }
 
@@ -97,7 +97,7 @@ impl Queue {
         readers.push(reader);
     }
 
-    /// The next ones, as many as one request takes. What is left of a crowd comes after all others.
+    /// Takes the next batch, skipping cancelled readers. A page's readers that do not fit move to the back of the queue.
     fn next(&mut self) -> Vec<(Asked, Vec<Reader>)> {
         let (mut taken, mut room) = (Vec::new(), PAGE_READERS_MAX);
         for _ in 0..self.order.len() {
@@ -139,7 +139,7 @@ impl Revalidator {
         }
     }
 
-    /// Where a page lies now, for a reader who may have it.
+    /// Revalidates a page: returns its current range, or an error if the shard refuses the reader.
     pub async fn place(
         self: &Arc<Self>,
         info: &ChannelInfo,
@@ -160,7 +160,7 @@ impl Revalidator {
             if refused.code != Code::Unavailable || by.passed() {
                 return Err(refused);
             }
-            // The shard has not heard yet what the reader's right rests on.
+            // The shard has not yet received the change that the reader's grant depends on.
             by.wait(jittered(ELECTION_WAIT)).await;
         }
     }
@@ -186,15 +186,15 @@ impl Revalidator {
         }
     }
 
-    /// Sends what waits for a shard, a moment after the last question.
+    /// Sends a shard's queue in batches, starting [`PAGE_QUESTIONS_APART`] after the `last` batch.
     async fn gather(self: Arc<Self>, shard: ShardId, turns: Arc<Semaphore>, last: Option<Instant>) {
         match last {
             Some(last) => sleep_until(last + PAGE_QUESTIONS_APART).await,
-            // Those who ask at the same moment go along.
+            // Let concurrent readers join the first batch.
             None => yield_now().await,
         }
         loop {
-            // Never closed.
+            // The semaphore is never closed.
             let turn = Arc::clone(&turns).acquire_owned().await;
             let (asked, is_last) = {
                 let mut shards = self.shards.lock();
@@ -217,7 +217,7 @@ impl Revalidator {
         }
     }
 
-    /// Asks a shard, and tells all who wait for that.
+    /// Sends one batch to a shard, and passes the results to its readers.
     async fn send(&self, shard: ShardId, asked: Vec<(Asked, Vec<Reader>)>) {
         let question = |(asked, readers): &(Asked, Vec<Reader>)| PageQuestion {
             channel: asked.channel,
@@ -254,19 +254,19 @@ impl Revalidator {
 
 impl Reader {
     fn tell(self, told: Told) {
-        // Whoever has gone does not want it.
+        // The reader may have been cancelled.
         let _ = self.answer.send(told);
     }
 }
 
-/// Tells readers where their page lies, and those who may not have it why.
+/// Sends each reader the page's range and its own access decision.
 fn tell(readers: Vec<Reader>, page: PageAnswer) {
     let place = Arc::new(page.place);
     let mut refusals = page.refusals.into_iter();
     for reader in readers {
         reader.tell(match refusals.next() {
             Some(refusal) => Ok((Arc::clone(&place), refusal)),
-            // Its right is not known.
+            // Fail closed: the reader's access is unknown.
             None => Err(Refused::new(Code::Internal, "the core's reply omits a reader")),
         });
     }
@@ -297,7 +297,7 @@ mod tests {
         answered
     }
 
-    /// The channels that are asked about next, and how many readers of each go along.
+    /// The next batch, as channel numbers with their numbers of readers.
     fn next(queue: &mut Queue) -> Vec<(u64, usize)> {
         let taken = queue.next().into_iter();
         taken

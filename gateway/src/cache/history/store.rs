@@ -23,24 +23,24 @@ use crate::config::GatewayConfig;
 use crate::limits::{PAGE_DISK_ANSWER, PAGE_DISK_OPENING, PAGE_DISK_PAUSE};
 use crate::metrics::{PageCounts, gauge};
 
-/// Most shards of the memory, each with a lock of its own; smaller budgets have fewer, so that each holds many pieces.
+/// The maximum number of lock shards of the memory tier. Smaller caches have fewer, so that each holds many entries.
 const SHARDS_MAX: usize = 16;
 
-/// Bytes of memory that a shard has at least.
+/// The minimum size of a lock shard, in bytes.
 const SHARD_BYTES: usize = 4 * 1024 * 1024;
 
-/// Bytes that wait to be written to the disk; further pieces stay in memory alone.
+/// Bytes that may be queued for the disk. Further entries stay in memory only.
 const WRITE_BUFFER: usize = 8 * 1024 * 1024;
 
-/// Names a piece, as foyer takes it.
+/// Wraps a unit to implement foyer's traits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct Key(Unit);
 
-/// A kept piece, as foyer takes it.
+/// Wraps a cache entry to implement foyer's traits.
 #[derive(Debug, Clone)]
 pub(crate) struct Value(Arc<Kept>);
 
-/// What an edge keeps of logs. Clones are one store.
+/// The storage of an edge's history cache. Clones share it.
 #[derive(Debug, Clone)]
 pub struct PageStore {
     cache: Where,
@@ -57,22 +57,22 @@ enum Where {
 struct Disk {
     cache: HybridCache<Key, Value>,
     folder: Folder,
-    /// What is being read from it.
+    /// Disk reads in flight.
     reading: Coalesce<Unit, Option<Arc<Kept>>>,
-    /// When it last did not answer.
+    /// When a read last timed out and the disk was paused.
     silent: Mutex<Option<Instant>>,
-    /// Keeps other processes out of the folder.
+    /// Keeps other processes out of the directory.
     _lock: File,
 }
 
-/// What has become of pieces.
+/// Counters for the metrics.
 #[derive(Debug, Default)]
 pub(crate) struct Counts {
-    /// Those that had to leave the memory.
+    /// Entries evicted from memory.
     pub evicted: AtomicU64,
-    /// Those that were read from the disk.
+    /// Entries read from disk.
     pub disk_reads: AtomicU64,
-    /// Their bytes.
+    /// Bytes read from disk.
     pub disk_bytes: AtomicU64,
 }
 
@@ -88,7 +88,7 @@ impl EventListener for Counts {
 }
 
 impl PageStore {
-    /// In memory alone; `None` without any.
+    /// Creates a store without a disk tier; `None` if `bytes` is 0.
     pub fn in_memory(bytes: usize) -> Option<Self> {
         if bytes == 0 {
             return None;
@@ -107,7 +107,7 @@ impl PageStore {
         })
     }
 
-    /// As the settings of an edge say. A folder that cannot be used is told in the log, and is no reason not to serve.
+    /// Opens the configured store; `None` if it is disabled. If the directory is unusable, logs a warning and uses memory only.
     pub fn open(config: &GatewayConfig) -> BoxFuture<'_, Option<Self>> {
         Box::pin(async move {
             let settings = &config.pages;
@@ -144,7 +144,7 @@ impl PageStore {
             }
         };
         if let Err(why) = folder.reserve().await {
-            // Without its room it would fail at some later moment, and it is not to take what others need.
+            // Without its space the cache would fail later. Free the files, since the disk is nearly full.
             let _ = cache.close().await;
             drop(cache);
             folder.clear().await?;
@@ -162,7 +162,7 @@ impl PageStore {
         })
     }
 
-    /// Opens the files of a folder. In a task of its own, so that whatever stands in them ends no more than that.
+    /// Opens foyer's files. Runs in its own task, so that a panic caused by corrupt files becomes an error.
     async fn build(
         folder: &Folder,
         memory_bytes: usize,
@@ -176,7 +176,7 @@ impl PageStore {
                 .with_block_size(block)
                 .with_buffer_pool_size(WRITE_BUFFER)
                 .with_submit_queue_size_threshold(WRITE_BUFFER)
-                // What was removed would be back after a restart otherwise.
+                // Without tombstones, removed entries would reappear after a restart.
                 .with_tombstone_log(!throng_planted::planted!("recalled_page_is_back"));
             HybridCacheBuilder::new()
                 .with_policy(HybridCachePolicy::WriteOnInsertion)
@@ -212,7 +212,7 @@ impl PageStore {
         }
     }
 
-    /// A piece, if it is kept.
+    /// Looks an entry up in memory, and then on disk.
     pub(super) async fn look(&self, unit: &Unit) -> Option<Arc<Kept>> {
         if let Some(kept) = self.at_hand(unit) {
             return Some(kept);
@@ -223,7 +223,7 @@ impl PageStore {
         if disk.is_silent() || !disk.cache.storage().may_contains(&Key(*unit)) {
             return None;
         }
-        // Read once, and counted once, for all who wait.
+        // Concurrent lookups share one disk read, which is counted once.
         let (key, store, from) = (Key(*unit), self.clone(), Arc::clone(disk));
         let read = disk
             .reading
@@ -252,7 +252,7 @@ impl PageStore {
         }
     }
 
-    /// A piece that is in memory.
+    /// Looks an entry up in memory only.
     pub(super) fn at_hand(&self, unit: &Unit) -> Option<Arc<Kept>> {
         match &self.cache {
             Where::Memory(cache) => Some(Arc::clone(&cache.get(&Key(*unit))?.value().0)),
@@ -260,7 +260,7 @@ impl PageStore {
         }
     }
 
-    /// Whether a piece is kept, most likely.
+    /// Whether an entry is cached. The disk tier may give false positives.
     pub(super) fn has(&self, unit: &Unit) -> bool {
         match &self.cache {
             Where::Memory(cache) => cache.contains(&Key(*unit)),
@@ -268,7 +268,7 @@ impl PageStore {
         }
     }
 
-    /// Keeps a piece; one that will soon be longer not on disk.
+    /// Inserts an entry in memory, and with `on_disk` also on disk.
     pub(super) fn insert(&self, unit: Unit, kept: Arc<Kept>, on_disk: bool) {
         match &self.cache {
             Where::Memory(cache) => drop(cache.insert(Key(unit), Value(kept))),
@@ -286,7 +286,7 @@ impl PageStore {
         }
     }
 
-    /// Keeps a piece no longer.
+    /// Removes an entry from both tiers.
     pub(super) fn remove(&self, unit: &Unit) {
         match &self.cache {
             Where::Memory(cache) => drop(cache.remove(&Key(*unit))),
@@ -294,7 +294,7 @@ impl PageStore {
         }
     }
 
-    /// Bytes in memory.
+    /// The bytes used by the memory tier.
     pub(crate) fn memory_bytes(&self) -> usize {
         match &self.cache {
             Where::Memory(cache) => cache.usage(),
@@ -314,7 +314,7 @@ impl PageStore {
         metrics.memory_bytes.set(gauge(self.memory_bytes()));
     }
 
-    /// Writes to the disk what still waits for that.
+    /// Flushes pending writes and closes the disk tier.
     pub(crate) async fn close(&self) {
         if let Where::Disk(disk) = &self.cache
             && let Ok(Err(error)) = timeout(PAGE_DISK_ANSWER, disk.cache.close()).await
@@ -337,13 +337,13 @@ impl Disk {
         self.folder.set_owner(owner).await
     }
 
-    /// Whether it did not answer a moment ago.
+    /// Whether the disk is bypassed after a recent timeout.
     fn is_silent(&self) -> bool {
         let silent = *self.silent.lock();
         silent.is_some_and(|at| at.elapsed() < PAGE_DISK_PAUSE)
     }
 
-    /// Notes that it did not answer, which the log says once for all who wait.
+    /// Bypasses the disk after a timeout. Logs once per pause, however many reads time out.
     fn leave_alone(&self) {
         let mut silent = self.silent.lock();
         if silent.is_none_or(|at| at.elapsed() >= PAGE_DISK_PAUSE) {
@@ -408,7 +408,7 @@ mod tests {
         Unit::of_block(ChannelNumber(channel), Epoch(1), Seq(1))
     }
 
-    /// A log with one message.
+    /// A cache entry with one message.
     fn kept(unit: Unit, body: &str) -> Arc<Kept> {
         let entry = Entry {
             seq: Seq(1),
@@ -448,7 +448,7 @@ mod tests {
         PageStore::on_disk(Folder::new(folder.to_owned(), DISK, ca), 1024 * 1024).await
     }
 
-    /// A folder for an edge, and the CA of its cluster.
+    /// A temporary directory, with the paths of a cache directory and a CA file in it.
     fn place() -> (tempfile::TempDir, std::path::PathBuf, std::path::PathBuf) {
         let dir = tempfile::tempdir().unwrap();
         let (folder, ca) = (dir.path().join("pages"), dir.path().join("ca.pem"));
@@ -465,7 +465,7 @@ mod tests {
             .count()
     }
 
-    /// Begins a folder with two pieces, of which one is taken back.
+    /// Stores two entries on disk, reopens the store and removes the second.
     async fn begin(folder: &Path, ca: &Path) {
         let store = open(folder, ca).await.unwrap();
         for channel in [1, 2] {

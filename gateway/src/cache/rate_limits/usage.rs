@@ -1,4 +1,4 @@
-//! Counts the requests that exceed a limit at this edge, for metrics and for `throng ctl limits top`, which asks only core nodes.
+//! Counts the requests that exceed a limit at this edge, for metrics and for `throng ctl limits top`, which queries only core nodes.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

@@ -32,44 +32,44 @@ use crate::metrics::Metrics;
 use crate::upstream::Deadline;
 use latency::Unwritten;
 
-/// Why a subscription does not begin.
+/// Why a subscription could not start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SubscribeFailure {
-    /// The channel was given up a moment ago; ask for it again.
+    /// The channel was just unfollowed; follow it again.
     Gone,
-    /// As the fan-out says.
+    /// The fan-out refused it.
     Fanout(SubscribeError),
 }
 
-/// How far the beginning of a channel's feed is.
+/// The progress of opening a channel's feed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Opening {
-    /// No node has answered for certain.
+    /// No node has given a definite answer yet.
     Waits,
-    /// It has opened once.
+    /// The feed has opened at least once.
     Open,
-    /// The channel's shard does not know it: it is on its way there, or deleted.
+    /// The shard does not know the channel: it is still being created, or was deleted.
     Unknown,
 }
 
-/// What a channel's feed task has to do; filled by events, emptied by the task.
+/// Pending work for a channel's feed task. Events add it, and the task takes it.
 #[derive(Debug, Default)]
 pub(super) struct Jobs {
-    /// Follow from after here.
+    /// Open the feed after this position.
     pub follow: Option<Position>,
-    /// This node named the leader when it refused.
+    /// The leader that a redirect has named.
     pub named: Option<NodeId>,
-    /// The feed has been answered.
+    /// The node has opened the feed.
     pub opened: bool,
-    /// Read the log after here.
+    /// Fill a gap by reading the log after this entry.
     pub refetch: Option<Seq>,
-    /// Ask for the head now: somebody waits for what the feed has not told.
+    /// Poll the head now: a request is waiting for fences that the feed has not delivered.
     pub look: bool,
-    /// Stop.
+    /// End the feed task.
     pub unfollow: bool,
 }
 
-/// Figures of a channel for operators.
+/// A channel's statistics, for metrics.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Figures {
     pub ring_bytes: usize,
@@ -84,13 +84,13 @@ struct Inner {
     fanout: ChannelFanout,
     audience: AudienceFanout,
     viewer_reports: ViewerReports,
-    /// Who is told, of each worker: the sessions that are attached.
+    /// The attached sessions of each worker.
     receivers: BTreeMap<WorkerNumber, BTreeMap<SessionId, Arc<dyn Receiver>>>,
     jobs: Jobs,
-    /// The node whose feed counts.
+    /// The source of the current feed. Events from other nodes are ignored.
     node: Option<NodeId>,
     gone: bool,
-    /// Entries counted as encoded.
+    /// The encoded entries that the metrics have counted.
     encoded: u64,
     unwritten: Unwritten,
     /// When the timer of the delivery policy fires.
@@ -99,7 +99,7 @@ struct Inner {
 }
 
 impl Inner {
-    /// A session is told of nothing any more.
+    /// Stops all notifications to a session.
     fn forget(&mut self, seat: Seat) {
         self.audience.remove(seat);
         if let Some(of_worker) = self.receivers.get_mut(&seat.worker) {
@@ -108,7 +108,7 @@ impl Inner {
     }
 }
 
-/// A session that has something to take.
+/// A session with a pending delivery or signal.
 #[derive(Debug)]
 pub(crate) struct Due {
     pub session: SessionId,
@@ -190,19 +190,19 @@ impl Channel {
         &self.info
     }
 
-    /// Waits until it is known whether the feed opens; `None` if it is not by then.
+    /// Waits until the feed opens or the shard reports the channel unknown; `None` on timeout.
     pub async fn opened(&self, by: Deadline) -> Option<Opening> {
         let mut open = self.open.subscribe();
         let opened = timeout_at(by.at(), open.wait_for(|open| *open != Opening::Waits)).await;
         Some(*opened.ok()?.ok()?)
     }
 
-    /// Whether its shard has to be asked who gets in.
+    /// Whether the channel may be private, so that its shard must authorize subscribers.
     pub fn is_private(&self) -> bool {
         self.inner.lock().fanout.is_private()
     }
 
-    /// Waits until the feed has told the fences up to a version; `false` if it has not by then.
+    /// Waits until the feed has delivered the fences up to `version`; `false` on timeout.
     pub async fn told(&self, version: u64, by: Instant) -> bool {
         let mut told = self.told.subscribe();
         matches!(
@@ -211,23 +211,22 @@ impl Channel {
         )
     }
 
-    /// Has the leader asked for the channel's head, which also finds a feed that does not lag.
+    /// Triggers a poll of the head at the leader, which also moves the feed away from a lagging replica.
     pub fn look(&self) {
         self.inner.lock().jobs.look = true;
         self.signal.notify_one();
     }
 
-    /// The last entry with this time stamp or an earlier one, if what is held tells which it is.
+    /// The last entry at or before `ts`, if the hot ring alone determines it.
     pub fn locate(&self, ts: Ts) -> Option<(Position, Ts)> {
         self.inner.lock().fanout.locate(ts)
     }
 
-    /// Whether a session is subscribed.
     pub fn is_subscribed(&self, seat: Seat) -> bool {
         self.inner.lock().fanout.is_subscribed(seat)
     }
 
-    /// Begins a subscription, or places it anew. Nothing is delivered before [`Self::attach`].
+    /// Starts or repositions a subscription. Nothing is delivered before [`Self::attach`].
     pub fn subscribe(
         self: &Arc<Self>,
         ask: Ask,
@@ -248,7 +247,7 @@ impl Channel {
         Ok(begun)
     }
 
-    /// Lets deliveries of a subscription begin, unless it is over already.
+    /// Starts the deliveries of a subscription, unless it has already ended.
     pub fn attach(self: &Arc<Self>, seat: Seat, receiver: Arc<dyn Receiver>) {
         let mut inner = self.inner.lock();
         let Inner {
@@ -284,13 +283,13 @@ impl Channel {
         self.audience_timer.notify_one();
         let was = inner.fanout.unsubscribe(self.clock.now_ms(), seat);
         if was && inner.fanout.subscribers() == 0 {
-            // The task waits for the end of the linger from now on.
+            // Wake the feed task to start its linger timer.
             self.signal.notify_one();
         }
         was
     }
 
-    /// The next frames for a session. With its end the subscription is over here too.
+    /// Takes a session's next frames. If it gets the end of its subscription, the subscription is removed.
     pub fn take(&self, seat: Seat, budget: usize, copies: &mut Copies) -> Take {
         let mut inner = self.inner.lock();
         let take = self.take_locked(&mut inner, seat, budget, copies);
@@ -306,8 +305,7 @@ impl Channel {
         take
     }
 
-    /// Names the next sessions of a worker that have something to take, at most `most`. Whether its
-    /// round goes on.
+    /// Appends a worker's next sessions with pending deliveries to `due`, up to `most`. Returns whether the round continues.
     pub fn step(&self, worker: WorkerNumber, most: usize, due: &mut Vec<Due>) -> bool {
         let mut inner = self.inner.lock();
         let Inner {
@@ -328,7 +326,7 @@ impl Channel {
         })
     }
 
-    /// The next frames for each of these sessions, and the time stamps of entries that nobody was handed before.
+    /// Takes the next frames of each session under one lock. `stamps` gets the timestamps of entries not yet written to any client.
     pub fn take_all(
         &self,
         worker: WorkerNumber,
@@ -348,7 +346,7 @@ impl Channel {
         self.metrics.modes.add(inner.fanout.take_deliveries());
     }
 
-    /// Where a session stands that must be served from pages.
+    /// The cursor of a session that is behind the ring and must be served from pages.
     pub fn behind(&self, seat: Seat) -> Option<(Epoch, Seq)> {
         let behind = self.inner.lock().fanout.behind(seat);
         if behind.is_some() {
@@ -362,8 +360,7 @@ impl Channel {
         self.inner.lock().fanout.unsent_bytes(seat, until)
     }
 
-    /// Moves a session's cursor over a page that was read after `from`. What the page leaves out at its beginning is gone
-    /// by retention.
+    /// Advances a session's cursor over a page that was read after `from`. Entries missing at its start were removed by retention.
     pub fn advance(&self, seat: Seat, from: Seq, page: &Page) -> Advance {
         let to = page.entries.last().map_or(page.prev, |entry| entry.seq);
         let mut inner = self.inner.lock();
@@ -381,7 +378,7 @@ impl Channel {
         self.inner.lock().fanout.acked(seat, position);
     }
 
-    /// An event of a node's feed; events of nodes that were left are not listened to.
+    /// Handles a feed event, unless the feed has since moved to another node.
     pub(super) fn on_event(self: &Arc<Self>, node: NodeId, event: FeedEvent) {
         let mut inner = self.inner.lock();
         if inner.node != Some(node) {
@@ -435,7 +432,7 @@ impl Channel {
                 let ChannelInfo { app, group, .. } = &self.info;
                 self.directory.forget_grant(app, group, fence.number);
             }
-            // Handed over by itself, since it may be for several channels.
+            // Signals go to `on_signal`, since one may concern several channels. Audiences were handled above.
             FeedEvent::Signal { .. } | FeedEvent::Audience { .. } => {}
             FeedEvent::Refused { refusal, .. } => {
                 if let Refusal::NotLeader { leader } = refusal {
@@ -455,7 +452,7 @@ impl Channel {
         self.settle(&mut inner);
     }
 
-    /// Tells whoever waits for the log that there is none.
+    /// Wakes the callers of [`Self::opened`] with [`Opening::Unknown`], unless the feed has opened before.
     fn note_unknown(&self) {
         self.open.send_if_modified(|open| {
             let first = *open == Opening::Waits;
@@ -466,7 +463,7 @@ impl Channel {
         });
     }
 
-    /// The lane to a node has ended.
+    /// Handles the end of the lane to a node.
     pub(super) fn on_lost(self: &Arc<Self>, node: NodeId) {
         let mut inner = self.inner.lock();
         if inner.node == Some(node) {
@@ -476,7 +473,7 @@ impl Channel {
         }
     }
 
-    /// A page read for a gap; `None` if reading failed.
+    /// Handles a page that was read to fill a gap; `None` if the read failed.
     pub(super) fn on_page(self: &Arc<Self>, page: Option<&Page>) {
         if let Some(page) = page {
             self.history
@@ -492,7 +489,7 @@ impl Channel {
         self.settle(&mut inner);
     }
 
-    /// The end of the log as a quorum knows it; what the feed has not brought is read.
+    /// Handles the log's head as reported by the leader. Entries that the feed has not delivered are then fetched.
     pub(super) fn on_head(self: &Arc<Self>, epoch: Epoch, head: Seq) {
         let mut inner = self.inner.lock();
         let Inner { fanout, effects, .. } = &mut *inner;
@@ -505,17 +502,17 @@ impl Channel {
         self.inner.lock().fanout.clear_ring();
     }
 
-    /// The node whose feed counts.
+    /// The source of the current feed.
     pub(super) fn source(&self) -> Option<NodeId> {
         self.inner.lock().node
     }
 
-    /// Takes what the feed task has to do.
+    /// Takes the feed task's pending work.
     pub(super) fn jobs(&self) -> Jobs {
         std::mem::take(&mut self.inner.lock().jobs)
     }
 
-    /// From now on this node's feed counts. Returns the position to follow from, and the version of the fences held in its epoch.
+    /// Makes `node` the feed's source. Returns the position to follow from, and the version of the fences held in its epoch.
     pub(super) fn follow_at(&self, node: NodeId) -> (Position, u64) {
         let mut inner = self.inner.lock();
         inner.node = Some(node);
@@ -525,12 +522,12 @@ impl Channel {
         (position, inner.fanout.fences_held())
     }
 
-    /// When [`Self::handle_timeout`] has something to do.
+    /// When [`Self::handle_timeout`] is next due.
     pub(super) fn poll_timeout(&self) -> Option<u64> {
         self.inner.lock().fanout.poll_timeout()
     }
 
-    /// Gives the channel up if nobody used it for long enough.
+    /// Unfollows the channel if it has had no subscribers for the linger time.
     pub(super) fn handle_timeout(self: &Arc<Self>) {
         let mut inner = self.inner.lock();
         let now_ms = self.clock.now_ms();
@@ -552,7 +549,7 @@ impl Channel {
 }
 
 impl Channel {
-    /// Carries effects out: tells workers and sessions, and the feed task.
+    /// Executes the fan-out's effects: notifies workers, sessions and the feed task.
     fn settle(self: &Arc<Self>, inner: &mut Inner) {
         self.pace(inner);
         let Inner {
@@ -569,7 +566,7 @@ impl Channel {
         for effect in effects.drain(..) {
             match effect {
                 Effect::News { worker } => {
-                    // Any of its sessions knows the worker.
+                    // Any session of the worker can notify it.
                     let of_worker = receivers.get(&worker).and_then(BTreeMap::first_key_value);
                     if let Some((_, receiver)) = of_worker {
                         receiver.news(self);
@@ -599,7 +596,7 @@ impl Channel {
             true => 0,
             false => fanout.encoded() - std::mem::replace(encoded, fanout.encoded()),
         };
-        // Without a session there is no worker that would write.
+        // Without an attached session, no worker would take the timestamps.
         if new > 0 && receivers.values().any(|of_worker| !of_worker.is_empty()) {
             unwritten.add(fanout.newest(usize::try_from(new).unwrap_or(usize::MAX)));
         }

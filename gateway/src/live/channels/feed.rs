@@ -21,22 +21,22 @@ use crate::limits::{
 };
 use crate::upstream::{Deadline, PageAsk, jittered};
 
-/// Where a channel's feed comes from.
+/// The state of a channel's feed task.
 struct Feed {
     channels: Arc<Channels>,
     channel: Arc<Channel>,
     node: Option<NodeId>,
-    /// When the node must have answered; `None` once it has.
+    /// The deadline for the node to open the feed; `None` once it has.
     answer_by: Option<Instant>,
     /// Attempts since a feed last opened.
     attempts: u32,
-    /// When the channel's head is asked for.
+    /// When the channel's head is polled next.
     head_at: Instant,
-    /// Tells of changes of leaders, and of silent nodes that answer again.
+    /// Changes when a leader changes or a silent node recovers.
     leaders: watch::Receiver<u64>,
 }
 
-/// Keeps a channel fed until nobody uses it any more.
+/// Maintains a channel's feed until the channel is unfollowed.
 pub(super) async fn run(channels: Arc<Channels>, channel: Arc<Channel>) {
     let mut feed = Feed {
         leaders: channels.upstream.leader_changes(),
@@ -76,7 +76,7 @@ pub(super) async fn run(channels: Arc<Channels>, channel: Arc<Channel>) {
     }
 }
 
-/// Waits for a moment, or for ever.
+/// Sleeps until `moment`; never returns for `None`.
 async fn at(moment: Option<Instant>) {
     match moment {
         Some(moment) => sleep_until(moment).await,
@@ -84,7 +84,7 @@ async fn at(moment: Option<Instant>) {
     }
 }
 
-/// Waits for an answer, for ever if nothing is asked. Cancel-safe.
+/// Waits for the head poll in flight; never returns if there is none. Cancel-safe.
 async fn answered(asked: &mut Option<BoxFuture<'static, Option<Page>>>) -> Option<Page> {
     match asked {
         Some(asked) => asked.await,
@@ -110,13 +110,13 @@ impl Feed {
         }
     }
 
-    /// Follows at a node; the fan-out says from where. Waits a little longer after each failure.
+    /// Opens the feed at `named` or the next node, from the fan-out's position. Backs off exponentially after failures.
     async fn follow(&mut self, named: Option<NodeId>) {
         if self.attempts > 0 {
             self.channels.metrics.refollows.inc();
             let doubled = FOLLOW_BACKOFF_MIN * 2u32.pow(self.attempts.min(8) - 1);
             let wait = jittered(doubled.min(FOLLOW_BACKOFF_MAX));
-            // A node that was silent answers, or another one leads: the wait was for that.
+            // A recovered node or a new leader ends the backoff.
             if let Ok(Ok(())) = timeout(wait, self.leaders.changed()).await {
                 self.attempts = 0;
             }
@@ -124,7 +124,7 @@ impl Feed {
         let node = named.or_else(|| self.next_node());
         self.attempts += 1;
         let Some(node) = node else {
-            // No map yet: comes back with the next attempt.
+            // No map yet: the timeout triggers another attempt.
             self.answer_by = Some(Instant::now() + Duration::from_millis(100));
             return;
         };
@@ -148,7 +148,7 @@ impl Feed {
         }
     }
 
-    /// The leader first, then one replica after the other, beginning with another for each channel.
+    /// The leader first, then the replicas round-robin, starting at an offset that depends on the channel.
     fn next_node(&self) -> Option<NodeId> {
         let info = self.channel.info();
         let leader = self.channels.upstream.leader(info.shard);
@@ -169,7 +169,7 @@ impl Feed {
         }
     }
 
-    /// Asks for the end of the log, unless the feed's node was a moment ago the leader.
+    /// Polls the log's head, unless the shard is down or the feed's node has recently answered as its leader.
     fn ask_head(&self) -> BoxFuture<'static, Option<Page>> {
         let (channels, channel) = (Arc::clone(&self.channels), Arc::clone(&self.channel));
         Box::pin(async move {
@@ -178,7 +178,7 @@ impl Feed {
             if upstream.is_down(info.shard) {
                 return None;
             }
-            // Never closed.
+            // The semaphore is never closed.
             let _asking = channels.heads.acquire().await;
             let led = |node| upstream.led_by(info.shard, node, HEAD_INTERVAL_LED);
             if channel.source().is_some_and(led) {
@@ -215,7 +215,7 @@ impl Feed {
             .page(self.channel.info(), ask, Deadline::start());
         match read.await {
             Ok(page) => {
-                // A page that tells of more fences than the feed has is of no use before the feed has.
+                // The page is unusable until the feed has delivered all fences that the page was read under.
                 let by = Instant::now() + jittered(PAGE_RETRY);
                 self.channel.told(page.fenced, by).await;
                 self.channel.on_page(Some(&page));

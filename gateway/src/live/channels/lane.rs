@@ -22,7 +22,7 @@ use crate::upstream::Upstream;
 pub(super) struct Lanes {
     upstream: Arc<Upstream>,
     open: Mutex<HashMap<NodeId, Arc<Lane>>>,
-    /// Held while a lane is opened, so that one is enough for all who need it.
+    /// Held while a lane is opened, so that concurrent callers open only one.
     opening: tokio::sync::Mutex<()>,
 }
 
@@ -45,7 +45,7 @@ impl Lanes {
         }
     }
 
-    /// Asks a node to feed a channel from after a position, without the fences up to `fenced`. The answer comes as an event.
+    /// Requests a channel's feed after `position`, without the fences up to `fenced`. The reply arrives as a feed event.
     pub async fn follow(
         &self,
         node: NodeId,
@@ -68,8 +68,7 @@ impl Lanes {
         sent.map_err(|_| format!("the lane to core node {node} has just closed"))
     }
 
-    /// Tells a node to stop feeding a channel. Does not wait: a node that goes on is not listened to,
-    /// and told again.
+    /// Requests the end of a channel's feed, without waiting. If the request is dropped, the next event is ignored and repeats it.
     pub fn unfollow(&self, node: NodeId, channel: ChannelNumber) {
         let Some(lane) = self.open.lock().get(&node).cloned() else {
             return;
@@ -179,8 +178,8 @@ impl Lane {
             let Some(channels) = channels.as_ref() else { return };
             let channel = channels.get(&number).cloned();
             if channel.is_none() && !matches!(event, FeedEvent::Refused { .. }) {
-                // It was unfollowed: the event was on its way, or the node was not told because the
-                // queue was full. Under the lock, so that it comes before whoever follows it anew.
+                // The channel is unfollowed: the event was in flight, or a full queue dropped the `Unfollow`. Queue it under the
+                // lock, so that it precedes any new `Follow`.
                 let _ = self.requests.try_send(FeedRequest::Unfollow { channel: number });
             }
             channel
@@ -192,7 +191,7 @@ impl Lane {
 }
 
 impl Lane {
-    /// Hands a signal to the channels it is for; those that are not followed any more tell it to nobody.
+    /// Passes a signal to those of its channels that are still followed.
     fn signal(&self, numbers: &[ChannelNumber], fed: &FedSignal) {
         let channels: Vec<Arc<Channel>> = match self.channels.lock().as_ref() {
             Some(channels) => numbers
@@ -249,7 +248,7 @@ mod tests {
         };
         lane.dispatch(batch.clone());
         assert!(matches!(queued.try_recv(), Ok(FeedRequest::Unfollow { channel: told }) if told == channel));
-        // With a full queue the next event tells it.
+        // A full queue drops the request, and a later event repeats it.
         lane.dispatch(batch.clone());
         lane.dispatch(batch);
         assert!(queued.try_recv().is_ok() && queued.try_recv().is_err());

@@ -7,20 +7,18 @@ use throng_fanout::{Signal, Take};
 
 use super::Channel;
 
-/// A session, as a channel and its worker's rounds know it.
+/// A session, as seen by a channel and by its worker's delivery rounds.
 pub(crate) trait Receiver: fmt::Debug + Send + Sync {
-    /// The channel has something for sessions of this session's worker. Called while the channel is
-    /// locked: the worker's round comes later.
+    /// Schedules a delivery round of the channel on this session's worker. Called under the channel's lock.
     fn news(&self, channel: &Arc<Channel>);
-    /// The channel has something for this session. Called while the channel is locked: it looks later.
+    /// Schedules a delivery from the channel to this session alone. Called under the channel's lock.
     fn note(&self, channel: &Arc<Channel>);
-    /// Whether it can be handed something of the channel now; if not, it comes for it when it can.
+    /// Whether the channel's lane is free. If not, the session queues the channel and takes its frames later.
     fn is_ready(&self, channel: &Arc<Channel>) -> bool;
-    /// Takes what the channel had for it.
+    /// Writes the frames that were taken from the channel for this session.
     fn hand(&self, channel: &Arc<Channel>, take: Take);
-    /// The channel has a signal for sessions of this session's worker. Called while the channel is locked: the worker
-    /// goes through them later.
+    /// Queues a signal for the channel's subscribers on this session's worker. Called under the channel's lock.
     fn pass(&self, channel: &Arc<Channel>, signal: &Arc<Signal>);
-    /// Takes a signal, or drops it: nobody waits for it.
+    /// Sends a signal to the client, or drops it. Never blocks.
     fn hear(&self, signal: &Arc<Signal>);
 }

@@ -69,7 +69,7 @@ impl Backlog {
         }
     }
 
-    /// The pending updates, for the members who must not wait for them.
+    /// The pending updates, for the members that must not wait for them.
     pub fn preview(&self) -> Vec<Due> {
         let due = |update: &ChannelUpdate| {
             let summarize = update.truncated || update.entries.len() > NEWS_ITEMS_MAX;
@@ -107,7 +107,7 @@ impl Backlog {
         for (name, (update, left)) in was_busy {
             due.insert(name, self.due(update, false, left, true));
         }
-        // Nothing has happened, and it is too early to say so.
+        // Nothing has happened, but it is too early to announce the end of the busy period.
         due.into_values()
             .filter(|due| !(due.is_idle && due.busy))
             .collect()

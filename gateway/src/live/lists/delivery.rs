@@ -90,7 +90,7 @@ impl Round {
             for loss in self.losses.get(&user).into_iter().flatten() {
                 let has_left = loss.of == Lost::Membership && loss.version > follower.version;
                 if has_left || follower.lose(loss) {
-                    // Also one who has left: the user may be a member again, and have missed something.
+                    // Notify even after a departure: the user may have rejoined and missed updates.
                     follower.watch.note(cause);
                 }
                 if has_left {
@@ -263,7 +263,7 @@ impl Lists {
         last
     }
 
-    /// Asks management which followers have left since their last list; `None` if it does not answer.
+    /// Queries management for the followers that have left since their last list; `None` if it does not answer.
     async fn departed(
         &self,
         app: &AppId,
@@ -313,7 +313,7 @@ impl Lists {
         }
     }
 
-    /// Delivers the update of a shard below level 3, which has no private channels and no mentions but those of everybody.
+    /// Delivers a shard's update below cluster version 3, which covers neither private channels nor mentions other than of everyone.
     pub(super) fn deliver_base(&self, shard: ShardId, index: u64, news: GroupNews) {
         let changes_channels = news.all_ask || news.rows.iter().any(|row| row.from == Seq(0));
         let group = &news.group;

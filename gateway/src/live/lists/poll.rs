@@ -175,7 +175,7 @@ impl Lists {
         cursor.backlogs.retain(|_, backlog| !backlog.is_empty());
     }
 
-    /// The shard no longer knows what has changed since the last poll, so its fences may have been missed too.
+    /// Handles a shard that can no longer report the changes since the last poll. Its fences may have been missed too.
     fn resync(&self, shard: ShardId) {
         let mut all = self.groups.lock();
         let followers = all.values_mut().flat_map(|group| group.followers.values_mut());

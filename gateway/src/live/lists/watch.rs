@@ -29,7 +29,7 @@ pub(super) use pacing::AllTurns;
 use super::Cause;
 use crate::limits::{LIST_EXPIRY_WAIT_MAX, LIST_NEWS_SPACING};
 
-/// What a session is to hear of the user's list. There is something only while the client wants it.
+/// A session's pending notifications. List updates are queued only once the client has requested them.
 #[derive(Debug)]
 pub(crate) struct Watch {
     turns: Arc<AllTurns>,
@@ -87,16 +87,16 @@ impl State {
 /// Added to a salt to invalidate it: far above any version of a group, so that the result is not the salt of a later session.
 const SALT_STEP: u64 = 1 << 40;
 
-/// What a client is told.
+/// A notification for the client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Told {
-    /// To request these rows; if there are none, the list.
+    /// Request these rows, or the list if there are none.
     Ask(Vec<ChannelName>),
-    /// These frames.
+    /// Encoded list updates.
     News(VecDeque<Bytes>),
-    /// That watched profiles have changed.
+    /// Watched profiles have changed.
     Profiles,
-    /// That the token is revoked, and the connection closes.
+    /// The token is revoked, and the connection closes.
     Revoked(Revocation),
 }
 
@@ -128,7 +128,7 @@ impl Watch {
         }
     }
 
-    /// The client wants to hear from now on.
+    /// Enables list updates.
     pub fn begin(&self, personal: bool) {
         let mut state = self.state.lock();
         (state.wanted, state.personal) = (true, personal);
@@ -163,7 +163,7 @@ impl Watch {
         }
     }
 
-    /// Whether the client hears of changes: once it has asked for that, until its connection ends.
+    /// Whether the client has requested list updates. They stay enabled until its connection ends.
     pub fn is_wanted(&self) -> bool {
         self.state.lock().wanted
     }
@@ -279,7 +279,7 @@ impl Watch {
         }
     }
 
-    /// The next thing that the client is to be told, when it is time. Cancel-safe.
+    /// Waits until the next notification is due. Cancel-safe.
     pub async fn next(&self) -> Told {
         loop {
             let changed = self.changed.notified();

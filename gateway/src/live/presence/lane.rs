@@ -25,16 +25,16 @@ use crate::clock::Clock;
 use crate::limits::{FOLLOW_BACKOFF_MAX, FOLLOW_BACKOFF_MIN, ONLINE_PER_FRAME_MAX, PRESENCE_SILENCE};
 use crate::upstream::{Upstream, jittered};
 
-/// Why a lane is over.
+/// Why a lane has ended.
 #[derive(Debug, thiserror::Error)]
 enum Over {
-    /// The node does not lead the shard, or no more.
+    /// The node does not lead the shard, or no longer does.
     #[error("another node leads the shard")]
     LedElsewhere,
-    /// The lane does not open or has broken, which says nothing of the node's other shards.
+    /// The lane failed to open or broke, which implies nothing about the node's other shards.
     #[error("the lane is broken: {0}")]
     Broken(String),
-    /// Nothing is heard from the node.
+    /// The node is unreachable or has timed out.
     #[error("the node is silent: {0}")]
     Silent(String),
 }
@@ -52,16 +52,16 @@ impl Over {
 /// Both ends of a lane, and the wire version of its connection.
 type Opened = (LaneWriter, LaneReader, u16);
 
-/// Keeps the leader of one session shard told.
+/// The task that reports presence to the leader of one session shard.
 pub(super) struct Lane {
     clock: Clock,
     upstream: Arc<Upstream>,
     place: Arc<EdgePlace>,
     shard: ShardId,
     online: Arc<Online>,
-    /// Attempts since a node last listened.
+    /// Attempts since a lane last opened.
     attempts: u32,
-    /// Tells when a node that was silent answers again.
+    /// Changes when a leader changes or a silent node recovers.
     changes: watch::Receiver<u64>,
 }
 
@@ -84,7 +84,7 @@ impl Lane {
         }
     }
 
-    /// Goes from node to node, for ever.
+    /// Runs the lane and fails over between nodes, until dropped.
     pub async fn run(mut self) {
         loop {
             let tries = usize::try_from(self.attempts).unwrap_or_default();
@@ -100,10 +100,10 @@ impl Lane {
             let over = self.serve(node, patience, silence).await;
             self.online.end();
             tracing::debug!(%node, shard = %self.shard, %over, "presence lane closed");
-            // A little longer after each node that did not listen.
+            // Exponential backoff.
             let doubled = FOLLOW_BACKOFF_MIN * 2u32.pow(self.attempts.min(8));
             let wait = jittered(doubled.min(FOLLOW_BACKOFF_MAX));
-            // Either way it is time for the next one.
+            // The backoff ends early if a better node turns up.
             match over {
                 Over::LedElsewhere | Over::Broken(_) => {
                     self.upstream.leads_not(self.shard, node);
@@ -118,7 +118,7 @@ impl Lane {
         }
     }
 
-    /// Serves the lane to a node until it ends; says why.
+    /// Runs the lane to a node until it ends, and returns the reason.
     async fn serve(&mut self, node: NodeId, patience: Duration, silence: Duration) -> Over {
         let (writer, mut reader, version) = match self.connect(node, patience).await {
             Ok(lane) => lane,
@@ -126,7 +126,7 @@ impl Lane {
         };
         self.attempts = 0;
         self.upstream.leads(self.shard, node);
-        // Side by side: while one end waits for the other to read, it reads itself.
+        // Write and read concurrently, so that the two ends cannot deadlock on flow control.
         tokio::select! {
             Err(over) = self.tell(writer, version) => over,
             Err(over) = self.listen(&mut reader, version, silence) => over,
@@ -194,7 +194,7 @@ impl Lane {
         }
     }
 
-    /// Hands over what is for users here, until the lane ends; says why.
+    /// Dispatches the shard's events to this edge's users until the lane ends, and returns the reason.
     async fn listen(
         &self,
         reader: &mut LaneReader,

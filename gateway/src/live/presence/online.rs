@@ -22,7 +22,7 @@ use crate::live::member::{Member, Sink};
 #[derive(Debug)]
 pub(super) struct Online {
     users: Mutex<Users<Weak<Member>>>,
-    /// What users have read here and devices at other edges were not told.
+    /// Read positions that have yet to be forwarded to the users' devices at other edges.
     reads: Mutex<DeviceReads>,
     /// The times of recent sign-outs, also of users who have left.
     sign_outs: Cache<UserNumber, u64>,
@@ -85,27 +85,27 @@ impl Online {
         }
     }
 
-    /// A lane begins: whoever is there now is told first, and changes from then on.
+    /// Starts tracking changes for a new lane, and returns the full state as its first report.
     pub fn begin(&self) -> Untold {
         self.users.lock().begin()
     }
 
-    /// The lane has ended.
+    /// Stops tracking changes, because the lane has ended.
     pub fn end(&self) {
         self.users.lock().end();
     }
 
-    /// Waits until something has changed. Cancel-safe.
+    /// Waits until there may be something to report. Cancel-safe.
     pub async fn changes(&self) {
         self.changed.notified().await;
     }
 
-    /// What has changed since the shard was told last.
+    /// Takes the changes since the last report.
     pub fn take(&self) -> Untold {
         self.users.lock().take()
     }
 
-    /// A user has read something here: tells the user's other sessions, and those at other edges by way of the shard.
+    /// Forwards a session's read position to the user's other sessions: directly at this edge, and through the shard at others.
     pub fn has_read(&self, told: DeviceRead, session: SessionId) {
         self.tell_read(&told, Some(session));
         if self.users.lock().has_lane() && self.reads.lock().push(told) {
@@ -113,7 +113,7 @@ impl Online {
         }
     }
 
-    /// What the shard was not told of that.
+    /// Takes the read positions that have yet to be sent to the shard.
     pub fn take_reads(&self) -> Vec<DeviceRead> {
         self.reads.lock().take()
     }
@@ -198,7 +198,7 @@ impl Online {
         watches(&self.members_of(users))
     }
 
-    /// Hands a signal to the sessions of some users, by way of their workers.
+    /// Queues a signal for the sessions of some users, in one batch per worker.
     pub fn signal(&self, named: &[UserNumber], signal: &Arc<Signal>) {
         let members = upgrade(self.users.lock().named(named));
         let mut workers: BTreeMap<WorkerNumber, Vec<Arc<dyn Sink>>> = BTreeMap::new();

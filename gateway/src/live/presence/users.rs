@@ -9,7 +9,7 @@ use throng_protocol::ids::{SessionId, UserNumber};
 /// Users and their sessions. Methods that return a `bool` return whether there is a change to report.
 #[derive(Debug)]
 pub(super) struct Users<T> {
-    /// By user, so that one with very many costs no more than others.
+    /// Ordered by user, so that a user with very many sessions does not slow down lookups.
     sessions: BTreeMap<Key, T>,
     /// The active ones among them.
     active: BTreeSet<Key>,
@@ -137,8 +137,8 @@ impl<T> Users<T> {
         }
     }
 
-    /// The sessions of some users that a signal to these is told: the newest, since the others may be of connections that
-    /// have died unnoticed.
+    /// The sessions that receive a signal to `users`: each user's newest, since older ones may belong to connections that have died
+    /// unnoticed.
     pub fn named(&self, users: &[UserNumber]) -> impl Iterator<Item = &T> {
         users
             .iter()

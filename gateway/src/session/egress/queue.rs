@@ -14,7 +14,7 @@ use crate::live::channels::Channel;
 #[derive(Debug, Default)]
 pub(super) struct Queue {
     first: Option<Arc<Channel>>,
-    /// Gone when nothing is in it.
+    /// Freed when it is empty.
     rest: Option<Box<Rest>>,
 }
 

@@ -14,7 +14,7 @@ use throng_transport::{FrameWriter, WriteError};
 use super::{Egress, opened};
 use crate::limits::{VOLATILE_PRIORITY, VOLATILE_QUEUE_MAX};
 
-/// What a session has heard, and what waits for its client. There is none before the first signal.
+/// A session's signal filter and volatile lane. Allocated by the first signal.
 #[derive(Debug, Default)]
 pub(super) struct Signals {
     hearing: Hearing,
@@ -25,15 +25,15 @@ pub(super) struct Signals {
 #[derive(Debug, Default)]
 struct Lane {
     stream: Option<FrameWriter>,
-    /// Its stream is with a task that writes what waits.
+    /// A task owns the stream and writes the queued signals.
     busy: bool,
-    /// The client wants none of it.
+    /// A write has failed, usually because the client stopped the stream.
     stopped: bool,
     waiting: VecDeque<Arc<Signal>>,
 }
 
 impl Lane {
-    /// Adds a signal. Returns how many were dropped for it.
+    /// Queues a signal, and returns how many were dropped: on overflow the oldest, preferably one of low priority.
     fn push(&mut self, signal: &Arc<Signal>) -> u64 {
         if self.stopped {
             return 1;
@@ -49,14 +49,14 @@ impl Lane {
 }
 
 impl Egress {
-    /// The session sends this signal itself, and is not told of it.
+    /// Records a signal that this session sends, so that it is not echoed to it.
     pub(super) fn suppress_signal(&self, id: u64) {
         let now_ms = self.context.clock.now_ms();
         let mut signals = self.signals.lock();
         signals.get_or_insert_default().hearing.own(now_ms, id);
     }
 
-    /// Tells the client of a signal, unless it is late, too much, or known.
+    /// Sends a signal to the client, unless it is late, over budget or a duplicate.
     pub(super) fn tell(&self, signal: &Arc<Signal>) {
         if self.is_stopped() {
             return;
@@ -85,7 +85,7 @@ impl Egress {
                 metrics.signals_dropped.inc_by(signals.lane.push(signal));
                 self.begin(&mut signals.lane);
             }
-            // Its session ends.
+            // The session is ending.
             Err(DatagramError::Closed(_)) => {}
         }
     }
@@ -100,7 +100,7 @@ impl Egress {
         }
     }
 
-    /// Writes what waits for the volatile lane, and gives the stream back.
+    /// Drains the volatile lane's queue, and then returns the stream to the lane.
     async fn write_signals(self: Arc<Self>, mut stream: Option<FrameWriter>) {
         while let Some(signal) = self.next_signal(&mut stream) {
             let written = async {
@@ -131,13 +131,13 @@ impl Egress {
         None
     }
 
-    /// The lane cannot be written to. A client that does not know it stops it; everything else goes on.
+    /// Disables the volatile lane after a write error. A client that does not support the lane stops it, so the session continues.
     fn end_signals(&self, error: &WriteError) {
         tracing::debug!(%error, "cannot send signals to a client");
         if let Some(signals) = self.signals.lock().as_mut() {
             let lane = &mut signals.lane;
             (lane.busy, lane.stopped) = (false, true);
-            // With the one that was being written.
+            // Including the one that was being written.
             let dropped = lane.waiting.drain(..).count() as u64 + 1;
             self.context.metrics.signals_dropped.inc_by(dropped);
         }

@@ -7,17 +7,17 @@ use throng_fanout::Signal;
 
 use crate::limits::SIGNALS_PASSING_MAX;
 
-/// A signal that goes through sessions of the worker.
+/// A signal that has yet to reach some of the worker's sessions.
 #[derive(Debug)]
 pub(super) struct Passing<T> {
-    /// Who is still to be told.
+    /// The remaining recipients.
     pub to: T,
-    /// The room they take.
+    /// Its cost in the queue.
     pub room: usize,
     pub signal: Arc<Signal>,
 }
 
-/// Those that wait. Bounded by the room they take together.
+/// A FIFO queue, bounded by the total cost of its signals.
 #[derive(Debug)]
 pub(super) struct Signals<T> {
     waiting: VecDeque<Passing<T>>,
@@ -38,7 +38,7 @@ impl<T> Signals<T> {
         self.waiting.is_empty()
     }
 
-    /// Adds a signal. Returns how many were dropped for it.
+    /// Queues a signal. Returns how many were dropped to make room: the oldest, those of low priority first.
     pub fn push(&mut self, passing: Passing<T>) -> u64 {
         let mut dropped = 0;
         while !self.is_empty() && self.room + passing.room > SIGNALS_PASSING_MAX {
@@ -52,14 +52,13 @@ impl<T> Signals<T> {
         dropped
     }
 
-    /// The signal whose turn it is.
     pub fn pop(&mut self) -> Option<Passing<T>> {
         let next = self.waiting.pop_front()?;
         self.room -= next.room;
         Some(next)
     }
 
-    /// One that has had a turn, and goes on with the next.
+    /// Returns a partly delivered signal to the front of the queue.
     pub fn put_back(&mut self, passing: Passing<T>) {
         self.room += passing.room;
         self.waiting.push_front(passing);

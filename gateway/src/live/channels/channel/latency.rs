@@ -6,14 +6,13 @@ use tokio::time::Duration;
 
 use super::Channel;
 
-/// Time stamps kept until a worker writes: as many messages as a channel has in some tenths of a second. Those of a burst beyond
-/// are not measured.
+/// Timestamps buffered until a worker writes: a few tenths of a second of a busy channel. The rest of a burst is not measured.
 const UNWRITTEN_MAX: usize = 256;
 
-/// Time stamps kept room for while nothing waits: a channel that is quiet again does not keep that of a burst.
+/// The capacity that the buffer shrinks to when it is drained, so that a quiet channel does not keep the memory of a burst.
 const ROOM: usize = 16;
 
-/// The time stamps of entries that no worker has begun to write.
+/// The timestamps of entries that no worker has begun to write.
 #[derive(Debug, Default)]
 pub(super) struct Unwritten(Vec<Ts>);
 
@@ -23,7 +22,7 @@ impl Unwritten {
         self.0.extend(stamps.take(room));
     }
 
-    /// Hands them to the worker that comes first.
+    /// Moves the timestamps into `into`, so that only the first worker measures them.
     pub fn take(&mut self, into: &mut Vec<Ts>) {
         if !self.0.is_empty() {
             into.append(&mut self.0);
@@ -33,12 +32,12 @@ impl Unwritten {
 }
 
 impl Channel {
-    /// A worker has written entries with these time stamps to the first of its clients.
+    /// Records the delivery latency of entries that a worker has just written to its first clients.
     pub fn written(&self, stamps: &mut Vec<Ts>) {
         if stamps.is_empty() {
             return;
         }
-        // As the machine's clock is now: the core's stamps follow theirs.
+        // Read the wall clock afresh: the core's timestamps follow wall clocks too.
         let now_ms = self.clock.again().now_ms();
         for ts in stamps.drain(..) {
             let passed = Duration::from_millis(now_ms.saturating_sub(ts.millis()));

@@ -13,7 +13,7 @@ impl Channel {
         self.clock.now_ms()
     }
 
-    /// A signal of a node's feed.
+    /// Passes a signal from a node's feed to each worker with attached sessions.
     pub fn on_signal(self: &Arc<Self>, node: NodeId, signal: &Arc<Signal>) {
         let inner = self.inner.lock();
         if inner.node != Some(node) || !inner.fanout.hears(signal) {
@@ -23,14 +23,14 @@ impl Channel {
             return;
         }
         for of_worker in inner.receivers.values() {
-            // Any of its sessions knows the worker.
+            // Any session of the worker can notify it.
             if let Some((_, receiver)) = of_worker.first_key_value() {
                 receiver.pass(self, signal);
             }
         }
     }
 
-    /// Names the next sessions of a worker that hear a signal, about `most`. Returns where to go on.
+    /// Appends about `most` of a worker's recipients of a signal to `due`, starting at `from`. Returns the session to continue at.
     pub fn hearers(
         &self,
         worker: WorkerNumber,

@@ -17,7 +17,7 @@ pub(crate) struct ListAttempt {
     pub is_retry: bool,
 }
 
-/// What precedes a session's next request.
+/// The events that precede a session's next list request.
 #[derive(Debug, Default)]
 pub(super) struct Prompt {
     /// The cause of the last `ListChanged`, until a request is admitted.

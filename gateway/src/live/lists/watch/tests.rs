@@ -91,7 +91,7 @@ async fn queued_news_go_before_list_changed() {
     let watch = watch(&Arc::default());
     watch.hear(TOWN, &frame(1));
     watch.next().await;
-    // These are due in a second, and the request to ask at once.
+    // This frame is due in half a second, and the `ListChanged` at once.
     watch.hear(TOWN, &frame(2));
     watch.note(Cause::User);
     assert_eq!(watch.next().await, Told::News([frame(2)].into()));
