@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_that_cannot_work_are_named() {
+    fn validation_errors_name_the_invalid_setting() {
         assert_eq!(config(&[1, 2]).check(), Ok(()));
         assert_eq!(config(&[1]).name(), "edge-1");
         let mut wildcard = config(&[1]);
@@ -317,7 +317,7 @@ mod tests {
         assert!(config(&[2, 2]).check().unwrap_err().contains("id 2"));
         let mut open = config(&[1]);
         open.observe = Some(([0, 0, 0, 0], 9000).into());
-        assert_eq!(open.check(), Ok(()), "the operator decides who may look");
+        assert_eq!(open.check(), Ok(()), "the operator controls access to it");
         let mut closed = config(&[1]);
         closed.limits.connections_max = 0;
         assert!(closed.check().unwrap_err().contains("connections_max"));

@@ -564,7 +564,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refused_change_behind_one_that_may_be_made_is_not_final() {
+    fn a_refusal_is_not_final_if_an_earlier_attempt_may_have_succeeded() {
         let request = ShardRequest::Change(AppendChange {
             channel: ChannelNumber(1),
             by: By::App {

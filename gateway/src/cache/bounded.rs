@@ -256,7 +256,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_asked_for_stays_and_the_rest_goes() {
+    fn a_recently_used_entry_survives_eviction() {
         let cache = Cache::new(4);
         for n in 0..100 {
             cache.insert(n, n);
@@ -298,17 +298,17 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn those_who_ask_the_same_at_once_share_one_question() {
+    async fn concurrent_callers_with_the_same_key_share_one_request() {
         let coalesce = Coalesce::<u8, usize>::default();
         let (answer, question) = counting();
         let both = async { tokio::join!(coalesce.ask(1, &question), coalesce.ask(1, &question)) };
         answer.notify_one();
         assert_eq!(both.await, (Some(1), Some(1)));
-        assert_eq!(coalesce.ask(1, &question).await, Some(2), "an answer is not kept");
+        assert_eq!(coalesce.ask(1, &question).await, Some(2), "a result is not cached");
     }
 
     #[tokio::test]
-    async fn what_others_had_asked_for_before_is_asked_anew_if_it_is_outdated() {
+    async fn a_joined_request_is_repeated_if_its_result_is_outdated() {
         let coalesce = Coalesce::<u8, usize>::default();
         let (answer, question) = counting();
         let first = |count: &usize| *count == 1;
@@ -323,7 +323,7 @@ mod tests {
         assert_eq!(
             all.await,
             (Some((1, true)), Some((2, true)), Some((1, false))),
-            "only who came later and finds it outdated asks again"
+            "only a caller that joined and finds the result outdated repeats the request"
         );
     }
 }

@@ -36,7 +36,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_from_another_continent_is_waited_for_though_a_packet_is_lost() {
+    fn timeouts_tolerate_a_lost_packet_on_an_intercontinental_link() {
         for round_trip in [1, 20, 80, 130, 180, 250].map(Duration::from_millis) {
             let known = Some(round_trip);
             let answered = |lost| answer(round_trip, round_trip * 3 / 25, lost);
@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_without_a_measured_round_trip_is_taken_for_a_far_one() {
+    fn a_node_without_a_measured_round_trip_is_assumed_to_be_far() {
         assert_eq!(ATTEMPT.of(None), ATTEMPT.of(Some(FAR)));
         assert_eq!(ATTEMPT.of(Some(Duration::ZERO)), ATTEMPT.least);
         assert_eq!(ATTEMPT.of(Some(Duration::from_secs(9))), ATTEMPT.most);

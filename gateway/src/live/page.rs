@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_gone_before_a_page_is_said_once() {
+    fn only_the_first_frame_reports_entries_removed_by_retention() {
         let mut late = page(&[PAGE_BYTES_TARGET; 2]);
         late.entries.remove(0);
         (late.prev, late.oldest) = (Seq(1), Seq(2));
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn where_a_frame_ends_says_nothing_of_what_is_for_others() {
+    fn frame_boundaries_do_not_leak_the_size_of_withheld_messages() {
         let mut page = page(&[BODY_BYTES_MAX; 6]);
         for entry in &mut page.entries {
             let targets = vec![UserId::new("bob").unwrap()];
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_becomes_connected_deliveries_with_every_entry_once() {
+    fn a_page_becomes_contiguous_deliveries_with_every_entry_once() {
         let mut bodies = vec![100; 200];
         bodies[77] = BODY_BYTES_MAX;
         let frames = deliveries(ChannelNumber(1), Seq(0), &page(&bodies), UserNumber(1));

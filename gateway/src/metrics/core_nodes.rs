@@ -85,7 +85,7 @@ mod tests {
     use crate::metrics::{Metrics, render};
 
     #[test]
-    fn a_node_that_is_lost_keeps_its_bytes_and_has_no_round_trip() {
+    fn an_unreachable_node_keeps_its_byte_counters_and_has_no_round_trip() {
         let metrics = Metrics::default();
         let registry = metrics.registry();
         let mut link = LinkStats {

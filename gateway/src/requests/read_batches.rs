@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn reports_that_wait_are_joined_and_a_command_takes_as_many_as_it_may() {
+    fn queued_reports_are_merged_and_batched_up_to_the_command_limit() {
         let mut queue = Queue::default();
         let mut push = |read| queue.push(read, oneshot::channel().0);
         for seq in [5, 9, 7] {

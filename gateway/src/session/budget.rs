@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_keeps_the_rules_is_never_held_back() {
+    fn a_well_behaved_client_is_never_throttled() {
         let mut budget = Budget::default();
         // Resumes all its subscriptions twice, then runs for an hour.
         for _ in 0..2 * SUBSCRIPTIONS_MAX / RESUME_POSITIONS_MAX {
@@ -135,12 +135,12 @@ mod tests {
     }
 
     #[test]
-    fn attention_frames_and_places_have_rates_of_their_own() {
+    fn pings_and_subscription_requests_have_separate_rates() {
         let mut budget = Budget::default();
         let pings = (0..ATTENTION_RATE.burst).map(|_| budget.frame(0, 20)).max();
         assert_eq!(pings, Some(0));
         assert_eq!(budget.frame(0, 20), 1_000 / u64::from(ATTENTION_RATE.per_second));
-        assert!(budget.frame(0, 100) > 0, "an unknown type asks for attention");
+        assert!(budget.frame(0, 100) > 0, "an unknown type is charged like a ping");
         assert_eq!(budget.frame(0, 10), 0, "sends go on");
         let channel = ChannelNumber(1);
         let leave = ServerRequest::Unsubscribe(Unsubscribe { request: 1, channel });
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn signals_above_their_rate_are_told_to_wait_and_those_to_groups_have_one_of_their_own() {
+    fn excess_signals_get_a_retry_delay_and_group_signals_have_a_separate_rate() {
         let mut budget = Budget::default();
         let signal = |channel: Option<&str>, users: usize| Signal {
             request: 1,

@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clients_of_an_edge_that_stops_do_not_come_to_the_others_all_at_once() {
+    fn drain_notices_are_spread_by_the_number_of_clients() {
         let spread = |clients, seconds| {
             let within = Duration::from_secs(seconds);
             DrainNotice::new(clients, within, Arc::default()).spread
@@ -62,6 +62,6 @@ mod tests {
             Duration::from_secs(4),
             "they need time to leave"
         );
-        assert!(spread(10, 8) < Duration::from_millis(1), "few are told at once");
+        assert!(spread(10, 8) < Duration::from_millis(1), "a few clients are notified at once");
     }
 }

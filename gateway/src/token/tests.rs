@@ -79,7 +79,7 @@ fn checked(token: &str) -> Result<Verified, Refused> {
 /// Asserts that a token is refused as invalid, with all `words` in the message.
 #[track_caller]
 fn assert_told(token: &str, words: &[&str]) {
-    let refused = checked(token).expect_err("it is no good token");
+    let refused = checked(token).expect_err("the token is invalid");
     assert_eq!(refused.code, Code::TokenInvalid, "{}", refused.text);
     for word in words {
         assert!(
@@ -96,7 +96,7 @@ fn assert_refused(token: &str, code: Code) {
 }
 
 #[test]
-fn a_good_token_names_app_user_and_expiry() {
+fn a_valid_token_yields_its_app_user_and_expiry() {
     let verified = checked(&token(&GOOD)).unwrap();
     assert_eq!((verified.app.as_str(), verified.user.as_str()), ("app", "ann"));
     assert_eq!(verified.expires_ms, (NOW_S + 3_600) * 1_000);
@@ -125,7 +125,7 @@ fn a_wrong_signature_another_algorithm_or_none_is_refused() {
 }
 
 #[test]
-fn an_expired_token_is_told_so_but_only_if_it_was_good() {
+fn a_token_is_reported_as_expired_only_if_its_signature_is_valid() {
     let expiring = |exp| {
         token(&Payload {
             iat: NOW_S - 60,
@@ -144,7 +144,7 @@ fn an_expired_token_is_told_so_but_only_if_it_was_good() {
 }
 
 #[test]
-fn a_token_from_the_future_or_of_too_long_a_life_is_refused() {
+fn a_token_from_the_future_or_with_too_long_a_lifetime_is_refused() {
     let issued = |iat, exp| token(&Payload { iat, exp, ..GOOD });
     assert!(checked(&issued(NOW_S + TOKEN_LEEWAY_S, NOW_S + 60)).is_ok());
     assert_refused(
@@ -209,7 +209,7 @@ fn times_may_have_a_fraction_or_be_written_with_an_exponent() {
 }
 
 #[test]
-fn what_an_edge_does_not_look_at_may_be_anything() {
+fn unused_claims_and_header_members_are_ignored() {
     for members in [
         json!({ "aud": "chat" }),
         json!({ "aud": ["a", "b"], "iss": null, "jti": 7, "roles": { "a": [1] } }),
@@ -241,7 +241,7 @@ fn headed(header: &str) -> String {
 }
 
 #[test]
-fn what_is_around_a_token_is_told() {
+fn errors_explain_a_malformed_token_string() {
     let good = token(&GOOD);
     let (signed, signature) = good.rsplit_once('.').unwrap();
     assert_all_told(&[
@@ -263,7 +263,7 @@ fn what_is_around_a_token_is_told() {
 }
 
 #[test]
-fn what_is_wrong_with_the_header_of_a_token_is_told() {
+fn errors_explain_an_invalid_header() {
     assert_all_told(&[
         (headed("[\"HS256\",\"1\"]"), &["header", "not a JSON object"]),
         (headed(r#"{"alg":"HS256"}"#), &["no kid", "header"]),
@@ -290,12 +290,12 @@ fn what_is_wrong_with_the_header_of_a_token_is_told() {
     let long = headed(&json!({ "alg": "HS256", "kid": "k".repeat(2_000) }).to_string());
     assert!(
         checked(&long).unwrap_err().text.len() < 300,
-        "it repeats little of what came"
+        "the message echoes only a little of the input"
     );
 }
 
 #[test]
-fn each_refused_token_is_told_what_is_wrong_with_it() {
+fn errors_explain_invalid_claims() {
     assert_all_told(&[
         (
             written(HEADER, r#"["app","ann",1700000000,1700000060]"#),
@@ -342,7 +342,7 @@ fn each_refused_token_is_told_what_is_wrong_with_it() {
 }
 
 #[test]
-fn an_expired_token_is_told_by_both_clocks() {
+fn the_error_for_an_expired_token_states_exp_and_the_edges_time() {
     let refused = checked(&claiming(&json!({ "iat": NOW_S - 60, "exp": NOW_S - 2 }))).unwrap_err();
     assert_eq!(refused.code, Code::TokenExpired);
     for word in ["exp is 1699999998", "clock says 1700000000"] {

@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_configuration_wins_until_a_node_is_found_elsewhere() {
+    fn the_configured_address_wins_until_a_node_is_reached_at_the_maps() {
         let at = |id, address: &str| NodeInfo {
             id: NodeId(id),
             address: address.to_owned(),

@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_wrong_clock_of_three_says_nothing() {
+    fn one_wrong_clock_of_three_is_ignored() {
         let day = 86_400_000;
         assert_eq!(of_majority(3, vec![3 * day, 5, 4]), Some(5));
         assert_eq!(of_majority(3, vec![3 * day, 3 * day + 1]), Some(3 * day + 1));

@@ -206,7 +206,7 @@ pub(super) mod tests {
     }
 
     #[tokio::test]
-    async fn after_a_cut_the_last_leader_is_asked_first_though_others_are_heard_before_it() {
+    async fn after_a_partition_the_last_leader_is_tried_first_even_if_others_recover_sooner() {
         let (upstream, shard, nodes) = (upstream(), ShardId(7), [1, 2, 3].map(NodeId));
         let later = Instant::now() + Duration::from_nanos(1);
         upstream.learn(Some(shard), nodes[0]);
@@ -227,7 +227,7 @@ pub(super) mod tests {
     }
 
     #[tokio::test]
-    async fn a_node_that_answers_over_its_next_connection_is_not_silent_for_what_the_last_one_took_along() {
+    async fn requests_lost_with_an_old_connection_do_not_mark_a_responsive_node_silent() {
         let upstream = upstream();
         let (node, shard) = (NodeId(1), ShardId(7));
         upstream.learn(Some(shard), node);
@@ -241,7 +241,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn what_a_node_says_it_leads_is_believed_where_nobody_else_is_known_to() {
+    fn a_leadership_report_is_accepted_only_for_shards_without_a_known_leader() {
         let leaders = Leaders::default();
         let changes = leaders.changes.subscribe();
         let [one, two] = [1, 2].map(NodeId);
@@ -262,7 +262,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_leader_whose_answers_are_late_gives_way_to_one_that_says_it_leads() {
+    fn a_leadership_report_replaces_a_leader_whose_replies_are_late() {
         let leaders = Leaders::default();
         let [one, two] = [1, 2].map(NodeId);
         let [a, b] = [1, 2].map(ShardId);

@@ -519,7 +519,7 @@ mod tests {
     }
 
     #[test]
-    fn two_seconds_and_two_round_trips_without_a_sign_of_any_node_are_the_loss_of_the_core() {
+    fn the_core_is_lost_after_two_seconds_and_two_round_trips_of_total_silence() {
         let (map, start) = (map(), Instant::now());
         let at = |ms| start + Duration::from_millis(ms);
         let mut told = NodeReports::default();
@@ -543,7 +543,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_are_not_sent_away_while_a_slow_election_runs() {
+    fn clients_are_not_redirected_during_a_slow_election() {
         let (map, start) = (map(), Instant::now());
         let at = |ms| start + Duration::from_millis(ms);
         let mut told = NodeReports::default();
@@ -600,7 +600,7 @@ mod tests {
     }
 
     #[test]
-    fn a_core_that_is_heard_again_is_trusted_until_it_can_have_said_who_leads() {
+    fn a_core_that_recovers_from_silence_gets_time_to_report_its_leaders() {
         let (nodes, start) = ([1, 2].map(NodeId), Instant::now());
         let at = |ms| start + Duration::from_millis(ms);
         let path = |bytes_received| PathStats {
@@ -609,8 +609,8 @@ mod tests {
         };
         let mut told = NodeReports::default();
         told.look(NodeId(1), path(10), at(0));
-        assert!(!told.is_returning(&nodes, at(0)), "it was not away");
-        assert!(!told.is_returning(&nodes, at(60_000)), "it is away");
+        assert!(!told.is_returning(&nodes, at(0)), "it was never silent");
+        assert!(!told.is_returning(&nodes, at(60_000)), "it is still silent");
         told.look(NodeId(1), path(11), at(60_000));
         assert!(told.is_returning(&nodes, at(60_000)));
         for second in 61..70 {
@@ -620,7 +620,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_of_an_older_version_say_nothing_and_are_trusted() {
+    fn shards_are_assumed_to_have_leaders_while_an_older_node_answers() {
         let (map, now) = (map(), Instant::now());
         let mut told = NodeReports::default();
         told.take(NodeId(1), &Err(Refusal::NoAccess), now);
@@ -629,7 +629,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_idle_edge_looks_for_a_node_where_the_map_has_it_when_it_is_not_where_it_was() {
+    async fn an_idle_edge_falls_back_to_the_maps_address_of_a_moved_node() {
         let folder = tempfile::tempdir().unwrap();
         let ca = DevCa::open(folder.path()).unwrap();
         let files = ca.node(PeerId::Edge(EdgeId(1)), "test").unwrap();

@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_change_concerns_the_questions_about_its_key_and_no_others() {
+    fn a_change_invalidates_only_the_lookups_of_its_key() {
         let generations = Generations::default();
         let (ann, again, bob) = (
             generations.ask("ann"),
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_question_nobody_waits_for_shares_its_generation_with_no_later_one_and_leaves_nothing() {
+    fn an_abandoned_lookup_leaves_no_state_and_its_generation_is_not_reused() {
         let generations = Generations::default();
         let first = generations.ask("ann").generation;
         generations.changed(&"ann");

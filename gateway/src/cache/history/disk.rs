@@ -287,7 +287,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn only_a_part_can_begin_as_a_damaged_one() {
+    async fn only_block_files_are_checked_for_a_corrupt_header() {
         let dir = tempfile::tempdir().unwrap();
         let (path, ca) = (dir.path().join("pages"), dir.path().join("ca.pem"));
         fs::write(&ca, "a certificate").unwrap();

@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crowd_takes_many_questions_and_holds_nobody_else_up() {
+    fn a_popular_page_spans_batches_without_starving_other_pages() {
         let mut queue = Queue::default();
         let crowd: Vec<_> = (0..PAGE_READERS_MAX + 10).map(|_| wait(&mut queue, 9)).collect();
         let others = [5, 7, 5].map(|channel| wait(&mut queue, channel));
@@ -317,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_asked_for_those_who_have_gone() {
+    fn cancelled_readers_are_not_revalidated() {
         let mut queue = Queue::default();
         for _ in 0..3 * PAGE_READERS_MAX {
             drop(wait(&mut queue, 1));

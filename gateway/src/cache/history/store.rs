@@ -479,7 +479,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_was_removed_is_not_back_after_a_restart() {
+    async fn a_removed_entry_stays_removed_after_a_restart() {
         let (_dir, folder, ca) = place();
         begin(&folder, &ca).await;
         let store = open(&folder, &ca).await.unwrap();
@@ -489,7 +489,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_folder_of_another_cluster_is_made_anew_and_a_damaged_one_is_no_harm() {
+    async fn a_corrupt_cache_or_one_of_another_cluster_is_recreated() {
         let (_dir, folder, ca) = place();
         begin(&folder, &ca).await;
         std::fs::write(&ca, "another certificate").unwrap();
@@ -500,7 +500,7 @@ mod tests {
         drop(store);
         let found = Folder::new(folder.clone(), DISK, &ca);
         drop(found.clone().prepare().await.unwrap());
-        assert!(foyer_files(&folder) > 1, "what is sound stays");
+        assert!(foyer_files(&folder) > 1, "intact files are kept");
         for file in std::fs::read_dir(&folder).unwrap() {
             let path = file.unwrap().path();
             if path.to_string_lossy().contains("foyer") {
@@ -510,7 +510,7 @@ mod tests {
             }
         }
         drop(found.prepare().await.unwrap());
-        assert_eq!(foyer_files(&folder), 0, "what is damaged is made anew");
+        assert_eq!(foyer_files(&folder), 0, "corrupt files are removed");
         let store = open(&folder, &ca).await.unwrap();
         assert_eq!(store.look(&unit(1)).await, None);
         store.insert(unit(1), kept(unit(1), "again"), true);
@@ -532,7 +532,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_folder_of_somebody_else_is_left_alone() {
+    async fn a_locked_directory_or_one_with_foreign_files_is_refused() {
         let (_dir, folder, ca) = place();
         let first = open(&folder, &ca).await.unwrap();
         assert_eq!(open(&folder, &ca).await.unwrap_err(), "another process uses it");
@@ -547,7 +547,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_read_least_leaves_the_memory() {
+    async fn the_memory_tier_evicts_entries_to_stay_within_its_size() {
         let store = PageStore::in_memory(64 * 1024).unwrap();
         let long = "x".repeat(8 * 1024);
         for channel in 1..100 {

@@ -230,7 +230,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_that_feeds_a_channel_nobody_follows_is_told_to_stop() {
+    fn an_event_for_an_unfollowed_channel_triggers_an_unfollow() {
         let (requests, mut queued) = mpsc::channel(1);
         let lane = Lane {
             node: NodeId(1),

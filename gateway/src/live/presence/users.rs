@@ -177,13 +177,13 @@ mod tests {
     }
 
     #[test]
-    fn the_first_session_of_a_user_and_the_last_are_told() {
+    fn only_the_first_and_last_session_of_a_user_are_reported() {
         let mut users = Users::default();
         assert!(!users.enter(ANN, SessionId(1), 1), "there is no lane");
         assert!(!users.enter(ANN, SessionId(2), 2));
         assert_eq!(users.begin(), untold(&[ANN], &[]));
         assert!(users.enter(BOB, SessionId(3), 3));
-        assert!(!users.leave(ANN, SessionId(1)), "another is there");
+        assert!(!users.leave(ANN, SessionId(1)), "another session remains");
         assert_eq!(users.take(), untold(&[BOB], &[]));
         assert!(users.leave(ANN, SessionId(2)));
         assert!(!users.leave(ANN, SessionId(2)), "it had left");

@@ -89,12 +89,12 @@ mod tests {
     }
 
     #[test]
-    fn signals_make_room_for_others_those_of_low_priority_first() {
+    fn a_full_queue_drops_low_priority_signals_first() {
         const HALF: usize = SIGNALS_PASSING_MAX / 2;
         let mut signals = Signals::default();
         assert_eq!(signals.push(passing(1, HALF, false)), 0);
         assert_eq!(signals.push(passing(2, HALF, true)), 0);
-        assert_eq!(signals.push(passing(3, HALF, false)), 1, "the second goes");
+        assert_eq!(signals.push(passing(3, HALF, false)), 1, "the second is dropped");
         let mut first = signals.pop().expect("there are two");
         assert_eq!(first.to, 1);
         first.room = 1;

@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_burst_is_measured_up_to_a_bound_and_leaves_no_room_taken() {
+    fn a_burst_is_sampled_up_to_a_limit_and_its_memory_is_freed() {
         let (mut unwritten, mut taken) = (Unwritten::default(), Vec::new());
         unwritten.add((0..1_000).map(Ts));
         unwritten.add([Ts(7)].into_iter());

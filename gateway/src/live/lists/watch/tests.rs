@@ -20,7 +20,7 @@ fn watch(turns: &Arc<AllTurns>) -> Watch {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_is_told_once_a_second_of_all_that_has_changed() {
+async fn changes_are_coalesced_into_one_notification_per_second() {
     let watch = Watch::new(Arc::default());
     watch.note(Cause::User);
     watch.begin(false);
@@ -73,7 +73,7 @@ async fn a_revocation_does_not_wait_for_a_list() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn news_are_told_together_and_who_has_missed_too_many_asks() {
+async fn updates_are_batched_and_an_overflow_becomes_list_changed() {
     let watch = watch(&Arc::default());
     watch.hear(TOWN, &frame(1));
     assert_eq!(watch.next().await, Told::News([frame(1)].into()));
@@ -87,7 +87,7 @@ async fn news_are_told_together_and_who_has_missed_too_many_asks() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn queued_news_go_before_list_changed() {
+async fn queued_updates_precede_list_changed() {
     let watch = watch(&Arc::default());
     watch.hear(TOWN, &frame(1));
     watch.next().await;
@@ -99,7 +99,7 @@ async fn queued_news_go_before_list_changed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn news_of_a_group_that_was_left_are_dropped() {
+async fn updates_of_an_unfollowed_group_are_dropped() {
     let watch = watch(&Arc::default());
     watch.hear(TOWN, &frame(1));
     watch.hear(CITY, &frame(2));
@@ -109,7 +109,7 @@ async fn news_of_a_group_that_was_left_are_dropped() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn news_do_not_overtake_a_list() {
+async fn updates_do_not_overtake_a_list() {
     let watch = watch(&Arc::default());
     let list = watch.hold().await;
     watch.hear(TOWN, &frame(1));
