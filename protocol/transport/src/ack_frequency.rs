@@ -19,27 +19,27 @@ use quinn_proto::{Side, VarInt};
 
 /// `max_ack_delay`, in milliseconds (RFC 9000, 18.2).
 const MAX_ACK_DELAY: u64 = 0x0b;
-/// What holds for a client that does not give it.
+/// Applies when a client omits the parameter.
 const MAX_ACK_DELAY_DEFAULT: u64 = 25;
-/// `min_ack_delay`, in microseconds: whoever sends it knows the extension.
+/// `min_ack_delay`, in microseconds. Its presence signals support for the extension.
 const MIN_ACK_DELAY: u64 = 0xff04_de1b;
 
-/// How often clients are asked to acknowledge.
+/// The ACK frequency that a server requests from its clients.
 #[cfg(any(test, feature = "bare"))]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Acks {
-    /// As quinn asks by our settings: after a round trip or 25 ms at the latest.
+    /// quinn's behaviour under throng's settings: a delay of at most one round trip or 25 ms.
     OfQuinn,
-    /// As an edge asks.
+    /// An edge's behaviour: a random delay from `CLIENT_ACK_DELAY`.
     OfThrong,
-    /// As an edge asks a client that by chance gets this delay.
+    /// An edge's behaviour, with a fixed delay.
     #[cfg(test)]
     After(Duration),
 }
 
-/// A client's parameters, for a server that asks it to take `delay` for an acknowledgement.
+/// Parses a client's transport parameters, rewritten so that the server requests an ACK delay of `delay`.
 pub(crate) fn client_parameters(sent: &[u8], delay: Duration) -> Result<TransportParameters, Error> {
-    // As they were sent first: what is wrong with them is the client's.
+    // Parse the original first, so that the rewrite cannot mask invalid parameters.
     let parameters = TransportParameters::read(Side::Server, &mut &*sent)?;
     match with_delay(sent, delay) {
         Some(delayed) => TransportParameters::read(Side::Server, &mut &*delayed),
@@ -47,8 +47,7 @@ pub(crate) fn client_parameters(sent: &[u8], delay: Duration) -> Result<Transpor
     }
 }
 
-/// The parameters with both delays raised; `None` for a client that does not know the extension, or is
-/// slower anyway.
+/// Raises both delay parameters to at least `delay`; `None` if the client lacks the extension or its minimum is that long already.
 fn with_delay(sent: &[u8], delay: Duration) -> Option<Vec<u8>> {
     let (mut rest, mut others) = (sent, Vec::with_capacity(sent.len()));
     let (mut max_ms, mut min_us) = (MAX_ACK_DELAY_DEFAULT, None);
@@ -70,7 +69,7 @@ fn with_delay(sent: &[u8], delay: Duration) -> Option<Vec<u8>> {
     Some(others)
 }
 
-/// Takes a parameter's id and value off.
+/// Splits the next parameter's id and value off `rest`.
 pub(crate) fn next<'a>(rest: &mut &'a [u8]) -> Option<(u64, &'a [u8])> {
     let id = VarInt::decode(rest).ok()?.into_inner();
     let length = usize::try_from(VarInt::decode(rest).ok()?.into_inner()).ok()?;
@@ -111,7 +110,7 @@ mod tests {
 
     #[test]
     fn a_client_that_knows_the_extension_is_read_as_a_slow_one() {
-        // A window and a parameter nobody knows stay as they are.
+        // A flow control window and an unknown parameter are preserved.
         let client = sent(&[
             (0x04, 70_000),
             (MIN_ACK_DELAY, 1_000),
@@ -159,7 +158,7 @@ mod tests {
         );
         let whole = sent(&[(0x04, 70_000), (MIN_ACK_DELAY, 1_000)]);
         for length in 0..whole.len() {
-            // A shorter one is whole at the border of a parameter only; none may panic.
+            // A prefix is valid only at a parameter boundary; none may panic.
             let _ = client_parameters(&whole[..length], DELAY);
         }
         assert_eq!(

@@ -20,28 +20,28 @@ use tokio::time::Instant;
 use crate::networks::{CountedAt, Networks, Verdict};
 use crate::settings::Limits;
 
-/// What became of first packets since the server was started, and what is open now.
+/// Admission counters since the server started, and current gauges.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct HandshakeCounts {
-    /// Handshakes open now.
+    /// Handshakes in progress.
     pub open: usize,
-    /// Most connections that are taken.
+    /// The current connection limit.
     pub connections_max: usize,
-    /// Networks held now.
+    /// Networks that the rate limiter currently tracks.
     pub networks: usize,
-    /// Handshakes begun.
+    /// Handshakes admitted.
     pub begun: u64,
-    /// First packets that were asked for a proof of their address.
+    /// Initial packets answered with a Retry.
     pub retried: u64,
-    /// First packets refused because of a bound of the whole server, or because it stops or takes nobody for a while.
+    /// Attempts refused by a server-wide limit, or because the server is draining or paused.
     pub refused: u64,
-    /// First packets refused because of their network.
+    /// Attempts refused by a per-network limit.
     pub refused_network: u64,
-    /// First packets left without an answer because of their network.
+    /// Attempts dropped without a response by a per-network limit.
     pub ignored_network: u64,
 }
 
-/// What to do with a first packet.
+/// The response to a connection attempt.
 #[derive(Debug)]
 pub(crate) enum Decision {
     Begin(OpenHandshake),
@@ -50,7 +50,7 @@ pub(crate) enum Decision {
     Ignore,
 }
 
-/// Decides, and counts.
+/// Applies the limits and keeps the counters.
 #[derive(Debug)]
 pub(crate) struct Admission {
     limits: RwLock<Limits>,
@@ -95,18 +95,17 @@ impl Admission {
         }
     }
 
-    /// The limits now.
     pub fn limits(&self) -> Limits {
         *self.limits.read()
     }
 
-    /// Other limits for what is decided from now on.
+    /// Replaces the limits for future decisions.
     pub fn set_limits(&self, limits: Limits) {
         *self.limits.write() = limits;
         self.state.judged.lock().networks.set_limits(limits.network);
     }
 
-    /// Decides about a first packet. `full` says that no connection is taken from anybody now.
+    /// Decides on an Initial packet. `proven`: its address is validated. `full`: the server accepts no connections at present.
     pub fn decide(&self, address: IpAddr, proven: bool, full: bool) -> Decision {
         let (state, limits) = (&self.state, self.limits());
         let Some(open) = self.room(&limits, full) else {
@@ -130,8 +129,7 @@ impl Admission {
         }
     }
 
-    /// Decides about a TCP connection. Only the bounds of the whole server apply to a loopback address, which all clients of a
-    /// local proxy share.
+    /// Decides on a TCP connection. Loopback addresses are exempt from per-network limits, because all clients of a local proxy share one.
     pub fn decide_tcp(&self, address: IpAddr, full: bool) -> Decision {
         if !address.to_canonical().is_loopback() {
             return self.decide(address, true, full);
@@ -142,7 +140,7 @@ impl Admission {
         }
     }
 
-    /// How many handshakes are open, if there may be one more.
+    /// The number of open handshakes if another is allowed; otherwise counts a refusal.
     fn room(&self, limits: &Limits, full: bool) -> Option<usize> {
         let open = self.state.open.load(Ordering::Relaxed);
         let has_room = !full && open < limits.handshakes_max;
@@ -166,8 +164,8 @@ impl Admission {
                 per_second: limits.unproven_per_second,
                 burst: limits.unproven_per_second,
             };
-            // A forged handshake that its sender ends at once is never among the open ones, and
-            // has cost as much: hence the rate beside the number.
+            // A spoofed handshake that is aborted at once costs as much CPU time but never adds to `open`,
+            // so the rate is limited as well.
             if open >= limits.retry_above || !judged.unproven.take(rate, now_ms) {
                 return Verdict::Prove;
             }
@@ -195,11 +193,11 @@ fn count(count: &AtomicU64) {
     count.fetch_add(1, Ordering::Relaxed);
 }
 
-/// Counts as an open handshake while it lives.
+/// Counts as an open handshake until it is dropped.
 #[derive(Debug)]
 pub(crate) struct OpenHandshake {
     state: Arc<State>,
-    /// Where its network counts it; `None` where that is not known.
+    /// The network entry that counts it; `None` for TCP from a loopback address.
     place: Option<CountedAt>,
 }
 

@@ -10,14 +10,14 @@ use crate::server::ServerTls;
 use crate::settings::{Limits, client_transport};
 use crate::socket::{self, BindError};
 
-/// Listens as a server endpoint does, without judging handshakes.
+/// A listener configured like a server endpoint, without admission control.
 pub fn server(addr: SocketAddr, tls: &ServerTls, acks: Acks) -> Result<quinn::Endpoint, BindError> {
     let tls = tls.with_acks(acks);
     let config = tls.fresh_config(&Limits::default());
     socket::endpoint(socket::bind(addr)?, Some(tls.secret()), Some(config))
 }
 
-/// A socket to connect from as a client endpoint does.
+/// An endpoint configured like a client endpoint.
 pub fn client(trust: &Trust) -> Result<quinn::Endpoint, BindError> {
     let mut endpoint = socket::endpoint(socket::bind_any()?, None, None)?;
     let mut config = quinn::ClientConfig::new(trust.crypto());

@@ -18,9 +18,9 @@ use crate::tls::{TlsError, config_error, keyless};
 /// The name on development certificates.
 pub(crate) const LOCAL: &str = "localhost";
 
-/// The name that a certificate for a host has; `None` if none can be for it, as for an IPv6 address with its interface.
+/// The certificate name for a host; `None` if no certificate can name it, as for an IPv6 address with a zone id.
 pub(crate) fn name_of(host: &str) -> Option<String> {
-    // The root of all names may stand at the end, and never does in a certificate.
+    // A fully qualified name may end in a dot, which certificates omit.
     let host = host.strip_suffix('.').unwrap_or(host);
     let is_name = host.parse::<IpAddr>().is_ok() || DnsName::try_from(host).is_ok();
     is_name.then(|| host.to_owned())
@@ -60,7 +60,7 @@ impl ServerCertVerifier for HostOrLocal {
                 .verify_server_cert(leaf, intermediates, name, ocsp, now)
         };
         match check(name) {
-            // What is wrong with the host's name says more than what is wrong with a name that nobody has given.
+            // If both names fail, report the error for the host: the user never specified `localhost`.
             Err(other_name @ Error::InvalidCertificate(CertificateError::NotValidForNameContext { .. }))
             | Err(other_name @ Error::InvalidCertificate(CertificateError::NotValidForName)) => {
                 check(&self.local).map_err(|_| other_name)

@@ -14,70 +14,68 @@ use futures_util::future::BoxFuture;
 use crate::link::{Link, LinkClosed};
 use crate::socket::BindError;
 
-/// A place in a network from which links are connected and on which they are taken.
+/// A network endpoint that connects and accepts links.
 pub trait Carrier: Send + Sync + fmt::Debug + 'static {
-    /// Connects to an address where somebody has a certificate for `name`. Without a time limit
-    /// beyond the carrier's own: wrap it in a timeout. Dropping the future gives the attempt up.
+    /// Connects to a peer whose certificate is valid for `name`. Only the carrier's own timeout applies,
+    /// so wrap the call in another. Dropping the future aborts the attempt.
     fn connect<'a>(
         &'a self,
         addr: SocketAddr,
         name: &'a str,
     ) -> BoxFuture<'a, Result<Established, ConnectFailure>>;
 
-    /// The next peer that knocks; `None` when the carrier is closed. Cancel-safe.
+    /// The next connection attempt; `None` once the carrier is closed. Cancel-safe.
     fn accept(&self) -> BoxFuture<'_, Option<Box<dyn Incoming>>>;
 
-    /// Links, those included whose handshake still runs.
+    /// The number of open links, including handshakes in progress.
     fn open_links(&self) -> usize;
 
-    /// Where links come from and arrive.
     fn local_addr(&self) -> io::Result<SocketAddr>;
 
-    /// Moves all links to another address of this machine; returns it. On an error the old one stays.
+    /// Migrates all links to a new local address and returns it. On an error the old address stays in use.
     fn rebind(&self) -> Result<SocketAddr, BindError>;
 
     /// Closes all links and ends [`Self::accept`].
     fn close(&self, code: u32, reason: &str);
 
-    /// Waits until all links are gone, so that peers have heard of the close.
+    /// Waits until all links have drained, so that peers can receive the close.
     fn wait_idle(&self) -> BoxFuture<'_, ()>;
 }
 
-/// A peer that knocks. Dropping it refuses it.
+/// An incoming connection attempt. Dropping it refuses the connection.
 pub trait Incoming: Send + fmt::Debug + 'static {
-    /// Where the peer says it is.
+    /// The source address, which may be spoofed unless [`Self::is_validated`].
     fn remote_address(&self) -> SocketAddr;
 
-    /// Whether the peer has shown that it is there.
+    /// Whether the peer has proved that it receives packets at its address.
     fn is_validated(&self) -> bool;
 
-    /// Lets it in; `None` if what it sent was no handshake, of which there is nobody to tell.
+    /// Starts the handshake; `None` if the first packet was not a valid start of one.
     fn accept(self: Box<Self>) -> Option<BoxFuture<'static, Result<Established, LinkClosed>>>;
 
-    /// Tells it to come another time.
+    /// Refuses the connection and notifies the peer.
     fn refuse(self: Box<Self>);
 
-    /// Says nothing to it. A carrier on which silence is no cheaper refuses it.
+    /// Drops the attempt without a response. Carriers on which that is no cheaper refuse it instead.
     fn ignore(self: Box<Self>) {
         self.refuse();
     }
 
-    /// Asks it to knock again and to show that it is where it says; one that has, is refused.
+    /// Requests address validation with a Retry. A peer that has already answered one is refused.
     fn retry(self: Box<Self>);
 }
 
-/// A link whose handshake is over, and what was learned in it.
+/// A link and the results of its completed handshake.
 #[derive(Debug)]
 pub struct Established {
-    /// The link.
     pub link: Arc<dyn Link>,
-    /// Between nodes the DNS names in the peer's certificate; none if it showed no readable one.
+    /// The DNS names in the peer's certificate. Empty except between nodes, or without a parsable certificate.
     pub names: Vec<String>,
-    /// The protocol that both sides speak.
+    /// The protocol negotiated by ALPN.
     pub protocol: Option<Vec<u8>>,
 }
 
-/// Why no link came about.
+/// Why a carrier could not connect.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConnectFailure {
     /// The address or the name cannot be used, or the carrier is closed.

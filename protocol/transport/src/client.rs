@@ -1,4 +1,4 @@
-//! The endpoint a client connects from.
+//! The client endpoint and its trust roots.
 
 use std::fmt;
 use std::net::{SocketAddr, UdpSocket};
@@ -18,11 +18,11 @@ use crate::settings::{CLIENT_CONNECT_TIMEOUT, client_transport, streams_alone};
 use crate::socket::{self, BindError};
 use crate::tls::{self, TlsError};
 
-/// Whom a client trusts. Make one per process and clone it: clones share session tickets.
+/// A client's trust roots. Create one per process and clone it: clones share TLS session tickets.
 #[derive(Clone)]
 pub struct Trust {
     crypto: Arc<QuicClientConfig>,
-    /// For servers that are known by their host alone. It has tickets of its own, as a ticket spares the look at a name.
+    /// For servers without a configured name. It has its own ticket cache, because resumption skips the name check.
     by_host: Arc<QuicClientConfig>,
 }
 
@@ -60,8 +60,7 @@ impl Trust {
         Self::with_alpn(tls::load_roots(path)?, &[message::ALPN])
     }
 
-    /// Trusts CA certificates in DER; those that cannot serve as a CA are left out, and it is an
-    /// error if none is left.
+    /// Trusts CA certificates in DER. Unusable ones are skipped; it is an error if none remains.
     pub fn roots(certificates: impl IntoIterator<Item = Vec<u8>>) -> Result<Self, TlsError> {
         let mut roots = rustls::RootCertStore::empty();
         let (taken, _) = roots.add_parsable_certificates(certificates.into_iter().map(CertificateDer::from));
@@ -71,7 +70,7 @@ impl Trust {
         Self::with_alpn(roots, &[message::ALPN])
     }
 
-    /// Trusts nobody: for whoever is given an endpoint, which brings its own trust.
+    /// Trusts no CA: a placeholder for callers that supply an endpoint with its own trust roots.
     pub fn nobody() -> Result<Self, TlsError> {
         Self::with_alpn(rustls::RootCertStore::empty(), &[message::ALPN])
     }
@@ -95,54 +94,49 @@ pub enum ConnectError {
     /// The address or the server's name cannot be used, or the endpoint is closed.
     #[error("cannot connect to {addr}: {reason}")]
     Start {
-        /// The address.
         addr: SocketAddr,
-        /// What the carrier said.
         reason: String,
     },
-    /// Nobody answered in time.
+    /// The server did not respond in time.
     #[error("no answer from {addr}; is the server running, and does the firewall allow UDP?")]
     Timeout {
-        /// The address.
         addr: SocketAddr,
     },
     /// The handshake failed.
     #[error("cannot connect to {addr}: {reason}")]
     Closed {
-        /// The address.
         addr: SocketAddr,
-        /// How it ended.
         reason: LinkClosed,
     },
 }
 
-/// A UDP socket that links are connected from; one carries many.
+/// A client's UDP socket, which can carry many links.
 #[derive(Debug)]
 pub struct ClientEndpoint {
     carrier: Arc<dyn Carrier>,
-    /// The same socket, for servers that are known by their host alone; a carrier that brought its own trust has none.
+    /// The same socket with the verifier for servers without a configured name; `None` over a custom carrier.
     by_host: Option<Arc<dyn Carrier>>,
 }
 
 impl ClientEndpoint {
-    /// Opens a socket on a free port. Must be called inside a tokio runtime. Links are silent while
-    /// nothing is sent, apart from the pings of their sessions: a phone's radio sleeps meanwhile.
+    /// Binds a free port. Must be called inside a tokio runtime. Links send no QUIC keep-alives, so a phone's
+    /// radio can sleep between the pings of the session.
     pub fn new(trust: &Trust) -> Result<Self, BindError> {
         Self::open(socket::bind_any()?, trust, client_transport(None))
     }
 
-    /// [`Self::new`] at an address, for machines with several; port 0 stands for a free one.
+    /// Like [`Self::new`] on a given local address, for multihomed machines; port 0 picks a free port.
     pub fn bind(addr: SocketAddr, trust: &Trust) -> Result<Self, BindError> {
         Self::open(socket::bind(addr)?, trust, client_transport(None))
     }
 
-    /// [`Self::new`], with a probe on every link that was silent for a time. For clients on mains
-    /// power, which learn so within that time that an edge they only listen to is gone.
+    /// Like [`Self::new`], with a keep-alive after `interval` of silence. For clients on mains power, so that
+    /// one that only receives soon detects the loss of its edge.
     pub fn with_keep_alive(trust: &Trust, interval: Duration) -> Result<Self, BindError> {
         Self::open(socket::bind_any()?, trust, client_transport(Some(interval)))
     }
 
-    /// [`Self::new`], as a client whose QUIC takes no datagrams.
+    /// Like [`Self::new`], with QUIC datagrams disabled.
     pub fn without_datagrams(trust: &Trust) -> Result<Self, BindError> {
         Self::open(socket::bind_any()?, trust, streams_alone())
     }
@@ -164,7 +158,7 @@ impl ClientEndpoint {
         })
     }
 
-    /// Connects over a carrier, which brings its trust and its times with it.
+    /// Uses a custom carrier, which has its own trust roots and timeouts.
     pub fn over(carrier: Arc<dyn Carrier>) -> Self {
         Self {
             carrier,
@@ -178,8 +172,8 @@ impl ClientEndpoint {
         connect(&*self.carrier, addr, server_name).await
     }
 
-    /// [`Self::connect`] to a server of which only the host is known that `addr` was found by: its certificate is for that
-    /// host, or for `localhost`, as development certificates are.
+    /// Like [`Self::connect`] for a server without a configured name, where `host` resolved to `addr`. The certificate must be
+    /// valid for `host` or, unless the system's CAs are trusted, for `localhost`, as development certificates are.
     pub async fn connect_to_host(&self, addr: SocketAddr, host: &str) -> Result<Arc<dyn Link>, ConnectError> {
         match (&self.by_host, by_host::name_of(host)) {
             (Some(carrier), Some(name)) => connect(&**carrier, addr, &name).await,
@@ -187,13 +181,12 @@ impl ClientEndpoint {
         }
     }
 
-    /// Moves all links to a new UDP socket, as a phone does that changes networks. Links go on; on
-    /// an error the old socket stays.
+    /// Migrates all links to a new UDP socket, as when a phone changes networks. On an error the old socket stays in use.
     pub fn rebind(&self) -> Result<SocketAddr, BindError> {
         self.carrier.rebind()
     }
 
-    /// The socket's address now.
+    /// The socket's address, which [`Self::rebind`] changes.
     pub fn local_addr(&self) -> std::io::Result<SocketAddr> {
         self.carrier.local_addr()
     }
@@ -203,7 +196,7 @@ impl ClientEndpoint {
         self.carrier.close(code, reason);
     }
 
-    /// Waits until all links are gone, so that peers have heard of the close.
+    /// Waits until all links have drained, so that peers can receive the close.
     pub async fn wait_idle(&self) {
         self.carrier.wait_idle().await;
     }

@@ -24,8 +24,7 @@ pub fn now_ms() -> u64 {
 }
 
 fn machine_ms() -> u64 {
-    // Before 1970 there is no chat; a machine that thinks so gets time stamps near zero, which the core lifts above the last one of
-    // each log.
+    // A clock before 1970 yields zero. The core raises such a timestamp above the last one of the log.
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }

@@ -13,12 +13,12 @@ use std::time::Instant;
 use quinn_proto::RttEstimator;
 use quinn_proto::congestion::{Controller, ControllerFactory, ControllerMetrics, Cubic, CubicConfig};
 
-/// Makes the windows of new connections.
+/// Builds the congestion controller of each new connection.
 #[derive(Debug)]
 pub(crate) struct FilledWindows(Arc<CubicConfig>);
 
 impl FilledWindows {
-    /// Windows that begin with so many bytes.
+    /// Sets the initial window, in bytes.
     pub fn of(bytes: u64) -> Self {
         let mut cubic = CubicConfig::default();
         cubic.initial_window(bytes);
@@ -41,12 +41,11 @@ impl ControllerFactory for FilledWindows {
 #[derive(Debug, Clone)]
 struct FilledWindow {
     cubic: Cubic,
-    /// Bytes on their way.
     in_flight: u64,
-    /// The most of them in this round trip, and in the one before: acknowledgements that come at once
-    /// must not find that nothing was sent between them.
+    /// The peak of `in_flight` in this round trip and in the previous one, so that a burst of ACKs with no send
+    /// in between does not make the window look unused.
     filled: [u64; 2],
-    /// Number of the last packet.
+    /// The number of the last packet sent.
     last_sent: u64,
     /// The packet whose acknowledgement ends this round trip.
     round_ends: u64,

@@ -23,77 +23,69 @@ use x509_parser::prelude::{ASN1Time, FromDer, GeneralName, X509Certificate};
 use crate::cluster::{check_cluster_name, node_name};
 use crate::tls;
 
-/// Validity of leaf certificates, all of it: browsers accept no more by hash.
+/// Total validity of a leaf certificate: the longest that browsers accept by hash.
 pub const LEAF_VALIDITY: Duration = Duration::from_secs(14 * DAY);
-/// A leaf with less than this left is renewed: a development cluster runs over a weekend.
+/// A leaf that expires sooner than this is renewed, so that a development cluster survives a weekend.
 pub const LEAF_LEFT_MIN: Duration = Duration::from_secs(2 * DAY);
-/// Validity of the CA.
 const CA_VALIDITY: Duration = Duration::from_secs(5 * 365 * DAY);
-/// A CA with less than this left is made anew, and with it all leaves.
+/// A CA that expires sooner than this is replaced, and with it all leaves.
 const CA_LEFT_MIN: Duration = Duration::from_secs(30 * DAY);
-/// How far a certificate's validity begins in the past, for clocks that are behind.
+/// Certificates are backdated by this much, to tolerate clock skew.
 const BACKDATED: Duration = Duration::from_secs(300);
 const DAY: u64 = 24 * 3_600;
 
 const CA_NAME: &str = "throng development CA";
-/// What every server certificate is for.
+/// Names in every server certificate.
 const LOCAL_NAMES: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 
-/// Why development certificates could not be made.
+/// Why a development certificate could not be issued.
 #[derive(Debug, thiserror::Error)]
 pub enum DevCaError {
-    /// A file or folder could not be read or written.
+    /// A file or directory could not be read or written.
     #[error("cannot use {path}: {source}; check this user's permissions on that directory")]
     Io {
-        /// The file.
         path: PathBuf,
-        /// What the system said.
         source: io::Error,
     },
-    /// A file of the CA is damaged, or its certificate and key are not of each other.
+    /// A file of the CA is corrupt, or its key does not match its certificate.
     #[error(
         "{path} is not usable: {reason}; restore ca.pem and ca.key from another node, or remove the directory to create a new CA"
     )]
     Damaged {
-        /// The file.
         path: PathBuf,
-        /// What is wrong.
         reason: String,
     },
-    /// A name cannot stand in a certificate.
+    /// A name is not valid in a certificate.
     #[error("no certificate for {name}: {reason}")]
     Name {
-        /// The name.
         name: String,
-        /// What is wrong with it.
         reason: String,
     },
 }
 
-/// Files of one certificate.
+/// The PEM files of a leaf certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeafFiles {
     /// The CA's certificate.
     pub ca: PathBuf,
-    /// The certificate.
     pub cert: PathBuf,
-    /// Its private key, readable by its owner only.
+    /// The private key, readable only by its owner.
     pub key: PathBuf,
-    /// Whether it was made or renewed by this call.
+    /// Whether this call issued or renewed the certificate.
     pub fresh: bool,
 }
 
-/// A development CA in a folder.
+/// A development CA, stored in a directory.
 #[derive(Debug)]
 pub struct DevCa {
     folder: PathBuf,
     issuer: Issuer<'static, KeyPair>,
-    /// The CA's certificate, by which its leaves are known.
+    /// The CA's certificate, against which existing leaves are verified.
     certificate: CertificateDer<'static>,
 }
 
 impl DevCa {
-    /// Opens the CA of a folder, creating folder and CA if they are missing. One process at a time.
+    /// Opens the CA in a directory, or creates both. A CA near its expiry is replaced. Not safe for concurrent processes.
     pub fn open(folder: &Path) -> Result<Self, DevCaError> {
         fs::create_dir_all(folder).map_err(|source| io_error(folder, source))?;
         let (cert, key) = (folder.join("ca.pem"), folder.join("ca.key"));
@@ -142,13 +134,13 @@ impl DevCa {
         })
     }
 
-    /// The CA's certificate: what clients and nodes trust.
+    /// The path of the CA certificate, which clients and nodes trust.
     pub fn ca_file(&self) -> PathBuf {
         self.folder.join("ca.pem")
     }
 
-    /// A certificate for servers, `<stem>.pem` and `<stem>.key`: for localhost, 127.0.0.1, ::1 and
-    /// the names and addresses given.
+    /// Issues or reuses a server certificate, `<stem>.pem` and `<stem>.key`, for localhost, 127.0.0.1, ::1 and
+    /// the DNS names and IP addresses in `names`.
     pub fn server(&self, stem: &str, names: &[String]) -> Result<LeafFiles, DevCaError> {
         let mut all: Vec<String> = LOCAL_NAMES.map(str::to_owned).to_vec();
         all.extend(
@@ -160,8 +152,7 @@ impl DevCa {
         self.leaf(stem, all, vec![ExtendedKeyUsagePurpose::ServerAuth])
     }
 
-    /// A certificate for a node of a cluster, `core-1.pem` and `core-1.key` or alike: for its name
-    /// in the cluster, as server and as client.
+    /// Issues or reuses a node certificate, such as `core-1.pem` and `core-1.key`, for server and client authentication.
     pub fn node(&self, peer: PeerId, cluster: &str) -> Result<LeafFiles, DevCaError> {
         let name = node_name(peer, cluster);
         check_cluster_name(cluster).map_err(|reason| DevCaError::Name {
@@ -213,9 +204,9 @@ impl DevCa {
         write_public(&files.cert, &made.pem())
     }
 
-    /// Whether a leaf exists with its key, is of this CA, has time left, and names what is asked.
+    /// Whether the leaf exists with its key, is signed by this CA, is not about to expire, and covers `names`.
     fn is_usable(&self, files: &LeafFiles, names: &[SanType]) -> Result<bool, DevCaError> {
-        // A damaged leaf is made anew, unlike a damaged CA, whose loss invalidates all others.
+        // A corrupt leaf is reissued. A corrupt CA is not, because that would invalidate all leaves.
         let Ok(Some(certificate)) = read_certificate(&files.cert) else {
             return Ok(false);
         };
@@ -265,7 +256,7 @@ fn read_certificate(path: &Path) -> Result<Option<CertificateDer<'static>>, DevC
     Ok(Some(certificate))
 }
 
-/// Seconds until a certificate ends; 0 if it has, or is not valid yet.
+/// Seconds until a certificate expires; 0 if it is not valid now.
 fn seconds_left(certificate: &CertificateDer<'_>) -> u64 {
     let Ok((_, parsed)) = X509Certificate::from_der(certificate) else {
         return 0;
@@ -280,7 +271,7 @@ fn is_of_key(certificate: &CertificateDer<'_>, key: &KeyPair) -> bool {
         .is_ok_and(|(_, parsed)| parsed.public_key().subject_public_key.data == key.public_key_raw())
 }
 
-/// Whether a certificate has all names asked for; more do no harm.
+/// Whether a certificate includes all of `names`.
 fn covers(certificate: &CertificateDer<'_>, names: &[SanType]) -> bool {
     let Ok((_, parsed)) = X509Certificate::from_der(certificate) else {
         return false;
@@ -298,7 +289,7 @@ fn covers(certificate: &CertificateDer<'_>, names: &[SanType]) -> bool {
     })
 }
 
-/// Writes a private key, readable by its owner only from the first byte on.
+/// Writes a private key, which is never readable by other users, even briefly.
 fn write_private(path: &Path, pem: &str) -> Result<(), DevCaError> {
     write_file(path, pem, 0o600)
 }
@@ -307,11 +298,11 @@ fn write_public(path: &Path, pem: &str) -> Result<(), DevCaError> {
     write_file(path, pem, 0o644)
 }
 
-/// Writes beside the file and renames, so that no reader meets half of it.
+/// Writes a temporary file and renames it, so that readers never see a partial file.
 fn write_file(path: &Path, text: &str, mode: u32) -> Result<(), DevCaError> {
     let new = path.with_extension(format!("new-{}", std::process::id()));
     let write = || -> io::Result<()> {
-        // A file left by a crash may have another mode; `create_new` is what sets it.
+        // The mode applies only at creation, so remove a file that a crash has left behind.
         match fs::remove_file(&new) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}
@@ -329,16 +320,16 @@ fn write_file(path: &Path, text: &str, mode: u32) -> Result<(), DevCaError> {
 }
 
 fn unix_now() -> u64 {
-    // A clock before 1970 makes certificates that are not valid: TLS says so with the dates.
+    // A clock before 1970 yields invalid certificates, which TLS reports with their dates.
     SystemTime::now()
         .duration_since(SystemTime::UNIX_EPOCH)
         .map_or(BACKDATED.as_secs(), |now| now.as_secs())
 }
 
-/// Sets a validity. rcgen does not re-export the type of its dates; x509-parser makes the same.
+/// rcgen does not re-export its date type, so the dates are built through x509-parser, which uses the same one.
 fn set_validity(params: &mut CertificateParams, from: u64, validity: Duration) {
     let date = |unix_s: u64| ASN1Time::from_timestamp(i64::try_from(unix_s).unwrap_or(i64::MAX));
-    // Fails for dates after the year 9999 only; the defaults of rcgen then are as good.
+    // Fails only for dates after the year 9999; rcgen's defaults then apply.
     if let (Ok(from), Ok(until)) = (date(from), date(from + validity.as_secs())) {
         params.not_before = from.to_datetime();
         params.not_after = until.to_datetime();

@@ -22,7 +22,6 @@ pub struct Permit<'a> {
 }
 
 impl FairGate {
-    /// An idle gate.
     pub fn new(bounds: Bounds) -> Self {
         Self {
             scheduler: Mutex::new(Scheduler::new(bounds)),

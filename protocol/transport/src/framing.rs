@@ -10,10 +10,10 @@ use throng_protocol::frame::{self, Frame, FrameError};
 use crate::link::{LinkClosed, ReadError, RecvHalf, SendHalf, WriteError};
 use futures_util::future::BoxFuture;
 
-/// Most bytes taken from the carrier at once; above it a frame comes in several reads.
+/// Most bytes per read from the carrier; a larger frame takes several reads.
 const READ_BYTES_MAX: usize = 64 * 1024;
 
-/// Why no frame could be read. [`FrameReadError::code`] is what the peer is told.
+/// Why no frame could be read. [`FrameReadError::code`] gives the close code for the peer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FrameReadError {
     /// The bytes are not a frame, or the frame is too large.
@@ -28,7 +28,7 @@ pub enum FrameReadError {
 }
 
 impl FrameReadError {
-    /// The code to close with; `None` if the peer ended the stream and need not be told.
+    /// The close code; `None` if the stream or link has already ended and there is nothing to report.
     pub fn code(&self) -> Option<Code> {
         match self {
             Self::Frame(error) => Some(error.code()),
@@ -38,30 +38,29 @@ impl FrameReadError {
     }
 }
 
-/// Cuts a stream into frames.
+/// Splits a byte stream into frames.
 #[derive(Debug)]
 pub struct FrameReader {
     half: Box<dyn RecvHalf>,
     buffer: BytesMut,
-    /// That a frame has begun was told.
+    /// [`Step::Begun`] has been returned for the current frame.
     begun: bool,
 }
 
-/// What happens on a stream of frames.
+/// Progress on a stream of frames.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
-    /// A frame has begun and is not whole yet; told once a frame.
+    /// Part of a frame has arrived; reported at most once per frame.
     Begun,
-    /// A frame.
+    /// A complete frame.
     Frame(Frame),
     /// The peer has finished between frames.
     End,
 }
 
 impl FrameReader {
-    /// Reads frames from a stream.
     pub fn new(half: Box<dyn RecvHalf>) -> Self {
-        // Nothing is allocated until the first byte comes: most streams of an idle client are silent.
+        // Allocate lazily: most streams of an idle client carry nothing.
         Self {
             half,
             buffer: BytesMut::new(),
@@ -81,8 +80,7 @@ impl FrameReader {
         }
     }
 
-    /// The next thing that happens on the stream, for callers that bound how long a frame may take.
-    /// Cancel-safe.
+    /// Like [`Self::next`], but also reports the start of a frame, so that callers can time out a slow one. Cancel-safe.
     pub async fn step(&mut self) -> Result<Step, FrameReadError> {
         loop {
             if let Some(frame) = frame::decode(&mut self.buffer)? {
@@ -107,37 +105,36 @@ impl FrameReader {
         }
     }
 
-    /// Whether bytes are held that were not handed out as a frame yet: a stalled peer can be told from an idle one.
+    /// Whether buffered bytes have not been returned as a frame yet, which distinguishes a stalled peer from an idle one.
     pub fn is_inside_frame(&self) -> bool {
         !self.buffer.is_empty()
     }
 
-    /// Tells the peer to stop sending.
+    /// Asks the peer to stop sending.
     pub fn stop(&mut self, code: u32) {
         self.half.stop(code);
     }
 }
 
-/// Writes frames that are encoded already.
+/// Writes encoded frames to a stream.
 #[derive(Debug)]
 pub struct FrameWriter {
     half: Box<dyn SendHalf>,
 }
 
 impl FrameWriter {
-    /// Writes frames to a stream.
     pub fn new(half: Box<dyn SendHalf>) -> Self {
         Self { half }
     }
 
-    /// Writes encoded frames, in order, without copying them. Frames are emptied as they are taken;
-    /// after a cancelled call write the same slice again before anything else.
+    /// Writes encoded frames in order, without copying. Frames are emptied as they are consumed;
+    /// after a cancelled call, write the same slice again before anything else.
     pub async fn write(&mut self, frames: &mut [Bytes]) -> Result<(), WriteError> {
         self.half.write_all_chunks(frames).await
     }
 
-    /// Writes what fits without waiting; `true` when that was all. With `false`, write the same slice
-    /// before anything else.
+    /// Writes as much as fits without waiting, and returns whether that was everything. If not, write
+    /// the same slice again before anything else.
     pub fn try_write(&mut self, frames: &mut [Bytes]) -> Result<bool, WriteError> {
         self.half.try_write(frames)
     }
@@ -147,22 +144,22 @@ impl FrameWriter {
         self.half.write_all_chunks(&mut [frame]).await
     }
 
-    /// Says that no more frames come.
+    /// Signals that no more frames follow.
     pub fn finish(&mut self) {
         self.half.finish();
     }
 
-    /// Gives up the stream.
+    /// Aborts the stream; undelivered frames are lost.
     pub fn reset(&mut self, code: u32) {
         self.half.reset(code);
     }
 
-    /// Streams of a higher number are sent first.
+    /// Streams with a higher priority are sent first.
     pub fn set_priority(&mut self, priority: i32) {
         self.half.set_priority(priority);
     }
 
-    /// Waits until the peer stopped the stream (`Some(code)`) or has all of a finished one (`None`).
+    /// Waits until the peer stops the stream (`Some(code)`) or has acknowledged all of a finished one (`None`).
     pub fn stopped(&self) -> BoxFuture<'static, Result<Option<u32>, LinkClosed>> {
         self.half.stopped()
     }

@@ -9,7 +9,7 @@ use ring::digest::{Context, SHA256};
 use rustls_pki_types::CertificateDer;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-/// A certificate, by what tells it from others and when it ends.
+/// A certificate's expiry time, and a digest for detecting changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Certificate {
     digest: [u8; 32],
@@ -17,7 +17,7 @@ pub struct Certificate {
 }
 
 impl Certificate {
-    /// One that comes with others: a chain, or the other certificates in a file of CAs.
+    /// `of` determines the expiry time. The digest covers `among`: its chain, or all certificates of its CA file.
     pub(crate) fn new(of: &CertificateDer<'_>, among: &[CertificateDer<'_>]) -> Self {
         let mut hashed = Context::new(&SHA256);
         among.iter().for_each(|certificate| hashed.update(certificate));
@@ -25,7 +25,7 @@ impl Certificate {
         digest.copy_from_slice(hashed.finish().as_ref());
         let parsed = X509Certificate::from_der(of).ok();
         let unix_s = parsed.map_or(0, |(_, parsed)| parsed.validity().not_after.timestamp());
-        // One from before 1970 has ended all the same.
+        // A date before 1970 is clamped, and still counts as expired.
         let unix_s = Duration::from_secs(u64::try_from(unix_s).unwrap_or(0));
         Self {
             digest,
@@ -33,38 +33,37 @@ impl Certificate {
         }
     }
 
-    /// When it ends.
+    /// The expiry time.
     pub fn ends(&self) -> SystemTime {
         self.ends
     }
 }
 
-/// The certificates that a process uses, each by what it is for. Clones share the list.
+/// The certificates that a process uses, by purpose. Clones share the registry.
 #[derive(Debug, Clone, Default)]
 pub struct CertificatesInUse {
     in_use: Arc<Mutex<BTreeMap<&'static str, Certificate>>>,
-    /// For what the process gets its next certificate by itself.
+    /// The purposes whose certificates the process renews automatically.
     renewed: Arc<Mutex<BTreeSet<&'static str>>>,
 }
 
-/// How long a certificate in use lasts.
+/// The expiry of a certificate in use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Lifetime {
-    /// What the certificate is for.
     pub purpose: &'static str,
-    /// When it ends, Unix seconds.
+    /// The expiry time, in Unix seconds.
     pub ends_s: u64,
-    /// Whether the process gets the next one by itself, as for development.
+    /// Whether the process renews it automatically, as it does development certificates.
     pub renews_itself: bool,
 }
 
 impl CertificatesInUse {
-    /// Notes that a certificate is used for something from now on. Whether that is another one than before.
+    /// Records the certificate now in use for `purpose`, and returns whether it has changed.
     pub fn begin(&self, purpose: &'static str, certificate: Certificate) -> bool {
         self.in_use.lock().insert(purpose, certificate) != Some(certificate)
     }
 
-    /// When each of them ends, by what it is for.
+    /// The expiry times, by purpose.
     pub fn ends(&self) -> BTreeMap<&'static str, SystemTime> {
         let in_use = self.in_use.lock();
         in_use
@@ -73,14 +72,14 @@ impl CertificatesInUse {
             .collect()
     }
 
-    /// Says for which purposes the process renews certificates by itself.
+    /// Marks the purposes whose certificates the process renews automatically.
     pub fn renews_itself(&self, is: impl Fn(&str) -> bool) {
         let in_use = self.in_use.lock();
         let renewed = in_use.keys().copied().filter(|purpose| is(purpose));
         *self.renewed.lock() = renewed.collect();
     }
 
-    /// How long each of them lasts.
+    /// The expiry of each certificate, ordered by purpose.
     pub fn lifetimes(&self) -> Vec<Lifetime> {
         let (ends, renewed) = (self.ends(), self.renewed.lock());
         let lifetime = |(purpose, ends): (&'static str, SystemTime)| Lifetime {

@@ -15,63 +15,61 @@ use futures_util::future::BoxFuture;
 /// Both halves of a bidirectional stream.
 pub type BiStream = (Box<dyn SendHalf>, Box<dyn RecvHalf>);
 
-/// A connection to a peer, able to carry many streams. Cloning an `Arc<dyn Link>` shares it; the
-/// link lives until it is closed or all shares are dropped.
+/// A multiplexed connection to a peer. It stays open until it is closed or its last handle is dropped.
 pub trait Link: Send + Sync + fmt::Debug + 'static {
-    /// Opens a bidirectional stream; waits while the peer allows no more. The peer notices the
-    /// stream with its first bytes.
+    /// Opens a bidirectional stream, waiting while the peer's stream limit is reached. The peer sees the
+    /// stream only when its first bytes arrive.
     fn open_bi(&self) -> BoxFuture<'_, Result<BiStream, LinkClosed>>;
 
     /// The next bidirectional stream the peer opened. Cancel-safe.
     fn accept_bi(&self) -> BoxFuture<'_, Result<BiStream, LinkClosed>>;
 
-    /// Opens a stream to the peer; waits while the peer allows no more.
+    /// Opens a unidirectional stream, waiting while the peer's stream limit is reached.
     fn open_uni(&self) -> BoxFuture<'_, Result<Box<dyn SendHalf>, LinkClosed>>;
 
-    /// The next one-way stream the peer opened. Cancel-safe.
+    /// The next unidirectional stream the peer opened. Cancel-safe.
     fn accept_uni(&self) -> BoxFuture<'_, Result<Box<dyn RecvHalf>, LinkClosed>>;
 
-    /// Sends a datagram that may be lost. When the buffer is full the oldest unsent datagrams go.
+    /// Sends an unreliable datagram. When the send buffer is full, the oldest unsent datagrams are dropped.
     fn send_datagram(&self, data: Bytes) -> Result<(), DatagramError>;
 
     /// The next datagram. Cancel-safe.
     fn recv_datagram(&self) -> BoxFuture<'_, Result<Bytes, LinkClosed>>;
 
-    /// The largest datagram the peer and the path take now; `None` if the peer takes none.
+    /// The largest datagram that the peer and the path currently allow; `None` if datagrams are unsupported.
     fn max_datagram_size(&self) -> Option<usize>;
 
     /// Closes the link at once; bytes not yet delivered are lost.
     fn close(&self, code: u32, reason: &str);
 
-    /// Waits for the end of the link and says how it ended. Cancel-safe.
+    /// Waits until the link is closed, and returns the reason. Cancel-safe.
     fn closed(&self) -> BoxFuture<'_, LinkClosed>;
 
-    /// How the link ended; `None` while it lives.
+    /// The close reason; `None` while the link is open.
     fn ended(&self) -> Option<LinkClosed>;
 
-    /// Where the peer is now; changes when it migrates.
+    /// The peer's current address, which changes when it migrates.
     fn remote_address(&self) -> SocketAddr;
 
-    /// Counters of the link.
     fn stats(&self) -> LinkStats;
 
-    /// What came of the carrier's own signals, which an honest peer hardly ever sends: probes, streams
-    /// given up or stopped, moves to other addresses. 0 where a carrier has none.
+    /// Counts transport control frames that are rare with a well-behaved peer, such as pings, stream resets
+    /// and migrations. 0 for a carrier without them.
     fn signals(&self) -> u64 {
         0
     }
 }
 
-/// The half of a stream that is written to. Dropping it finishes the stream.
+/// The sending half of a stream. Dropping it finishes the stream.
 pub trait SendHalf: Send + fmt::Debug + 'static {
-    /// Writes all chunks without copying them. Waits while the peer or the send window is full.
+    /// Writes all chunks without copying. Waits while flow control or the send window blocks the stream.
     ///
-    /// Chunks are emptied as they are taken: after a cancelled call the slice holds what is left,
-    /// and writing the same slice again goes on where it stopped.
+    /// Chunks are emptied as they are consumed: after a cancelled call the slice holds the remainder,
+    /// and writing it again resumes the write.
     fn write_all_chunks<'a>(&'a mut self, chunks: &'a mut [Bytes]) -> BoxFuture<'a, Result<(), WriteError>>;
 
-    /// Writes what fits without waiting; `true` when that was all. Chunks are emptied as they are
-    /// taken: with `false`, [`Self::write_all_chunks`] of the same slice goes on.
+    /// Writes as much as fits without waiting, and returns whether that was everything. If not, the slice
+    /// holds the remainder, which [`Self::write_all_chunks`] can write.
     fn try_write(&mut self, chunks: &mut [Bytes]) -> Result<bool, WriteError> {
         let mut nobody = Context::from_waker(Waker::noop());
         match self.write_all_chunks(chunks).as_mut().poll(&mut nobody) {
@@ -80,20 +78,20 @@ pub trait SendHalf: Send + fmt::Debug + 'static {
         }
     }
 
-    /// Says that nothing more comes. Bytes written before still arrive. Idempotent.
+    /// Signals the end of the stream. Bytes already written are still delivered. Idempotent.
     fn finish(&mut self);
 
-    /// Gives up the stream; bytes not yet delivered are lost. Idempotent.
+    /// Aborts the stream; undelivered bytes are lost. Idempotent.
     fn reset(&mut self, code: u32);
 
-    /// Streams of a higher number are sent first; 0 at the start.
+    /// Streams with a higher priority are sent first; the default is 0.
     fn set_priority(&mut self, priority: i32);
 
-    /// Waits until the peer stopped the stream (`Some(code)`) or has all of a finished one (`None`).
+    /// Waits until the peer stops the stream (`Some(code)`) or has acknowledged all of a finished one (`None`).
     fn stopped(&self) -> BoxFuture<'static, Result<Option<u32>, LinkClosed>>;
 }
 
-/// The half of a stream that is read from. Dropping it tells the peer to stop.
+/// The receiving half of a stream. Dropping it asks the peer to stop sending.
 pub trait RecvHalf: Send + fmt::Debug + 'static {
     /// The next bytes, at most `max`; `None` when the peer has finished. Cancel-safe.
     fn read_chunk(&mut self, max: usize) -> BoxFuture<'_, Result<Option<Bytes>, ReadError>>;
@@ -114,7 +112,7 @@ pub trait RecvHalf: Send + fmt::Debug + 'static {
         })
     }
 
-    /// Tells the peer to stop sending; what it still sends is thrown away. Idempotent.
+    /// Asks the peer to stop sending, and discards further data. Idempotent.
     fn stop(&mut self, code: u32);
 }
 
@@ -127,31 +125,31 @@ pub enum LinkClosed {
     /// The peer's application closed it.
     #[error("closed by the peer with code {code}: {reason}")]
     Peer {
-        /// The code; a number of `throng_protocol::code::Code` or `CLOSE_NORMAL`.
+        /// A `throng_protocol::code::Code` number or `CLOSE_NORMAL`, or a close code of the hello exchange between nodes.
         code: u32,
-        /// The reason, for people.
+        /// A human-readable reason.
         reason: String,
     },
-    /// Nothing was heard for the idle timeout, or the handshake took too long.
+    /// The idle timeout expired, during or after the handshake.
     #[error("idle timeout: the peer stopped responding")]
     TimedOut,
-    /// The peer lost its state (it restarted), broke the rules of QUIC, or aborted.
+    /// The peer restarted and lost its state, violated the protocol, or aborted.
     #[error("lost: {0}")]
     Lost(String),
-    /// The peer takes no connections now.
+    /// The peer accepts no connections at present.
     #[error(
         "refused by the peer: it is stopping, full, or cannot reach its core nodes; try another address, or retry later"
     )]
     Refused,
-    /// No QUIC version or ALPN in common: the peer is not of this protocol, or of another version.
+    /// No common QUIC version or ALPN: the peer runs another protocol, or another version of it.
     #[error("no protocol in common: {0}")]
     Mismatch(String),
     /// A certificate was not accepted, by this side or by the peer.
     #[error("certificate not accepted: {text}")]
     Untrusted {
-        /// The TLS alert, which says why.
+        /// The TLS alert code.
         alert: u8,
-        /// The reason, for people.
+        /// A human-readable reason.
         text: String,
     },
 }
@@ -159,7 +157,7 @@ pub enum LinkClosed {
 /// Why writing to a stream failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum WriteError {
-    /// The peer wants no more of this stream.
+    /// The peer stopped reading the stream.
     #[error("the peer stopped the stream with code {0}")]
     Stopped(u32),
     /// The stream was finished or reset by this side.
@@ -173,7 +171,7 @@ pub enum WriteError {
 /// Why reading from a stream failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
-    /// The peer gave up the stream.
+    /// The peer aborted the stream.
     #[error("the peer reset the stream with code {0}")]
     Reset(u32),
     /// The stream was read to its end or stopped by this side.
@@ -187,7 +185,7 @@ pub enum ReadError {
 /// Why a datagram was not sent.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DatagramError {
-    /// The peer takes no datagrams; use a stream.
+    /// The peer does not support datagrams; use a stream.
     #[error("the peer does not support datagrams")]
     Unsupported,
     /// Larger than [`Link::max_datagram_size`]; use a stream.
@@ -198,14 +196,13 @@ pub enum DatagramError {
     Closed(#[from] LinkClosed),
 }
 
-/// Counters of a link since its start.
+/// Cumulative statistics of a link.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct LinkStats {
     /// The smoothed round trip time; zero where the carrier does not measure it.
     pub rtt: Duration,
-    /// Packets sent.
     pub packets_sent: u64,
-    /// Packets sent that were found lost.
+    /// Sent packets that were declared lost.
     pub packets_lost: u64,
     /// Bytes of UDP payload sent.
     pub bytes_sent: u64,

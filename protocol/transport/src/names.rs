@@ -17,15 +17,15 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// For how long an answer is good: a node that moves takes longer to start.
+/// How long a result counts as fresh. A node that moves takes longer than this to restart.
 const LOOK_AGAIN: Duration = Duration::from_secs(2);
 
-/// All addresses of a name, or why there is none.
+/// All addresses of a name, or the resolver's error.
 type Found = Result<Vec<SocketAddr>, String>;
 
 type LookUp = dyn Fn(String) -> BoxFuture<'static, Found> + Send + Sync;
 
-/// Looks names up, and remembers them: a few for each node of the cluster. Clones share what they know.
+/// A caching resolver, with a few names per cluster node. Clones share the cache.
 #[derive(Clone)]
 pub(crate) struct Names {
     known: Arc<Mutex<HashMap<String, Name>>>,
@@ -43,15 +43,15 @@ impl fmt::Debug for Names {
 
 #[derive(Debug)]
 struct Name {
-    /// When it was looked up last; that may be under way.
+    /// When the latest lookup started; it may still be running.
     asked: Instant,
     is_under_way: bool,
-    /// The last address; a failure only if there never was one.
+    /// The current address; an error only if the name has never resolved.
     means: watch::Sender<Option<Result<SocketAddr, String>>>,
 }
 
 impl Names {
-    /// Looks names up in a runtime, whoever asks for them.
+    /// Lookups run on `runtime`, regardless of the caller's.
     pub fn new(runtime: Handle) -> Self {
         Self::asking(runtime, |address| {
             Box::pin(async move {
@@ -74,7 +74,7 @@ impl Names {
         }
     }
 
-    /// The IP address of a `HOST:PORT`. Waits only for a name that was never looked up.
+    /// Resolves `HOST:PORT`. Waits only until the first lookup of a name completes.
     pub async fn look_up(&self, address: &str) -> Result<SocketAddr, String> {
         if let Ok(address) = address.parse() {
             return Ok(address);
@@ -85,7 +85,7 @@ impl Names {
         told.unwrap_or_else(|| Err("shutting down".to_owned()))
     }
 
-    /// Has a name looked up if that is due, and follows what it means.
+    /// Starts a lookup if one is due, and subscribes to the name's address.
     fn ask(&self, address: &str) -> watch::Receiver<Option<Result<SocketAddr, String>>> {
         let (now, mut known) = (Instant::now(), self.known.lock());
         let is_new = !known.contains_key(address);
@@ -114,8 +114,8 @@ impl Names {
     }
 }
 
-/// What a name means after it was looked up again. One that has several addresses keeps the one that is in use, in whatever order
-/// they come; one that is not found now means what it did.
+/// Merges a lookup into the cached result. The address in use is kept if the name still has it, in any position, or if the
+/// lookup fails or is empty.
 fn after(before: Option<Result<SocketAddr, String>>, found: Found) -> Result<SocketAddr, String> {
     match (before, found) {
         (Some(Ok(before)), Ok(found)) if found.contains(&before) => Ok(before),
@@ -160,7 +160,7 @@ mod tests {
         }
         assert_eq!(asked.load(Ordering::Relaxed), 1);
 
-        // The server of names does not answer.
+        // The DNS server does not respond.
         advance(LOOK_AGAIN).await;
         for _ in 0..1_000 {
             let told = timeout(Duration::from_millis(1), names.look_up(NODE)).await;

@@ -18,13 +18,13 @@ use throng_protocol::rate::{Bucket, Rate};
 
 use crate::settings::NetworkLimits;
 
-/// Networks held at once: about 2 MB. More than that within seconds is a flood from everywhere,
-/// against which limits by network are no help, and those of the whole server hold.
+/// Most networks tracked, in about 2 MB. More within seconds means a distributed flood, which only
+/// the server-wide limits can contain.
 pub const NETWORKS_MAX: usize = 16_384;
-/// Shortest time between two searches for networks that can go: a search reads the whole table.
+/// Minimum interval between eviction passes, each of which scans the whole table.
 const SWEEP_INTERVAL_MS: u64 = 1_000;
 
-/// The part of an address that is counted together.
+/// The address prefix that shares a limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Network {
     V4([u8; 3]),
@@ -32,7 +32,7 @@ pub(crate) enum Network {
 }
 
 impl Network {
-    /// The network of an address; IPv4 mapped into IPv6 is IPv4.
+    /// IPv4-mapped IPv6 addresses count as IPv4.
     pub fn of(address: IpAddr) -> Self {
         match address.to_canonical() {
             IpAddr::V4(address) => {
@@ -47,20 +47,20 @@ impl Network {
     }
 }
 
-/// What to do with a first packet.
+/// The response to an Initial packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Verdict {
-    /// Begin the handshake. [`Networks::ended`] must be called with the same place.
+    /// Start the handshake. The caller must pass the value to [`Networks::ended`] afterwards.
     Admit(CountedAt),
-    /// Ask for a proof of the address.
+    /// Validate the address with a Retry.
     Prove,
-    /// Tell the client to go elsewhere.
+    /// Refuse, so that the client tries another edge.
     Refuse,
-    /// Say nothing.
+    /// Drop the packet without a response.
     Ignore,
 }
 
-/// Where a handshake is counted.
+/// The entry that counts a handshake: its network's, or the shared overflow entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CountedAt {
     Of(Network),
@@ -84,7 +84,7 @@ impl Entry {
     }
 }
 
-/// The networks that have asked lately.
+/// The rate limit state of recently active networks.
 #[derive(Debug)]
 pub(crate) struct Networks {
     limits: NetworkLimits,
@@ -109,13 +109,12 @@ impl Networks {
         }
     }
 
-    /// Other limits for what is judged from now on.
+    /// Replaces the limits for future verdicts.
     pub fn set_limits(&mut self, limits: NetworkLimits) {
         self.limits = limits;
     }
 
-    /// Judges a first packet and counts what is done about it. `proven` says that its sender has
-    /// shown to receive at the address.
+    /// Decides on an Initial packet and charges it to its network. `proven`: its source address is validated.
     pub fn judge(&mut self, now_ms: u64, address: IpAddr, proven: bool) -> Verdict {
         let NetworkLimits {
             retry_above,
@@ -126,8 +125,7 @@ impl Networks {
         let verdict = match proven {
             false if entry.open >= retry_above || !entry.unproven.take(rate, now_ms) => Verdict::Prove,
             true if entry.open >= handshakes_max || !entry.proven.take(rate, now_ms) => {
-                // An answer costs about as much as the packet took to read; a network that goes on
-                // all the same gets none.
+                // A refusal costs about as much as reading the packet, so refusals are rate-limited too.
                 match entry.refusals.take(rate, now_ms) {
                     true => Verdict::Refuse,
                     false => Verdict::Ignore,
@@ -142,7 +140,7 @@ impl Networks {
         verdict
     }
 
-    /// A handshake that was admitted is over, whatever came of it.
+    /// Releases an admitted handshake, whether it succeeded or not.
     pub fn ended(&mut self, place: CountedAt) {
         let entry = match place {
             CountedAt::Of(network) => self.held.get_mut(&network),
@@ -153,7 +151,7 @@ impl Networks {
         }
     }
 
-    /// Networks held now.
+    /// The number of tracked networks.
     pub fn len(&self) -> usize {
         self.held.len()
     }
@@ -172,7 +170,7 @@ impl Networks {
         (CountedAt::Of(network), self.held.entry(network).or_default())
     }
 
-    /// A packet that was only asked for a proof must not take a place in the table.
+    /// Removes an idle entry, so that a Retry that consumed no token leaves no state.
     fn forget_if_idle(&mut self, now_ms: u64, place: CountedAt) {
         if let CountedAt::Of(network) = place
             && let Some(entry) = self.held.get_mut(&network)
@@ -238,7 +236,7 @@ mod tests {
     fn forged_addresses_cost_the_network_they_name_a_round_trip_and_no_more() {
         let mut networks = Networks::new(LIMITS);
         for packet in 0..10_000u32 {
-            // Each ends at once: the rate holds where the number of open ones does not.
+            // Each handshake ends at once, so only the rate limit applies, not that on open handshakes.
             if let Verdict::Admit(place) = networks.judge(0, v4(1, packet as u8), false) {
                 networks.ended(place);
             }
@@ -272,7 +270,7 @@ mod tests {
         let places: Vec<CountedAt> = (0..3)
             .map(|c| admitted(networks.judge(0, v4(c, 1), true)))
             .collect();
-        // Three hold their places; all others share one.
+        // Three networks fill the table; all others share the overflow entry.
         let late = admitted(networks.judge(1_000, v4(10, 1), true));
         assert_eq!((late, networks.len()), (CountedAt::Shared, 3));
         for c in 11..14 {
@@ -281,7 +279,7 @@ mod tests {
         assert_eq!(networks.judge(1_000, v4(14, 1), true), Verdict::Refuse);
         networks.ended(late);
         admitted(networks.judge(1_000, v4(14, 1), true));
-        // One has ended and its bucket is full again: its place is free at the next search.
+        // One handshake has ended and its bucket has refilled, so the next eviction pass frees its entry.
         networks.ended(places[1]);
         assert_eq!(networks.judge(1_500, v4(20, 1), true), Verdict::Refuse);
         let place = admitted(networks.judge(2_000, v4(21, 1), true));

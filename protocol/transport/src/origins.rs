@@ -5,20 +5,20 @@ use std::sync::Arc;
 
 use parking_lot::RwLock;
 
-/// Stands for all pages.
+/// The wildcard that allows every origin.
 const ANY: &str = "*";
 
-/// Origins of pages, as `https://chat.example`. Clones share the list.
+/// Allowed origins, such as `https://chat.example`. Clones share the list.
 #[derive(Debug, Clone, Default)]
 pub struct Origins(Arc<RwLock<Vec<String>>>);
 
 impl Origins {
-    /// Lets these in from now on, and no others; `*` stands for all.
+    /// Replaces the list; `*` allows every origin.
     pub fn set(&self, origins: &[String]) {
         *self.0.write() = origins.to_vec();
     }
 
-    /// Whether a page of an origin may connect. Who names none is no browser, and may.
+    /// Whether `origin` may connect. A request without an origin is not from a browser, and is allowed.
     pub(crate) fn allow(&self, origin: Option<&[u8]>) -> bool {
         let Some(origin) = origin else { return true };
         let list = self.0.read();
@@ -26,7 +26,7 @@ impl Origins {
         list.iter().any(is_listed)
     }
 
-    /// Why a page may not, and what to do about it.
+    /// The close reason for a refused origin, with its remedy.
     pub(crate) fn refusal(origin: Option<&[u8]>) -> String {
         let origin = String::from_utf8_lossy(origin.unwrap_or_default());
         let origin: String = origin.chars().take(200).collect();

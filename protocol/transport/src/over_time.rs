@@ -1,5 +1,5 @@
-//! A server and a client in a time of their own: the server as a worker drives it, the client quinn-proto's,
-//! and a network between them that takes time, loses datagrams and can be narrow.
+//! Test harness: a worker's connection and a quinn-proto client in simulated time, over a network with
+//! latency, packet loss and an optional bottleneck.
 
 use std::collections::VecDeque;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -21,12 +21,11 @@ use crate::worker::Alone;
 
 const SERVER: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 1);
 const CLIENT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 2);
-/// From one end to the other: a client in a mobile network.
+/// The one-way latency of a client on a mobile network.
 pub(crate) const ONE_WAY: Duration = Duration::from_millis(20);
-/// What is looked at at once.
+/// The resolution of simulated time.
 pub(crate) const STEP: Duration = Duration::from_millis(1);
 
-/// The client's end.
 pub(crate) struct Client {
     endpoint: Endpoint,
     key: ConnectionHandle,
@@ -34,21 +33,21 @@ pub(crate) struct Client {
     pub sent: u64,
 }
 
-/// A link to the client that takes so much and no more.
+/// A bandwidth limit towards the client, with a drop-tail queue.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Narrow {
     pub bytes_per_ms: usize,
-    /// What waits before it; the next datagram is lost.
+    /// Queue capacity in bytes; further datagrams are dropped.
     pub queue: usize,
 }
 
-/// How a client comes.
+/// The parameters of a handshake.
 pub(crate) struct Knock {
-    /// Names in the server's certificate, which they make longer.
+    /// Extra names that enlarge the server's certificate.
     pub names: Vec<String>,
-    /// Bytes of the client's first datagram.
+    /// Size of the client's first datagram.
     pub size: u16,
-    /// It has shown that it is where it says.
+    /// Whether the client's address counts as validated from the start.
     pub proved: bool,
 }
 
@@ -62,7 +61,7 @@ impl Default for Knock {
     }
 }
 
-/// Both ends and what is on its way between them.
+/// Both endpoints and the datagrams in flight between them.
 pub(crate) struct World {
     pub now: Instant,
     pub began: Instant,
@@ -70,17 +69,17 @@ pub(crate) struct World {
     pub client: Client,
     to_server: VecDeque<(Instant, Vec<u8>)>,
     to_client: VecDeque<(Instant, Vec<u8>)>,
-    /// Datagrams to the client that are lost from now on.
+    /// How many of the next datagrams to the client are dropped.
     pub losing: u32,
-    /// The client sends its first datagram and gets nothing.
+    /// The client sends only its first flight, and receives nothing.
     pub deaf: bool,
     pub narrow: Option<Narrow>,
-    /// When the narrow link will have sent what waits before it.
+    /// When the bottleneck's queue will be empty.
     free_at: Instant,
-    /// Bytes that were sent to the server and to the client.
+    /// Bytes sent to the server (up) and to the client (down).
     pub bytes_up: usize,
     pub bytes_down: usize,
-    /// Datagrams that were sent to the client, and those the narrow link lost.
+    /// Datagrams sent to the client, and those that the bottleneck dropped.
     pub sent: u64,
     pub lost: u64,
     pub lane: Option<StreamId>,
@@ -99,7 +98,7 @@ impl Client {
         }
     }
 
-    /// Whatever it has to send now.
+    /// Handles timers and events, and returns the datagrams to send.
     fn drive(&mut self, now: Instant) -> Vec<Vec<u8>> {
         if self.quic.poll_timeout().is_some_and(|at| at <= now) {
             self.quic.handle_timeout(now);
@@ -123,8 +122,7 @@ impl World {
         Self::with_one_way(acks, ONE_WAY)
     }
 
-    /// Both ends when the handshake, the search for the size of datagrams, and all acknowledgements of
-    /// these are over.
+    /// An idle connection: the handshake and MTU discovery are complete and acknowledged.
     pub fn with_one_way(acks: Acks, one_way: Duration) -> Self {
         let mut world = Self::knocking(acks, one_way, &Knock::default());
         world.pass(Duration::from_secs(5));
@@ -133,7 +131,7 @@ impl World {
         world
     }
 
-    /// Both ends before anything is sent.
+    /// Both endpoints before the first packet.
     pub fn knocking(acks: Acks, one_way: Duration, knock: &Knock) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let leaf = DevCa::open(folder.path()).unwrap().server("server", &knock.names);
@@ -212,7 +210,7 @@ impl World {
         self.read();
     }
 
-    /// When a datagram has passed the narrow link; `None` if it finds no room before it.
+    /// When a datagram leaves the bottleneck; `None` if the queue is full.
     fn leaves(&mut self, bytes: usize) -> Option<Instant> {
         let Some(narrow) = self.narrow else {
             return Some(self.now);
@@ -227,7 +225,7 @@ impl World {
         Some(self.free_at)
     }
 
-    /// What the application of the client gets.
+    /// Records the stream bytes that the client receives, with their arrival times.
     fn read(&mut self) {
         let client = &mut self.client.quic;
         while let Some(event) = client.poll() {
@@ -249,12 +247,12 @@ impl World {
         }
     }
 
-    /// The server writes to the client; returns how much of it fits.
+    /// Writes to the client's lane; returns the number of bytes accepted.
     pub fn write(&mut self, data: &[u8]) -> usize {
         self.server.write(self.lane.expect("a lane is open"), data)
     }
 
-    /// The server sends a message of one byte.
+    /// Sends a one-byte message to the client.
     pub fn say(&mut self, number: u8) {
         assert_eq!(self.write(&[number]), 1);
     }

@@ -22,25 +22,25 @@ use crate::link::LinkClosed;
 use crate::names::Names;
 use crate::rpc::RpcClient;
 
-/// Code with which a connection is closed when another one has taken its place.
+/// The close code of a connection that a newer one has replaced.
 const CLOSE_REPLACED: u32 = 0;
 
-/// Why there is no way to a node now.
+/// Why a node is unreachable.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PoolError {
-    /// Connecting failed, now or a moment ago.
+    /// The current or a recent connection attempt failed.
     #[error("{0}")]
     Connect(#[from] ClusterConnectError),
     /// The connection ended while a lane was opened.
     #[error("the lane could not be opened: {0}")]
     Lane(#[from] LinkClosed),
-    /// The runtime shuts down.
+    /// The runtime is shutting down, or the endpoint is closed.
     #[error("shutting down")]
     ShuttingDown,
 }
 
-/// The connections of one node to others. Clones share them. Its size is that of the cluster: nodes
-/// are added by need and leave by [`ClusterPool::forget`].
+/// A node's connections to its peers. Clones share them. The cluster's size bounds the pool: peers
+/// are added on demand and removed by [`ClusterPool::forget`].
 #[derive(Debug, Clone)]
 pub struct ClusterPool {
     endpoint: Arc<ClusterEndpoint>,
@@ -51,28 +51,28 @@ pub struct ClusterPool {
 
 #[derive(Debug, Default)]
 struct Peer {
-    /// Lanes ready for use, by the address and kind they were asked for; looked at on every request.
+    /// Open lanes by requested address and kind; consulted on every request.
     lanes: Mutex<HashMap<(SocketAddr, u8), RpcClient>>,
-    /// Held while a lane is opened, so that one is enough for all who need it.
+    /// Held while a lane is opened, so that concurrent callers share one.
     opening: tokio::sync::Mutex<()>,
     way: Mutex<Way>,
-    /// Addresses that are dialled: where callers say that the node is, which is one but for a node that moves.
+    /// Dials in progress, by address. There are several only if callers know the node under several addresses.
     dials: Mutex<HashMap<SocketAddr, Dial<ClusterConnection>>>,
 }
 
-/// The connections to a node, and what they know of the way there.
+/// The current connection to a node, and the traffic of its predecessors.
 #[derive(Debug, Default)]
 struct Way {
     /// The latest connection, which may have ended.
     latest: Option<ClusterConnection>,
-    /// Where the node answered since that was made: it may have several addresses, but gets one connection.
+    /// The addresses at which the node has answered since that connection was made. They all share it.
     addrs: Vec<SocketAddr>,
-    /// Bytes sent and received by the connections before it.
+    /// Bytes sent and received on earlier connections.
     before: (u64, u64),
 }
 
 impl Way {
-    /// The connection to an address, while it lives.
+    /// The open connection that serves `addr`, if any.
     fn connected(&self, addr: SocketAddr) -> Option<ClusterConnection> {
         let latest = self.latest.as_ref().filter(|_| self.addrs.contains(&addr));
         latest.filter(|latest| !latest.is_closed()).cloned()
@@ -83,7 +83,7 @@ impl Way {
         self.path().unwrap_or_default().bytes_received
     }
 
-    /// The latest connection, if it lives and something has come over it since so much was received.
+    /// The latest connection, if it is open and the received byte count has grown beyond `received`.
     fn heard_since(&self, received: u64) -> Option<ClusterConnection> {
         let latest = self.latest.as_ref().filter(|latest| !latest.is_closed());
         latest.filter(|_| self.received() > received).cloned()
@@ -110,8 +110,7 @@ impl Way {
 }
 
 impl ClusterPool {
-    /// A pool that connects from an endpoint. Connections live in the runtime this is called in, whoever
-    /// asks for them.
+    /// Connections run on the current tokio runtime, regardless of the runtime of later callers.
     pub fn new(endpoint: Arc<ClusterEndpoint>) -> Self {
         Self {
             endpoint,
@@ -121,13 +120,13 @@ impl ClusterPool {
         }
     }
 
-    /// The IP address of a node's `HOST:PORT`, for whoever is about to call it: a name that was looked up before holds no call up.
+    /// Resolves a node's `HOST:PORT` through the DNS cache. Only the first lookup of a name delays the caller.
     pub async fn look_up(&self, address: &str) -> Result<SocketAddr, String> {
         self.names.look_up(address).await
     }
 
-    /// A client for a lane of a kind to a node, connecting if need be. All callers of a node and
-    /// kind share one lane. Cancel-safe: an attempt goes on for the others who want that node.
+    /// An RPC client for a lane of `lane_kind`, connecting if necessary. Callers with the same node, address
+    /// and kind share one lane. Cancel-safe: the attempt continues for other callers.
     pub async fn rpc(&self, peer: PeerId, addr: SocketAddr, lane_kind: u8) -> Result<RpcClient, PoolError> {
         let entry = self.peers.lock().entry(peer).or_default().clone();
         if let Some(client) = entry.ready(addr, lane_kind) {
@@ -140,8 +139,7 @@ impl ClusterPool {
         opening.await.map_err(|_| PoolError::ShuttingDown)?
     }
 
-    /// The connection to a node, connecting if need be: for lanes that are not requests and
-    /// answers.
+    /// The connection to a node, connecting if necessary, for lanes that do not carry RPCs.
     pub async fn connection(&self, peer: PeerId, addr: SocketAddr) -> Result<ClusterConnection, PoolError> {
         let entry = self.peers.lock().entry(peer).or_default().clone();
         let endpoint = self.endpoint.clone();
@@ -151,8 +149,8 @@ impl ClusterPool {
         Ok(opening.await.map_err(|_| PoolError::ShuttingDown)??)
     }
 
-    /// Connects anew beside a connection over which nothing comes, and waits until the node is reached. The new connection takes
-    /// the place of the other, unless something has come over that in the meantime. Cancel-safe.
+    /// Dials again alongside a silent connection, and waits until the node is reached. The new connection replaces
+    /// the old one, unless that has received data in the meantime. Cancel-safe.
     pub async fn renew(&self, peer: PeerId, addr: SocketAddr) -> Result<(), PoolError> {
         let entry = self.peers.lock().entry(peer).or_default().clone();
         let mut told = {
@@ -163,8 +161,8 @@ impl ClusterPool {
         reached.map(drop).map_err(|_| PoolError::ShuttingDown)
     }
 
-    /// What is known of the way to a node, without connecting: the round trip of the latest connection, also
-    /// after its end, and the bytes of all connections made to it. `None` if there was none yet.
+    /// Path statistics without connecting: the round-trip time of the latest connection, even if closed,
+    /// and the bytes of all connections to the node. `None` if there has been none.
     pub fn path(&self, peer: PeerId) -> Option<PathStats> {
         let entry = self.peers.lock().get(&peer).cloned()?;
         entry.way.lock().path()
@@ -182,7 +180,7 @@ impl ClusterPool {
         }
     }
 
-    /// Forgets a node and closes its connection once nobody uses it any more.
+    /// Removes a node from the pool. Its connection closes when the last user drops it.
     pub fn forget(&self, peer: PeerId) {
         self.peers.lock().remove(&peer);
     }
@@ -204,7 +202,7 @@ impl Peer {
     ) -> Result<RpcClient, PoolError> {
         let connection = self.connection(endpoint, peer, addr).await?;
         let _opening = self.opening.lock().await;
-        // Somebody else may have opened it in the meantime.
+        // Another caller may have opened the lane meanwhile.
         if let Some(client) = self.ready(addr, kind) {
             return Ok(client);
         }
@@ -224,7 +222,7 @@ impl Peer {
     ) -> Result<ClusterConnection, ClusterConnectError> {
         let told = {
             let mut dials = self.dials.lock();
-            // Dials end under this lock, after their connection is in place.
+            // A dial stores its connection and removes itself under this lock, so one of the two is seen.
             if let Some(connection) = self.way.lock().connected(addr) {
                 return Ok(connection);
             }
@@ -233,7 +231,7 @@ impl Peer {
         outcome(told, addr).await
     }
 
-    /// Has an address dialled, if it is not already.
+    /// Subscribes to the dial of `addr`, and starts one if there is none.
     fn join_dial(
         self: &Arc<Self>,
         endpoint: &Arc<ClusterEndpoint>,
@@ -250,8 +248,8 @@ impl Peer {
         told
     }
 
-    /// Dials an address until there is a connection, nobody wants one any more, or the endpoint is closed: its port is free only
-    /// when nothing uses it.
+    /// Dials until it connects, no caller needs the connection, or the endpoint is closed. It must stop then, because its
+    /// reference to the endpoint keeps the port bound.
     async fn dial(
         self: Arc<Self>,
         endpoint: Arc<ClusterEndpoint>,
@@ -276,12 +274,12 @@ impl Peer {
             }
             dialled = dial(|| endpoint.connect(addr, peer), is_wanted, &tell) => dialled,
         };
-        // Whoever waits hears of the end by that of `tell`.
+        // Dropping the sender wakes the waiting callers.
         let Some(connection) = dialled else { return };
         let mut dials = self.dials.lock();
         let mut way = self.way.lock();
         let connection = match way.heard_since(received) {
-            // Nobody who uses it is to be disturbed.
+            // The old connection works: keep it, so that its users are not interrupted.
             Some(former) => {
                 if !way.addrs.contains(&addr) {
                     way.addrs.push(addr);
@@ -299,7 +297,7 @@ impl Peer {
     }
 }
 
-/// What comes of dialling, or has come of it so far.
+/// Waits for a dial's first result, or returns its latest one.
 async fn outcome(
     mut told: watch::Receiver<Dialled<ClusterConnection>>,
     addr: SocketAddr,

@@ -28,7 +28,6 @@ const CONNECTION_REFUSED: u64 = 0x2;
 /// access denied, decrypt error; certificate required.
 const CERTIFICATE_ALERTS: [u8; 9] = [42, 43, 44, 45, 46, 48, 49, 51, 116];
 
-/// A QUIC connection.
 #[derive(Debug)]
 pub(crate) struct QuicLink {
     connection: quinn::Connection,
@@ -99,10 +98,10 @@ impl Link for QuicLink {
     }
 }
 
-/// What [`Link::signals`] counts.
+/// The count for [`Link::signals`].
 pub(crate) fn signals(stats: &ConnectionStats) -> u64 {
     let frames = stats.frame_rx;
-    // A challenge is what a move of the peer makes this side send, to an address that may be forged.
+    // A migration makes this side send a path challenge, to an address that may be spoofed.
     stats.frame_tx.path_challenge
         + frames.ping
         + frames.reset_stream
@@ -222,12 +221,12 @@ impl From<quinn::ReadError> for ReadError {
     }
 }
 
-/// Early data is never sent; should it be refused all the same, the link is of no use.
+/// Early data is never sent. If it is reported as rejected anyway, the link counts as lost.
 fn early_data() -> LinkClosed {
     LinkClosed::Lost("early data rejected".to_owned())
 }
 
-/// Our codes have 32 bits; a larger one of a foreign peer is reported as the largest.
+/// throng's codes have 32 bits; a larger code from a foreign peer saturates.
 fn code_of(code: VarInt) -> u32 {
     u32::try_from(code.into_inner()).unwrap_or(u32::MAX)
 }

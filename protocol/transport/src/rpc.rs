@@ -22,32 +22,31 @@ use crate::cluster::Chunks;
 use crate::cluster::{LaneReadError, LaneReader, LaneWriteError, LaneWriter};
 use crate::settings::CLUSTER_FRAME_BYTES_MAX;
 
-/// Calls of one client that may wait for an answer; further ones wait for their turn. Bounds what a
-/// slow peer can pile up.
+/// Most calls in flight per client; further ones queue. Bounds the backlog that a slow peer causes.
 pub const RPC_IN_FLIGHT_MAX: usize = 4_096;
-/// Requests that wait for the writer; it takes all of them with one call.
+/// Capacity of the writer's queue, which it drains in batches.
 const QUEUE_MAX: usize = 1_024;
-/// Bytes after which a batch is written though more is queued.
+/// A batch is written once it reaches this size, even if more is queued.
 const BATCH_BYTES: usize = 1024 * 1024;
 /// Bytes of a correlation id.
 const ID_BYTES: usize = 8;
-/// Status of an answer: the handler's payload follows.
+/// Response status: the handler's payload follows.
 const ANSWERED: u8 = 0;
-/// Status of an answer: the handler made none that can be sent.
+/// Response status: the handler panicked or its payload is too large.
 const FAILED: u8 = 1;
-/// Largest payload of a request or an answer.
+/// Largest payload of a request or a response.
 pub const RPC_PAYLOAD_BYTES_MAX: usize = CLUSTER_FRAME_BYTES_MAX - ID_BYTES - 1;
 
-/// Why a call has no answer.
+/// Why a call got no response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum RpcError {
-    /// The lane or its connection ended; the request may have been carried out.
+    /// The lane or its connection ended; the request may have been executed.
     #[error("the connection was lost")]
     Lost,
-    /// No answer in time; the request may have been carried out.
+    /// No response in time; the request may have been executed.
     #[error("the request timed out")]
     Timeout,
-    /// The peer's handler panicked, or its answer is over [`RPC_PAYLOAD_BYTES_MAX`].
+    /// The peer's handler panicked, or its response exceeds [`RPC_PAYLOAD_BYTES_MAX`].
     #[error("the peer failed to handle the request; see its log")]
     Failed,
     /// The request is over [`RPC_PAYLOAD_BYTES_MAX`]; nothing was sent.
@@ -60,7 +59,7 @@ pub enum RpcError {
 pub struct RpcClient {
     shared: Arc<Shared>,
     version: u16,
-    /// Ends both tasks with the last clone.
+    /// Aborts the reader and the writer when the last clone is dropped.
     _tasks: Arc<JoinSet<()>>,
 }
 
@@ -72,7 +71,7 @@ impl fmt::Debug for RpcClient {
     }
 }
 
-/// Who waits for which answer.
+/// Pending calls by correlation id.
 type Waiting = FxHashMap<u64, oneshot::Sender<Result<Bytes, RpcError>>>;
 
 struct Shared {
@@ -92,8 +91,7 @@ impl Shared {
 }
 
 impl RpcClient {
-    /// Calls over a lane. Spawns its reader and its writer, which end with the last clone or the
-    /// lane. Must be called inside a tokio runtime.
+    /// Spawns the lane's reader and writer tasks, which end with the lane or the last clone. Must be called inside a tokio runtime.
     pub fn new(writer: LaneWriter, reader: LaneReader) -> Self {
         let (queue, queued) = mpsc::channel(QUEUE_MAX);
         let shared = Arc::new(Shared {
@@ -112,20 +110,19 @@ impl RpcClient {
         }
     }
 
-    /// The same over a connection of a version.
+    /// Sets the wire version that the lane's connection has negotiated.
     #[must_use]
     pub fn speaking(self, version: u16) -> Self {
         Self { version, ..self }
     }
 
-    /// The version of the wire that both ends speak: the newest one, unless another was given.
+    /// The wire version from [`Self::speaking`]; the newest by default.
     pub fn version(&self) -> u16 {
         self.version
     }
 
-    /// Sends a request and waits for its answer. Many calls may wait at once; beyond
-    /// [`RPC_IN_FLIGHT_MAX`] they wait for their turn, within the same timeout. Cancel-safe: an
-    /// abandoned call's answer is thrown away.
+    /// Sends a request and waits for its response. Calls beyond [`RPC_IN_FLIGHT_MAX`] queue, within the
+    /// same timeout. Cancel-safe: the response to an abandoned call is discarded.
     pub async fn call(&self, payload: Bytes, timeout: Duration) -> Result<Bytes, RpcError> {
         match tokio::time::timeout(timeout, self.call_until_dropped(payload)).await {
             Ok(result) => result,
@@ -133,7 +130,7 @@ impl RpcClient {
         }
     }
 
-    /// The same for a caller who has a time limit around it already.
+    /// Like [`Self::call`], for callers that enforce their own timeout.
     pub async fn call_until_dropped(&self, payload: Bytes) -> Result<Bytes, RpcError> {
         if payload.len() > RPC_PAYLOAD_BYTES_MAX {
             return Err(RpcError::TooLarge(payload.len()));
@@ -177,8 +174,8 @@ impl Drop for Forget<'_> {
     }
 }
 
-/// Lets the tasks of this thread run that are ready now. tokio's `yield_now` would also ask the system for events, which is a system call for each
-/// request and each answer.
+/// Yields to this thread's ready tasks. tokio's `yield_now` would also poll the IO driver, at the cost of a system call per
+/// request and per response.
 async fn after_ready_tasks() {
     let mut has_yielded = false;
     poll_fn(|context| {
@@ -197,13 +194,13 @@ async fn write_requests(
     mut queued: mpsc::Receiver<(u64, Bytes)>,
 ) {
     while let Some(first) = queued.recv().await {
-        // Whoever else is about to ask at this moment does so first, and shares the packet.
+        // Let other ready callers enqueue first, so that their requests share the packet.
         after_ready_tasks().await;
         let mut chunks = Chunks::default();
         let mut bytes = 0;
         let mut next = Some(first);
         while let Some((id, payload)) = next {
-            // A request nobody waits for any more need not be sent.
+            // Skip requests whose callers have given up.
             let wanted = shared
                 .waiting
                 .lock()
@@ -257,7 +254,7 @@ pub enum ServeError {
     /// No further request could be read.
     #[error(transparent)]
     Read(#[from] LaneReadError),
-    /// An answer could not be written.
+    /// A response could not be written.
     #[error(transparent)]
     Write(#[from] LaneWriteError),
     /// A request without a correlation id.
@@ -265,10 +262,10 @@ pub enum ServeError {
     Malformed(usize),
 }
 
-/// Answers the requests of a lane until the caller finishes it. At most `max_concurrent` handlers
-/// run at once, each in a task; beyond that requests wait unread, which holds the caller back.
-/// Handlers are cancelled when the lane ends or this future is dropped. The caller of a handler
-/// that panics is told [`RpcError::Failed`].
+/// Serves a lane's requests until the client finishes it. At most `max_concurrent` handlers run at once,
+/// each in a task; further requests stay unread, which applies backpressure. Handlers are cancelled
+/// when the lane fails or this future is dropped. If a handler panics, its caller gets
+/// [`RpcError::Failed`].
 pub async fn serve_rpc<H, F>(
     mut writer: LaneWriter,
     mut reader: LaneReader,
@@ -292,7 +289,7 @@ where
                 None => reading = false,
             },
             Some(first) = running.tasks.join_next_with_id() => {
-                // Answers that are being made at this moment share the packet.
+                // Let other ready handlers finish first, so that their responses share the packet.
                 after_ready_tasks().await;
                 let mut chunks = Chunks::default();
                 let (mut bytes, mut next) = (0, Some(first));
@@ -310,11 +307,11 @@ where
     }
 }
 
-/// The handlers at work.
+/// The running handlers.
 #[derive(Default)]
 struct Running {
     tasks: JoinSet<Bytes>,
-    /// Whose answer a task makes; a task that panicked cannot say.
+    /// The correlation id of each task, kept here because a task that panics returns nothing.
     ids: FxHashMap<task::Id, u64>,
 }
 
@@ -324,7 +321,7 @@ impl Running {
         self.ids.insert(task.id(), id);
     }
 
-    /// Adds a finished handler's answer to a batch and returns its size.
+    /// Appends a finished handler's response to a batch, and returns the payload size.
     fn answer(
         &mut self,
         done: Result<(task::Id, Bytes), JoinError>,

@@ -62,7 +62,6 @@ impl ServerTls {
         })
     }
 
-    /// The certificate.
     pub fn certificate(&self) -> Certificate {
         self.certificate
     }
@@ -72,7 +71,7 @@ impl ServerTls {
         &self.secret
     }
 
-    /// The same with acknowledgements asked for in this way.
+    /// A copy with another ACK frequency.
     #[cfg(any(test, feature = "bare"))]
     pub(crate) fn with_acks(&self, acks: Acks) -> Self {
         Self {
@@ -87,7 +86,7 @@ impl ServerTls {
         self.config(limits, &RetryKey::random(), 1)
     }
 
-    /// For one of so many workers of a port, which share its bounds.
+    /// The configuration for one of a port's `workers`, which divide its accept backlog evenly.
     fn config(&self, limits: &Limits, retries: &RetryKey, workers: usize) -> quinn::ServerConfig {
         let mut config = quinn::ServerConfig::with_crypto(self.crypto.clone());
         config
@@ -101,8 +100,7 @@ impl ServerTls {
     }
 }
 
-/// What the proofs of addresses are made of: kept over a change of certificates, or clients whose
-/// Retry is on its way would be turned away with it.
+/// The key of Retry tokens. It outlives certificate renewals, which would otherwise invalidate the tokens in flight.
 struct RetryKey(Arc<hkdf::Prk>);
 
 impl std::fmt::Debug for RetryKey {
@@ -119,28 +117,28 @@ impl RetryKey {
     }
 }
 
-/// What takes another certificate.
+/// The endpoint that receives a renewed certificate.
 #[derive(Debug)]
 enum Renewal {
     Worker(Arc<WorkerCarrier>),
     Quinn(quinn::Endpoint),
 }
 
-/// Workers of one port at most: more threads than any socket's traffic is worth, and few enough that
-/// ids of connections are found in as many tries.
+/// Most workers per port: more than a port's traffic needs, and few enough to keep connection id generation
+/// cheap, which takes one try per worker on average.
 pub const WORKERS_MAX: usize = if cfg!(target_os = "linux") { 64 } else { 1 };
 
-/// What the workers of a port share: who may begin a handshake is decided for the whole port.
+/// The admission state that all workers of a port share.
 #[derive(Debug)]
 struct Gate {
     admission: Admission,
     refusing: AtomicBool,
-    /// As `refusing`, for a while.
+    /// Like `refusing`, but reversible.
     pausing: AtomicBool,
     retries: RetryKey,
-    /// Pages that may connect.
+    /// The web origins that may connect.
     origins: Origins,
-    /// Links over TCP, which count with those of the port.
+    /// Open WebSocket links, which count towards the port's connection limit.
     by_tcp: Arc<AtomicUsize>,
     /// TCP connections that have not sent their request yet.
     tcp_budget: Budget,
@@ -160,7 +158,7 @@ impl Gate {
     }
 }
 
-/// One UDP port that clients connect to, before anybody serves it.
+/// A bound UDP port for clients, before its workers start.
 #[derive(Debug)]
 pub struct ServerPort {
     addr: SocketAddr,
@@ -168,8 +166,7 @@ pub struct ServerPort {
 }
 
 impl ServerPort {
-    /// Takes an address for as many workers, at most [`WORKERS_MAX`]. `[::]` takes IPv4 as well; port 0 is
-    /// any free port.
+    /// Binds one socket per worker, for at most [`WORKERS_MAX`] workers. `[::]` includes IPv4; port 0 picks a free port.
     pub fn bind(
         addr: SocketAddr,
         tls: &ServerTls,
@@ -194,18 +191,17 @@ impl ServerPort {
         })
     }
 
-    /// Where the port is.
     pub fn local_addr(&self) -> SocketAddr {
         self.addr
     }
 
-    /// Its workers, each to be taken to the thread that serves it.
+    /// Splits the port into its workers, to be moved to their threads.
     pub fn into_workers(self) -> Vec<PortWorker> {
         self.workers
     }
 }
 
-/// A worker's part of a port.
+/// One worker's socket and its share of the port's state.
 pub struct PortWorker {
     socket: UdpSocket,
     seat: Seat,
@@ -221,7 +217,7 @@ impl std::fmt::Debug for PortWorker {
 }
 
 impl PortWorker {
-    /// Serves its clients in the tokio runtime that this is called in.
+    /// Starts the worker on the current tokio runtime.
     pub fn listen(self) -> Result<ServerEndpoint, BindError> {
         let Self {
             socket,
@@ -247,10 +243,10 @@ impl PortWorker {
 #[derive(Debug)]
 pub struct ServerEndpoint {
     carrier: Arc<dyn Carrier>,
-    /// Takes other certificates; a carrier that brought its own has none.
+    /// `None` over a custom carrier, which manages its own certificate.
     renewal: Option<Renewal>,
     gate: Arc<Gate>,
-    /// A worker's seat at its port.
+    /// `None` unless the endpoint is a worker of a [`ServerPort`].
     seat: Option<Seat>,
 }
 
@@ -263,8 +259,8 @@ impl ServerEndpoint {
         worker.expect("invariant: one was asked for").listen()
     }
 
-    /// [`Self::bind`] on quinn's own endpoint: what the worker under [`Self::bind`] is compared with. It sends up
-    /// to four times what came to an address nobody has proved.
+    /// Like [`Self::bind`] on quinn's own endpoint, the reference that the worker is tested against. Its
+    /// amplification factor for unvalidated addresses is up to four.
     pub fn bind_quinn(addr: SocketAddr, tls: &ServerTls, limits: Limits) -> Result<Self, BindError> {
         let socket = socket::bind(addr)?;
         let gate = Gate::new(limits);
@@ -279,7 +275,7 @@ impl ServerEndpoint {
         })
     }
 
-    /// Listens on a carrier, which brings its certificate and its times with it.
+    /// Listens on a custom carrier, which has its own certificate and timeouts.
     pub fn over(carrier: Arc<dyn Carrier>, limits: Limits) -> Self {
         Self {
             carrier,
@@ -289,13 +285,11 @@ impl ServerEndpoint {
         }
     }
 
-    /// Where this endpoint listens.
     pub fn local_addr(&self) -> std::io::Result<SocketAddr> {
         self.carrier.local_addr()
     }
 
-    /// The next client; `None` when the endpoint is closed. Finish each one in a task of its own.
-    /// Cancel-safe.
+    /// The next admitted handshake; `None` once the endpoint is closed. Finish each in its own task. Cancel-safe.
     pub async fn accept(&self) -> Option<Handshake> {
         loop {
             let incoming = self.carrier.accept().await?;
@@ -322,7 +316,7 @@ impl ServerEndpoint {
         }
     }
 
-    /// Which web pages may connect, at all workers of the port.
+    /// The allowlist of web origins, which all workers of the port share.
     pub fn origins(&self) -> &Origins {
         &self.gate.origins
     }
@@ -331,7 +325,7 @@ impl ServerEndpoint {
         &self.gate.tcp_budget
     }
 
-    /// Whether nobody may connect now.
+    /// Whether new connections are refused: the port is draining, paused or at its connection limit.
     pub(crate) fn is_full(&self) -> bool {
         let gate = &self.gate;
         let open = self.carrier.open_links() + gate.by_tcp.load(Ordering::Relaxed);
@@ -340,8 +334,7 @@ impl ServerEndpoint {
             || open >= gate.admission.limits().connections_max
     }
 
-    /// Whether somebody may begin a handshake who has come to this server another way, over TCP. It counts until what this returns is
-    /// dropped.
+    /// Admission control for a TCP client; `None` if it is refused. The handshake counts as open until the guard is dropped.
     pub fn admit(&self, from: SocketAddr) -> Option<Admitted> {
         let (gate, full) = (&self.gate, self.is_full());
         match gate.admission.decide_tcp(from.ip(), full) {
@@ -353,15 +346,14 @@ impl ServerEndpoint {
         }
     }
 
-    /// Other limits for first packets that come from now on, at all workers of the port. What waits to be accepted keeps
-    /// the bound that the port began with.
+    /// Replaces the limits for new connection attempts at all workers of the port. The accept backlog is not resized.
     pub fn set_limits(&self, limits: Limits) {
         self.gate.admission.set_limits(limits);
         self.gate.tcp_budget.set_limits(limits);
     }
 
-    /// Uses another certificate for new connections. Those that are open go on, and tickets of the old certificate are good
-    /// for none, so that every client that comes again checks the new one.
+    /// Uses another certificate for new connections; open ones are unaffected. Old session tickets become invalid, so
+    /// every reconnecting client verifies the new certificate.
     pub fn renew(&self, tls: &ServerTls) {
         let workers = self.seat.as_ref().map_or(1, Seat::workers);
         let config = tls.config(&self.gate.admission.limits(), &self.gate.retries, workers);
@@ -372,28 +364,28 @@ impl ServerEndpoint {
         }
     }
 
-    /// Refuses new connections from now on, at all workers of the port; open ones go on.
+    /// Permanently refuses new connections at all workers of the port; open ones are unaffected.
     pub fn refuse_new(&self) {
         self.gate.refusing.store(true, Ordering::Relaxed);
     }
 
-    /// Refuses new connections while this is set, at all workers of the port; open ones go on. What [`Self::refuse_new`] has
-    /// ended it does not begin again.
+    /// Pauses or resumes accepting at all workers of the port; open connections are unaffected. Resuming does not undo
+    /// [`Self::refuse_new`].
     pub fn pause_new(&self, pause: bool) {
         self.gate.pausing.store(pause, Ordering::Relaxed);
     }
 
-    /// What became of the port's first packets.
+    /// The port's admission counters, including TCP connections.
     pub fn handshakes(&self) -> HandshakeCounts {
         self.gate.tcp_budget.add_to(self.gate.admission.counts())
     }
 
-    /// Datagrams at the port that came to another worker than their client's.
+    /// Counts the datagrams that arrived at another worker than their connection's.
     pub fn handed(&self) -> HandedCounts {
         self.seat.as_ref().map(Seat::counts).unwrap_or_default()
     }
 
-    /// Connections of all workers of the port, handshakes included.
+    /// The QUIC connections of all workers of the port, including handshakes in progress.
     pub fn open_connections(&self) -> usize {
         self.carrier.open_links()
     }
@@ -403,13 +395,13 @@ impl ServerEndpoint {
         self.carrier.close(code, reason);
     }
 
-    /// Waits until all connections are gone, so that peers have heard of the close.
+    /// Waits until all connections have drained, so that peers can receive the close.
     pub async fn wait_idle(&self) {
         self.carrier.wait_idle().await;
     }
 }
 
-/// Counts as an open handshake while it lives.
+/// An admitted TCP client, which counts as an open handshake until this is dropped.
 #[derive(Debug)]
 pub struct Admitted {
     _open: OpenHandshake,
@@ -417,14 +409,14 @@ pub struct Admitted {
 }
 
 impl Admitted {
-    /// The handshake is over, and there is a link.
+    /// Counts the client as an open link instead, once its handshake is complete.
     pub(crate) fn link(self) -> OpenLink {
         self.by_tcp.fetch_add(1, Ordering::Relaxed);
         OpenLink(self.by_tcp)
     }
 }
 
-/// Counts as a link over TCP while it lives.
+/// Counts as an open TCP link until it is dropped.
 #[derive(Debug)]
 pub(crate) struct OpenLink(Arc<AtomicUsize>);
 
@@ -434,19 +426,18 @@ impl Drop for OpenLink {
     }
 }
 
-/// Why a handshake did not become a link.
+/// Why a client's handshake failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum HandshakeError {
-    /// It took too long.
     #[error("the handshake took longer than {0:?}")]
     Timeout(Duration),
-    /// It failed.
+    /// The connection ended during the handshake.
     #[error("the handshake failed: {0}")]
     Closed(#[from] LinkClosed),
-    /// The client does not speak HTTP as it must.
+    /// The client's WebTransport or WebSocket request is invalid.
     #[error("invalid session request from the client: {0}")]
     Http(String),
-    /// A web page may not connect.
+    /// The web origin is not allowed.
     #[error("{0}")]
     Origin(String),
     /// The ALPN is one this endpoint offers but has no carrier for.
@@ -454,7 +445,7 @@ pub enum HandshakeError {
     Protocol,
 }
 
-/// A connection whose handshake runs. Dropping it gives the connection up.
+/// A connection whose handshake is in progress. Dropping it aborts the connection.
 pub struct Handshake {
     from: SocketAddr,
     connecting: BoxFuture<'static, Result<Established, LinkClosed>>,
@@ -471,12 +462,11 @@ impl std::fmt::Debug for Handshake {
 }
 
 impl Handshake {
-    /// Where the client is.
     pub fn remote_address(&self) -> SocketAddr {
         self.from
     }
 
-    /// Waits for the end of the handshake.
+    /// Completes the handshake, including the setup of a WebTransport session, within `timeout`.
     pub async fn finish(self, timeout: Duration) -> Result<Arc<dyn Link>, HandshakeError> {
         let Self {
             connecting,
@@ -490,7 +480,7 @@ impl Handshake {
         match established.protocol.as_deref() {
             Some(message::ALPN) => Ok(established.link),
             Some(web_transport::ALPN) => {
-                // On the heap: few clients need it, and all have a task of this size.
+                // Boxed to keep every handshake's task small: few clients use WebTransport.
                 let session = Box::pin(web_transport::accept(established.link, &origins));
                 let session = tokio::time::timeout_at(until, session).await;
                 drop(open);

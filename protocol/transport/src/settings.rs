@@ -16,119 +16,112 @@ use crate::cluster::OpenWindows;
 #[cfg(feature = "server")]
 use crate::congestion::FilledWindows;
 
-/// Streams a client may open: one control stream, and room for later kinds. quinn allocates every
-/// slot at once, so each costs memory of idle connections.
+/// Bidirectional streams that a client may open: the control stream, and spares for future use. quinn
+/// preallocates each one, so they add to the memory of idle connections.
 pub const SERVER_BIDI_STREAMS: u32 = 4;
-/// One-way streams a client may open: `throng/1` has none. Browsers give a connection up whose edge allows fewer than the three of
-/// HTTP/3, and which protocol a client speaks is not known when this is said.
+/// Unidirectional streams that a client may open. `throng/1` uses none, but browsers abort unless the three of HTTP/3
+/// are allowed, and the limit is fixed before ALPN is known.
 pub const SERVER_UNI_STREAMS: u32 = 3;
-/// Unread bytes an edge holds per stream of a client: a quarter of a largest body per round trip.
+/// An edge's receive window per stream: a quarter of the largest message body per round trip.
 pub const SERVER_STREAM_WINDOW: u32 = 32 * 1024;
-/// Unread bytes an edge holds per client.
+/// An edge's receive window per connection.
 pub const SERVER_WINDOW: u32 = 64 * 1024;
-/// Bytes an edge holds for a client that has not acknowledged them: the bound of a slow reader.
-/// Above one largest frame; 2.5 MB/s at 100 ms.
+/// Unacknowledged bytes that an edge buffers per client, which bounds the cost of a slow reader.
+/// It exceeds the largest frame, and allows 2.5 MB/s at a round trip of 100 ms.
 pub const SERVER_SEND_WINDOW: u64 = 256 * 1024;
-/// Bytes that a new connection may have on their way to a client: 32 of the largest datagrams, as servers of other services
-/// begin with. Whoever comes back after a minute in a busy channel has what was written meanwhile two round trips sooner than
-/// with ten.
+/// The initial congestion window towards a client: 32 full datagrams, as other services use. A client that
+/// returns to a busy channel after a minute catches up two round trips sooner than with ten.
 pub const SERVER_FIRST_WINDOW: u64 = 32 * 1_500;
-/// Datagram bytes held per client and direction: about a dozen datagrams; they are droppable.
+/// The datagram buffer per client and direction: about a dozen datagrams, which may be dropped.
 pub const SERVER_DATAGRAM_BUFFER: usize = 16 * 1024;
-/// Out-of-order handshake bytes held: browsers' hellos have about 2 KiB.
+/// The buffer for out-of-order handshake bytes: a browser's ClientHello has about 2 KiB.
 pub const CRYPTO_BUFFER: usize = 8 * 1024;
-/// How often a larger packet size is looked for again. quinn's ten minutes would wake every idle
-/// connection for nothing.
+/// The interval of path MTU discovery. quinn's ten minutes would wake every idle connection needlessly.
 pub const MTU_INTERVAL: Duration = Duration::from_secs(3_600);
-/// First bytes buffered per connection not yet accepted: one flight of the handshake.
+/// Bytes buffered per connection that is not accepted yet: one handshake flight.
 pub const INCOMING_BUFFER: u64 = 16 * 1024;
-/// First bytes buffered for all connections not yet accepted.
+/// Bytes buffered for all connections that are not accepted yet.
 pub const INCOMING_BUFFER_TOTAL: u64 = 4 * 1024 * 1024;
-/// Datagrams after which a client acknowledges at once; quinn's default is two. A congestion window begins at
-/// eight full ones; where losses have left less than four, a sender of more than that waits for
-/// [`CLIENT_ACK_DELAY`] each round trip until the window has grown again.
+/// A client acknowledges at once after this many datagrams; quinn's default is two. If losses shrink the
+/// congestion window below that, a bulk sender waits for [`CLIENT_ACK_DELAY`] in each round trip until the
+/// window has grown again.
 pub const CLIENT_ACK_DATAGRAMS: u32 = 4;
-/// How long a client is asked to take for an acknowledgement, by chance between the two: three messages of a
-/// group that speaks twenty times a second. All clients of a group get the same messages; by one delay for all
-/// their acknowledgements would come together and hold up the next message. A lost datagram that no other
-/// follows is sent again a tenth of a second later than by the default of 25 ms (RFC 9000, 18.2); one that
-/// others follow is not, since a gap is acknowledged at once.
+/// The range from which each client's ACK delay is drawn: about three messages at twenty per second. It is
+/// random because all clients of a group receive the same messages, so equal delays would synchronize their
+/// ACKs and hold up the next message. A lost datagram without a successor is retransmitted about 100 ms later
+/// than with the default of 25 ms (RFC 9000, 18.2). Other losses are not affected, since a gap is acknowledged
+/// at once.
 pub const CLIENT_ACK_DELAY: Range<Duration> = Duration::from_millis(100)..Duration::from_millis(150);
-/// Between two stateless resets of a socket: ten thousand a second, a hundredth of what it can send.
+/// The minimum interval between a socket's stateless resets: 10,000 per second, about 1% of its send capacity.
 pub const RESET_INTERVAL: Duration = Duration::from_micros(100);
 
-/// Streams a server may open at a client: none is in use yet.
+/// Bidirectional streams that a server may open; none is used yet.
 pub const CLIENT_BIDI_STREAMS: u32 = 2;
-/// One-way streams a server may open: `LIVE_LANES` live lanes, a bulk stream, the volatile lane, and room.
+/// Unidirectional streams that a server may open: `LIVE_LANES` live lanes, a bulk stream, the volatile lane, and spares.
 pub const CLIENT_UNI_STREAMS: u32 = 8;
-/// Unread bytes a client holds per stream: 2.5 MB/s of catch-up at 100 ms.
+/// A client's receive window per stream: 2.5 MB/s of catch-up at a round trip of 100 ms.
 pub const CLIENT_STREAM_WINDOW: u32 = 256 * 1024;
-/// Unread bytes a client holds.
+/// A client's receive window per connection.
 pub const CLIENT_WINDOW: u32 = 2 * 1024 * 1024;
-// An application that does not take its deliveries stops all streams of deliveries. Answers and pongs
-// must still come, so those streams together leave room; quinn announces a window in eighths.
+// An application that stops consuming stalls all delivery streams. Replies and pongs must still arrive, so those
+// streams must not exhaust the connection's window, which quinn updates in steps of an eighth.
 const _: () = assert!((LIVE_LANES as u32 + 2) * CLIENT_STREAM_WINDOW + CLIENT_WINDOW / 8 <= CLIENT_WINDOW);
-/// Unacknowledged bytes of a client: several largest bodies.
+/// Unacknowledged bytes that a client buffers: several of the largest message bodies.
 pub const CLIENT_SEND_WINDOW: u64 = 1024 * 1024;
-/// Datagram bytes a client holds.
+/// A client's datagram buffer per direction.
 pub const CLIENT_DATAGRAM_BUFFER: usize = 64 * 1024;
-/// Milliseconds a client waits for a handshake.
+/// How long a client waits for a handshake.
 pub const CLIENT_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Largest frame between nodes: a batch of Raft entries or a chunk of a snapshot. A batch is closed
-/// by its maker well below it.
+/// Largest frame between nodes: a batch of Raft entries or a snapshot chunk. Senders keep batches well below it.
 pub const CLUSTER_FRAME_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// Lanes a node may open on one connection: a handful of kinds, and edges' feeds.
 pub const CLUSTER_LANES_MAX: u32 = 256;
-/// Unread bytes per lane: one largest frame, so that it never waits for a round trip.
+/// The receive window per lane: the largest frame, so that flow control never adds a round trip to one.
 pub const CLUSTER_STREAM_WINDOW: u32 = 8 * 1024 * 1024;
-/// Unread and unacknowledged bytes per connection: some lanes full at once, and others go on.
+/// The receive and send windows per connection: several stalled lanes do not block the others.
 pub const CLUSTER_WINDOW: u32 = 64 * 1024 * 1024;
-/// Datagrams after which a node acknowledges at once. What it answers carries the acknowledgement of most; quinn's default of two would
-/// send one of its own for each write of a few kilobytes.
+/// A node acknowledges at once after this many datagrams. Most ACKs piggyback on responses; quinn's default of two would
+/// send a separate one for each write of a few kilobytes.
 pub const CLUSTER_ACK_DATAGRAMS: u32 = 16;
-/// Bytes that a connection between nodes may have on their way, whatever was lost: a thousand small messages a second over a
-/// link to another continent, and what clients send while such a link is away for a moment. Little enough for any link that
-/// carries a region.
+/// The minimum congestion window between nodes, regardless of loss: enough for a thousand small messages per second
+/// between continents and for the backlog of a brief outage, and small enough for any link that serves a region.
 pub const CLUSTER_WINDOW_MIN: u64 = 256 * 1024;
-/// How often a silent connection between nodes is probed.
+/// The keep-alive interval of an idle connection between nodes.
 pub const CLUSTER_KEEP_ALIVE: Duration = Duration::from_secs(1);
-/// Silence after which a node counts as dead: several probes, so that a pause of a busy machine is
-/// none. Shorter pauses are Raft's business.
+/// A connection between nodes is lost after this much silence: several keep-alives, so that it survives a
+/// stall of a busy machine. Raft deals with shorter outages.
 pub const CLUSTER_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long connecting to a node may take, hello included: a node that does not answer by then is
-/// down or unreachable, and callers go elsewhere.
+/// The timeout for connecting to a node, including the hello. After it the node counts as unreachable, and
+/// callers fail over.
 pub const CLUSTER_CONNECT_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// What a server endpoint takes before it defends itself.
+/// The admission limits of a server endpoint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
-    /// Open handshakes above which a client must prove its address first (one round trip more), so
-    /// that a flood from forged addresses costs no handshakes.
+    /// With this many open handshakes, clients must validate their address by a Retry (one more round
+    /// trip), so that a spoofed flood starts no further ones.
     pub retry_above: usize,
-    /// Handshakes a second above which a client must prove its address first: half of what a core
-    /// can do.
+    /// Handshakes per second from unvalidated addresses, above which a Retry is required. The default is half of a core's capacity.
     pub unproven_per_second: u32,
     /// Open handshakes above which further ones are refused.
     pub handshakes_max: usize,
     /// Connections above which further ones are refused.
     pub connections_max: usize,
-    /// First packets that wait to be accepted.
+    /// The accept backlog, in Initial packets.
     pub incoming_max: usize,
-    /// What the addresses of one network may ask.
     pub network: NetworkLimits,
 }
 
-/// What the addresses of one network (an IPv4 /24, an IPv6 /56) may ask of a server.
+/// The handshake limits per network (an IPv4 /24 or an IPv6 /56).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NetworkLimits {
-    /// Open handshakes of the network above which its clients must prove their addresses first.
+    /// With this many open handshakes of the network, its clients must validate their addresses by a Retry.
     pub retry_above: usize,
     /// Open handshakes of the network above which further ones are refused.
     pub handshakes_max: usize,
-    /// How often a handshake may begin: counted apart for clients that have proved their address and
-    /// for others. The burst is for a network that is many users behind one address, all of which
-    /// come back at once.
+    /// The handshake rate, with separate buckets for validated and unvalidated addresses. The burst allows
+    /// many users behind one NAT address to reconnect at once.
     pub rate: Rate,
 }
 
@@ -163,8 +156,8 @@ pub(crate) fn server_transport() -> Arc<TransportConfig> {
     let mut transport = base(idle(Duration::from_millis(u64::from(IDLE_TIMEOUT_MS))));
     let mut acks = AckFrequencyConfig::default();
     acks.ack_eliciting_threshold((CLIENT_ACK_DATAGRAMS - 1).into())
-        // The least: what is asked of each client is its own delay, see `ack_frequency`. quinn would ask for
-        // more before it knows the round trip.
+        // The lower bound; `ack_frequency` raises it to each client's own delay. Without it, quinn would request
+        // more while the round-trip time is unknown.
         .max_ack_delay(Some(CLIENT_ACK_DELAY.start))
         .reordering_threshold(1u32.into());
     transport
@@ -180,7 +173,7 @@ pub(crate) fn server_transport() -> Arc<TransportConfig> {
     Arc::new(transport)
 }
 
-/// That of a client that takes no datagrams.
+/// A client's configuration with datagrams disabled.
 pub(crate) fn streams_alone() -> Arc<TransportConfig> {
     let mut transport = client_config(None);
     transport.datagram_receive_buffer_size(None);
@@ -210,7 +203,7 @@ pub(crate) fn cluster_transport() -> Arc<TransportConfig> {
     let mut transport = base(idle(CLUSTER_IDLE_TIMEOUT));
     let mut acks = AckFrequencyConfig::default();
     acks.ack_eliciting_threshold((CLUSTER_ACK_DATAGRAMS - 1).into())
-        // A gap at once.
+        // Acknowledge a gap at once.
         .reordering_threshold(1u32.into());
     transport
         .max_concurrent_bidi_streams(CLUSTER_LANES_MAX.into())

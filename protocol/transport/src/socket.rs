@@ -13,29 +13,26 @@ use socket2::{Domain, Protocol, Socket, Type};
 use crate::settings::RESET_INTERVAL;
 use crate::trains::TrainRuntime;
 
-/// Bytes the kernel may hold per socket and direction: bursts of a whole fan-out wait there. Linux
-/// grants less if `net.core.rmem_max` or `wmem_max` is lower.
+/// The kernel buffer per socket and direction, which absorbs the burst of a whole fan-out. Linux
+/// caps it at `net.core.rmem_max` and `wmem_max`.
 const SOCKET_BUFFER: usize = 4 * 1024 * 1024;
 /// The smallest buffer worth requesting; below it the system's default stays.
 const SOCKET_BUFFER_MIN: usize = 256 * 1024;
-/// Bytes of a connection id: enough that random ids never meet.
+/// The length of a connection id: enough to make random collisions negligible.
 pub(crate) const CID_BYTES: usize = 8;
 
-/// Why an address could not be listened on.
+/// Why an address could not be bound.
 #[derive(Debug, thiserror::Error)]
 pub enum BindError {
     /// Another process listens there.
     #[error("UDP {addr} is in use by another process; stop it or choose another port")]
     InUse {
-        /// The address asked for.
         addr: SocketAddr,
     },
-    /// The address is not of this machine, or the system refuses it.
+    /// The address is not local, or the system refuses it.
     #[error("cannot listen on UDP {addr}: {source}")]
     Io {
-        /// The address asked for.
         addr: SocketAddr,
-        /// What the system said.
         source: io::Error,
     },
 }
@@ -50,7 +47,7 @@ impl BindError {
     }
 }
 
-/// A bound UDP socket; `[::]` takes IPv4 as well.
+/// Binds a UDP socket; `[::]` includes IPv4.
 pub(crate) fn bind(addr: SocketAddr) -> Result<UdpSocket, BindError> {
     open(addr, false).map_err(|source| BindError::new(addr, source))
 }
@@ -78,8 +75,8 @@ fn grow_buffer(mut set: impl FnMut(usize) -> io::Result<()>) {
     }
 }
 
-/// Sockets on one address, among which the system divides the peers. The first is bound alone, so that an
-/// address that is another's is refused, as if there were one socket.
+/// Binds sockets to one address with `SO_REUSEPORT`, so that the kernel spreads peers over them. The first binds
+/// without the option, so that an address in use by another process is still an error.
 #[cfg(feature = "server")]
 pub(crate) fn bind_many(addr: SocketAddr, sockets: usize) -> Result<Vec<UdpSocket>, BindError> {
     let first = bind(addr)?;
@@ -97,12 +94,12 @@ pub(crate) fn bind_many(addr: SocketAddr, sockets: usize) -> Result<Vec<UdpSocke
     Ok(bound)
 }
 
-/// A socket on a free port of all addresses, IPv6 included where the machine has it.
+/// Binds a free port on all interfaces, dual-stack if the machine has IPv6.
 pub(crate) fn bind_any() -> Result<UdpSocket, BindError> {
     bind(SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), 0)).or_else(|_| bind(unspecified()))
 }
 
-/// What stateless resets are made of: the same in every process that loads the same key.
+/// The secret of stateless reset tokens. It is derived from the private key, so it survives restarts.
 #[derive(Clone)]
 pub(crate) struct ResetSecret(Arc<hmac::Key>);
 
@@ -114,17 +111,17 @@ impl ResetSecret {
         Self(Arc::new(hmac::Key::new(hmac::HMAC_SHA256, derived.as_ref())))
     }
 
-    /// The key for one address: endpoints that share a private key must not answer for each
-    /// other, or whoever sees a connection's id could have the wrong one end it. (Those that also
-    /// listen on the same address of different machines do; each should have a key of its own.)
+    /// Derives the key for one address. If endpoints shared a key, an observer of a connection id could
+    /// obtain a valid reset from the wrong one. (Machines that listen on the same address still share
+    /// it, so each should have its own private key.)
     fn at(&self, addr: SocketAddr) -> hmac::Key {
         let derived = hmac::sign(&self.0, addr.to_string().as_bytes());
         hmac::Key::new(hmac::HMAC_SHA256, derived.as_ref())
     }
 }
 
-/// An endpoint over a socket. With a secret, the peers of an earlier process at the same address
-/// are told at once that their connections are gone, instead of noticing it by silence.
+/// Creates an endpoint on a socket. With a secret, the peers of a previous process at this address get
+/// a valid stateless reset instead of waiting for their idle timeout.
 pub(crate) fn endpoint(
     socket: UdpSocket,
     secret: Option<&ResetSecret>,
@@ -135,7 +132,7 @@ pub(crate) fn endpoint(
         .map_err(|source| BindError::new(addr, source))
 }
 
-/// The settings of an endpoint on a socket.
+/// The endpoint configuration, with the reset key for the socket's address.
 #[cfg(feature = "server")]
 pub(crate) fn config_at(socket: &UdpSocket, secret: &ResetSecret) -> Result<EndpointConfig, BindError> {
     Ok(config(Some(secret), local_addr(socket)?))
@@ -152,25 +149,25 @@ fn config(secret: Option<&ResetSecret>, addr: SocketAddr) -> EndpointConfig {
         Some(secret) => EndpointConfig::new(Arc::new(secret.at(addr))),
         None => EndpointConfig::default(),
     };
-    // A restarted edge tells thousands of clients that it is new; quinn's default of one in 20 ms would
-    // leave most of them waiting. A reset is smaller than the packet it answers, so it amplifies nothing.
+    // A restarted edge must reset thousands of clients; quinn's default of one reset per 20 ms would leave
+    // most of them waiting. A reset is smaller than the packet it answers, so there is no amplification.
     config.min_reset_interval(RESET_INTERVAL);
-    // quinn's own generator drops packets of connections of an earlier process unanswered.
+    // quinn's default generator drops packets with the ids of a previous process, without a reset.
     config.cid_generator(|| Box::new(RandomCids));
     config
 }
 
-/// Stands for an address in errors where the socket's own is not known.
+/// A placeholder for an unknown address; also the IPv4 wildcard with port 0.
 pub(crate) fn unspecified() -> SocketAddr {
     SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0)
 }
 
-/// The address without the mapping that a dual-stack socket gives IPv4 peers.
+/// Converts the IPv4-mapped address that a dual-stack socket reports back to IPv4.
 pub(crate) fn canonical(addr: SocketAddr) -> SocketAddr {
     SocketAddr::new(addr.ip().to_canonical(), addr.port())
 }
 
-/// An id of a connection that says nothing.
+/// A random connection id, which reveals nothing to an observer.
 pub(crate) fn random_id() -> ConnectionId {
     let mut bytes = [0; CID_BYTES];
     rand::rng().fill_bytes(&mut bytes);

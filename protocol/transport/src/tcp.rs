@@ -20,7 +20,7 @@ use crate::in_use::Certificate;
 use crate::socket::BindError;
 use crate::tls::{self, Identity, TlsError};
 
-/// What HTTP/1.1 is called in a handshake (RFC 7301).
+/// The ALPN id of HTTP/1.1 (RFC 7301).
 const ALPN: &[u8] = b"http/1.1";
 
 /// A server's certificate for TLS over TCP.
@@ -47,19 +47,18 @@ impl TcpTls {
         })
     }
 
-    /// The certificate.
     pub fn certificate(&self) -> Certificate {
         self.certificate
     }
 
-    /// Waits for the end of a client's handshake.
+    /// Performs the server side of a TLS handshake.
     pub(crate) async fn accept(&self, stream: TcpStream) -> io::Result<TcpLink> {
         let stream = self.acceptor.accept(stream).await?;
         Ok(TcpLink(Box::new(stream.into())))
     }
 }
 
-/// Whom a client of HTTP believes.
+/// The trust roots of an HTTPS client.
 #[derive(Clone)]
 pub struct TcpTrust {
     by_address: TlsConnector,
@@ -87,12 +86,12 @@ impl TcpTrust {
         })
     }
 
-    /// Trusts whom this machine trusts, as browsers do.
+    /// Trusts the system's CAs.
     pub fn of_this_machine() -> Result<Self, TlsError> {
         Self::new(tls::roots_of_this_machine()?)
     }
 
-    /// Connects to a server whose certificate is for this host.
+    /// Connects to a server whose certificate must be valid for `host`, without the fallback to `localhost`.
     pub async fn connect_strictly(&self, host: &str, port: u16) -> io::Result<TcpLink> {
         let host = host.trim_start_matches('[').trim_end_matches(']');
         let stream = TcpStream::connect((host, port)).await?;
@@ -103,7 +102,7 @@ impl TcpTrust {
         )))
     }
 
-    /// Connects to a server whose certificate is for its address.
+    /// Connects to a server whose certificate must be valid for its IP address.
     pub async fn connect(&self, addr: SocketAddr) -> io::Result<TcpLink> {
         let stream = TcpStream::connect(addr).await?;
         stream.set_nodelay(true)?;
@@ -128,14 +127,14 @@ impl TcpTrust {
     }
 }
 
-/// A TCP port.
+/// A TLS listener on TCP.
 #[derive(Debug)]
 pub struct TcpPort {
     listener: TcpListener,
     tls: TcpRenewal,
 }
 
-/// What gives a port another certificate while somebody serves it.
+/// A handle for replacing the certificate of a running listener.
 #[derive(Debug, Clone)]
 pub struct TcpRenewal(Arc<RwLock<TcpTls>>);
 
@@ -144,12 +143,12 @@ impl TcpRenewal {
         Self(Arc::new(RwLock::new(tls)))
     }
 
-    /// What connections that begin now use.
+    /// The current certificate.
     pub(crate) fn now(&self) -> TcpTls {
         self.0.read().clone()
     }
 
-    /// Uses another certificate for connections that begin from now on.
+    /// Uses another certificate for new connections.
     pub fn renew(&self, tls: TcpTls) {
         *self.0.write() = tls;
     }
@@ -164,17 +163,16 @@ impl TcpPort {
         Ok(Self { listener, tls })
     }
 
-    /// What gives this port another certificate.
+    /// A handle for replacing this port's certificate.
     pub fn renewal(&self) -> TcpRenewal {
         self.tls.clone()
     }
 
-    /// Where it listens.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         self.listener.local_addr()
     }
 
-    /// The next client, whose handshake is to be finished apart. Cancel-safe.
+    /// Accepts the next TCP connection; the caller finishes its TLS handshake separately. Cancel-safe.
     pub async fn accept(&self) -> io::Result<TcpHandshake> {
         let (stream, from) = self.listener.accept().await?;
         Ok(TcpHandshake {
@@ -194,32 +192,31 @@ pub struct TcpHandshake {
 }
 
 impl TcpHandshake {
-    /// Where the client is.
     pub fn remote_address(&self) -> SocketAddr {
         self.from
     }
 
-    /// The first byte that the client sends, which stays to be read; `None` if it ends without one.
+    /// Peeks at the client's first byte; `None` if the stream ends without one.
     pub async fn first_byte(&self) -> io::Result<Option<u8>> {
         let mut first = [0];
         let bytes = self.stream.peek(&mut first).await?;
         Ok(first.first().copied().filter(|_| bytes > 0))
     }
 
-    /// The stream as it is, for who has to be told that TLS is spoken here.
+    /// The raw stream, for sending an error to a client that does not use TLS.
     pub fn without_tls(self) -> TcpStream {
         self.stream
     }
 
-    /// Waits for the end of the handshake.
+    /// Performs the TLS handshake.
     pub async fn finish(self) -> io::Result<TcpLink> {
-        // A request and its answer are one segment each: waiting for more would only delay them.
+        // Requests and responses are one segment each, which Nagle's algorithm would only delay.
         self.stream.set_nodelay(true)?;
         self.tls.accept(self.stream).await
     }
 }
 
-/// A stream of bytes each way.
+/// An established TLS stream over TCP.
 #[derive(Debug)]
 pub struct TcpLink(Box<TlsStream<TcpStream>>);
 

@@ -22,24 +22,21 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 pub use self::server::*;
 use crate::by_host;
 
-/// Why certificates or keys are of no use.
+/// Why certificates or keys cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// A file cannot be read.
     #[error("cannot read {path}: {source}; check the path and this user's permissions")]
     Read {
-        /// The file.
         path: PathBuf,
-        /// What the system said.
         source: io::Error,
     },
     /// A file holds no certificate.
     #[error("{path} holds no certificate; a PEM file with BEGIN CERTIFICATE is needed")]
     NoCertificate {
-        /// The file.
         path: PathBuf,
     },
-    /// This machine trusts nobody.
+    /// The system has no usable CA certificates.
     #[error(
         "this machine has no certificate authorities: install the package `ca-certificates`, or correct SSL_CERT_FILE and \
          SSL_CERT_DIR if they are set"
@@ -48,46 +45,37 @@ pub enum TlsError {
     /// A file holds no private key.
     #[error("{path} holds no private key; a PEM file with BEGIN PRIVATE KEY is needed")]
     NoKey {
-        /// The file.
         path: PathBuf,
     },
-    /// A certificate is not within its validity.
+    /// A certificate has expired or is not valid yet.
     #[error("the certificate in {path} is valid from {from} to {until}; renew it, or set the clock")]
     NotValidNow {
-        /// The file.
         path: PathBuf,
-        /// Start of its validity.
         from: String,
-        /// End of its validity.
         until: String,
     },
-    /// The key is of another certificate, or of a kind that is not supported.
+    /// The key does not match the certificate, or its type is unsupported.
     #[error("the key in {key} does not match the certificate in {cert}: {reason}; renew both together")]
     Pair {
         /// The certificate's file.
         cert: PathBuf,
         /// The key's file.
         key: PathBuf,
-        /// What rustls said.
         reason: String,
     },
-    /// The CA's certificate cannot serve as an anchor of trust.
+    /// A CA certificate is not usable as a trust anchor.
     #[error("the certificate in {path} cannot serve as a CA: {reason}")]
     Ca {
-        /// The file.
         path: PathBuf,
-        /// What rustls said.
         reason: String,
     },
     /// A node's own certificate does not name a node of its cluster.
     #[error("{path}: {reason}; issue a node certificate for this cluster")]
     Identity {
-        /// The file.
         path: PathBuf,
-        /// What is wrong with its names.
         reason: String,
     },
-    /// TLS could not be configured; not a matter of files.
+    /// A configuration error that concerns no file.
     #[error("TLS cannot be configured: {0}")]
     Config(String),
 }
@@ -112,7 +100,7 @@ pub(crate) fn load_roots(path: &Path) -> Result<RootCertStore, TlsError> {
     roots(path, load_certificates(path)?)
 }
 
-/// The certificates of a file as anchors of trust.
+/// Converts the certificates loaded from `path` into trust anchors.
 pub(crate) fn roots(path: &Path, cas: Vec<CertificateDer<'static>>) -> Result<RootCertStore, TlsError> {
     let mut roots = RootCertStore::empty();
     for certificate in cas {
@@ -145,7 +133,7 @@ pub(crate) fn system_verifier() -> Result<Arc<dyn ServerCertVerifier>, TlsError>
     Ok(verifier.map_err(config_error)?)
 }
 
-/// For clients of the client wire.
+/// The QUIC client configuration of the client protocol.
 pub(crate) fn client_config(roots: RootCertStore, alpn: &[&[u8]]) -> Result<QuicClientConfig, TlsError> {
     QuicClientConfig::try_from(tcp_client_config(roots, alpn)?).map_err(config_error)
 }
@@ -200,13 +188,13 @@ impl HttpsRoots {
     }
 }
 
-/// [`tcp_client_config`] for servers that are known by their host alone, see [`by_host`].
+/// [`tcp_client_config`] for servers without a configured name; see [`by_host`].
 pub(crate) fn tcp_client_config_by_host(
     roots: RootCertStore,
     alpn: &[&[u8]],
 ) -> Result<ClientConfig, TlsError> {
     if roots.is_empty() {
-        // Nobody is trusted, under whichever name.
+        // The verifier needs at least one CA, and without one no name is trusted anyway.
         return tcp_client_config(roots, alpn);
     }
     let by_name = by_host::webpki(roots).map_err(config_error)?;
@@ -233,7 +221,7 @@ fn tcp_client_config_with(
     Ok(config)
 }
 
-/// [`tcp_client_config_by_host`] for clients of the client wire.
+/// [`tcp_client_config_by_host`] for QUIC.
 pub(crate) fn client_config_by_host(
     roots: RootCertStore,
     alpn: &[&[u8]],

@@ -33,22 +33,22 @@ use crate::connection_ids;
 use crate::settings::CLIENT_ACK_DELAY;
 use crate::unproven::answer;
 
-/// QUIC version 1; a connection of another one has quinn's session.
+/// Connections of other QUIC versions use quinn's own session.
 const QUIC_V1: u32 = 1;
 
 /// The alert `unexpected_message` of TLS (RFC 8446, 6).
 const UNEXPECTED_MESSAGE: u8 = 10;
 
-/// What connections of clients begin with.
+/// The crypto configuration of the client-facing listener, which creates [`TlsSession`]s.
 pub(crate) struct ServerCrypto {
     quinn: Arc<QuicServerConfig>,
     tls: Arc<rustls::ServerConfig>,
-    /// Between which delays a client is asked to acknowledge, beyond what quinn would ask.
+    /// The range from which each client's ACK delay is drawn; `None` leaves the delay to quinn.
     ack_delay: Option<Range<Duration>>,
 }
 
 impl ServerCrypto {
-    /// `quinn` is made from `tls`.
+    /// `quinn` must be built from `tls`.
     pub fn new(quinn: QuicServerConfig, tls: Arc<rustls::ServerConfig>) -> Self {
         Self {
             quinn: Arc::new(quinn),
@@ -57,7 +57,7 @@ impl ServerCrypto {
         }
     }
 
-    /// The same with acknowledgements asked for in this way.
+    /// A copy with another ACK frequency.
     #[cfg(any(test, feature = "bare"))]
     pub fn with_acks(&self, acks: Acks) -> Self {
         Self {
@@ -72,7 +72,7 @@ impl ServerCrypto {
         }
     }
 
-    /// A session of QUIC version 1.
+    /// Starts a session for QUIC version 1.
     fn begin(self: Arc<Self>, params: &TransportParameters) -> Result<TlsSession, rustls::Error> {
         let mut parameters = Vec::new();
         params.write(&mut parameters);
@@ -115,7 +115,7 @@ impl crypto::ServerConfig for ServerCrypto {
         }
         match self.begin(params) {
             Ok(session) => Box::new(session),
-            // Refused only where TLS 1.3 or its suites are missing, of which quinn has more to say.
+            // Fails only without TLS 1.3 or its cipher suites; leave that case to quinn.
             Err(_) => quinn.start_session(version, params),
         }
     }
@@ -124,12 +124,12 @@ impl crypto::ServerConfig for ServerCrypto {
 enum Phase {
     Handshake {
         tls: Box<ServerConnection>,
-        /// The client has sent a packet that takes the keys of the server's answer.
+        /// Set once a Handshake packet from the client decrypts, which validates its address.
         answers: Arc<AtomicBool>,
-        /// What the client is asked to take for an acknowledgement.
+        /// The ACK delay to request from the client.
         ack_delay: Option<Duration>,
     },
-    /// The handshake is over, and this protocol was agreed on.
+    /// The handshake is complete; only the ALPN result remains.
     Over { protocol: Option<Vec<u8>> },
 }
 
@@ -137,18 +137,18 @@ enum Phase {
 struct TlsSession {
     crypto: Arc<ServerCrypto>,
     phase: Phase,
-    /// It was said that data of the handshake is there.
+    /// quinn has been notified that handshake data is available.
     has_data: bool,
-    /// What is said of packet keys, the same for all keys of a suite.
+    /// Cached so that reading them derives no key; they are equal for all keys of a cipher suite.
     limits: Limits,
     next: Next,
 }
 
-/// Where the keys of the next update come from.
+/// The source of the keys for the next key update.
 enum Next {
     None,
     Secrets(Box<Secrets>),
-    /// From those handed out last.
+    /// The secrets of the update that was returned last.
     After(Arc<Update>),
 }
 
@@ -163,7 +163,7 @@ impl TlsSession {
 
 impl crypto::Session for TlsSession {
     fn initial_keys(&self, dst_cid: &ConnectionId, _: Side) -> Keys {
-        // Of every connection that begins.
+        // Cannot fail: these sessions are all of version 1.
         match crypto::ServerConfig::initial_keys(&*self.crypto, QUIC_V1, dst_cid) {
             Ok(keys) => keys,
             Err(_) => unreachable!("invariant: version 1 is supported"),
@@ -179,7 +179,7 @@ impl crypto::Session for TlsSession {
                 tls.alpn_protocol().map(Vec::from),
                 tls.server_name().map(str::to_owned),
             ),
-            // Nobody asks for the name.
+            // The server name is never used, so it is not kept.
             Phase::Over { protocol } => (protocol.clone(), None),
         };
         Some(Box::new(HandshakeData {
@@ -188,7 +188,7 @@ impl crypto::Session for TlsSession {
         }))
     }
 
-    /// All that a client shows is its address, see [`answer`].
+    /// Clients have no certificates, so this method reports address validation instead; see [`answer`].
     fn peer_identity(&self) -> Option<Box<dyn Any>> {
         match &self.phase {
             Phase::Handshake { answers, .. } if !answers.load(Ordering::Relaxed) => None,
@@ -255,7 +255,7 @@ impl crypto::Session for TlsSession {
             }
             None => {
                 if buf.is_empty() && !tls.is_handshaking() {
-                    // The ticket was the last thing.
+                    // The session ticket was the last message to write, so the rustls connection can be dropped.
                     let protocol = tls.alpn_protocol().map(Vec::from);
                     self.phase = Phase::Over { protocol };
                 }
@@ -286,7 +286,7 @@ impl crypto::Session for TlsSession {
     }
 
     fn is_valid_retry(&self, _: &ConnectionId, _: &[u8], _: &[u8]) -> bool {
-        // Servers get none.
+        // Only clients receive Retry packets.
         false
     }
 
@@ -296,14 +296,14 @@ impl crypto::Session for TlsSession {
         _: &[u8],
         _: &[u8],
     ) -> Result<(), ExportKeyingMaterialError> {
-        // What it would be made of is not kept.
+        // The exporter secret is not kept.
         Err(ExportKeyingMaterialError)
     }
 }
 
 /// The packet keys of a key update, derived when they are first used.
 struct Update {
-    /// What they are derived from, and then what those of the update after it are.
+    /// The secrets of these keys. Deriving the keys advances them to those of the next update.
     secrets: Mutex<Option<Box<Secrets>>>,
     keys: OnceLock<PacketKeySet>,
 }
@@ -326,7 +326,7 @@ impl Update {
         })
     }
 
-    /// Gives away what the keys of the update after it are derived from, once.
+    /// Derives this update's keys and takes the secrets of the next one. May be called only once.
     fn pass_on(&self) -> Box<Secrets> {
         self.keys();
         let secrets = self.secrets.lock().take();
@@ -355,7 +355,7 @@ enum Whose {
     Remote,
 }
 
-/// One direction of an update.
+/// The packet key of one direction of an update.
 struct Half {
     update: Arc<Update>,
     whose: Whose,
@@ -394,7 +394,7 @@ impl PacketKey for Half {
     }
 }
 
-/// What quinn asks of a packet key before it uses it.
+/// The properties of a packet key that quinn reads before using it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct Limits {
     tag_len: usize,
@@ -423,12 +423,12 @@ mod tests {
 
     const ALPN: &[u8] = b"test";
 
-    /// All of them as they are when nothing is said.
+    /// The default transport parameters.
     fn parameters() -> TransportParameters {
         TransportParameters::read(Side::Server, &mut Cursor::new(&[])).unwrap()
     }
 
-    /// Both ends behind a handshake, with the keys of each.
+    /// Both ends of a completed handshake, with their keys.
     struct Pair {
         server: TlsSession,
         client: ClientConnection,
@@ -532,7 +532,7 @@ mod tests {
     #[test]
     fn a_message_after_the_handshake_is_an_error() {
         let mut pair = pair();
-        // A key update of TLS, which QUIC forbids.
+        // A TLS KeyUpdate message, which QUIC forbids.
         let error = pair.server.read_handshake(&[24, 0, 0, 1, 0]).unwrap_err();
         assert_eq!(u64::from(error.code), 0x0100 + u64::from(UNEXPECTED_MESSAGE));
     }

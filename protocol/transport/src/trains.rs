@@ -1,8 +1,8 @@
-//! UDP generic segmentation offload (GSO) with a fallback. A *train* is several datagrams sent in one system
+//! UDP generic segmentation offload (GSO) with a fallback. A *GSO batch* is several datagrams sent in one system
 //! call and split by the kernel or the network card.
 //!
 //! Some cards and tunnels lack GSO, which Linux reports only by failing a send. quinn-udp then disables it,
-//! but the failed train and those already built count as sent, so the receiver would wait for loss detection:
+//! but the failed batch and those already built count as sent, so the receiver would wait for loss detection:
 //! one second during a handshake. This module resends them at once as single datagrams. Support is not probed
 //! in advance, because a socket has many routes and they change.
 
@@ -18,8 +18,8 @@ use std::time::Instant;
 use quinn::udp::{RecvMeta, Transmit};
 use quinn::{AsyncTimer, AsyncUdpSocket, Runtime, TokioRuntime, UdpPoller};
 
-/// Sends what may be a train by `send`. `longest` tells how many datagrams a train may have; the socket
-/// lowers it to one when it refuses a train.
+/// Sends a transmit through `send`, datagram by datagram if GSO fails. `longest` returns the socket's
+/// segment limit, which drops to one after such a failure.
 pub(crate) fn send(
     transmit: &Transmit<'_>,
     longest: impl Fn() -> usize,
@@ -42,8 +42,8 @@ pub(crate) fn send(
             ..*transmit
         });
         match sent {
-            // The rest is lost, and sent again as what a full network loses: an error would have the
-            // whole train sent again, to be stopped at the same place.
+            // Drop the rest and leave it to loss recovery. An error would make the caller resend the whole
+            // batch, which would block at the same point.
             Err(error) if error.kind() == io::ErrorKind::WouldBlock && place > 0 => return Ok(()),
             sent => sent?,
         }
@@ -51,7 +51,7 @@ pub(crate) fn send(
     Ok(())
 }
 
-/// The runtime of quinn's endpoints: tokio, with sockets that get every train through.
+/// The tokio runtime for quinn's endpoints, with the GSO fallback on its sockets.
 #[derive(Debug)]
 pub(crate) struct TrainRuntime;
 

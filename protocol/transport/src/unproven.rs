@@ -10,20 +10,20 @@ pub(crate) mod answer;
 
 use quinn_proto::Transmit;
 
-/// Bytes sent for each byte that came, at most.
+/// The maximum ratio of bytes sent to bytes received for an unvalidated address.
 pub const AMPLIFICATION_MAX: u64 = 3;
 
-/// The budget of a connection whose client has not shown that it is where it says.
+/// The send budget of a connection whose address is not validated yet.
 #[derive(Debug)]
 pub(crate) struct Unproven {
     came: u64,
     sent: u64,
-    /// A datagram that was above the budget.
+    /// A datagram that is held back because it exceeds the budget.
     kept: Option<(Transmit, Vec<u8>)>,
 }
 
 impl Unproven {
-    /// So many bytes have come already.
+    /// Starts with the number of bytes received so far.
     pub fn new(came: u64) -> Self {
         Self {
             came,
@@ -32,12 +32,12 @@ impl Unproven {
         }
     }
 
-    /// So many more came from the address.
+    /// Credits bytes received from the address.
     pub fn received(&mut self, bytes: usize) {
         self.came += bytes as u64;
     }
 
-    /// Puts the next datagram into the buffer, if it may be sent; `make` makes one at a time.
+    /// Writes the next datagram into `buffer` if the budget allows it. `make` must produce a single datagram.
     pub fn next(
         &mut self,
         buffer: &mut Vec<u8>,
@@ -59,7 +59,7 @@ impl Unproven {
         Some(transmit)
     }
 
-    /// The address is proved: what was kept goes first.
+    /// Lifts the limit after validation. Returns the held datagram, which must be sent first.
     pub fn proved(self) -> Option<(Transmit, Vec<u8>)> {
         self.kept
     }

@@ -41,10 +41,10 @@ use throng_protocol::code::Code;
 use throng_protocol::frame::HEADER_BYTES_MAX;
 use throng_protocol::limits::FRAME_BYTES_MAX;
 
-/// The protocol's name in a WebSocket handshake.
+/// The WebSocket subprotocol name.
 pub const SUBPROTOCOL: &str = "throng.1";
 
-/// Bytes read and written at once: a burst of messages, and little for a connection that is idle.
+/// The size of the read and write buffers: enough for a burst of messages, and cheap for an idle connection.
 const BUFFER_BYTES: usize = 8 * 1_024;
 
 /// A TCP port for WebSockets.
@@ -56,7 +56,7 @@ pub struct WebSocketPort {
 }
 
 impl WebSocketPort {
-    /// Listens on an address; port 0 is any free port. The certificate is used anywhere but on the loopback interface.
+    /// Listens on `addr`; port 0 picks a free port. TLS is used unless the address is a loopback address.
     pub fn bind(addr: SocketAddr, tls: TcpTls) -> Result<Self, BindError> {
         let bound = TcpListener::bind(addr).and_then(|listener| {
             listener.set_nonblocking(true)?;
@@ -69,12 +69,11 @@ impl WebSocketPort {
         })
     }
 
-    /// Where it listens.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         self.listener.local_addr()
     }
 
-    /// Uses another certificate for connections that begin from now on.
+    /// Uses another certificate for new connections.
     pub fn renew(&self, tls: TcpTls) {
         if let Some(renewal) = &self.tls {
             renewal.renew(tls);
@@ -86,7 +85,7 @@ impl WebSocketPort {
         self.balancers.set(networks);
     }
 
-    /// Takes clients in the tokio runtime that this is called in. Several may do that at once.
+    /// Creates a listener on the current tokio runtime. Several listeners may share the port.
     pub fn listen(&self) -> io::Result<WebSocketListener> {
         Ok(WebSocketListener {
             listener: tokio::net::TcpListener::from_std(self.listener.try_clone()?)?,
@@ -96,7 +95,7 @@ impl WebSocketPort {
     }
 }
 
-/// Who takes clients of a port in.
+/// Accepts the connections of a [`WebSocketPort`] on one runtime.
 #[derive(Debug)]
 pub struct WebSocketListener {
     listener: tokio::net::TcpListener,
@@ -105,7 +104,7 @@ pub struct WebSocketListener {
 }
 
 impl WebSocketListener {
-    /// The next client, whose handshake is to be finished apart. Cancel-safe.
+    /// Accepts the next TCP connection; the caller finishes its handshake separately. Cancel-safe.
     pub async fn accept(&self) -> io::Result<WebSocketHandshake> {
         let (stream, from) = self.listener.accept().await?;
         let tls = self.tls.as_ref().map(TcpRenewal::now);
@@ -127,7 +126,7 @@ pub struct WebSocketHandshake {
     balancers: Arc<Balancers>,
 }
 
-/// What frames are written to and read from.
+/// The byte stream below a WebSocket: plain TCP or TLS.
 trait Stream: AsyncRead + AsyncWrite + Send + Unpin + std::fmt::Debug {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin + std::fmt::Debug> Stream for T {}
@@ -138,7 +137,7 @@ impl WebSocketHandshake {
         self.from
     }
 
-    /// Waits for the end of the handshake. A page that may not connect is told so when the connection is closed.
+    /// Completes the handshake. A page whose origin is not allowed gets the reason in a close frame.
     /// For direct clients only: [`Self::screen`] also handles PROXY headers and health checks.
     pub async fn finish(
         self,
@@ -185,7 +184,7 @@ async fn upgrade(
     Err(HandshakeError::Origin(text))
 }
 
-/// Agrees on the protocol, or says which one is spoken here.
+/// Selects the subprotocol, or refuses with a 400 response that names it.
 #[expect(clippy::result_large_err, reason = "the type is that of the library")]
 fn agree(offered: Option<&HeaderValue>, mut response: Response) -> Result<Response, ErrorResponse> {
     let offered = offered

@@ -29,42 +29,42 @@ use crate::link::{BiStream, DatagramError, Link, LinkClosed, LinkStats, RecvHalf
 use crate::origins::Origins;
 use crate::server::HandshakeError;
 
-/// What HTTP/3 is called in a handshake (RFC 9114).
+/// The ALPN id of HTTP/3 (RFC 9114).
 pub(crate) const ALPN: &[u8] = b"h3";
 
-/// One-way streams that a browser may open: three of HTTP/3, and room for those by which it tries out whether others cope with more.
+/// Unidirectional streams that a browser may open: the three of HTTP/3, and spares for its GREASE streams.
 pub(crate) const UNI_STREAMS: u32 = 8;
 
-/// What streams and datagrams begin with. A connection has one session, and its number is 0.
+/// The prefixes of streams and datagrams. A connection has one session, whose id is 0.
 const BIDI_HEADER: [u8; 3] = [0x40, 0x41, 0];
 const UNI_HEADER: [u8; 3] = [0x40, 0x54, 0];
 const DATAGRAM_HEADER: u8 = 0;
 
-/// Most bytes of a request for a session: browsers send some hundred.
+/// The size limit of a CONNECT request; browsers send a few hundred bytes.
 const REQUEST_BYTES_MAX: usize = 16_384;
 
-/// Most bytes of a capsule: the longest reason, and room.
+/// The size limit of a capsule: the longest close reason, with headroom.
 const CAPSULE_BYTES_MAX: usize = 2_048;
 
-/// How long a browser may take to hear why its session is closed before the connection ends.
+/// How long a browser has to acknowledge the close capsule before the connection is closed.
 const CLOSE_WAIT: Duration = Duration::from_secs(1);
 
 /// `H3_NO_ERROR`.
 const NO_ERROR: u32 = 0x100;
 
-/// The session of a browser.
+/// A WebTransport session as a [`Link`].
 #[derive(Debug)]
 struct WebTransport {
     link: Arc<dyn Link>,
-    /// Says why the session is closed; `None` once it has.
+    /// The CONNECT stream, which carries the close capsule; `None` after a local close.
     connect: Mutex<Option<Box<dyn SendHalf>>>,
-    /// The stream that the browser has opened first, until it is taken.
+    /// The browser's first stream, until `accept_bi` takes it.
     first: Mutex<Option<BiStream>>,
     ended: watch::Sender<Option<LinkClosed>>,
     hearing: AbortHandle,
 }
 
-/// Takes the session of a browser in, which has the edge's settings.
+/// Accepts a browser's session. The worker has already sent the HTTP/3 settings.
 pub(crate) async fn accept(link: Arc<dyn Link>, origins: &Origins) -> Result<Arc<dyn Link>, HandshakeError> {
     let (mut connect, mut capsules) = link.accept_bi().await?;
     let (request, rest) = request(&mut *capsules).await?;
@@ -82,7 +82,7 @@ pub(crate) async fn accept(link: Arc<dyn Link>, origins: &Origins) -> Result<Arc
     };
     let origin = request.headers.get("origin").map(|origin| origin.as_bytes());
     if !origins.allow(origin) {
-        // A page never learns how its request was answered, but it does learn why its session was closed.
+        // A page cannot read the response status, but it can read a close reason.
         let text = Origins::refusal(origin);
         session.close(u32::from(Code::Forbidden.number()), &text);
         return Err(HandshakeError::Origin(text));
@@ -92,7 +92,7 @@ pub(crate) async fn accept(link: Arc<dyn Link>, origins: &Origins) -> Result<Arc
     Ok(Arc::new(session))
 }
 
-/// What the edge's first one-way stream begins with.
+/// The encoded HTTP/3 settings that start the edge's first unidirectional stream.
 pub(crate) fn settings() -> Vec<u8> {
     let (mut settings, mut bytes) = (Settings::default(), Vec::new());
     settings.enable_webtransport(1);
@@ -114,7 +114,7 @@ async fn write(stream: &mut dyn SendHalf, bytes: &[u8]) -> Result<(), LinkClosed
     })
 }
 
-/// Reads the request for a session, and what has come with it.
+/// Reads the CONNECT request, and returns it with the bytes that followed it.
 async fn request(stream: &mut dyn RecvHalf) -> Result<(ConnectRequest, BytesMut), HandshakeError> {
     let mut bytes = BytesMut::new();
     while stream.read(&mut bytes, REQUEST_BYTES_MAX).await.map_err(http)? {
@@ -128,7 +128,7 @@ async fn request(stream: &mut dyn RecvHalf) -> Result<(ConnectRequest, BytesMut)
     Err(http("the session request is incomplete"))
 }
 
-/// Reads until the browser closes the session, and notes how it did.
+/// Reads capsules until the session ends, and records the reason.
 async fn hear(mut stream: Box<dyn RecvHalf>, mut bytes: BytesMut, ended: watch::Sender<Option<LinkClosed>>) {
     let closed = loop {
         match closing(&mut bytes) {
@@ -138,7 +138,7 @@ async fn hear(mut stream: Box<dyn RecvHalf>, mut bytes: BytesMut, ended: watch::
         }
         match stream.read(&mut bytes, CAPSULE_BYTES_MAX).await {
             Ok(true) => {}
-            // To end the stream closes the session as well, without a reason.
+            // Finishing the stream also closes the session, without a reason.
             Ok(false) => {
                 break LinkClosed::Peer {
                     code: 0,
@@ -151,7 +151,7 @@ async fn hear(mut stream: Box<dyn RecvHalf>, mut bytes: BytesMut, ended: watch::
     end(&ended, closed);
 }
 
-/// Notes how a session has ended, unless that is known.
+/// Records the close reason; the first one wins.
 fn end(ended: &watch::Sender<Option<LinkClosed>>, closed: LinkClosed) {
     ended.send_if_modified(|ended| {
         let is_first = ended.is_none();
@@ -160,7 +160,7 @@ fn end(ended: &watch::Sender<Option<LinkClosed>>, closed: LinkClosed) {
     });
 }
 
-/// What closes the session, if it is among the frames that are whole. Others are dropped.
+/// Consumes complete frames until it finds a close capsule. Other frames are discarded.
 fn closing(bytes: &mut BytesMut) -> Result<Option<LinkClosed>, CapsuleError> {
     while let Some((kind, mut payload)) = take_frame(bytes) {
         if kind == Frame::DATA
@@ -172,7 +172,7 @@ fn closing(bytes: &mut BytesMut) -> Result<Option<LinkClosed>, CapsuleError> {
     Ok(None)
 }
 
-/// Takes the first frame of HTTP/3 off, if it is whole.
+/// Splits off the first HTTP/3 frame, if it is complete.
 fn take_frame(bytes: &mut BytesMut) -> Option<(Frame, BytesMut)> {
     let mut rest = &bytes[..];
     let kind = Frame::decode(&mut rest).ok()?;
@@ -186,7 +186,7 @@ fn take_frame(bytes: &mut BytesMut) -> Option<(Frame, BytesMut)> {
 }
 
 impl WebTransport {
-    /// The next stream of the session that the browser opens in both directions.
+    /// Accepts the next bidirectional stream of the session.
     async fn next_bi(&self) -> Result<BiStream, LinkClosed> {
         loop {
             let (send, mut recv) = self.link.accept_bi().await?;
@@ -197,11 +197,11 @@ impl WebTransport {
             if header[..] == BIDI_HEADER {
                 return Ok((send, recv));
             }
-            // Another request: nobody answers it.
+            // Any other HTTP/3 request is dropped unanswered.
         }
     }
 
-    /// Waits for the end of the session, which may come before that of the connection.
+    /// Waits until the session or its connection ends.
     async fn over(&self) -> LinkClosed {
         let mut ended = self.ended.subscribe();
         tokio::select! {
@@ -277,7 +277,7 @@ impl Link for WebTransport {
         let reason = reason.to_owned();
         Capsule::CloseWebTransportSession { code, reason }.encode(&mut capsule);
         Frame::DATA.encode(&mut frame);
-        // Reasons are far shorter than that.
+        // Cannot overflow: reasons are short.
         VarInt::from_u32(u32::try_from(capsule.len()).unwrap_or(0)).encode(&mut frame);
         frame.extend(capsule);
         let link = Arc::clone(&self.link);
@@ -285,7 +285,7 @@ impl Link for WebTransport {
             let told = async {
                 if write(&mut *connect, &frame).await.is_ok() {
                     connect.finish();
-                    // Either way there is nothing more to wait for.
+                    // The connection is closed whatever the result.
                     let _ = connect.stopped().await;
                 }
             };

@@ -39,10 +39,10 @@ use slab::Slab;
 pub use steering::HandedCounts;
 pub(crate) use steering::Seat;
 
-/// Datagrams of one train to a destination: what quinn sends as well.
+/// Most datagrams per GSO batch, as in quinn.
 const SEGMENTS_MAX: usize = 10;
 
-/// What the driver and those who use the worker share.
+/// State shared by the driver and the carrier.
 struct Shared {
     core: Mutex<Core>,
     ready: Arc<Ready>,
@@ -52,24 +52,23 @@ struct Shared {
 /// The endpoint and its connections.
 struct Core {
     endpoint: Endpoint,
-    /// By the endpoint's keys.
+    /// Indexed by `ConnectionHandle`.
     connections: Vec<Option<Arc<Connection>>>,
     states: Slab<State>,
     open: usize,
-    /// Connections of all workers of the port.
+    /// The number of connections of all workers of the port.
     port_open: Arc<AtomicUsize>,
-    /// Peers that knock, each with the bytes of its first datagram, until somebody takes them; bounded by the
-    /// server's settings.
+    /// The accept queue, with the size of each attempt's first datagram; bounded by `max_incoming`.
     incoming: VecDeque<(Incoming, usize)>,
     answers: VecDeque<(Transmit, Vec<u8>)>,
-    /// Whoever waits for a peer to knock, or for the last connection to go.
+    /// The tasks that wait in `accept`; `idlers` are those in `wait_idle`.
     acceptors: Vec<Waker>,
     idlers: Vec<Waker>,
-    /// Closed, with what peers are told.
+    /// The close code and reason, once the endpoint is closed.
     closed: Option<(u32, Bytes)>,
-    /// Nobody uses the worker any more; what is open goes on.
+    /// The carrier has been dropped; open connections continue.
     abandoned: bool,
-    /// Nobody drives it any more.
+    /// The driver has stopped.
     lost: bool,
 }
 
@@ -128,7 +127,7 @@ impl Core {
         }
     }
 
-    /// Nothing is left to be driven for anybody.
+    /// Whether the driver can stop: the carrier is dropped, and no connections or responses remain.
     fn is_over(&self) -> bool {
         self.abandoned && self.open == 0 && self.answers.is_empty()
     }
@@ -141,7 +140,7 @@ impl Core {
         self.turn_away();
     }
 
-    /// Refuses everybody who has not been taken.
+    /// Refuses all queued connection attempts.
     fn turn_away(&mut self) {
         while let Some((incoming, _)) = self.incoming.pop_front() {
             self.refuse(incoming);
@@ -149,7 +148,7 @@ impl Core {
         wake(&mut self.acceptors);
     }
 
-    /// The driver is gone: nothing is sent or received any more.
+    /// Abandons all connections and wakes all waiters, after the driver has stopped.
     fn lose(&mut self) {
         self.lost = true;
         while let Some((incoming, _)) = self.incoming.pop_front() {
@@ -171,14 +170,14 @@ fn wake(wakers: &mut Vec<Waker>) {
     }
 }
 
-/// Has a task woken with the others, once.
+/// Registers the task's waker, unless it is registered already.
 fn wait(wakers: &mut Vec<Waker>, context: &Context<'_>) {
     if !wakers.iter().any(|waker| waker.will_wake(context.waker())) {
         wakers.push(context.waker().clone());
     }
 }
 
-/// The time of the runtime, which tests may hold.
+/// tokio's clock, which tests can pause.
 fn now() -> Instant {
     tokio::time::Instant::now().into_std()
 }

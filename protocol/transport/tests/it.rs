@@ -1,4 +1,4 @@
-//! The transport over real sockets of this machine.
+//! Integration tests of the transport over local sockets.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking, helpers included")]
 

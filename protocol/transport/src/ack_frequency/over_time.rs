@@ -7,7 +7,7 @@ use crate::over_time::{ONE_WAY, STEP, World};
 use crate::settings::CLIENT_ACK_DELAY;
 
 impl World {
-    /// So many messages, one each so often; how many datagrams the client sent meanwhile.
+    /// Sends `messages` messages at intervals of `each`; returns the number of datagrams that the client sent meanwhile.
     fn say_all(&mut self, messages: u8, each: Duration) -> u64 {
         let before = self.client.sent;
         for number in 0..messages {
@@ -17,7 +17,7 @@ impl World {
         self.client.sent - before
     }
 
-    /// How long a message took, said at such a moment.
+    /// The latency of message `number`, given its send time.
     fn took(&self, number: u8, said: Duration) -> Duration {
         let (_, at) = self.received.iter().find(|(found, _)| *found == number).unwrap();
         *at - said
@@ -30,7 +30,7 @@ const TWENTY_A_SECOND: Duration = Duration::from_millis(50);
 fn a_client_of_an_edge_acknowledges_three_messages_at_once() {
     let by_quinn = World::new(Acks::OfQuinn).say_all(100, TWENTY_A_SECOND);
     assert!(by_quinn >= 95, "quinn's clients send {by_quinn}");
-    // The least delay that there is, one in the middle, and the greatest.
+    // The shortest, a medium and the longest delay.
     for delay in [100, 125, 149] {
         let acks = Acks::After(Duration::from_millis(delay));
         let by_us = World::new(acks).say_all(100, TWENTY_A_SECOND);
@@ -42,7 +42,7 @@ fn a_client_of_an_edge_acknowledges_three_messages_at_once() {
 fn many_datagrams_at_once_are_acknowledged_before_any_delay() {
     let mut world = World::new(Acks::OfThrong);
     let before = world.client.sent;
-    // Seven datagrams or eight, and the congestion window takes them.
+    // Seven or eight datagrams, which fit into the congestion window.
     assert_eq!(world.write(&[1; 8 * 1_200]), 8 * 1_200);
     world.pass(2 * ONE_WAY);
     let acknowledged = world.client.sent - before;
@@ -52,7 +52,7 @@ fn many_datagrams_at_once_are_acknowledged_before_any_delay() {
 
 #[test]
 fn a_lost_message_comes_as_soon_as_the_next_one_shows_the_gap() {
-    // Whatever was acknowledged when it is lost.
+    // Covers every phase of the ACK cycle at the time of the loss.
     for messages in 10..14 {
         let mut world = World::new(Acks::OfThrong);
         world.say_all(messages, TWENTY_A_SECOND);
@@ -62,7 +62,7 @@ fn a_lost_message_comes_as_soon_as_the_next_one_shows_the_gap() {
         world.pass(TWENTY_A_SECOND);
         world.say(101);
         world.pass(Duration::from_secs(1));
-        // The next message, its acknowledgement, and the message again; some rounding of timers.
+        // The next message, its ACK and the retransmission, plus timer granularity.
         let bound = TWENTY_A_SECOND + 3 * ONE_WAY + 10 * STEP;
         let took = world.took(100, said);
         assert!(took <= bound, "after {messages} messages: {took:?}");

@@ -10,7 +10,7 @@ use crate::cluster::hello::Settled;
 use crate::cluster::lane::{CONTROL_LANE, LaneReadError, LaneReader, LaneWriter};
 use crate::link::{Link, LinkClosed, LinkStats, ReadError, WriteError};
 
-/// A connection whose peer is known and whose version is settled. Clones share it; it is closed
+/// An authenticated connection with a negotiated wire version. Clones share it; it closes
 /// when all clones and lanes are dropped.
 #[derive(Debug, Clone)]
 pub struct ClusterConnection {
@@ -21,7 +21,7 @@ pub struct ClusterConnection {
     claim: Claim,
 }
 
-/// What is known of the way to another node.
+/// Statistics of the network path to another node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct PathStats {
     /// The smoothed round trip time; `None` where the carrier does not measure it.
@@ -58,17 +58,17 @@ impl ClusterConnection {
         }
     }
 
-    /// Who the peer is, from its certificate.
+    /// The peer's identity, from its certificate.
     pub fn peer(&self) -> PeerId {
         self.peer
     }
 
-    /// The version both sides speak.
+    /// The negotiated wire version.
     pub fn version(&self) -> u16 {
         self.version
     }
 
-    /// What the peer runs, in its own words; `None` for one of the first release, which does not say it.
+    /// The build that the peer reported; `None` if the wire version predates that report.
     pub fn build(&self) -> Option<&Arc<str>> {
         self.build.as_ref()
     }
@@ -78,7 +78,6 @@ impl ClusterConnection {
         self.claim
     }
 
-    /// Where the peer is.
     pub fn remote_address(&self) -> SocketAddr {
         self.link.remote_address()
     }
@@ -95,7 +94,7 @@ impl ClusterConnection {
         Ok((writer, LaneReader::new(recv)))
     }
 
-    /// The next lane the peer opened, with its kind. Not cancel-safe: call it from a loop of its own.
+    /// Accepts the peer's next lane and returns it with its kind. Not cancel-safe: call it from a dedicated loop.
     pub async fn accept_lane(&self) -> Result<(u8, LaneWriter, LaneReader), LinkClosed> {
         loop {
             let (send, recv) = self.link.accept_bi().await?;
@@ -103,13 +102,13 @@ impl ClusterConnection {
             match reader.kind().await {
                 Ok(kind) => return Ok((kind, LaneWriter::answer(send), reader)),
                 Err(LaneReadError::Stream(ReadError::Closed(closed))) => return Err(closed),
-                // The peer gave the lane up before it began.
+                // The peer abandoned the lane before sending its kind.
                 Err(_) => {}
             }
         }
     }
 
-    /// Whether both are clones of one.
+    /// Whether both handles refer to the same connection.
     pub fn is_same(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.link, &other.link)
     }
@@ -124,23 +123,21 @@ impl ClusterConnection {
         self.link.closed().await
     }
 
-    /// Whether the connection has ended.
     pub fn is_closed(&self) -> bool {
         self.link.ended().is_some()
     }
 
-    /// Counters of the connection.
     pub fn stats(&self) -> LinkStats {
         self.link.stats()
     }
 
-    /// What the connection knows of the way to the peer, also after its end.
+    /// Path statistics, which remain available after the connection has ended.
     pub fn path(&self) -> PathStats {
         self.stats().into()
     }
 }
 
-/// How the connection ended under a lane that has only begun.
+/// Converts a failure to write a new lane's kind into a connection error.
 fn ended(error: WriteError) -> LinkClosed {
     match error {
         WriteError::Closed(closed) => closed,

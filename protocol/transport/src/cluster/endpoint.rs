@@ -26,16 +26,16 @@ use crate::settings::{CLUSTER_CONNECT_TIMEOUT, INCOMING_BUFFER, INCOMING_BUFFER_
 use crate::socket::{self, BindError, ResetSecret};
 use crate::tls::{self, Identity, TlsError};
 
-/// First packets of nodes that wait to be accepted: a cluster has few nodes and edges.
+/// The accept backlog, in Initial packets. A cluster has few nodes and edges.
 const INCOMING_MAX: usize = 1_024;
 
-/// The part of a round trip by which the first bytes follow the handshake: packets of a link between continents come as much earlier or later.
+/// The hello is delayed by the round-trip time divided by this: the jitter of an intercontinental link.
 const FIRST_BYTES_AFTER: u32 = 8;
 
-/// The longest such wait, whatever the handshake took.
+/// Upper bound of that delay, however slow the handshake was.
 const FIRST_BYTES_WAIT_MAX: Duration = Duration::from_millis(50);
 
-/// A node's certificate, the CA of its cluster, and who the node is.
+/// A node's certificate and identity, and its cluster's CA.
 #[derive(Clone)]
 pub struct ClusterTls {
     server: Arc<QuicServerConfig>,
@@ -45,7 +45,7 @@ pub struct ClusterTls {
     me: PeerId,
     certificate: Certificate,
     ca: Certificate,
-    /// Why others with this CA would refuse the certificate.
+    /// Set if no CA in the file signed the certificate, so that peers with the same file would refuse it.
     unfit: Option<Arc<str>>,
 }
 
@@ -59,8 +59,8 @@ impl fmt::Debug for ClusterTls {
 }
 
 impl ClusterTls {
-    /// Loads the cluster's CA and this node's certificate and key from PEM files. Who the node is
-    /// comes from the certificate.
+    /// Loads the cluster's CA and this node's certificate and key from PEM files. The certificate
+    /// determines the node's identity.
     pub fn load(ca: &Path, cert: &Path, key: &Path, cluster: &str) -> Result<Self, TlsError> {
         check_cluster_name(cluster).map_err(TlsError::Config)?;
         let identity = Identity::load(cert, key)?;
@@ -91,8 +91,8 @@ impl ClusterTls {
         })
     }
 
-    /// [`Self::load`] for a node that runs: refuses also a certificate that is of no CA in the file, with which it would
-    /// lose the others.
+    /// Like [`Self::load`], for a reload in a running node: also rejects a certificate that no CA in the file has signed,
+    /// which would cut the node off from its peers.
     pub fn load_anew(ca: &Path, cert: &Path, key: &Path, cluster: &str) -> Result<Self, TlsError> {
         let loaded = Self::load(ca, cert, key, cluster)?;
         match &loaded.unfit {
@@ -104,12 +104,11 @@ impl ClusterTls {
         }
     }
 
-    /// The node's certificate.
     pub fn certificate(&self) -> Certificate {
         self.certificate
     }
 
-    /// The CA that it is of. It is another one also when only others beside it in the file have changed.
+    /// The CA that issued the certificate, or else the file's first. Its digest covers the whole CA file, so any change there shows.
     pub fn ca(&self) -> Certificate {
         self.ca
     }
@@ -130,12 +129,11 @@ impl ClusterTls {
         server
     }
 
-    /// Who this node is.
+    /// This node's identity.
     pub fn me(&self) -> PeerId {
         self.me
     }
 
-    /// The cluster's name.
     pub fn cluster(&self) -> &str {
         &self.cluster
     }
@@ -145,7 +143,7 @@ impl ClusterTls {
 #[derive(Debug)]
 pub struct ClusterEndpoint {
     carrier: Arc<dyn Carrier>,
-    /// Takes other certificates, and whether it listens; a carrier that brought its own has none.
+    /// The carrier whose certificates can be renewed, and whether it listens; `None` over a custom carrier.
     renewal: Option<(Arc<QuicCarrier>, bool)>,
     hello: Arc<Hello>,
     me: PeerId,
@@ -153,13 +151,12 @@ pub struct ClusterEndpoint {
 }
 
 impl ClusterEndpoint {
-    /// Listens on an address, from which it connects as well. Must be called inside a tokio runtime.
+    /// Listens and connects on `addr`. Must be called inside a tokio runtime.
     pub fn bind(addr: SocketAddr, tls: &ClusterTls) -> Result<Self, BindError> {
         Self::bind_with_versions(addr, tls, cluster::VERSIONS.to_vec())
     }
 
-    /// For tools and others that only connect: a socket on a free port that takes no connections.
-    /// Must be called inside a tokio runtime.
+    /// A connect-only endpoint on a free port, as tools use. Must be called inside a tokio runtime.
     pub fn outgoing(tls: &ClusterTls) -> Result<Self, BindError> {
         Self::new(socket::bind_any()?, tls, cluster::VERSIONS.to_vec(), None)
     }
@@ -184,7 +181,7 @@ impl ClusterEndpoint {
         })
     }
 
-    /// An endpoint on a carrier, whose certificate says that this is `me` of `cluster`.
+    /// An endpoint on a custom carrier, whose certificate must identify it as `me` in `cluster`.
     pub fn over(carrier: Arc<dyn Carrier>, cluster: &str, me: PeerId) -> Self {
         Self::speaking(carrier, Arc::from(cluster), me, cluster::VERSIONS.to_vec())
     }
@@ -199,8 +196,7 @@ impl ClusterEndpoint {
         }
     }
 
-    /// Shows another certificate of this node, and trusts its CA, in connections of both directions that begin from now on.
-    /// Those that are open go on.
+    /// Uses another certificate and CA for new connections of both directions. Open connections are unaffected.
     pub fn renew(&self, tls: &ClusterTls) {
         if let Some((carrier, listens)) = &self.renewal {
             carrier.renew(tls.client_config(), listens.then(|| tls.server_config()));
@@ -223,23 +219,21 @@ impl ClusterEndpoint {
         self.hello.claims.own()
     }
 
-    /// The cluster's name.
     pub fn cluster(&self) -> &str {
         &self.hello.cluster
     }
 
-    /// Who this node is.
+    /// This node's identity.
     pub fn me(&self) -> PeerId {
         self.me
     }
 
-    /// Where this endpoint listens.
     pub fn local_addr(&self) -> std::io::Result<SocketAddr> {
         self.carrier.local_addr()
     }
 
-    /// Connects to a node; done when its certificate names exactly `expected` in this cluster, it
-    /// has accepted this node's certificate, and a version is settled.
+    /// Connects to a node. Succeeds when its certificate names exactly `expected` in this cluster, it has accepted
+    /// this node's certificate, and a wire version is agreed. A reconnect may return before the peer's hello arrives.
     pub async fn connect(
         &self,
         addr: SocketAddr,
@@ -262,7 +256,7 @@ impl ClusterEndpoint {
             ConnectFailure::Start(reason) => ClusterConnectError::Start { addr, reason },
             ConnectFailure::Closed(closed) => connect_error(addr, &name, closed),
         })?;
-        // TLS has compared one name; the certificate must have no second one.
+        // TLS has checked only that the name is present; the certificate must not name a second node.
         match peer_among(&names, &self.hello.cluster) {
             Ok(peer) if peer == expected => {}
             Ok(_) => {
@@ -271,7 +265,7 @@ impl ClusterEndpoint {
             }
             Err(reason) => return Err(refuse_peer(&*link, addr, name, reason)),
         }
-        // A packet that overtakes the last one of the handshake cannot be read yet, is thrown away, and comes again a round trip later.
+        // A packet that overtakes the last handshake packet cannot be processed yet and is dropped, which would cost a round trip.
         sleep((link.stats().rtt / FIRST_BYTES_AFTER).min(FIRST_BYTES_WAIT_MAX)).await;
         match self.hello.say(&link, expected).await {
             Ok(settled) => Ok(ClusterConnection::new(link, expected, settled)),
@@ -283,8 +277,7 @@ impl ClusterEndpoint {
         }
     }
 
-    /// The next node that connects; `None` when the endpoint is closed. Finish each one in a task of
-    /// its own. Cancel-safe.
+    /// The next incoming handshake; `None` once the endpoint is closed. Finish each in its own task. Cancel-safe.
     pub async fn accept(&self) -> Option<ClusterHandshake> {
         loop {
             let incoming = self.carrier.accept().await?;
@@ -303,19 +296,19 @@ impl ClusterEndpoint {
         self.carrier.close(code, reason);
     }
 
-    /// Waits until somebody closes this endpoint, after which nothing can be reached from it.
+    /// Waits until [`Self::close`] is called, after which the endpoint cannot connect.
     pub(crate) async fn closed(&self) {
-        // Fails only without the sender, which `self` has.
+        // Cannot fail: `self` owns the sender.
         let _ = self.closed.subscribe().wait_for(|closed| *closed).await;
     }
 
-    /// Waits until all connections are gone, so that peers have heard of the close.
+    /// Waits until all connections have drained, so that peers can receive the close.
     pub async fn wait_idle(&self) {
         self.carrier.wait_idle().await;
     }
 }
 
-/// A node that connects. Dropping it gives the connection up.
+/// An incoming connection whose handshake is in progress. Dropping it aborts the connection.
 pub struct ClusterHandshake {
     connecting: BoxFuture<'static, Result<Established, LinkClosed>>,
     hello: Arc<Hello>,
@@ -328,7 +321,7 @@ impl fmt::Debug for ClusterHandshake {
 }
 
 impl ClusterHandshake {
-    /// Waits for the end of the handshake and the hellos; the connection is closed on an error.
+    /// Completes the TLS handshake and the hello exchange. An error closes the connection.
     pub async fn finish(self, timeout: Duration) -> Result<ClusterConnection, AcceptError> {
         match tokio::time::timeout(timeout, self.finish_patiently()).await {
             Ok(result) => result,
@@ -442,7 +435,7 @@ mod tests {
         let accept = || async { two.accept().await.unwrap().finish(Duration::from_secs(20)).await };
         let (first, _first_there) = tokio::join!(one.connect(addr, two_id), accept());
         assert_eq!(first.unwrap().version(), cluster::NEWEST_VERSION);
-        // It is taken, and its hello is not answered.
+        // The peer completes the TLS handshake but never answers the hello.
         let unanswered = async || {
             let taken = async { two.accept().await.unwrap().connecting.await };
             let (connected, there) = tokio::join!(one.connect(addr, two_id), taken);

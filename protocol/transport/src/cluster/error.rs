@@ -8,16 +8,14 @@ use throng_protocol::cluster::{Claim, PeerId};
 use crate::link::{Link, LinkClosed};
 use crate::settings::CLUSTER_CONNECT_TIMEOUT;
 
-/// Close codes of the connection before the hellos are through. Codes of later closes are the
-/// users', and theirs are `throng_protocol::code` numbers, which end far below.
+/// Close codes of the hello exchange. Higher layers close with `throng_protocol::code` numbers, which are far lower.
 pub(super) const CLOSE_VERSION: u32 = 0x1_0001;
 const CLOSE_CLUSTER: u32 = 0x1_0002;
 pub(super) const CLOSE_PEER: u32 = 0x1_0003;
 const CLOSE_HELLO: u32 = 0x1_0004;
 pub(super) const CLOSE_IDENTITY: u32 = 0x1_0005;
 
-/// TLS alert for a certificate whose name is not the one asked for (and nothing else in rustls but
-/// unreadable certificates).
+/// The TLS alert `bad_certificate`, which rustls sends for a name mismatch or an unparsable certificate.
 const ALERT_BAD_CERTIFICATE: u8 = 42;
 
 /// Why connecting to a node failed.
@@ -26,108 +24,91 @@ pub enum ClusterConnectError {
     /// The address cannot be used, or the endpoint is closed.
     #[error("cannot connect to {addr}: {reason}")]
     Start {
-        /// The address.
         addr: SocketAddr,
-        /// What the carrier said.
         reason: String,
     },
-    /// Nobody answered in time: the node is down, or UDP does not get through.
+    /// No response in time: the node is down, or UDP is blocked.
     #[error("no answer from {addr} within {CLUSTER_CONNECT_TIMEOUT:?}")]
     Timeout {
-        /// The address.
         addr: SocketAddr,
     },
     /// Another node, or a node of another cluster, is at that address.
     #[error("{addr} is not {expected}: {reason}")]
     OtherPeer {
-        /// The address.
         addr: SocketAddr,
         /// The name that was expected in the certificate.
         expected: String,
-        /// What was found.
         reason: String,
     },
-    /// One side's certificate is not of the other's CA, expired, or missing.
+    /// One side's certificate is missing, expired, or not signed by the other's CA.
     #[error("{addr}: {reason}; both nodes need valid certificates from the same CA")]
     Untrusted {
-        /// The address.
         addr: SocketAddr,
-        /// Which check failed.
         reason: String,
     },
-    /// The peer is of another cluster, or takes this node for one.
+    /// The two sides have different cluster names.
     #[error("{addr} belongs to another cluster: {reason}")]
     OtherCluster {
-        /// The address.
         addr: SocketAddr,
-        /// What the peer said.
         reason: String,
     },
-    /// No version in common: upgrade one step at a time.
+    /// No common wire version: upgrade one release at a time.
     #[error("{addr} has no version in common: {reason}")]
     Version {
-        /// The address.
         addr: SocketAddr,
-        /// Which versions were offered.
         reason: String,
     },
-    /// The connection ended otherwise.
+    /// The connection ended for another reason.
     #[error("cannot connect to {addr}: {reason}")]
     Closed {
-        /// The address.
         addr: SocketAddr,
-        /// How it ended.
         reason: LinkClosed,
     },
     /// The peer has the cluster's name and CA, but another cluster id or incarnation.
     #[error("{addr} has another cluster identity: {theirs}")]
     Identity {
-        /// The address.
         addr: SocketAddr,
         /// The peer's claim.
         theirs: Box<Claim>,
     },
 }
 
-/// Why a node that connected was not taken.
+/// Why an incoming connection was not accepted.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AcceptError {
-    /// It took too long.
     #[error("the handshake took longer than {0:?}")]
     Timeout(Duration),
-    /// The TLS handshake failed, or the peer went away.
+    /// The TLS handshake failed, or the peer disconnected.
     #[error("the handshake failed: {0}")]
     Closed(#[from] LinkClosed),
     /// The certificate does not name one node of this cluster.
     #[error("{0}")]
     Peer(String),
-    /// The peer is of another cluster by its hello.
+    /// The peer's hello names another cluster.
     #[error("the peer belongs to cluster {0}")]
     OtherCluster(String),
-    /// No version in common. The peer is told the same.
+    /// No common wire version. The peer receives this message as the close reason.
     #[error("{peer} speaks versions {theirs:?}, the other side {ours:?}: {}", remedy(.peer, .theirs, .ours))]
     Version {
-        /// The peer.
         peer: PeerId,
         /// The peer's versions.
         theirs: Vec<u16>,
         /// This node's versions.
         ours: Vec<u16>,
     },
-    /// The peer did not say hello as it must.
+    /// The peer's hello is missing or malformed.
     #[error("no valid hello: {0}")]
     Hello(String),
     /// The claims of the two sides conflict.
     #[error("{peer} has another cluster identity: {theirs}")]
     Identity {
-        /// The peer.
         peer: PeerId,
         /// The peer's claim.
         theirs: Box<Claim>,
     },
 }
 
-/// What to do where there is no version in common: one side is of an earlier release, and the other takes no such any more.
+/// The operator's remedy for a version mismatch, in which one side runs a release that the other no longer accepts.
 fn remedy(peer: &PeerId, theirs: &[u16], ours: &[u16]) -> String {
     match (theirs.iter().max() < ours.iter().max(), peer) {
         (true, PeerId::Admin) => {

@@ -23,27 +23,27 @@ use crate::cluster::error::{AcceptError, CLOSE_VERSION, close_for};
 use crate::cluster::lane::{CONTROL_LANE, LaneReader, LaneWriter};
 use crate::link::{Link, LinkClosed};
 
-/// Most characters that are kept of what a node runs: a version, and some more words.
+/// A peer's build string is truncated to this many characters.
 const BUILD_CHARS_MAX: usize = 64;
 
-/// What this side says, and how it judges the other's.
+/// An endpoint's side of the hello exchange.
 #[derive(Debug)]
 pub(super) struct Hello {
     pub(super) cluster: Arc<str>,
-    /// Fewer when older nodes are not taken any more.
+    /// The wire versions offered to nodes. They are restricted once older releases are no longer accepted.
     pub(super) versions: RwLock<Vec<u16>>,
     pub(super) claims: Claims,
-    /// Those for operators' tools: scripts go on with the ones of an older release, which stores nothing that nodes keep.
+    /// The versions offered to admin tools. Never restricted: scripts may keep using an older tool, which holds no cluster state.
     for_tools: Vec<u16>,
-    /// What was settled last with each node that this one has connected to: as many as a cluster has.
+    /// The last result for each node that this endpoint has connected to; bounded by the cluster's size.
     settled: Mutex<HashMap<PeerId, Settled>>,
 }
 
-/// What two sides have settled.
+/// The result of a hello exchange.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Settled {
     pub version: u16,
-    /// What the other side runs, if it says so.
+    /// The peer's build, if the wire version reports it.
     pub build: Option<Arc<str>>,
     /// The other side's cluster identity.
     pub claim: Claim,
@@ -65,7 +65,7 @@ impl Hello {
         self.versions.write().retain(|version| allowed.contains(version));
     }
 
-    /// The connecting side: speaks first.
+    /// The initiator's side of the exchange, which sends its hello first.
     pub(super) async fn say(
         self: &Arc<Self>,
         link: &Arc<dyn Link>,
@@ -103,8 +103,8 @@ impl Hello {
         Ok(settled)
     }
 
-    /// What was settled with a node before, if it was the newest version: a node of an older release may not be taken any more,
-    /// and is to hear that at once. Also only if it had this side's identity, since callers act on the peer's claim.
+    /// The cached result for `peer`, if it can be reused. It must have the newest version, because an older release may no longer be
+    /// accepted and needs that error at once. It must also have this side's identity, since callers act on the peer's claim.
     fn settled(&self, peer: PeerId, own: Claim) -> Option<Settled> {
         let settled = self.settled.lock().get(&peer).cloned();
         settled.filter(|settled| {
@@ -115,7 +115,7 @@ impl Hello {
         })
     }
 
-    /// Reads the answer that was not waited for, and ends a connection in which both sides would misread each other.
+    /// Reads the reply to an optimistic hello, and closes the connection if its version or claim differs from the cached result.
     async fn confirm(&self, link: &dyn Link, reader: &mut LaneReader, peer: PeerId, before: &Settled) {
         let answered = async {
             let version = self.read(link, reader, peer).await?;
@@ -133,7 +133,7 @@ impl Hello {
                 self.settled.lock().insert(peer, now);
             }
             Err(error) => {
-                // A link that was cut again, or that another one has replaced, says nothing of the node.
+                // A timeout, or a local close such as a replacement, does not invalidate the cached result.
                 if !matches!(
                     error,
                     AcceptError::Closed(LinkClosed::Local | LinkClosed::TimedOut)
@@ -145,7 +145,7 @@ impl Hello {
         }
     }
 
-    /// The accepting side.
+    /// The acceptor's side of the exchange.
     pub(super) async fn answer(&self, shared: &Arc<dyn Link>, peer: PeerId) -> Result<Settled, AcceptError> {
         let link = &**shared;
         let (send, recv) = link.accept_bi().await?;
@@ -185,7 +185,7 @@ impl Hello {
         Ok(())
     }
 
-    /// What this side speaks with a peer.
+    /// The wire versions offered to `peer`.
     fn spoken_with(&self, peer: PeerId) -> Vec<u16> {
         match peer {
             PeerId::Admin => self.for_tools.clone(),
@@ -253,7 +253,7 @@ async fn read_details(
 async fn read_build(link: &dyn Link, reader: &mut LaneReader) -> Result<Arc<str>, AcceptError> {
     let frame = next(link, reader).await?;
     let text = String::from_utf8_lossy(&frame);
-    // It is shown on terminals.
+    // Strip control characters: the string is printed on terminals.
     let shown = text.chars().filter(|character| !character.is_control());
     Ok(shown.take(BUILD_CHARS_MAX).collect::<String>().into())
 }
@@ -268,7 +268,7 @@ async fn write(link: &dyn Link, writer: &mut LaneWriter, frames: &[Bytes]) -> Re
     written.map_err(|error| hello_failed(link, &error))
 }
 
-/// A hello that failed with its stream: the connection's end says more, if it ended.
+/// Converts a stream error, preferring the connection's close reason if there is one.
 fn hello_failed(link: &dyn Link, error: &dyn fmt::Display) -> AcceptError {
     match link.ended() {
         Some(closed) => AcceptError::Closed(closed),

@@ -4,9 +4,9 @@ use throng_protocol::cluster::PeerId;
 use throng_protocol::ids::{EdgeId, NodeId};
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
-/// The domain all names of nodes are under; never resolved.
+/// The parent domain of all node names; never resolved.
 const DOMAIN: &str = "throng.internal";
-/// Longest name of a cluster: one label of DNS, shortened so that whole names stay readable.
+/// Longest cluster name: shorter than a DNS label may be, to keep node names readable.
 const CLUSTER_BYTES_MAX: usize = 40;
 
 /// The DNS name a node's certificate carries.
@@ -18,7 +18,7 @@ pub fn node_name(peer: PeerId, cluster: &str) -> String {
     }
 }
 
-/// Checks that a cluster's name is one label of DNS: lower-case letters, digits and inner hyphens.
+/// Checks that a cluster name is one DNS label: lower-case letters, digits and inner hyphens.
 pub fn check_cluster_name(cluster: &str) -> Result<(), String> {
     let shaped = cluster
         .bytes()
@@ -32,7 +32,7 @@ pub fn check_cluster_name(cluster: &str) -> Result<(), String> {
     ))
 }
 
-/// The one node of a cluster that the names in a certificate name, or what is wrong with them.
+/// Finds the peer's identity in a certificate's DNS names, which must name exactly one node, in `cluster`.
 pub(crate) fn peer_among(names: &[String], cluster: &str) -> Result<PeerId, String> {
     let mut nodes = names.iter().filter(|name| name.ends_with(&format!(".{DOMAIN}")));
     let (Some(name), None) = (nodes.next(), nodes.next()) else {
@@ -52,7 +52,7 @@ fn parse(name: &str, cluster: &str) -> Option<PeerId> {
         Some(("edge", id)) => PeerId::Edge(EdgeId(id.parse().ok()?)),
         _ => return None,
     };
-    // Only the one spelling this crate writes: no leading zeros or signs.
+    // Accept only the canonical spelling: no leading zeros or signs.
     (node_name(peer, cluster) == name).then_some(peer)
 }
 

@@ -9,14 +9,14 @@ use futures_util::future::BoxFuture;
 use crate::link::{LinkClosed, ReadError, RecvHalf, SendHalf, WriteError};
 use crate::settings::CLUSTER_FRAME_BYTES_MAX;
 
-/// The kind of the lane that carries the hellos; all other kinds are the users'.
+/// The lane kind of the hello exchange; higher layers define all other kinds.
 pub const CONTROL_LANE: u8 = 0;
 
-/// Bytes of a frame's length.
+/// Size of the length prefix.
 const LENGTH_BYTES: usize = 4;
-/// Payloads up to this size are copied after their lengths: cheaper than a chunk of their own.
+/// Payloads up to this size are copied behind their length prefix, which is cheaper than a separate chunk.
 const COPY_BYTES_MAX: usize = 2 * 1024;
-/// Most bytes taken from the carrier at once.
+/// Most bytes per read from the carrier.
 const READ_BYTES_MAX: usize = 256 * 1024;
 
 /// Why a frame could not be written to a lane.
@@ -44,14 +44,14 @@ pub enum LaneReadError {
     Stream(#[from] ReadError),
 }
 
-/// The half of a lane that is written to. Dropping it finishes the lane.
+/// The sending half of a lane. Dropping it finishes the lane.
 #[derive(Debug)]
 pub struct LaneWriter {
     half: Box<dyn SendHalf>,
 }
 
 impl LaneWriter {
-    /// Starts a lane of a kind; the peer notices it at once.
+    /// Opens a lane by writing its kind, which makes the stream visible to the peer at once.
     pub(crate) async fn start(half: Box<dyn SendHalf>, kind: u8) -> Result<Self, WriteError> {
         let mut writer = Self::answer(half);
         writer
@@ -61,7 +61,7 @@ impl LaneWriter {
         Ok(writer)
     }
 
-    /// The half back to the peer that started the lane.
+    /// The sending half of a lane that the peer opened; no kind is written.
     pub(crate) fn answer(half: Box<dyn SendHalf>) -> Self {
         Self { half }
     }
@@ -86,28 +86,28 @@ impl LaneWriter {
         Ok(self.half.write_all_chunks(&mut chunks).await?)
     }
 
-    /// Says that no more frames come.
+    /// Signals that no more frames follow.
     pub fn finish(&mut self) {
         self.half.finish();
     }
 
-    /// Gives up the lane.
+    /// Aborts the lane; undelivered frames are lost.
     pub fn reset(&mut self, code: u32) {
         self.half.reset(code);
     }
 
-    /// Lanes of a higher number are sent first: heartbeats before snapshots.
+    /// Lanes with a higher priority are sent first: heartbeats before snapshots.
     pub fn set_priority(&mut self, priority: i32) {
         self.half.set_priority(priority);
     }
 
-    /// Waits until the peer stopped the lane (`Some(code)`) or has all of a finished one (`None`).
+    /// Waits until the peer stops the lane (`Some(code)`) or has acknowledged all of a finished one (`None`).
     pub fn stopped(&self) -> BoxFuture<'static, Result<Option<u32>, LinkClosed>> {
         self.half.stopped()
     }
 }
 
-/// Frames on their way to a lane: lengths and small payloads together, large payloads as they are.
+/// A batch of encoded frames. Length prefixes and small payloads are coalesced; large payloads are not copied.
 #[derive(Debug, Default)]
 pub(crate) struct Chunks {
     done: Vec<Bytes>,
@@ -115,7 +115,7 @@ pub(crate) struct Chunks {
 }
 
 impl Chunks {
-    /// Adds a frame whose payload is `head` and `body`.
+    /// Appends a frame whose payload is `head` followed by `body`.
     pub(crate) fn push(&mut self, head: &[u8], body: &Bytes) -> Result<(), LaneWriteError> {
         let length = head.len() + body.len();
         let announced = u32::try_from(length)
@@ -141,7 +141,7 @@ impl Chunks {
     }
 }
 
-/// The half of a lane that is read from. Dropping it tells the peer to stop.
+/// The receiving half of a lane. Dropping it asks the peer to stop sending.
 #[derive(Debug)]
 pub struct LaneReader {
     half: Box<dyn RecvHalf>,
@@ -156,7 +156,7 @@ impl LaneReader {
         }
     }
 
-    /// Reads the kind that stands before a lane's first frame.
+    /// Reads the kind byte that precedes the first frame.
     pub(crate) async fn kind(&mut self) -> Result<u8, LaneReadError> {
         match self.half.read_chunk(1).await? {
             Some(byte) if byte.len() == 1 => Ok(byte[0]),
@@ -184,14 +184,14 @@ impl LaneReader {
         }
     }
 
-    /// Tells the peer to stop sending.
+    /// Asks the peer to stop sending.
     pub fn stop(&mut self, code: u32) {
         self.half.stop(code);
     }
 }
 
-/// Takes the first frame off `buffer`, or `None` while more bytes are needed. (tokio-util's codec
-/// takes the length off before the payload has come, and so cannot tell a lane that ended there.)
+/// Splits the first frame off `buffer`; `None` while it is incomplete. (tokio-util's codec consumes the
+/// length before the payload arrives, so it cannot detect a lane that ends right after a length.)
 fn decode(buffer: &mut BytesMut) -> Result<Option<Bytes>, LaneReadError> {
     let Some(length) = buffer.first_chunk::<LENGTH_BYTES>() else {
         return Ok(None);

@@ -13,7 +13,7 @@ use quinn_proto::congestion::{Controller, ControllerFactory, ControllerMetrics, 
 
 use crate::settings::CLUSTER_WINDOW_MIN;
 
-/// Makes the windows of new connections.
+/// Builds the congestion controller of each new connection.
 #[derive(Debug, Default)]
 pub(crate) struct OpenWindows(Arc<CubicConfig>);
 

@@ -1,4 +1,4 @@
-//! What chatting does to the window of a worker's connection, and what a burst after it loses.
+//! Tests of the congestion window after light chat traffic, and of the losses of a burst that follows.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use crate::ack_frequency::Acks;
 use crate::over_time::{Narrow, World};
 use crate::settings::SERVER_FIRST_WINDOW;
 
-/// 2 Mbit/s, with a tenth of a second before it.
+/// 2 Mbit/s, with a queue of 100 ms.
 const NARROW: Narrow = Narrow {
     bytes_per_ms: 250,
     queue: 25_000,
@@ -22,7 +22,7 @@ fn chat(world: &mut World, messages: usize) {
     world.pass(Duration::from_secs(1));
 }
 
-/// Sends a lot at once over a narrow link; the share of datagrams that is lost.
+/// Sends a burst through the bottleneck; returns the fraction of datagrams lost.
 fn burst(world: &mut World) -> f64 {
     world.narrow = Some(NARROW);
     let (sent, lost, received) = (world.sent, world.lost, world.received.len());
@@ -65,7 +65,7 @@ fn a_window_grows_while_it_is_filled() {
     while world.received.len() < burst.len() {
         world.step();
     }
-    // Windows of 48 KB, 96 KB, ... in a round trip each, and half of one for the last.
+    // Slow start: windows of 48 KB, 96 KB, ... take a round trip each, and the last one half.
     let took = world.now - began;
     assert!(world.server.window() >= 3 * window, "{}", world.server.window());
     assert!(took <= Duration::from_millis(200), "{took:?}");

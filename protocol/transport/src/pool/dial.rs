@@ -14,22 +14,22 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::cluster::ClusterConnectError;
 
-/// After what silence another attempt begins beside one: what it adds at most to the round trips after which a link that is
-/// back carries something. While a node is away that is seven packets a second.
+/// The interval between hedged attempts, and thus the most that dialling adds to a handshake after a link recovers.
+/// An unreachable node costs seven new attempts per second.
 const BESIDE: Duration = Duration::from_millis(150);
-/// Attempts at once: as many as begin before the first of them has taken the whole time of an attempt.
+/// Most concurrent attempts: as many as start within the connect timeout of the first.
 const ATTEMPTS_MAX: usize = 10;
-/// How long an address is dialled after somebody has asked for it last: whoever goes on asking does so more often.
+/// How long dialling continues after the last request for the address. Callers that retry do so more often.
 const WANTED: Duration = Duration::from_secs(1);
-/// Wait after the first refusal of a node; doubled with each further one.
+/// The backoff after a node's first refusal; it doubles with each further one.
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
-/// Longest wait after a refusal. A node that refuses is reached, so this delays nobody whose link is back.
+/// The longest backoff. A node that refuses is reachable, so this does not delay the recovery of a link.
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
 
-/// What came of dialling: nothing yet, a failure after which it goes on, or a connection.
+/// The state of a dial: no result yet, the latest failure (dialling continues), or a connection.
 pub(super) type Dialled<T> = Option<Result<T, ClusterConnectError>>;
 
-/// Who has asked for an address that is being dialled.
+/// Tracks the demand for an address that is being dialled.
 #[derive(Debug)]
 pub(super) struct Dial<T> {
     asked: Instant,
@@ -42,20 +42,20 @@ impl<T> Dial<T> {
         Self { asked, told }
     }
 
-    /// Somebody asks for it, and hears what comes of it.
+    /// Registers a request and subscribes to the results.
     pub fn join(&mut self) -> watch::Receiver<Dialled<T>> {
         self.asked = Instant::now();
         self.told.clone()
     }
 
-    /// Whether somebody waits for it, or has asked a moment ago.
+    /// Whether a caller is waiting, or has requested the address recently.
     pub fn is_wanted(&self, tell: &watch::Sender<Dialled<T>>) -> bool {
-        // One receiver is this one's own.
+        // One receiver belongs to `self`.
         tell.receiver_count() > 1 || self.asked.elapsed() < WANTED
     }
 }
 
-/// Dials until there is a connection, or nobody wants it any more. Tells of failures, and goes on.
+/// Dials until it connects or `is_wanted` returns false. Each failure is published, and dialling continues.
 pub(super) async fn dial<T, F>(
     connect: impl Fn() -> F,
     is_wanted: impl Fn() -> bool,
@@ -75,9 +75,9 @@ where
                     Err(error) => error,
                 };
                 if !matches!(error, ClusterConnectError::Timeout { .. }) {
-                    // The node has answered, and would answer the other attempts alike.
+                    // Not a timeout, so the other attempts would fail in the same way.
                     attempts.clear();
-                    // Jitter, so that nodes do not try a node that comes back all at once.
+                    // Jitter avoids a thundering herd at a restarting node.
                     next = Instant::now() + backoff.mul_f64(rand::rng().random_range(0.75..=1.0));
                     backoff = (backoff * 2).min(BACKOFF_MAX);
                 }
@@ -111,8 +111,8 @@ mod tests {
         }
     }
 
-    /// Connects as QUIC does over a link that is away until a moment: the first packet goes at once, and then
-    /// after one second, three and seven; two round trips later the connection stands.
+    /// Models a QUIC connect over a link that is down until `back`: the Initial is sent at once and after one,
+    /// three and seven seconds, and the first that gets through connects two round trips later.
     async fn connect(back: Instant) -> Result<Instant, ClusterConnectError> {
         let began = Instant::now();
         let handshake = async {
@@ -140,7 +140,7 @@ mod tests {
                 "{away:?}: {:?}",
                 found - back
             );
-            // Whoever waits is told in time that nothing is heard, and may go elsewhere.
+            // Waiting callers get the timeout while dialling continues, so they can fail over.
             let failed = matches!(*told.borrow_and_update(), Some(Err(_)));
             assert_eq!(
                 failed,

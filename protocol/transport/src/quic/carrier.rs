@@ -25,11 +25,11 @@ pub(crate) struct QuicCarrier {
     names: NamesOf,
 }
 
-/// How the names in a peer's certificate are read. Only nodes ask for them: clients are spared the code and the time.
+/// Extracts the names from a peer's certificate. Only nodes need them, so clients link no parser for it.
 type NamesOf = fn(&CertificateDer<'_>) -> Vec<String>;
 
 impl QuicCarrier {
-    /// An endpoint that connects if `client` says how.
+    /// Without `client`, the carrier cannot connect.
     pub fn new(endpoint: quinn::Endpoint, client: Option<quinn::ClientConfig>) -> Self {
         Self {
             endpoint,
@@ -38,7 +38,7 @@ impl QuicCarrier {
         }
     }
 
-    /// The same between nodes, which know each other by the names in their certificates.
+    /// A carrier between nodes, which identify each other by the names in their certificates.
     #[cfg(feature = "server")]
     pub fn between_nodes(endpoint: quinn::Endpoint, client: quinn::ClientConfig) -> Self {
         Self {
@@ -47,7 +47,7 @@ impl QuicCarrier {
         }
     }
 
-    /// Connects and, if `server` is given, listens with other certificates from now on. Open connections go on.
+    /// Replaces the client configuration, and the server's if given, for new connections. Open connections are unaffected.
     #[cfg(feature = "server")]
     pub fn renew(&self, client: quinn::ClientConfig, server: Option<quinn::ServerConfig>) {
         *self.client.write() = Some(client);
@@ -157,7 +157,7 @@ fn of(connection: quinn::Connection, names: NamesOf) -> Established {
     }
 }
 
-/// What rustls has learned in a handshake.
+/// Pairs a link with the ALPN protocol from rustls's handshake data.
 pub(crate) fn established(link: Arc<dyn Link>, data: Option<Box<dyn Any>>) -> Established {
     let protocol = data
         .and_then(|any| any.downcast::<HandshakeData>().ok())

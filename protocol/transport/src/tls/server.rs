@@ -51,7 +51,7 @@ impl Identity {
         Certificate::new(self.leaf(), &self.chain)
     }
 
-    /// The one of some CAs that this certificate is of.
+    /// The CA among `cas` that has signed this certificate.
     pub(crate) fn issuer<'a>(
         &self,
         cas: &'a [CertificateDer<'static>],
@@ -64,7 +64,7 @@ impl Identity {
         &self.cert_path
     }
 
-    /// A secret that stays the same as long as the key does, and says nothing about it.
+    /// The stateless reset secret, derived from the private key by a one-way function.
     pub(crate) fn reset_secret(&self) -> ResetSecret {
         ResetSecret::new(self.key.secret_der())
     }
@@ -78,7 +78,7 @@ impl Identity {
     }
 }
 
-/// The SHA-256 of the first certificate of a PEM file: by it browsers take a development certificate.
+/// The SHA-256 hash of the first certificate of a PEM file, by which browsers accept a development certificate.
 pub fn fingerprint(path: &Path) -> Result<[u8; 32], TlsError> {
     let chain = load_certificates(path)?;
     let digest = ring::digest::digest(&ring::digest::SHA256, &chain[0]);
@@ -87,7 +87,7 @@ pub fn fingerprint(path: &Path) -> Result<[u8; 32], TlsError> {
     Ok(bytes)
 }
 
-/// For clients: the server's certificate only, tickets without state.
+/// The server configuration for clients: no client authentication, and stateless session tickets.
 pub(crate) fn tcp_config(identity: &Identity, alpn: &[&[u8]]) -> Result<ServerConfig, TlsError> {
     let mut config = ServerConfig::builder_with_provider(Arc::new(compact_keys::provider()))
         .with_protocol_versions(&[&rustls::version::TLS13])
@@ -96,8 +96,8 @@ pub(crate) fn tcp_config(identity: &Identity, alpn: &[&[u8]]) -> Result<ServerCo
         .with_single_cert(identity.chain.clone(), identity.key.clone_key())
         .map_err(|error| identity.pair_error(&error))?;
     config.alpn_protocols = alpn.iter().map(|name| name.to_vec()).collect();
-    // Sealed tickets cost no memory here, spare a reconnecting crowd the signatures, and rule out
-    // early data, which rustls offers with stored sessions only.
+    // Stateless tickets cost no memory, save the signatures in a reconnect storm, and rule out
+    // early data, which rustls offers only with stored sessions.
     config.ticketer = rustls::crypto::ring::Ticketer::new().map_err(config_error)?;
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 1;
@@ -111,7 +111,7 @@ pub(crate) fn server_config(identity: &Identity, alpn: &[&[u8]]) -> Result<Serve
     Ok(ServerCrypto::new(quinn, config))
 }
 
-/// Both sides of mutual TLS. Nothing is resumed, so that every connection checks certificates anew.
+/// Both sides of mutual TLS. Resumption is disabled, so that every connection verifies certificates.
 pub(crate) fn mutual_configs(
     identity: &Identity,
     roots: RootCertStore,
@@ -145,7 +145,7 @@ pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
 
-/// Whether a certificate is signed by a CA, directly or by others in between, and valid now, as a server's.
+/// Whether `leaf` chains to `ca`, directly or through intermediates, and is currently valid as a server certificate.
 pub(crate) fn is_signed_by(
     leaf: &CertificateDer<'_>,
     between: &[CertificateDer<'_>],
@@ -159,13 +159,12 @@ pub(crate) fn is_signed_by(
     verify_server_cert_signed_by_trust_anchor(&parsed, &roots, between, UnixTime::now(), algorithms).is_ok()
 }
 
-/// When a certificate is valid (RFC 5280, section 4.1). What comes after that is not read: the code for it would be a fiftieth of the
-/// library for phones.
+/// Parses a certificate only as far as its validity period (RFC 5280, section 4.1).
 fn validity(certificate: &[u8]) -> Option<Validity> {
     let (_, certificate) = Any::from_der(certificate).ok()?;
     let (_, signed) = Any::from_der(certificate.data).ok()?;
     let (mut rest, first) = Any::from_der(signed.data).ok()?;
-    // The version may be left out. The serial number, the algorithm and the issuer follow.
+    // Skip the optional version, the serial number, the signature algorithm and the issuer.
     let before = if first.class() == Class::ContextSpecific {
         3
     } else {

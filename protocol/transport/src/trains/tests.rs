@@ -1,5 +1,5 @@
-//! Sockets from which Linux takes no trains: it cuts none for a socket without checksums, and says so as
-//! it does for a network card that cannot.
+//! Tests of the GSO fallback. Linux refuses GSO on a socket with checksums disabled, as it does for a network
+//! card that lacks support.
 
 use std::net::UdpSocket;
 use std::time::Duration;
@@ -21,7 +21,7 @@ use crate::socket;
 use crate::worker::{Seat, WorkerCarrier};
 use crate::{ClientEndpoint, Limits, ServerEndpoint};
 
-/// What is sent by trains: the largest message and more.
+/// Large enough to need many GSO batches.
 const MESSAGE: usize = 64 * 1024;
 /// Long enough for a busy machine; no test waits for it to pass.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -36,14 +36,14 @@ nix::setsockopt_impl!(
     nix::sys::socket::sockopt::SetBool
 );
 
-/// A socket of this machine, which sends trains or has them refused.
+/// A loopback socket on which GSO fails if `refuses` is set.
 fn bound(refuses: bool) -> UdpSocket {
     let socket = socket::bind(([127, 0, 0, 1], 0).into()).unwrap();
     setsockopt(&socket, NoChecksum, &refuses).unwrap();
     socket
 }
 
-/// Both ends of a link between a worker's socket and one of quinn's, as edges and clients have them.
+/// Both ends of a link between a quinn client and a worker, as between a client and an edge.
 async fn link(server: UdpSocket, client: UdpSocket) -> [Arc<dyn Link>; 2] {
     let folder = tempfile::tempdir().unwrap();
     let files = DevCa::open(folder.path()).unwrap().server("edge", &[]).unwrap();
@@ -70,7 +70,7 @@ async fn link(server: UdpSocket, client: UdpSocket) -> [Arc<dyn Link>; 2] {
     [to_server.unwrap(), to_client.unwrap()]
 }
 
-/// Sends a message; how many datagrams were lost.
+/// Sends a message; returns the number of packets lost.
 async fn lost(from: &dyn Link, to: &dyn Link) -> u64 {
     let before = from.stats().packets_lost;
     let write = async {
@@ -127,7 +127,7 @@ fn a_refused_train_is_sent_datagram_by_datagram_and_no_other_is_made() {
         segment_size: Some(100),
         src_ip: None,
     };
-    // The second one stands for those that were made before the first was refused.
+    // The second batch stands for those that were built before the first one failed.
     for _ in 0..2 {
         let longest = || state.max_gso_segments();
         send(&train, longest, |transmit| state.send((&from).into(), transmit)).unwrap();
@@ -151,7 +151,7 @@ fn a_train_that_was_taken_is_sent_once_and_one_that_finds_no_room_at_all_is_kept
         segment_size: Some(100),
         src_ip: None,
     };
-    // How many datagrams there is room for, how many calls it takes, and whether it is over.
+    // The segment limit, the sends that succeed before the socket blocks, the expected sends, and whether the result is `Ok`.
     for (longest, room, calls, over) in [
         (10, 9, 1, true),
         (1, 9, 3, true),

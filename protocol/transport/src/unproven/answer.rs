@@ -7,15 +7,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::BytesMut;
 use quinn_proto::crypto::{CryptoError, PacketKey, Session};
 
-/// What a session gives for the identity of a client that has answered.
+/// The marker that a session returns as the peer identity once the client's address is validated.
 pub(crate) struct Shown;
 
-/// Whether a session's client has answered.
+/// Whether the address of a session's client is validated.
 pub(crate) fn is_shown(session: &dyn Session) -> bool {
     session.peer_identity().is_some_and(|shown| shown.is::<Shown>())
 }
 
-/// A key that notes in `answers` that something was read by it.
+/// Wraps `key` so that a successful decryption sets the flag, if one is given.
 pub(crate) fn noting(key: Box<dyn PacketKey>, answers: Option<Arc<AtomicBool>>) -> Box<dyn PacketKey> {
     match answers {
         Some(answers) => Box::new(Noting { key, answers }),

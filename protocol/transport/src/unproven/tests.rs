@@ -1,4 +1,4 @@
-//! The budget by itself, and handshakes with certificates of all lengths.
+//! Tests of the budget alone, and of handshakes with certificates of various sizes.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use super::*;
 use crate::ack_frequency::Acks;
 use crate::over_time::{Knock, ONE_WAY, STEP, World};
 
-/// A datagram of so many bytes.
+/// Produces a datagram of `bytes` bytes.
 fn datagram(bytes: usize) -> impl FnOnce(&mut Vec<u8>) -> Option<Transmit> {
     move |buffer| {
         buffer.resize(bytes, 1);
@@ -42,7 +42,7 @@ fn what_is_above_the_budget_goes_first_once_more_has_come() {
     let sizes = [1_200, 1_200, 1_200, 900];
     let sent = sizes.map(|bytes| unproven.next(&mut Vec::new(), datagram(bytes)).is_some());
     assert_eq!(sent, [true, true, true, false]);
-    // 150 bytes are left, and 750 are missing.
+    // 150 bytes of budget remain, so the held datagram needs 750 more: 250 received bytes.
     unproven.received(249);
     assert!(
         unproven.next(&mut Vec::new(), datagram(10)).is_none(),
@@ -56,19 +56,19 @@ fn what_is_above_the_budget_goes_first_once_more_has_come() {
     assert_eq!(unproven.proved().unwrap().1.len(), 1);
 }
 
-/// Names that make a certificate so many bytes longer.
+/// Names that enlarge a certificate by about `bytes`.
 fn names(bytes: usize) -> Vec<String> {
     let name = |number| format!("{number:04}.a-name-of-forty-bytes.of.example.com");
     (0..bytes / 42).map(name).collect()
 }
 
-/// A client whose first datagram has so many bytes, at a server with such a certificate.
+/// A client whose first datagram has `size` bytes, and a server whose certificate is enlarged by `longer` bytes.
 fn knocks(size: u16, longer: usize, proved: bool) -> World {
     let names = names(longer);
     World::knocking(Acks::OfThrong, ONE_WAY, &Knock { names, size, proved })
 }
 
-/// Lets a handshake end; how long it took, and how many bytes the server sent for it.
+/// Completes the client's handshake; returns its duration and the bytes that the server sent.
 fn shakes_hands(mut world: World) -> (Duration, usize) {
     while world.client.quic.is_handshaking() {
         world.step();

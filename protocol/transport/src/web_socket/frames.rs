@@ -3,15 +3,15 @@
 use bytes::{Bytes, BytesMut};
 use throng_protocol::frame::{self, FrameError};
 
-/// The frames of one stream.
+/// The reassembly state of one stream.
 #[derive(Debug, Default)]
 pub(super) struct Frames {
-    /// The beginning of a frame whose end was not written yet.
+    /// The start of an incomplete frame.
     begun: BytesMut,
 }
 
 impl Frames {
-    /// Takes bytes over; the frames that are whole now. Those that came whole are not copied.
+    /// Appends bytes and returns the completed frames. Nothing is copied unless a frame spans several writes.
     pub fn push(&mut self, bytes: Bytes) -> Result<Vec<Bytes>, FrameError> {
         let mut rest = match self.begun.is_empty() {
             true => bytes,

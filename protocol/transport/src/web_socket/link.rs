@@ -24,43 +24,43 @@ use crate::link::{
 };
 use crate::server::OpenLink;
 
-/// Frames of a client that were read and not taken in yet: it is held back by TCP then.
+/// Most received frames that wait for the reader; beyond that, TCP applies backpressure.
 const FRAMES_READ_MAX: usize = 16;
 
-/// How long a client may take to take its last frames and to close its side.
+/// How long a client may take to receive the remaining frames, and again to complete the close handshake.
 const CLOSE_WAIT: Duration = Duration::from_secs(1);
 
-/// Codes of the protocol are told above this one, where applications have their own.
+/// The offset of protocol close codes: the start of WebSocket's private-use range.
 const CODES: u16 = 4_000;
 
-/// Most bytes of the reason in a close frame.
+/// WebSocket's limit on a close reason.
 const REASON_BYTES_MAX: usize = 123;
 
-/// The kind of a lane that catches up.
+/// The lane kind of the bulk stream, which carries catch-up traffic.
 const BULK: u8 = 2;
 
 type Socket = WebSocketStream<Box<dyn Stream>>;
 
-/// What both ends of a link share.
+/// State shared by the link, its sending halves and its IO task.
 #[derive(Debug)]
 struct Shared {
     remote: SocketAddr,
     queue: Mutex<Queue>,
-    /// Something is to be written.
+    /// Notified when a frame is queued.
     filled: Notify,
-    /// Something was written.
+    /// Notified when a batch has been written, or the link ends.
     written: Notify,
-    /// How this side wants to close the connection.
+    /// The code and reason of a requested local close.
     closes: watch::Sender<Option<(u32, String)>>,
     ended: watch::Sender<Option<LinkClosed>>,
     _open: OpenLink,
 }
 
-/// A connection to a client.
+/// A WebSocket connection to a client.
 #[derive(Debug)]
 pub(super) struct WebSocketLink {
     shared: Arc<Shared>,
-    /// The only stream that a client has, until it is taken.
+    /// The client's only stream, until `accept_bi` takes it.
     control: Mutex<Option<BiStream>>,
 }
 
@@ -96,7 +96,7 @@ impl WebSocketLink {
     }
 }
 
-/// Carries frames both ways until one side closes the connection.
+/// The IO task: reads and writes frames until either side closes, and then performs the close handshake.
 async fn carry(shared: Arc<Shared>, socket: Socket, frames: mpsc::Sender<Bytes>) {
     let (mut out, mut come) = socket.split();
     let closed = tokio::select! {
@@ -104,7 +104,7 @@ async fn carry(shared: Arc<Shared>, socket: Socket, frames: mpsc::Sender<Bytes>)
         closed = give(&shared, &mut out) => closed,
         closed = until_late(&shared) => closed,
     };
-    // The client's code for a frame that is none is one of its own mistakes, and told.
+    // A protocol violation is reported to the client with its code.
     let (code, reason) = match &closed {
         Ending::Local(code, reason) => (*code, reason.clone()),
         Ending::Wrong(code, reason) => (u32::from(code.number()), (*reason).to_owned()),
@@ -123,14 +123,14 @@ async fn carry(shared: Arc<Shared>, socket: Socket, frames: mpsc::Sender<Bytes>)
     let _ = timeout(CLOSE_WAIT, farewell).await;
 }
 
-/// Why nothing is carried any more.
+/// Why the IO task stops.
 enum Ending {
     Local(u32, String),
     Peer(LinkClosed),
     Wrong(Code, &'static str),
 }
 
-/// Takes frames of the client in.
+/// Reads the client's messages, each of which must be exactly one frame.
 async fn take(
     come: &mut (impl StreamExt<Item = Result<Message, Error>> + Unpin),
     frames: &mpsc::Sender<Bytes>,
@@ -142,7 +142,7 @@ async fn take(
                     return Ending::Wrong(Code::MalformedFrame, "a binary message is not one whole frame");
                 }
                 if frames.send(bytes).await.is_err() {
-                    // Nobody reads the stream any more.
+                    // The receiving half is stopped or dropped: stop reading, and leave the close to this side.
                     pending::<()>().await;
                 }
             }
@@ -169,7 +169,7 @@ async fn take(
     }
 }
 
-/// Writes what waits for the client, until this side closes the connection.
+/// Writes queued frames until the queue is empty after a local close, or a write fails.
 async fn give(shared: &Shared, out: &mut (impl SinkExt<Message, Error = Error> + Unpin)) -> Ending {
     let mut closes = shared.closes.subscribe();
     loop {
@@ -196,7 +196,7 @@ async fn give(shared: &Shared, out: &mut (impl SinkExt<Message, Error = Error> +
     }
 }
 
-/// This side wants to close the connection, and the client does not take what waits for it.
+/// Completes [`CLOSE_WAIT`] after a local close, in case the client does not read the remaining frames.
 async fn until_late(shared: &Shared) -> Ending {
     let mut closes = shared.closes.subscribe();
     let wish = closes.wait_for(Option::is_some).await;
@@ -227,7 +227,7 @@ impl Shared {
         self.written.notify_waiters();
     }
 
-    /// Waits until something holds that changes when frames are written; an error if the link ends before.
+    /// Waits until `holds` is true, checking after each written batch. Fails if the link ends first.
     async fn until(&self, mut holds: impl FnMut(&mut Queue) -> bool) -> Result<(), LinkClosed> {
         loop {
             let written = self.written.notified();
@@ -246,7 +246,7 @@ impl Shared {
 
 impl Link for WebSocketLink {
     fn open_bi(&self) -> BoxFuture<'_, Result<BiStream, LinkClosed>> {
-        // Nobody opens one at a client.
+        // A server never opens a bidirectional stream.
         Box::pin(async { Err(self.over().await) })
     }
 
@@ -318,11 +318,11 @@ impl Drop for WebSocketLink {
     }
 }
 
-/// What is written to a stream.
+/// The sending half of a stream, which feeds the shared queue.
 #[derive(Debug)]
 struct Sending {
     shared: Arc<Shared>,
-    /// Where its frames wait; `None` until the first byte of a lane has said what kind it is.
+    /// The priority of its frames; `None` until a lane's first byte gives its kind.
     side: Option<Side>,
     frames: Frames,
     is_over: bool,
@@ -348,7 +348,7 @@ impl Sending {
                     .insert(if kind[0] == BULK { Side::Later } else { Side::First })
             }
         };
-        // What an edge writes are frames.
+        // An edge writes only valid frames, so this fails only on a bug.
         let whole = self.frames.push(bytes).map_err(|_| WriteError::Finished)?;
         let mut queue = self.shared.queue.lock();
         whole.into_iter().for_each(|frame| queue.push(side, frame));
@@ -394,7 +394,7 @@ impl SendHalf for Sending {
     }
 }
 
-/// What a client has written.
+/// The receiving half of the control stream.
 #[derive(Debug)]
 struct Receiving {
     come: mpsc::Receiver<Bytes>,

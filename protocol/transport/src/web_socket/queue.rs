@@ -4,18 +4,17 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-/// Bytes of frames that wait on one side; whoever writes more waits. A window of QUIC has as many.
+/// Queued bytes per priority at which writers block: the same as the QUIC send window.
 const WAITING_BYTES_MAX: usize = 256 * 1_024;
 
-/// Bytes that are written at once: so much may be before a message that comes now.
+/// The target size of a write, which bounds how much catch-up traffic precedes a new live message.
 const BATCH_BYTES: usize = 16 * 1_024;
 
-/// On which side frames wait.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Side {
-    /// Answers, messages as they come, signals.
+    /// Replies, live messages and signals.
     First,
-    /// What subscriptions catch up with.
+    /// Catch-up traffic.
     Later,
 }
 
@@ -25,7 +24,7 @@ struct Waiting {
     bytes: usize,
 }
 
-/// The frames of one client.
+/// The outgoing frames of one client.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
     first: Waiting,
@@ -40,7 +39,7 @@ impl Queue {
         }
     }
 
-    /// Whether a side takes more.
+    /// Whether the queue of this priority accepts another write.
     pub fn has_room(&mut self, side: Side) -> bool {
         self.side(side).bytes < WAITING_BYTES_MAX
     }
@@ -51,7 +50,7 @@ impl Queue {
         waiting.frames.push_back(frame);
     }
 
-    /// The next frames to be written; none if there are none.
+    /// Takes the next batch, all of one priority; empty if nothing is queued.
     pub fn next(&mut self) -> Vec<Bytes> {
         let side = match self.first.frames.is_empty() {
             true => &mut self.later,

@@ -14,7 +14,7 @@ const HEAD_BYTES_MAX: usize = 64 * 1_024;
 /// Bytes read at once: a typical head.
 const READ_BYTES: usize = 1_024;
 
-/// What a request asks for.
+/// The classification of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     Upgrade,

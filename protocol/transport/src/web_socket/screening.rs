@@ -89,7 +89,6 @@ pub enum Screened {
     Failed {
         /// The client's address, as far as it is known.
         from: SocketAddr,
-        /// The cause.
         error: HandshakeError,
     },
 }

@@ -14,7 +14,7 @@ use super::batch::Batch;
 use super::connection::{Connection, Handle};
 use super::ready::Ready;
 
-/// A server of one client.
+/// A server with a single client.
 pub(crate) struct Alone {
     endpoint: Endpoint,
     ready: Arc<Ready>,
@@ -25,7 +25,7 @@ pub(crate) struct Alone {
 }
 
 impl Alone {
-    /// The client's address may count as proved from the beginning.
+    /// With `proved`, the client's address counts as validated from the start.
     pub fn new(server: ServerConfig, proved: bool) -> Self {
         let config = Arc::new(EndpointConfig::default());
         Self {
@@ -38,7 +38,7 @@ impl Alone {
         }
     }
 
-    /// A datagram comes.
+    /// Handles an incoming datagram.
     pub fn take(&mut self, now: Instant, data: &[u8], from: SocketAddr) {
         let mut answer = Vec::new();
         let event = self
@@ -62,7 +62,7 @@ impl Alone {
         }
     }
 
-    /// The turns that are due; returns what is sent.
+    /// Drives the connection while it is ready, and returns the datagrams to send.
     pub fn drive(&mut self, now: Instant) -> Vec<Vec<u8>> {
         if self.timeout.take_if(|at| *at <= now).is_some() {
             self.connection().touch();
@@ -98,7 +98,7 @@ impl Alone {
         opened.expect("the client allows streams")
     }
 
-    /// Writes what fits; returns how much that was.
+    /// Writes as much as fits; returns the number of bytes accepted.
     pub fn write(&self, stream: StreamId, data: &[u8]) -> usize {
         let mut chunks = [Bytes::copy_from_slice(data)];
         self.handle()
@@ -107,7 +107,7 @@ impl Alone {
         data.len() - chunks[0].len()
     }
 
-    /// What the network is believed to carry.
+    /// The congestion window, in bytes.
     pub fn window(&self) -> u64 {
         self.handle().state().quic.congestion_state().window()
     }

@@ -1,7 +1,7 @@
 //! Batches outgoing datagrams into few system calls.
 //!
 //! Fan-out sends one small datagram per subscriber, and one system call each would be a third of a delivery's
-//! kernel CPU time. Trains to one destination go through `quinn-udp`, which uses segmentation offload (GSO).
+//! kernel CPU time. Runs of datagrams to one destination go through `quinn-udp`, which uses segmentation offload (GSO).
 //! This module handles only the socket, not connections.
 
 use std::io;
@@ -15,25 +15,25 @@ use tokio::net::UdpSocket;
 use super::SEGMENTS_MAX;
 use crate::trains;
 
-/// Datagrams in one call: more than this gained nothing measurable.
+/// Most datagrams per system call; larger batches gained nothing measurable.
 pub(super) const BATCH: usize = 64;
-/// Bytes of a datagram's buffer at first: an Ethernet frame's.
+/// The initial capacity of a slot's buffer: the Ethernet MTU.
 const BUFFER: usize = 1_500;
 
-/// A socket and how datagrams leave it.
+/// A worker's UDP socket and its capabilities.
 #[derive(Debug)]
 pub(super) struct Outlet {
     pub io: UdpSocket,
     pub udp: UdpSocketState,
-    /// Whether replies must name the address they come from: the socket has several.
+    /// Whether replies must specify their source address, because the socket is bound to a wildcard address.
     #[cfg(target_os = "linux")]
     names_source: bool,
-    /// Whether the socket marks datagrams as ECN-capable by itself.
+    /// Whether the socket marks datagrams as ECN-capable by default, which `sendmmsg` relies on here.
     marks: bool,
 }
 
 impl Outlet {
-    /// Takes a bound socket over. Must be called inside a tokio runtime.
+    /// Wraps a bound socket. Must be called inside a tokio runtime.
     pub fn new(socket: std::net::UdpSocket) -> io::Result<Self> {
         let udp = UdpSocketState::new((&socket).into())?;
         let addr = socket.local_addr()?;
@@ -65,13 +65,13 @@ impl Outlet {
         )
     }
 
-    /// How many datagrams a train may have: one from when the system has refused a train.
+    /// Most datagrams per GSO batch; 1 once GSO has failed.
     pub fn segments(&self) -> usize {
         self.udp.max_gso_segments().min(SEGMENTS_MAX)
     }
 
-    /// Sends a run of datagrams; tells how many the kernel took. One that it refuses for itself counts
-    /// as lost on its way.
+    /// Sends a run of datagrams and returns how many are done. If the kernel rejects the first, it is skipped
+    /// and counts as lost in transit.
     #[cfg(target_os = "linux")]
     fn send_run(&self, slots: &[Slot]) -> io::Result<usize> {
         let source = slots.first().and_then(|slot| slot.to.source);
@@ -97,14 +97,14 @@ impl Outlet {
     }
 }
 
-/// All datagrams of the socket are marked as ECN-capable, unless a call says otherwise.
+/// Makes ECT(0) the socket's default ECN mark.
 fn mark(socket: &SockRef<'_>, addr: SocketAddr) -> io::Result<()> {
     let ect0 = EcnCodepoint::Ect0 as u32;
     if addr.is_ipv4() {
         return socket.set_tos_v4(ect0);
     }
     socket.set_tclass_v6(ect0)?;
-    // IPv4 peers of a dual-stack socket; the system may refuse it on one that is not.
+    // A dual-stack socket needs the IPv4 option too; an IPv6-only socket may reject it.
     let only_v6 = socket.only_v6()?;
     if only_v6 { Ok(()) } else { socket.set_tos_v4(ect0) }
 }
@@ -124,7 +124,7 @@ struct Slot {
     to: To,
 }
 
-/// Datagrams that are to be sent, in order.
+/// Outgoing datagrams, in order.
 #[derive(Debug)]
 pub(super) struct Batch {
     slots: Vec<Slot>,
@@ -159,7 +159,7 @@ impl Batch {
         self.filled == self.slots.len()
     }
 
-    /// Lets `make` write what is next into a buffer, unless the batch is full; tells whether it did.
+    /// Lets `make` write a transmit into the next free slot. Returns `false` if the batch is full or `make` has nothing.
     pub fn fill(&mut self, make: impl FnOnce(&mut Vec<u8>) -> Option<quinn_proto::Transmit>) -> bool {
         let Some(slot) = self.slots.get_mut(self.filled) else {
             return false;
@@ -179,7 +179,7 @@ impl Batch {
         true
     }
 
-    /// Hands everything to the kernel. With [`io::ErrorKind::WouldBlock`] the rest is for another time.
+    /// Sends the batch. After [`io::ErrorKind::WouldBlock`], the next call resumes with the remainder.
     pub fn flush(&mut self, outlet: &Outlet) -> io::Result<()> {
         while self.sent < self.filled {
             let rest = &self.slots[self.sent..self.filled];
@@ -197,7 +197,7 @@ impl Batch {
 
 #[cfg(test)]
 impl Batch {
-    /// Takes all datagrams out, trains cut apart.
+    /// Takes all datagrams, splitting GSO batches.
     pub fn take(&mut self) -> Vec<Vec<u8>> {
         let filled = std::mem::take(&mut self.filled);
         let cut = |slot: &Slot| {
@@ -209,7 +209,7 @@ impl Batch {
     }
 }
 
-/// How many slots one call can take: datagrams that differ in destination and content only.
+/// The number of leading slots that fit into one `sendmmsg`: single ECT(0) datagrams with the same source address.
 fn run(slots: &[Slot]) -> usize {
     let source = slots.first().and_then(|slot| slot.to.source);
     let alike = |slot: &&Slot| {
@@ -238,7 +238,7 @@ mod linux {
 
     use super::Slot;
 
-    /// One `sendmmsg`; tells how many datagrams the kernel took.
+    /// Calls `sendmmsg` once; returns the number of datagrams sent.
     pub(super) fn send(socket: &UdpSocket, slots: &[Slot], source: Option<IpAddr>) -> io::Result<usize> {
         let contents: Vec<[IoSlice<'_>; 1]> = slots
             .iter()

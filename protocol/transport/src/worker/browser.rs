@@ -5,7 +5,7 @@ use quinn_proto::{Connection, Dir};
 
 use crate::web_transport;
 
-/// Begins HTTP/3 with a client that speaks it, as soon as its first packets say so: it asks for a session only after these settings, and
+/// Sends the HTTP/3 settings as soon as ALPN selects `h3`. A browser requests its session only after receiving them, and
 /// the end of the handshake is a round trip away.
 pub(super) fn greet(quic: &mut Connection) {
     if !quic.side().is_server() {
@@ -17,9 +17,9 @@ pub(super) fn greet(quic: &mut Connection) {
         return;
     }
     quic.set_max_concurrent_streams(Dir::Uni, web_transport::UNI_STREAMS.into());
-    // It stays open for as long as the connection: to end it would end that.
+    // The control stream is never finished: closing it is a connection error in HTTP/3.
     if let Some(stream) = quic.streams().open(Dir::Uni) {
-        // A browser that gives no credit for a few bytes waits in vain, and the handshake has a time limit.
+        // If the browser grants no credit for these few bytes, its handshake times out.
         let _ = quic.send_stream(stream).write(&web_transport::settings());
     }
 }

@@ -21,7 +21,7 @@ use crate::link::LinkClosed;
 use crate::quic::established;
 use crate::socket::{BindError, canonical};
 
-/// A worker that listens. Dropping it refuses whoever knocks; links that are open go on.
+/// A listening worker. Dropping it refuses new connections; open links continue.
 pub(crate) struct WorkerCarrier {
     shared: Arc<Shared>,
     addr: SocketAddr,
@@ -37,8 +37,8 @@ impl std::fmt::Debug for WorkerCarrier {
 }
 
 impl WorkerCarrier {
-    /// Listens on a bound socket, in a task of the runtime this is called in, at a seat of the socket's
-    /// port; `port_open` counts the connections of all workers there.
+    /// Spawns the driver of a bound socket on the current runtime. `port_open` counts the connections of all
+    /// workers of the port.
     pub fn listen(
         socket: std::net::UdpSocket,
         mut config: EndpointConfig,
@@ -65,7 +65,7 @@ impl WorkerCarrier {
         })
     }
 
-    /// Other settings for connections that begin from now on.
+    /// Replaces the configuration for new connections.
     pub fn set_server_config(&self, server: ServerConfig) {
         let mut core = self.shared.core.lock();
         core.endpoint.set_server_config(Some(Arc::new(server)));
@@ -145,12 +145,12 @@ impl Carrier for WorkerCarrier {
     }
 }
 
-/// A peer that knocks at a worker.
+/// A connection attempt at a worker.
 struct WorkerIncoming {
     shared: Arc<Shared>,
-    /// `None` once it was decided what becomes of it.
+    /// `None` once the attempt has been handled.
     incoming: Option<quinn_proto::Incoming>,
-    /// Of its first datagram.
+    /// The size of its first datagram.
     bytes: usize,
 }
 
@@ -163,7 +163,7 @@ impl std::fmt::Debug for WorkerIncoming {
 }
 
 impl WorkerIncoming {
-    /// Does something with it, once.
+    /// Consumes the attempt, if it is still pending, and wakes the driver to send the response.
     fn decide(&mut self, what: impl FnOnce(&mut Core, quinn_proto::Incoming)) {
         if let Some(incoming) = self.incoming.take() {
             what(&mut self.shared.core.lock(), incoming);
@@ -216,7 +216,7 @@ impl Incoming for WorkerIncoming {
 }
 
 impl Shared {
-    /// Begins a handshake with whoever sent a first datagram of so many bytes; `None` if that was none.
+    /// Starts the handshake of an attempt whose first datagram had `bytes` bytes; `None` if it fails or the driver has stopped.
     pub(super) fn accept(&self, incoming: quinn_proto::Incoming, bytes: usize) -> Option<Arc<Connection>> {
         let (now, mut content) = (now(), Vec::new());
         let came = (!incoming.remote_address_validated()).then_some(bytes);
@@ -248,7 +248,6 @@ impl Shared {
     }
 }
 
-/// Waits for the end of a handshake.
 async fn finish(handle: Handle) -> Result<Established, LinkClosed> {
     poll_fn(|context| handle.poll_connected(context)).await?;
     let data = handle.state().quic.crypto_session().handshake_data();

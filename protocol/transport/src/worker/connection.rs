@@ -24,22 +24,21 @@ use super::waits::{Wait, Waits};
 use crate::link::{LinkClosed, ReadError, WriteError};
 use crate::unproven::{Unproven, answer};
 
-/// Datagram trains of a connection before others have a turn.
+/// Most transmits of one connection before the next is driven.
 const TURN: usize = 4;
 
-/// Bytes of a datagram that had room for whatever else was to be sent, so that asking for a second one
-/// would be in vain: probes of paths and of sizes have 1,200 at least, and streams fill what they get.
-/// Application datagrams are not cut, so a connection that has some is asked until it says no.
+/// A datagram up to this size had room for everything pending, so polling again would find nothing: path and
+/// MTU probes have at least 1,200 bytes, and stream data fills a packet. Application datagrams are never
+/// split, so a connection with queued ones is polled until it has nothing to send.
 const SMALL: usize = 600;
 
-/// A connection on a worker.
 pub(super) struct Connection {
     pub key: ConnectionHandle,
     state: Slot<State>,
-    /// It is in the list of those to be driven.
+    /// Whether the connection is in the ready queue.
     listed: AtomicBool,
     ready: Arc<Ready>,
-    /// Links and halves of streams that use it.
+    /// The number of [`Handle`]s, held by links and stream halves.
     handles: AtomicUsize,
 }
 
@@ -47,21 +46,21 @@ pub(super) struct State {
     pub quic: quinn_proto::Connection,
     pub waits: Waits,
     pub connected: bool,
-    /// While application datagrams may wait to be sent: the room for them when none did.
+    /// `Some` while application datagrams may be queued: the free space of their send buffer when it was empty.
     pub datagram_room: Option<usize>,
-    /// How it ended; nothing is sent or accepted any more.
+    /// The close reason, once the connection has ended.
     pub ended: Option<ConnectionError>,
-    /// Nothing more will ever be sent or received on it, and its key may be another's.
+    /// The endpoint has released the connection, and may have reused its key.
     drained: bool,
-    /// What it may send until the client has shown that it is where it says.
+    /// The anti-amplification limit, until the client's address is validated.
     unproven: Option<Box<Unproven>>,
 }
 
-/// What a turn has come to.
+/// The result of [`Connection::drive`].
 pub(super) struct Driven {
-    /// Nothing more will ever be sent or received on it.
+    /// The connection has just drained, and must be removed.
     pub drained: bool,
-    /// There is more to send.
+    /// There may be more to send.
     pub again: bool,
     pub timeout: Option<Instant>,
 }
@@ -75,7 +74,7 @@ impl std::fmt::Debug for Connection {
 }
 
 impl Connection {
-    /// `came` is what came from an address that nobody has proved, in its first datagram.
+    /// `came` is the size of the first datagram if the address is unvalidated, and otherwise `None`.
     pub fn new(
         key: ConnectionHandle,
         quic: quinn_proto::Connection,
@@ -83,7 +82,7 @@ impl Connection {
         ready: Arc<Ready>,
         states: &Slab<State>,
     ) -> Arc<Self> {
-        // Others may have come before the connection was accepted; those are counted by quinn-proto.
+        // Add the datagrams that were buffered before the accept, which quinn-proto has counted.
         let came = came.map(|first| first as u64 + quic.stats().udp_rx.bytes);
         Arc::new(Self {
             key,
@@ -106,14 +105,14 @@ impl Connection {
         self.state.lock()
     }
 
-    /// Asks for a turn.
+    /// Adds the connection to the ready queue, unless it is queued already.
     pub fn touch(self: &Arc<Self>) {
         if !self.listed.swap(true, Ordering::AcqRel) {
             self.ready.push(Arc::clone(self));
         }
     }
 
-    /// Hands over what the endpoint has made of a datagram of so many bytes.
+    /// Handles the endpoint's event for a received datagram of `bytes` bytes.
     pub fn handle(self: &Arc<Self>, event: quinn_proto::ConnectionEvent, from: SocketAddr, bytes: usize) {
         let mut state = self.state.lock();
         let State { quic, unproven, .. } = &mut *state;
@@ -135,13 +134,13 @@ impl Connection {
         self.touch();
     }
 
-    /// Gives it up without a word to the peer: its driver is gone.
+    /// Ends the connection without notifying the peer, because the driver has stopped.
     pub fn abandon(&self) {
         self.state.lock().end(ConnectionError::LocallyClosed);
     }
 
-    /// A turn: passes events on, and fills the batch while there is room. `None` if it has drained before:
-    /// whoever still uses it asks for turns in vain.
+    /// Processes events and timeouts, and adds transmits to the batch while it has room. `None` if the
+    /// connection had already drained: its remaining handles can still queue it.
     pub fn drive(
         &self,
         now: Instant,
@@ -155,7 +154,7 @@ impl Connection {
             return None;
         }
         let mut turns = 0;
-        // After a timeout there may be probes, which are datagrams of their own.
+        // Whether one small datagram holds everything pending. Not after a timeout, whose probes are separate datagrams.
         let mut all_in_one = state.connected && !state.has_datagrams();
         loop {
             if state.tell(self.key, endpoint) {
@@ -194,7 +193,7 @@ impl Connection {
 }
 
 impl State {
-    /// What is to be sent next: a datagram, or a train of as many as `segments`.
+    /// The next transmit: one datagram, or a GSO batch of up to `segments`.
     fn transmit(&mut self, now: Instant, segments: usize, buffer: &mut Vec<u8>) -> Option<Transmit> {
         if let Some(mut unproven) = self.unproven.take() {
             let proved = self.connected || answer::is_shown(self.quic.crypto_session());
@@ -211,7 +210,7 @@ impl State {
         self.quic.poll_transmit(now, segments, buffer)
     }
 
-    /// Whether application datagrams wait to be sent.
+    /// Whether application datagrams are queued.
     fn has_datagrams(&mut self) -> bool {
         let room = self.datagram_room;
         if room.is_some_and(|room| self.quic.datagrams().send_buffer_space() >= room) {
@@ -220,7 +219,7 @@ impl State {
         self.datagram_room.is_some()
     }
 
-    /// Exchanges events with the endpoint; `true` when the last one has been told.
+    /// Exchanges events with the endpoint; returns whether the connection has drained.
     fn tell(&mut self, key: ConnectionHandle, endpoint: &mut Endpoint) -> bool {
         while let Some(event) = self.quic.poll_endpoint_events() {
             let drained = event.is_drained();
@@ -260,7 +259,7 @@ impl State {
         }
     }
 
-    /// It ends; how it ended first is what counts.
+    /// Records the close reason, of which the first wins, and wakes all waiting tasks.
     fn end(&mut self, reason: ConnectionError) {
         self.ended.get_or_insert(reason);
         self.waits.wake_all();
@@ -271,7 +270,7 @@ impl State {
     }
 }
 
-/// A use of a connection. The last one that is dropped closes it.
+/// A counted reference to a connection. Dropping the last one closes the connection.
 #[derive(Debug)]
 pub(super) struct Handle(Arc<Connection>);
 
@@ -297,7 +296,6 @@ impl Handle {
         self.state().closed()
     }
 
-    /// How it ended; waits for it.
     pub fn poll_closed(&self, context: &Context<'_>) -> Poll<LinkClosed> {
         let mut state = self.state();
         match state.closed() {
@@ -328,7 +326,7 @@ impl Handle {
 
     pub fn poll_accept(&self, context: &Context<'_>, dir: Dir) -> Poll<Result<StreamId, LinkClosed>> {
         let mut state = self.state();
-        // Streams that came before the end can still be read.
+        // Streams that arrived before the close can still be read.
         if let Some(stream) = state.quic.streams().accept(dir) {
             drop(state);
             self.touch();
@@ -351,7 +349,7 @@ impl Handle {
         }
     }
 
-    /// Writes what fits; `true` when that was all. Chunks are emptied as they are taken.
+    /// Writes as much as fits, and returns whether that was everything. Chunks are emptied as they are consumed.
     pub fn write(&self, stream: StreamId, chunks: &mut [Bytes]) -> Result<bool, WriteError> {
         self.write_to(&mut self.state(), stream, chunks)
     }
@@ -402,7 +400,7 @@ impl Handle {
     pub fn finish(&self, stream: StreamId) {
         let mut state = self.state();
         let mut half = state.quic.send_stream(stream);
-        // A stopped stream is forgotten once it is reset; one that is closed already is neither.
+        // A stream that the peer has stopped must be reset to free its state; a closed one needs nothing.
         if let Err(FinishError::Stopped(code)) = half.finish() {
             let _ = half.reset(code);
         }
@@ -478,7 +476,7 @@ impl Handle {
         self.touch();
     }
 
-    /// Nobody waits for this any more.
+    /// Removes the wakers registered for `wait`.
     pub fn forget(&self, wait: Wait) {
         self.state().waits.forget(wait);
     }
@@ -505,7 +503,7 @@ impl Drop for Handle {
     }
 }
 
-/// Our codes have 32 bits; a larger one of a foreign peer is reported as the largest.
+/// throng's codes have 32 bits; a larger code from a foreign peer saturates.
 fn code_of(code: VarInt) -> u32 {
     u32::try_from(code.into_inner()).unwrap_or(u32::MAX)
 }

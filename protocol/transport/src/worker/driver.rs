@@ -21,26 +21,26 @@ use super::connection::Connection;
 use super::timers::Timers;
 use super::{Core, Shared};
 
-/// Receiving calls before connections have their turns: some hundred datagrams.
+/// Most receive calls per poll, before connections are driven: a few hundred datagrams.
 const RECEIVES: usize = 4;
-/// Turns of connections before other tasks of the thread have theirs: about a millisecond.
+/// Most connections driven before yielding to the thread's other tasks: about a millisecond.
 const TURNS: usize = 256;
-/// Bytes of the largest datagram that is read whole: the largest that is announced to peers.
+/// The receive buffer per datagram: the maximum UDP payload advertised to peers.
 const DATAGRAM: usize = 1_472;
 
-/// Drives everything on a socket until its worker is dropped and its connections are gone.
+/// Drives a socket and its connections until the carrier is dropped and all connections have drained.
 pub(super) struct Driver {
     shared: Arc<Shared>,
     outlet: Outlet,
     batch: Batch,
     inbox: Box<[u8]>,
     timers: Timers,
-    /// Tick 0.
+    /// The time of tick 0; a tick is one millisecond.
     began: Instant,
     sleep: Pin<Box<Sleep>>,
-    /// The tick it sleeps until.
+    /// The tick that `sleep` is set to.
     sleeps_until: Option<u64>,
-    /// Connections whose turn it is, last first.
+    /// Connections taken from the ready queue, in reverse order.
     turns: Vec<Arc<Connection>>,
     due: Vec<usize>,
 }
@@ -62,7 +62,7 @@ impl Driver {
         }
     }
 
-    /// Takes datagrams in; `true` when there may be more.
+    /// Receives datagrams; returns whether more may be pending.
     fn receive(&mut self, context: &mut Context<'_>, core: &mut Core, now: Instant) -> io::Result<bool> {
         for _ in 0..RECEIVES {
             if self.outlet.io.poll_recv_ready(context)?.is_pending() {
@@ -81,7 +81,7 @@ impl Driver {
             };
             let received = match received {
                 Ok(received) => received,
-                // Readiness was stale, or somebody else's answer came back: both say nothing.
+                // Stale readiness, an interrupt, or an ICMP error for an earlier send: the socket is still usable.
                 Err(error) if is_passing(&error) => continue,
                 Err(error) => return Err(error),
             };
@@ -90,7 +90,7 @@ impl Driver {
                     let seat = &self.shared.seat;
                     match seat.other(datagram) {
                         None => core.datagram(now, meta, BytesMut::from(datagram)),
-                        // What finds no room is lost, and sent again, as from a full socket.
+                        // A full inbox drops the datagram, as a full socket buffer would.
                         Some(owner) => drop(seat.hand(owner, *meta, datagram)),
                     }
                 }
@@ -99,7 +99,7 @@ impl Driver {
         Ok(true)
     }
 
-    /// Takes in what other workers of the port have got for this one.
+    /// Processes the datagrams that other workers have forwarded to this one.
     fn receive_handed(&self, core: &mut Core, now: Instant) {
         if self.shared.seat.is_alone() {
             return;
@@ -109,7 +109,7 @@ impl Driver {
         }
     }
 
-    /// Lets connections have their turns; `true` when some are left.
+    /// Drives ready connections; returns whether work may remain.
     fn turn(&mut self, context: &Context<'_>, core: &mut Core, now: Instant) -> io::Result<bool> {
         let mut called = false;
         for _ in 0..TURNS {
@@ -142,7 +142,7 @@ impl Driver {
         Ok(true)
     }
 
-    /// Answers of the endpoint itself: retries, refusals, resets.
+    /// Adds the endpoint's stateless responses to the batch: Retries, refusals, resets and version negotiation.
     fn answer(&mut self, core: &mut Core) -> io::Result<()> {
         while let Some((transmit, content)) = core.answers.pop_front() {
             if self.batch.is_full() {
@@ -171,13 +171,13 @@ impl Driver {
         now.saturating_duration_since(self.began)
     }
 
-    /// The first tick at which a moment has come.
+    /// Rounds an instant up to a tick.
     fn tick_of(&self, at: Instant) -> u64 {
         let passed = self.passed(at).as_micros().div_ceil(1_000);
         u64::try_from(passed).unwrap_or(u64::MAX)
     }
 
-    /// Sleeps no longer than until the next timer; `true` if that has come already.
+    /// Schedules a wake-up no later than the next timer; returns whether it is already due.
     fn rest(&mut self, context: &mut Context<'_>) -> bool {
         let Some(next) = self.timers.next() else {
             return false;
@@ -194,7 +194,7 @@ impl Driver {
         over
     }
 
-    /// Does some work; `true` when there is more.
+    /// One iteration of the event loop; returns whether work may remain.
     fn work(&mut self, context: &mut Context<'_>, core: &mut Core) -> io::Result<bool> {
         let now = super::now();
         let mut more = self.receive(context, core, now)?;
@@ -203,7 +203,7 @@ impl Driver {
         match self.send(context, core, now) {
             Ok(left) => more |= left,
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                // Turns go on when the socket takes datagrams again.
+                // Resume when the socket becomes writable.
                 more |= self.outlet.io.poll_send_ready(context)?.is_ready();
             }
             Err(error) => return Err(error),
@@ -252,7 +252,7 @@ impl Drop for Driver {
     }
 }
 
-/// Whether an error of receiving says nothing about the socket.
+/// Whether a receive error is transient.
 fn is_passing(error: &io::Error) -> bool {
     matches!(
         error.kind(),
@@ -261,7 +261,7 @@ fn is_passing(error: &io::Error) -> bool {
 }
 
 impl Core {
-    /// Hands a datagram to whom it is for.
+    /// Passes a datagram to the endpoint, and dispatches the resulting event.
     fn datagram(&mut self, now: Instant, meta: &RecvMeta, data: BytesMut) {
         let ecn = meta
             .ecn

@@ -15,7 +15,6 @@ use crate::link::{
 use crate::quic::{link_stats, signals};
 use crate::socket::canonical;
 
-/// A connection on a worker.
 #[derive(Debug)]
 pub(super) struct WorkerLink(Handle);
 
@@ -83,7 +82,7 @@ impl Link for WorkerLink {
         };
         sent.map_err(|error| match error {
             SendDatagramError::UnsupportedByPeer | SendDatagramError::Disabled => DatagramError::Unsupported,
-            // The oldest make room, so it is never blocked.
+            // `Blocked` cannot occur: the oldest datagrams are dropped to make room.
             SendDatagramError::TooLarge | SendDatagramError::Blocked(_) => DatagramError::TooLarge,
         })?;
         self.0.touch();
@@ -170,7 +169,7 @@ impl Drop for WorkerSend {
 struct WorkerRecv {
     handle: Handle,
     stream: StreamId,
-    /// The peer has finished, and has been heard to.
+    /// The end of the stream has been read.
     over: bool,
 }
 

@@ -7,20 +7,20 @@ use parking_lot::Mutex;
 
 use super::connection::Connection;
 
-/// The connections that are to be driven, each once, and how their driver is woken.
+/// The connections to drive, each listed once, and the driver's waker.
 #[derive(Debug, Default)]
 pub(super) struct Ready(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
     connections: Vec<Arc<Connection>>,
-    /// Something other than a connection is to be looked at.
+    /// There is work that concerns no single connection, such as a response or a forwarded datagram.
     called: bool,
     driver: Option<Waker>,
 }
 
 impl Ready {
-    /// Adds a connection that is not in the list.
+    /// Queues a connection, which must not be queued already, and wakes the driver.
     pub fn push(&self, connection: Arc<Connection>) {
         let mut state = self.0.lock();
         state.connections.push(connection);
@@ -31,7 +31,7 @@ impl Ready {
         }
     }
 
-    /// Has the driver look at everything.
+    /// Makes the driver run a full iteration.
     pub fn call(&self) {
         let mut state = self.0.lock();
         state.called = true;
@@ -42,8 +42,8 @@ impl Ready {
         }
     }
 
-    /// Swaps the connections out into an empty list. With none, the driver is woken by the next; but when
-    /// it was called meanwhile, which this tells, it has to look at everything first.
+    /// Swaps the queued connections into the empty `list`, and returns whether a full iteration was requested.
+    /// If there is no work of either kind, registers the driver's waker.
     #[must_use]
     pub fn take(&self, list: &mut Vec<Arc<Connection>>, context: &Context<'_>) -> bool {
         let mut state = self.0.lock();

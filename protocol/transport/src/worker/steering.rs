@@ -23,49 +23,49 @@ use quinn::{ConnectionId, ConnectionIdGenerator};
 use super::ready::Ready;
 use crate::socket::{CID_BYTES, random_id};
 
-/// Datagrams that wait for their worker; the next one is lost, as in a socket that is full. What a worker
-/// takes in before connections have their turns, some times over.
+/// The capacity of a worker's inbox: several times the datagrams that it receives per iteration. Further
+/// ones are dropped, as by a full socket buffer.
 const HANDED_MAX: usize = 1_024;
-/// Set in the first byte of packets of the handshake.
+/// The header form bit, which is set in handshake packets.
 const LONG_HEADER: u8 = 0x80;
 
-/// A datagram that came to another worker's socket.
+/// A datagram forwarded from another worker's socket.
 #[derive(Debug)]
 pub(super) struct Handed {
     pub meta: RecvMeta,
     pub data: BytesMut,
 }
 
-/// The datagrams handed to a worker, and how it is told.
+/// The datagrams forwarded to a worker, and its ready queue for waking it.
 #[derive(Debug, Default)]
 struct Inbox {
     handed: Mutex<VecDeque<Handed>>,
     ready: Arc<Ready>,
-    /// Its worker has ended.
+    /// The worker has stopped.
     gone: AtomicBool,
 }
 
-/// The workers of a port.
+/// The routing state that a port's workers share.
 #[derive(Debug)]
 struct Port {
-    /// Turns an id into a worker. Ids without it say nothing, so nobody can tell from two of them that a
-    /// client has moved.
+    /// Keys the hash from connection id to worker. Without the key, an observer cannot link a client's ids
+    /// across a migration.
     key: RandomState,
     inboxes: Box<[Inbox]>,
     handed: AtomicU64,
     lost: AtomicU64,
 }
 
-/// Datagrams that came to another worker's socket than their client's, since the port was bound.
+/// Counts the datagrams that arrived at another worker than their connection's, since the port was bound.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct HandedCounts {
-    /// Handed over.
+    /// Forwarded to the owning worker.
     pub handed: u64,
-    /// Dropped, because too many waited for their worker.
+    /// Dropped because the owner's inbox was full.
     pub lost: u64,
 }
 
-/// A worker's seat at its port.
+/// One worker's handle to its port's routing state.
 #[derive(Debug, Clone)]
 pub(crate) struct Seat {
     port: Arc<Port>,
@@ -73,7 +73,7 @@ pub(crate) struct Seat {
 }
 
 impl Seat {
-    /// The seats of a port's workers.
+    /// Creates a port's routing state, and one handle per worker.
     pub fn all(workers: usize) -> impl Iterator<Item = Self> {
         let port = Arc::new(Port {
             key: RandomState::new(),
@@ -87,7 +87,7 @@ impl Seat {
         })
     }
 
-    /// How whoever has something for this worker tells it.
+    /// This worker's ready queue.
     pub(super) fn ready(&self) -> Arc<Ready> {
         self.port
             .inboxes
@@ -99,26 +99,26 @@ impl Seat {
         self.workers() == 1
     }
 
-    /// The worker that made an id.
+    /// The worker that generated a connection id.
     fn owner(&self, id: &[u8]) -> usize {
         let workers = self.port.inboxes.len() as u64;
         usize::try_from(self.port.key.hash_one(id) % workers).unwrap_or(self.me)
     }
 
-    /// Whose a datagram is; `None` if it is this worker's, or nobody's in particular.
+    /// The worker to forward a datagram to; `None` if this worker handles it.
     pub(super) fn other(&self, datagram: &[u8]) -> Option<usize> {
         let (first, rest) = datagram.split_first()?;
         if self.is_alone() || first & LONG_HEADER != 0 {
             return None;
         }
         let owner = self.owner(rest.get(..CID_BYTES)?);
-        // Anybody can tell the clients of one that is gone that it is.
+        // Any worker can send the stateless resets of one that has stopped.
         let gone = |inbox: &Inbox| inbox.gone.load(Ordering::Relaxed);
         let there = owner != self.me && !self.port.inboxes.get(owner).is_none_or(gone);
         there.then_some(owner)
     }
 
-    /// Hands a datagram to its worker; `false` if that has too many already.
+    /// Forwards a datagram to `worker`; `false` if it is dropped.
     pub(super) fn hand(&self, worker: usize, meta: RecvMeta, datagram: &[u8]) -> bool {
         let Some(inbox) = self.port.inboxes.get(worker) else {
             return false;
@@ -139,7 +139,7 @@ impl Seat {
         true
     }
 
-    /// This worker has ended; what was handed to it is lost.
+    /// Marks this worker as stopped, and discards its inbox.
     pub(super) fn leave(&self) {
         if let Some(inbox) = self.port.inboxes.get(self.me) {
             inbox.gone.store(true, Ordering::Relaxed);
@@ -147,18 +147,18 @@ impl Seat {
         }
     }
 
-    /// How many workers the port has.
+    /// The number of workers of the port.
     pub fn workers(&self) -> usize {
         self.port.inboxes.len()
     }
 
-    /// Takes what was handed to this worker.
+    /// Takes the datagrams forwarded to this worker.
     pub(super) fn take(&self) -> VecDeque<Handed> {
         let inbox = self.port.inboxes.get(self.me);
         inbox.map_or_else(VecDeque::new, |inbox| std::mem::take(&mut *inbox.handed.lock()))
     }
 
-    /// What was handed over at the port.
+    /// The forwarding counters of the whole port.
     pub fn counts(&self) -> HandedCounts {
         HandedCounts {
             handed: self.port.handed.load(Ordering::Relaxed),
@@ -166,7 +166,7 @@ impl Seat {
         }
     }
 
-    /// Makes ids that are this worker's.
+    /// A generator of connection ids that map to this worker.
     pub fn ids(&self) -> Box<dyn ConnectionIdGenerator> {
         Box::new(Ids(self.clone()))
     }
@@ -176,7 +176,7 @@ struct Ids(Seat);
 
 impl ConnectionIdGenerator for Ids {
     fn generate_cid(&mut self) -> ConnectionId {
-        // As many tries as there are workers, on average.
+        // Rejection sampling: on average one try per worker.
         loop {
             let id = random_id();
             if self.0.owner(&id) == self.0.me {

@@ -4,17 +4,17 @@
 //! Deadlines more than one revolution away stay in their slot and are checked once per revolution. The wheel
 //! works on ticks and keys, with no access to a clock or to connections.
 
-/// Slots: one turn takes four seconds, longer than probes and delays of acks; what lasts longer is an
-/// idle time, of which a turn looks at a quarter of a thousandth a millisecond.
+/// One revolution takes four seconds, longer than typical probe timeouts and ACK delays. Longer timers are
+/// mostly idle timeouts, of which each tick scans only 1/4,096.
 const SLOTS: usize = 4_096;
-/// Slots of one word of the map of slots in use.
+/// Slots per word of the occupancy bitmap.
 const WORD: usize = 64;
-/// No entry.
+/// The null link.
 const NONE: u32 = u32::MAX;
 
 #[derive(Debug, Clone, Copy)]
 struct Node {
-    /// The tick it is due at.
+    /// The deadline, in ticks.
     at: u64,
     next: u32,
     previous: u32,
@@ -28,14 +28,14 @@ const UNSET: Node = Node {
     set: false,
 };
 
-/// A wheel of timers, one for each small key.
+/// A timer wheel with one timer per key. Keys index a vector, so they must be small.
 #[derive(Debug)]
 pub(super) struct Timers {
     heads: Box<[u32]>,
-    /// One bit for each slot that is not empty.
+    /// The occupancy bitmap: one bit per non-empty slot.
     used: [u64; SLOTS / WORD],
     nodes: Vec<Node>,
-    /// Every tick before it was looked at.
+    /// The first tick that has not been processed.
     now: u64,
 }
 
@@ -49,7 +49,7 @@ impl Timers {
         }
     }
 
-    /// Sets a key's only timer, or takes it away. One that is due already comes with the next tick.
+    /// Sets or cancels a key's timer. A deadline in the past fires at the next tick.
     pub fn set(&mut self, key: usize, at: Option<u64>) {
         if key >= self.nodes.len() {
             if at.is_none() {
@@ -101,12 +101,12 @@ impl Timers {
         }
     }
 
-    /// Takes away every timer due at `now` or before, and appends the keys to `due`.
+    /// Removes every timer due at or before `now`, and appends its key to `due`.
     pub fn expire(&mut self, now: u64, due: &mut Vec<usize>) {
         if now < self.now {
             return;
         }
-        // After a long sleep each slot is looked at once.
+        // After a long sleep, scan each slot only once.
         let ticks = (now - self.now + 1).min(SLOTS as u64);
         let first = now + 1 - ticks;
         for tick in first..=now {
@@ -130,12 +130,12 @@ impl Timers {
         }
     }
 
-    /// The next tick at which [`Self::expire`] has something to look at; `None` without timers. It may
-    /// find that what it looks at is due a turn later.
+    /// The next tick whose slot is occupied; `None` without timers. The timers in that slot may be due
+    /// only in a later revolution.
     pub fn next(&self) -> Option<u64> {
         let from = slot_of(self.now);
         let words = SLOTS / WORD;
-        // The first word twice: its slots before `from` come last.
+        // The first word is visited twice: its slots before `from` come last.
         for step in 0..=words {
             let word = (from / WORD + step) % words;
             let mut bits = self.used[word];

@@ -4,7 +4,7 @@ use std::task::{Context, Waker};
 
 use quinn_proto::{Dir, StreamId};
 
-/// Something that can be waited for.
+/// An event that a task can wait for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Wait {
     Connected,
@@ -17,12 +17,12 @@ pub(super) enum Wait {
     Datagram,
 }
 
-/// Everybody who waits: a handful on a connection, so a list is smaller and faster than a map.
+/// A connection has only a handful of waiting tasks, so a list is smaller and faster than a map.
 #[derive(Debug, Default)]
 pub(super) struct Waits(Vec<(Wait, Waker)>);
 
 impl Waits {
-    /// Wakes whoever polls when it has happened; asking again before that changes nothing.
+    /// Registers the task's waker for `wait`, unless it is registered already.
     pub fn add(&mut self, wait: Wait, context: &Context<'_>) {
         let known = |(other, waker): &(Wait, Waker)| *other == wait && waker.will_wake(context.waker());
         if !self.0.iter().any(known) {
@@ -32,21 +32,21 @@ impl Waits {
         }
     }
 
-    /// It has happened.
+    /// Wakes and removes the wakers registered for `wait`.
     pub fn wake(&mut self, wait: Wait) {
         for (_, waker) in self.0.extract_if(.., |(other, _)| *other == wait) {
             waker.wake();
         }
     }
 
-    /// Nothing will happen any more.
+    /// Wakes and removes all wakers, when the connection ends.
     pub fn wake_all(&mut self) {
         for (_, waker) in std::mem::take(&mut self.0) {
             waker.wake();
         }
     }
 
-    /// Nobody waits for this any more.
+    /// Removes the wakers registered for `wait` without waking them.
     pub fn forget(&mut self, wait: Wait) {
         self.0.retain(|(other, _)| *other != wait);
     }

@@ -1,4 +1,4 @@
-//! What a server sends to an address nobody has proved: three times what came from it, and no more.
+//! The anti-amplification limit: a server sends an unvalidated address at most three times the bytes received from it.
 
 use std::time::{Duration, Instant};
 
@@ -10,10 +10,10 @@ use crate::hostile::{
 };
 use crate::support::Server;
 
-/// Long enough that what was lost is sent again, twice.
+/// The handshake timeout: long enough for two retransmissions.
 const HANDSHAKE: Duration = Duration::from_secs(4);
 
-/// A short header with a connection id that no connection has.
+/// A short-header packet with an unknown connection id.
 fn stray(bytes: usize, id: u8) -> Vec<u8> {
     let mut packet = vec![id; bytes];
     if let Some(first) = packet.first_mut() {
@@ -32,7 +32,7 @@ async fn a_client_that_never_answers_is_sent_three_times_what_it_sent_at_most() 
     let sends: Vec<Vec<Vec<u8>>> = vec![
         vec![plain.clone()],
         vec![twice.clone(), twice.clone(), twice.clone()],
-        // Two first packets in one datagram, and one with bytes after it that are no packet.
+        // Two Initial packets in one datagram, and one followed by garbage.
         vec![[&coalesced[..], &coalesced[..]].concat()],
         vec![[&junk[..], &[0xff; 300]].concat()],
         vec![short[..FIRST_PACKET_BYTES - 1].to_vec()],
@@ -47,7 +47,7 @@ async fn a_client_that_never_answers_is_sent_three_times_what_it_sent_at_most() 
         attackers.push(attacker);
     }
     server.serves_an_honest_client().await;
-    // All attempts are given up: nothing more comes.
+    // Once all handshakes have timed out, the server sends nothing more.
     server.idle().await;
     for attacker in &mut attackers {
         attacker.drain();
@@ -123,7 +123,7 @@ async fn a_reset_is_smaller_than_the_packet_it_answers() {
             assert!(reset.len() < bytes, "{} bytes for {bytes}", reset.len());
             answered += 1;
         }
-        // Above the interval between two resets, or most would not be answered.
+        // Wait out the rate limit of resets, or most packets would get none.
         let next = tokio::time::Instant::now() + RESET_INTERVAL;
         tokio::time::timeout_at(next, std::future::pending::<()>())
             .await

@@ -41,7 +41,7 @@ fn v2_client(padding: u16) -> Vec<u8> {
     v2(0x21, 0x11, &[&addresses[..], &tlv].concat())
 }
 
-/// What the edge made of a connection.
+/// The edge's outcome for a connection.
 #[derive(Debug, PartialEq)]
 enum Outcome {
     Session(SocketAddr),

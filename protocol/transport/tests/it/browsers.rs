@@ -1,4 +1,4 @@
-//! Browsers: WebTransport as they speak it, byte by byte, and WebSocket.
+//! Browser clients: WebTransport at the byte level, and WebSocket.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ use crate::support::{PATIENCE, Pair, local};
 
 const PAGE: &str = "https://chat.example";
 
-/// A browser with a session.
+/// A simulated browser with a WebTransport session.
 struct Browser {
     connection: quinn::Connection,
     connect: (quinn::SendStream, quinn::RecvStream),
@@ -31,7 +31,7 @@ struct Browser {
 }
 
 impl Browser {
-    /// Connects as a page of an origin, as browsers do: it asks for a session only once it has the settings of the edge.
+    /// Connects as a page of `origin`. Like a browser, it requests the session only after receiving the edge's settings.
     async fn connect(pair: &Pair, origin: &str) -> Self {
         let config = pair.stranger(b"h3");
         let endpoint = quinn::Endpoint::client(local()).unwrap();
@@ -51,7 +51,7 @@ impl Browser {
             .with_header("origin".parse().unwrap(), origin.parse().unwrap())
             .encode(&mut bytes)
             .unwrap();
-        // In two pieces: nothing says that it comes whole.
+        // In two writes: the request may arrive fragmented.
         send.write_all(&bytes[..10]).await.unwrap();
         send.write_all(&bytes[10..]).await.unwrap();
         let mut answer = BytesMut::new();
@@ -65,7 +65,7 @@ impl Browser {
         }
     }
 
-    /// How the edge has closed the session.
+    /// The code and reason of the edge's close capsule.
     async fn closed(mut self) -> (u32, String) {
         let bytes = self.connect.1.read_to_end(4_096).await.unwrap();
         let mut rest = &bytes[..];
@@ -78,7 +78,7 @@ impl Browser {
     }
 }
 
-/// A server that lets pages of one origin in.
+/// A server that allows only the origin [`PAGE`].
 fn pair() -> Pair {
     let pair = Pair::new();
     pair.server.origins().set(&[PAGE.to_owned()]);
@@ -111,7 +111,7 @@ async fn a_page_speaks_the_protocol_on_the_streams_of_its_session() {
     recv.read_exact(&mut answer).await.unwrap();
     assert_eq!(answer, frame::encode(9, b"and you")[..]);
 
-    // A lane and a datagram of the edge name the session first.
+    // The edge's lanes and datagrams are prefixed with the session id.
     let mut lane = link.open_uni().await.unwrap();
     lane.write_all_chunks(&mut [Bytes::from_static(b"\x01live")])
         .await
@@ -164,7 +164,7 @@ async fn a_browser_that_leaves_says_why() {
     assert_eq!(closed, LinkClosed::Peer { code: 7, reason });
 }
 
-/// A port for WebSockets, and who may come.
+/// A WebSocket port, and the endpoint that does its admission control.
 struct Sockets {
     port: WebSocketPort,
     pair: Pair,
@@ -182,7 +182,7 @@ impl Sockets {
         Self { port, pair }
     }
 
-    /// Takes the next client in.
+    /// Accepts the next client and completes its handshake.
     async fn take(&self, listener: &WebSocketListener) -> Result<Arc<dyn Link>, HandshakeError> {
         let handshake = listener.accept().await.unwrap();
         let server = &self.pair.server;
@@ -190,7 +190,7 @@ impl Sockets {
         handshake.finish(server.origins(), admitted).await
     }
 
-    /// A page of an origin that connects, and what the edge has of it.
+    /// Connects as a page of `origin`; returns the client's socket and the edge's result.
     async fn open(&self, origin: &str) -> (Socket, Result<Arc<dyn Link>, HandshakeError>) {
         let addr = self.port.local_addr().unwrap();
         let mut request = format!("ws://{addr}/").into_client_request().unwrap();
@@ -211,7 +211,7 @@ impl Sockets {
     }
 }
 
-/// The next thing that a client hears.
+/// The client's next message.
 async fn heard(socket: &mut Socket) -> Message {
     timeout(PATIENCE, socket.next()).await.unwrap().unwrap().unwrap()
 }
@@ -242,7 +242,7 @@ async fn a_message_of_a_web_socket_is_a_frame() {
             .unwrap();
         assert_eq!(heard(&mut socket).await, message);
     }
-    // Its kind is for streams: what comes is the frame alone.
+    // The lane's kind byte is not sent: the client receives only the frame.
     let mut lane = link.open_uni().await.unwrap();
     let deliver = frame::encode(15, b"news");
     let mut chunks = [Bytes::from_static(&[1]), deliver.slice(..3), deliver.slice(3..)];

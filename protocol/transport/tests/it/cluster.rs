@@ -1,4 +1,4 @@
-//! Who may connect to whom between nodes, and what lanes carry.
+//! Authentication between nodes, and lanes.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -69,7 +69,7 @@ async fn a_node_of_another_ca_is_refused_by_either_side() {
         "{accepted:?}"
     );
 
-    // Trusts the right CA, but shows a certificate of the other: only the acceptor can notice.
+    // Trusts the right CA, but presents a certificate from the other: only the acceptor can detect that.
     let files = DevCa::open(theirs.path()).unwrap().node(CORE_1, "dev").unwrap();
     let trusted = DevCa::open(ours.path()).unwrap().ca_file();
     let tls = ClusterTls::load(&trusted, &files.cert, &files.key, "dev").unwrap();
@@ -117,7 +117,7 @@ async fn a_node_of_another_cluster_is_refused_by_either_side() {
         "{connected:?}"
     );
 
-    // A foreign program with the other cluster's certificate does not look at names.
+    // A raw client with the other cluster's certificate requests the server's real name, so only the acceptor can refuse.
     let config = raw_client(&stranger_folder, Some("core-1"));
     let raw = quinn::Endpoint::client(local()).unwrap();
     let connecting = raw
@@ -226,7 +226,7 @@ fn peers_of_a_node_that_was_killed_and_came_back_hear_of_it_at_once() {
     let one = ours.block_on(async { node(folder.path(), CORE_1, "dev") });
     let connection = ours.block_on(one.connect(addr, CORE_2)).unwrap();
     let killed = ours.block_on(accepting).unwrap();
-    // Nothing of the node runs any more when its handles go: it says no farewell.
+    // Stop the runtime before dropping the handles, so that no close is sent, as in a crash.
     theirs.shutdown_timeout(PATIENCE);
     drop(killed);
 
@@ -240,7 +240,7 @@ fn peers_of_a_node_that_was_killed_and_came_back_hear_of_it_at_once() {
     throng_tools::assert_timed("the notice of the restart", started.elapsed(), bound);
 }
 
-/// What a foreign program would use: quinn and rustls directly.
+/// A client built directly on quinn and rustls, without this crate's checks.
 fn raw_client(folder: &std::path::Path, identity: Option<&str>) -> quinn::ClientConfig {
     let mut roots = rustls::RootCertStore::empty();
     roots

@@ -1,4 +1,4 @@
-//! Floods of handshakes, and honest clients that are served all the same.
+//! Handshake floods, during which honest clients must still be served.
 
 use std::time::{Duration, Instant};
 
@@ -11,11 +11,10 @@ use tokio::time::timeout;
 use crate::hostile::{FIRST_PACKET_BYTES, Raw, Relay, first_packets, is_retry};
 use crate::support::{PATIENCE, Server};
 
-/// No attempt of an attacker ends by itself while a test runs.
+/// The handshake timeout: long enough that no attacker's attempt expires during a test.
 const HANDSHAKE: Duration = Duration::from_secs(60);
 
-/// What passes to a client whose handshake never ends: Retries and refusals, and no part of a
-/// handshake, which a server pads.
+/// A relay filter that stalls a handshake: it passes Retries and refusals, but drops the server's padded handshake packets.
 fn stalls(packet: &[u8]) -> bool {
     packet.len() < FIRST_PACKET_BYTES / 2
 }
@@ -42,7 +41,7 @@ async fn a_flood_from_many_networks_leaves_little_open_and_honest_clients_get_th
     let counts = server.endpoint.handshakes();
     assert_eq!((counts.open, counts.refused), (8, 0), "{counts:?}");
     assert!(counts.retried >= 92, "{counts:?}");
-    // The five honest ones may not be quite gone yet.
+    // The five honest connections may still be draining.
     assert!(server.endpoint.open_connections() <= 8 + 5);
 }
 
@@ -147,7 +146,7 @@ async fn a_network_that_connects_and_leaves_for_ever_is_refused_above_its_rate()
             Err(other) => panic!("{other}"),
         }
     }
-    // Counted apart with a proof of the address and without.
+    // Validated and unvalidated addresses have separate buckets.
     let at_most = 2 * (u64::from(rate.burst) + begun.elapsed().as_secs() * u64::from(rate.per_second) + 1);
     assert!(taken <= at_most, "{taken} taken, {at_most} allowed");
     server.serves_an_honest_client().await;
@@ -200,7 +199,7 @@ async fn a_retry_is_good_after_the_certificate_was_renewed() {
 
 #[tokio::test]
 async fn a_handshake_that_stalls_is_given_up_in_time() {
-    // The honest client has the same time, also on a busy machine.
+    // The timeout also applies to the honest client, so it must suffice on a busy machine.
     let server = Server::start(Limits::default(), Duration::from_secs(5));
     let relay = Relay::at([127, 0, 66, 1], server.addr).await;
     let client = ClientEndpoint::new(&server.trust).unwrap();

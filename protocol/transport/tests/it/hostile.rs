@@ -1,7 +1,6 @@
-//! Clients that do not keep the rules, over raw UDP sockets of this machine.
+//! Misbehaving clients on raw local UDP sockets.
 //!
-//! All of 127.0.0.0/8 is this machine, so that attackers and honest clients can live in networks of
-//! their own.
+//! All of 127.0.0.0/8 is loopback on Linux, so attackers and honest clients can use different /24 networks.
 
 use std::net::{Ipv4Addr, SocketAddr};
 
@@ -11,18 +10,18 @@ use tokio::time::timeout;
 
 use crate::support::PATIENCE;
 
-/// Above every packet on the loopback.
+/// Larger than any UDP datagram.
 const PACKET_BYTES_MAX: usize = 65_536;
-/// The smallest datagram that a first packet may come in.
+/// The minimum size of a datagram with an Initial packet.
 pub const FIRST_PACKET_BYTES: usize = 1_200;
 
-/// A raw socket at an address of this machine that counts what goes over it.
+/// A local UDP socket that counts its traffic.
 #[derive(Debug)]
 pub struct Raw {
     pub socket: UdpSocket,
     pub sent: usize,
     pub received: usize,
-    /// The sizes of what came.
+    /// The sizes of the received datagrams.
     pub answers: Vec<usize>,
 }
 
@@ -52,7 +51,7 @@ impl Raw {
         buffer
     }
 
-    /// Takes what lies in the socket, and waits for nothing.
+    /// Counts and discards the datagrams already received, without waiting.
     pub fn drain(&mut self) {
         let mut buffer = vec![0; PACKET_BYTES_MAX];
         while let Ok(length) = self.socket.try_recv(&mut buffer) {
@@ -65,13 +64,13 @@ impl Raw {
         self.answers.push(length);
     }
 
-    /// Bytes that came for each byte sent.
+    /// The ratio of bytes received to bytes sent.
     pub fn amplification(&self) -> f64 {
         self.received as f64 / self.sent as f64
     }
 
-    /// Waits until the server has dealt with everything sent so far to its socket, by asking for the
-    /// versions it speaks: it answers packets in their order. Returns what came before the answer.
+    /// Waits until the server has processed everything sent so far, by triggering a version negotiation: the
+    /// server answers packets in order. Returns the datagrams that preceded that response.
     pub async fn settle(&mut self) -> Vec<Vec<u8>> {
         self.send(&unknown_version(FIRST_PACKET_BYTES)).await;
         let mut before = Vec::new();
@@ -85,7 +84,7 @@ impl Raw {
     }
 }
 
-/// A datagram in a version of QUIC that nobody speaks.
+/// A datagram with an unsupported QUIC version.
 pub fn unknown_version(bytes: usize) -> Vec<u8> {
     let mut packet = vec![0; bytes];
     packet[..7].copy_from_slice(&[0xc0, 0xba, 0xba, 0xba, 0xba, 8, 0]);
@@ -100,7 +99,7 @@ pub fn is_retry(packet: &[u8]) -> bool {
     packet.len() > 5 && packet[0] & 0xf0 == 0xf0 && packet[1..5] == [0, 0, 0, 1]
 }
 
-/// The first packets of `count` real clients, caught on their way.
+/// Captures the first datagram of `count` real connection attempts.
 pub async fn first_packets(trust: &Trust, count: usize) -> Vec<Vec<u8>> {
     let client = ClientEndpoint::new(trust).unwrap();
     let mut packets = Vec::new();
@@ -117,8 +116,8 @@ pub async fn first_packets(trust: &Trust, count: usize) -> Vec<Vec<u8>> {
     packets
 }
 
-/// Carries packets between one client and a server, from an address of its own. What the server
-/// sends comes through only if `passes` says so.
+/// Relays packets between one client and a server from a chosen source address. The server's packets are
+/// forwarded only if `passes` returns true.
 pub struct Relay {
     pub addr: SocketAddr,
     front: UdpSocket,

@@ -17,7 +17,7 @@ use tokio::time::timeout;
 
 use crate::support::{PATIENCE, Pair, local};
 
-/// Sends every frame of the peer's streams back.
+/// Echoes every frame on the peer's streams.
 async fn echo(link: Arc<dyn Link>) {
     while let Ok((send, recv)) = link.accept_bi().await {
         tokio::spawn(async move {
@@ -167,7 +167,7 @@ async fn an_oversized_frame_and_a_cut_one_have_their_codes() {
     for pair in Pair::both() {
         let (client, server) = pair.link().await;
         let (mut writer, _) = open(&client).await;
-        // The length 2^20 of a frame of type 1.
+        // The header of a frame of type 1 and length 2^20.
         writer
             .write_one(Bytes::from_static(&[0x80, 0x80, 0x40, 1]))
             .await
@@ -225,7 +225,7 @@ async fn a_slow_reader_holds_up_its_own_stream_only_and_within_the_windows() {
             }
             received
         };
-        // The same slice again: it holds what was not taken.
+        // The same slice again: it holds the unwritten remainder.
         let write = async {
             lane.write_all_chunks(&mut chunks).await.unwrap();
             lane.finish();
@@ -260,7 +260,7 @@ async fn a_reader_cancelled_inside_a_frame_loses_nothing() {
 #[tokio::test]
 async fn a_silent_handshake_does_not_stand_before_another_and_times_out() {
     for pair in Pair::both() {
-        // Passes on one packet of a handshake and no more.
+        // Forwards only the first packet of a handshake.
         let relay = tokio::net::UdpSocket::bind(local()).await.unwrap();
         let lone = ClientEndpoint::new(&trust(&pair)).unwrap();
         let at = relay.local_addr().unwrap();

@@ -1,4 +1,4 @@
-//! For which names a client takes a server's certificate.
+//! The names for which a client accepts a server's certificate.
 
 use throng_transport::cluster::node_name;
 use throng_transport::dev_ca::{DevCa, LeafFiles};
@@ -8,7 +8,7 @@ use tokio::time::timeout;
 
 use crate::support::{CORE_1, PATIENCE, local};
 
-/// A server that takes clients until it is dropped.
+/// A server with a given certificate, and a client that trusts the given CA.
 struct Named {
     server: ServerEndpoint,
     client: ClientEndpoint,
@@ -23,7 +23,7 @@ impl Named {
         }
     }
 
-    /// Whether the certificate is taken: for a host, and then for a name alone.
+    /// Whether the client accepts the certificate with `name` as the host, and with `name` as the configured server name.
     async fn takes(&self, name: &str) -> (bool, bool) {
         let addr = self.server.local_addr().unwrap();
         let taken = async {
@@ -32,7 +32,7 @@ impl Named {
         };
         let serving = async {
             loop {
-                // One that does not like the certificate ends its handshake.
+                // A client that rejects the certificate fails the handshake.
                 let _ = self.server.accept().await.unwrap().finish(PATIENCE).await;
             }
         };
@@ -58,7 +58,7 @@ fn is_taken(connected: Result<std::sync::Arc<dyn throng_transport::Link>, Connec
 async fn a_certificate_is_for_the_host_or_for_localhost_where_nobody_has_said_a_name() {
     let folder = tempfile::tempdir().unwrap();
     let ca = DevCa::open(folder.path()).unwrap();
-    // For one name, and not for localhost.
+    // Valid for one name, and not for localhost.
     let name = node_name(CORE_1, "dev");
     let named = Named::new(&ca.node(CORE_1, "dev").unwrap());
     assert_eq!(named.takes(&name).await, (true, true));
@@ -68,7 +68,7 @@ async fn a_certificate_is_for_the_host_or_for_localhost_where_nobody_has_said_a_
     assert_eq!(local.takes("localhost").await, (true, true));
     assert_eq!(local.takes("edge.example").await, (true, false));
     assert_eq!(local.takes("203.0.113.5").await, (true, false));
-    // No certificate has such a host, and development certificates do for any.
+    // No certificate can name this host, so only `localhost` is checked.
     let addr = local.server.local_addr().unwrap();
     let accept = async { local.server.accept().await.unwrap().finish(PATIENCE).await };
     let (connected, _link) = tokio::join!(local.client.connect_to_host(addr, "fe80::1%eth0"), accept);

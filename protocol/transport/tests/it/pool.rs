@@ -1,4 +1,4 @@
-//! Connections kept for callers.
+//! The connection pool.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -13,12 +13,12 @@ use tokio::time::{Instant, pause, resume};
 
 use crate::support::{CORE_1, CORE_2, PATIENCE, local, node, node_tls};
 
-/// Answers every request with the lane's kind; returns how many connections came.
+/// Answers every request with the lane's kind; returns the number of accepted connections.
 fn serve(two: Arc<ClusterEndpoint>) -> JoinHandle<usize> {
     tokio::spawn(async move {
         let mut connections = 0;
         while let Some(handshake) = two.accept().await {
-            // Whoever dials gives up further attempts when one has got through.
+            // The dialler abandons its other attempts once one succeeds.
             let Ok(connection) = handshake.finish(PATIENCE).await else {
                 continue;
             };
@@ -93,7 +93,7 @@ async fn the_way_to_a_node_is_known_from_its_connections() {
     serving.abort();
 }
 
-/// Another address of a node: what comes there is passed on, and answers go back.
+/// A second address for a node: a relay that forwards datagrams in both directions.
 async fn other_address(of: SocketAddr) -> SocketAddr {
     let socket = UdpSocket::bind(local()).await.unwrap();
     let addr = socket.local_addr().unwrap();
@@ -123,7 +123,7 @@ async fn a_node_with_two_addresses_is_reached_at_both_over_one_connection() {
     let serving = serve(two.clone());
     let pool = ClusterPool::new(node(folder.path(), CORE_1, "dev"));
     let addrs = [addr, other_address(addr).await];
-    // Both are dialled at once, as after a cut.
+    // Both are dialled at once, as after a partition.
     let connections = join_all(addrs.map(|addr| pool.connection(CORE_2, addr))).await;
     for connection in connections {
         assert!(!connection.unwrap().is_closed());
@@ -139,10 +139,10 @@ async fn a_node_with_two_addresses_is_reached_at_both_over_one_connection() {
 async fn a_failure_is_remembered_for_a_short_time_only() {
     let folder = tempfile::tempdir().unwrap();
     let pool = ClusterPool::new(node(folder.path(), CORE_1, "dev"));
-    // A port that answers nothing, so that connecting takes its whole time.
+    // A port that never responds, so that connecting times out.
     let addr = throng_tools::free_addresses(1).unwrap()[0];
     let silent = std::net::UdpSocket::bind(addr).unwrap();
-    // The clock advances only while everything waits, so a stall does not outlast the memory of the failure.
+    // A paused clock advances only when all tasks are idle, so a stall cannot expire the cached failure.
     pause();
     let failed = PoolError::Connect(ClusterConnectError::Timeout { addr });
     assert_eq!(pool.rpc(CORE_2, addr, 1).await.unwrap_err(), failed);
@@ -176,7 +176,7 @@ async fn whoever_waits_for_a_node_is_told_when_the_endpoint_is_closed_and_its_po
     let folder = tempfile::tempdir().unwrap();
     let one = node(folder.path(), CORE_1, "dev");
     let here = one.local_addr().unwrap();
-    // A port that answers nothing.
+    // A port that never responds.
     let silent = std::net::UdpSocket::bind(local()).unwrap();
     let addr = silent.local_addr().unwrap();
     let pool = ClusterPool::new(one.clone());

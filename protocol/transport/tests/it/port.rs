@@ -1,4 +1,4 @@
-//! A port with several workers: clients are divided among them, and stay with theirs wherever they move.
+//! A port with several workers: clients are spread over them, and stay with their worker when they migrate.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use crate::support::{PATIENCE, local};
 
-/// A port whose workers take everybody and echo frames; who took a client is told.
+/// A port whose workers accept clients, echo their frames, and report which worker accepted each.
 struct Port {
     addr: SocketAddr,
     endpoints: Vec<Arc<ServerEndpoint>>,
@@ -49,7 +49,7 @@ impl Port {
         }
     }
 
-    /// A client on a socket of its own, and which worker took it.
+    /// Connects from a new socket; returns the client, its worker and the server's link.
     async fn client(&mut self) -> (Client, usize, Arc<dyn Link>) {
         let endpoint = ClientEndpoint::new(&self.trust).unwrap();
         let link = endpoint.connect(self.addr, "localhost").await.unwrap();
@@ -121,7 +121,7 @@ async fn clients_that_move_stay_with_their_workers() {
         of_each.iter().filter(|clients| **clients > 0).count() > 1,
         "one worker has all clients: {of_each:?}"
     );
-    // With each move a client's packets come to its worker's socket in one of four cases only.
+    // After a migration, a client's packets reach its own worker's socket with a probability of 1/4.
     for round in 0_u8..4 {
         for (client, _, server) in &mut clients {
             let moved = client.endpoint.rebind().unwrap();
@@ -150,7 +150,7 @@ async fn the_limits_are_those_of_the_port() {
         addr,
         reason: LinkClosed::Refused,
     };
-    // Whichever worker they come to.
+    // Several attempts, to reach different workers.
     for _ in 0..8 {
         let client = ClientEndpoint::new(&port.trust).unwrap();
         assert_eq!(client.connect(addr, "localhost").await.unwrap_err(), refused);
@@ -159,7 +159,7 @@ async fn the_limits_are_those_of_the_port() {
     client.link.close(0, "");
     client.endpoint.wait_idle().await;
     drop(client);
-    // The server's side of it is over a moment later.
+    // The server releases the connection slightly later.
     let again = async {
         loop {
             let client = ClientEndpoint::new(&port.trust).unwrap();
@@ -219,7 +219,7 @@ async fn a_port_that_is_served_is_refused_to_others() {
 
 #[tokio::test]
 async fn clients_of_a_process_that_is_gone_are_told_by_whoever_serves_the_port_now() {
-    // A process that is killed says nothing: its sockets are gone, and its clients go on.
+    // Simulates a killed process: its sockets close without notifying the clients.
     let killed = Runtime::new().unwrap();
     let mut port = {
         let _inside = killed.enter();
@@ -244,7 +244,7 @@ async fn clients_of_a_process_that_is_gone_are_told_by_whoever_serves_the_port_n
     let workers = served.into_workers().into_iter();
     let _endpoints: Vec<_> = workers.map(|worker| worker.listen().unwrap()).collect();
     for (client, ..) in &mut clients {
-        // Too late for one that has been told already.
+        // The write fails if the client has already received its reset.
         let _ = client.writer.write_one(frame::encode(9, b"hello")).await;
         let closed = timeout(PATIENCE, client.link.closed()).await.unwrap();
         assert_eq!(closed, LinkClosed::Lost("the peer has restarted".to_owned()));

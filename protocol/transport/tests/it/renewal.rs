@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use crate::support::{CORE_1, CORE_2, PATIENCE, Pair, local, node};
 
-/// Both ends of a new link, if the client takes the server for this name.
+/// Both ends of a new link; `None` if the client rejects the server's certificate for `name`.
 async fn meet(pair: &Pair, name: &str) -> Option<(Arc<dyn Link>, Arc<dyn Link>)> {
     let accept = async { pair.server.accept().await.unwrap().finish(PATIENCE).await };
     let meeting = async { tokio::join!(pair.client.connect(pair.addr, name), accept) };
@@ -30,7 +30,7 @@ async fn meet(pair: &Pair, name: &str) -> Option<(Arc<dyn Link>, Arc<dyn Link>)>
     }
 }
 
-/// A frame to the server and back, after which the client has also taken the ticket of its handshake.
+/// Echoes a frame. After this round trip the client has also received its session ticket.
 async fn crosses((client, server): &(Arc<dyn Link>, Arc<dyn Link>)) {
     let (send, recv) = client.open_bi().await.unwrap();
     let (mut writer, mut reader) = (FrameWriter::new(send), FrameReader::new(recv));
@@ -60,13 +60,13 @@ async fn the_next_client_sees_the_new_certificate_and_open_links_go_on() {
             .renew(&ServerTls::load(&files.cert, &files.key).unwrap());
         crosses(&open).await;
         crosses(&meet(&pair, &name).await.expect("the new certificate")).await;
-        // A ticket of the old one would spare the client a look at the new one.
+        // Resuming with an old ticket would skip the verification of the new certificate.
         assert!(meet(&pair, "localhost").await.is_none());
         crosses(&open).await;
     }
 }
 
-/// Nodes of one cluster whose certificates are of an old CA or of a new one.
+/// An old and a new CA of one cluster, and a file that contains both.
 struct Cas {
     folder: tempfile::TempDir,
     both: PathBuf,
@@ -88,14 +88,14 @@ impl Cas {
         self.folder.path().join(name)
     }
 
-    /// A node's certificate of one of the CAs, with a file of those it trusts.
+    /// Loads a node certificate from the CA `issuer`, with `trusted` as the CA file.
     fn tls(&self, peer: PeerId, issuer: &str, trusted: &Path) -> Result<ClusterTls, TlsError> {
         let files = DevCa::open(&self.of(issuer)).unwrap().node(peer, "dev").unwrap();
         ClusterTls::load_anew(trusted, &files.cert, &files.key, "dev")
     }
 }
 
-/// Both ends of a new connection, if each node takes the other's certificate.
+/// Both ends of a new connection; `None` unless each node accepts the other's certificate.
 async fn connect(
     from: &ClusterEndpoint,
     to: &ClusterEndpoint,
@@ -130,7 +130,7 @@ async fn a_cluster_moves_to_another_ca_node_by_node_and_loses_nobody() {
         assert!(connect(&two, &one, CORE_1).await.is_some(), "{peer:?} {issuer}");
         assert!(open.iter().all(|end| !end.is_closed()));
     }
-    // Whoever has only a certificate of the old CA is out, in both directions.
+    // A node that has only the old CA is refused in both directions.
     let late = node(&cas.of("old"), CORE_1, "dev");
     assert!(connect(&late, &two, CORE_2).await.is_none());
     assert!(connect(&two, &late, CORE_1).await.is_none());

@@ -1,4 +1,4 @@
-//! Calls between nodes.
+//! RPC between nodes.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -23,7 +23,7 @@ async fn a_thousand_calls_at_once_get_their_own_answers_out_of_order() {
     let nodes = Nodes::new().await;
     let ((writer, reader), (answers, requests)) = nodes.lane().await;
     let client = RpcClient::new(writer, reader);
-    // Each call but the last waits until the one after it was answered: the order is reversed.
+    // Each handler but the last waits for its successor, so they finish in reverse order.
     let gates: Arc<Vec<Notify>> = Arc::new((0..=1_000).map(|_| Notify::new()).collect());
     gates[1_000].notify_one();
     let finished = Arc::new(parking_lot::Mutex::new(Vec::new()));
@@ -123,7 +123,7 @@ async fn a_call_that_times_out_or_is_dropped_leaves_the_lane_usable() {
             .await
             .is_err()
     );
-    // Their answers come now, and find nobody.
+    // The late responses find no waiting caller.
     gate.add_permits(2);
     assert_eq!(client.call(number(1), PATIENCE).await, Ok(number(7)));
     serving.abort();

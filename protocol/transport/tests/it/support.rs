@@ -44,7 +44,7 @@ impl Pair {
         Self::bound(ServerEndpoint::bind)
     }
 
-    /// One with the worker that edges have, and one with quinn's endpoint, which says what is right.
+    /// One pair with an edge's worker, and one with quinn's endpoint as the reference.
     pub fn both() -> [Self; 2] {
         [Self::new(), Self::bound(ServerEndpoint::bind_quinn)]
     }
@@ -64,7 +64,7 @@ impl Pair {
         }
     }
 
-    /// A client of quinn's that trusts the server, and offers one protocol.
+    /// A plain quinn client configuration that trusts the server and offers one ALPN protocol.
     pub fn stranger(&self, protocol: &[u8]) -> quinn::ClientConfig {
         let mut roots = rustls::RootCertStore::empty();
         let ca = CertificateDer::from_pem_file(self.folder.path().join("ca.pem")).unwrap();
@@ -134,7 +134,7 @@ impl Server {
         }
     }
 
-    /// A client that keeps the rules connects, is answered, and leaves.
+    /// Checks that a well-behaved client can connect, get an echo and close.
     pub async fn serves_an_honest_client(&self) {
         let client = ClientEndpoint::new(&self.trust).unwrap();
         let link = client.connect(self.addr, "localhost").await.unwrap();
@@ -155,7 +155,7 @@ impl Server {
             .unwrap()
     }
 
-    /// Waits until the server has nothing more to send to anybody.
+    /// Waits until all of the server's connections have drained.
     pub async fn idle(&self) {
         timeout(PATIENCE, self.endpoint.wait_idle()).await.unwrap();
     }
@@ -209,7 +209,7 @@ impl Nodes {
         }
     }
 
-    /// A lane of kind 7: the ends of one and of two.
+    /// Opens a lane of kind 7; returns the opener's halves and the acceptor's.
     pub async fn lane(&self) -> ((LaneWriter, LaneReader), (LaneWriter, LaneReader)) {
         let (opened, accepted) = tokio::join!(self.from_one.open_lane(7), self.at_two.accept_lane());
         let (kind, writer, reader) = accepted.unwrap();

@@ -1,4 +1,4 @@
-//! What a port for HTTPS agrees on with its clients.
+//! ALPN negotiation on an HTTPS port.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use tokio_rustls::TlsConnector;
 
 use crate::support::PATIENCE;
 
-/// What a client hears that offers some protocols: the one that is agreed on, or the alert.
+/// Offers `protocols`; returns the negotiated protocol or the TLS error.
 async fn offered(port: &TcpPort, ca: &DevCa, protocols: &[&str]) -> Result<Option<Vec<u8>>, rustls::Error> {
     let mut roots = RootCertStore::empty();
     roots

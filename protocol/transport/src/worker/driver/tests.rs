@@ -1,4 +1,4 @@
-//! A driver whose time is the test's.
+//! Tests that step a driver manually, with explicit times.
 
 use std::net::SocketAddr;
 use std::task::Waker;
@@ -12,7 +12,7 @@ use crate::server::ServerTls;
 use crate::worker::Seat;
 use crate::{Limits, socket};
 
-/// A worker that nobody drives but the test, and clients that knock at it.
+/// A worker that only the test drives, and a client endpoint that connects to it.
 struct Stage {
     driver: Driver,
     shared: Arc<Shared>,
@@ -43,9 +43,9 @@ impl Stage {
         }
     }
 
-    /// The first datagram of a new client comes.
+    /// Delivers a new client's first datagram and accepts the connection.
     fn knock(&mut self, now: Instant) -> Arc<Connection> {
-        // Nobody is there, and nobody has to be.
+        // Nothing is sent, so no socket needs this address.
         let addr = SocketAddr::from(([127, 0, 0, 1], 9));
         let connecting = self.client.connect(now, self.config.clone(), addr, "localhost");
         let (_, mut client) = connecting.unwrap();
@@ -63,13 +63,13 @@ impl Stage {
         self.shared.accept(incoming, bytes).unwrap()
     }
 
-    /// Connections have their turns; returns the tick of the next timer.
+    /// Expires timers and drives all ready connections; returns the tick of the next timer.
     fn turn(&mut self, now: Instant) -> Option<u64> {
         let context = Context::from_waker(Waker::noop());
         let mut core = self.shared.core.lock();
         self.driver.expire(&core, now);
         while self.driver.turn(&context, &mut core, now).unwrap() {}
-        // There is nobody to send it to.
+        // Discard the outgoing datagrams.
         self.driver.batch.take();
         self.driver.timers.next()
     }
@@ -82,7 +82,7 @@ async fn whoever_still_uses_a_connection_that_is_gone_leaves_the_timer_of_the_ne
     assert!(stage.turn(begun).is_some());
     gone.close(begun, 0, bytes::Bytes::new());
     stage.turn(begun);
-    // It stays for the peer's last packets, three probe timeouts.
+    // A closed connection drains for three probe timeouts.
     let later = begun + Duration::from_secs(60);
     assert_eq!(stage.turn(later), None);
     assert_eq!(stage.shared.core.lock().open, 0);
