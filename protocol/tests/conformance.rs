@@ -1,5 +1,5 @@
-//! SPEC.md against the code: its tables, its vectors, and its rules for both sides, through the
-//! public API alone, as a stranger's implementation would be held to them.
+//! Checks the code against SPEC.md: its tables, its vectors, and its rules for both sides. Only the
+//! public API is used, as for a third-party implementation.
 
 mod capabilities;
 mod channels;

@@ -1,4 +1,4 @@
-//! The vectors about which channels there are.
+//! The vectors of a group's channel directory: `ReadChannels` and `Channels`.
 
 use serde_json::{Value as Json, json};
 use throng_protocol::ids::{ChannelId, ChannelNumber};
@@ -47,7 +47,6 @@ pub fn samples() -> Vec<Sample> {
     ]
 }
 
-/// The fields of a message about which channels there are.
 pub fn fields(message: &Message) -> Option<Json> {
     let name = |channel: &Option<ChannelId>| channel.as_ref().map_or("", ChannelId::as_str).to_owned();
     Some(match message {

@@ -1,4 +1,4 @@
-//! The rules of SPEC.md for a client, about requests, errors and keeping a connection.
+//! The client rules of SPEC.md for requests, errors and keep-alive.
 
 use throng_protocol::code::{Class, Code};
 use throng_protocol::frame::Frame;
@@ -10,7 +10,7 @@ use super::raw::{Value, framed};
 use super::samples::group;
 use super::support::{Client, Outcome, error, read, request_of, welcome};
 
-/// One of several groups: what is asked about one goes out in the order of the calls.
+/// A distinct group for each number. Requests about the same group would be serialized.
 fn group_number(number: u32) -> GroupId {
     GroupId::new(&format!("group-{number}")).expect("a name")
 }
@@ -91,7 +91,7 @@ fn a_client_sends_no_more_at_once_than_welcome_allows() {
     assert_eq!(client.said().len(), 1);
 }
 
-/// What a client does with a code it does not know: whether it asks again, and what it answers.
+/// Refuses a request with an unknown code; returns whether the client retries, and the outcomes that it reports.
 fn with_unknown_code(class: Class) -> (bool, Vec<Outcome>) {
     let mut client = Client::open(0, welcome());
     client.machine.join(0, group()).expect("taken");

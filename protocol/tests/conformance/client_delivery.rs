@@ -1,4 +1,4 @@
-//! The rules of SPEC.md for a client, about what is delivered to it.
+//! The client rules of SPEC.md for deliveries: epochs, gaps and acks.
 
 use throng_protocol::ids::{Epoch, Position, Seq, Ts};
 use throng_protocol::message::{ClientAck, Deliver, Entry, Message, Page, Place, Start};

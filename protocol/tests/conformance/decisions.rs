@@ -62,7 +62,7 @@ fn case(
     }
 }
 
-/// Each rule decides over all weaker ones together, both raising and lowering the level of the next.
+/// Each rule overrides all weaker ones, both by raising and by lowering their level.
 fn precedence() -> Vec<Case> {
     let mut cases = vec![case("nothing_set", &[], (SmallGroup, All, 0))];
     for chain in [
@@ -174,7 +174,7 @@ fn quiet_hours() -> Vec<Case> {
     timed.into_iter().chain(leveled).collect()
 }
 
-/// Each case with each kind of message, and whether that notifies by which rule.
+/// Visits every case with every kind of message, along with the expected decision and the deciding rule.
 fn each(mut visit: impl FnMut(&Case, (&str, Relevance), (bool, NotifyRule))) {
     for case in [precedence(), bounds_and_expiry(), quiet_hours()]
         .iter()

@@ -1,4 +1,4 @@
-//! The vectors about messages hidden by their readers.
+//! The vectors of hidden messages, which a user has deleted only for themselves.
 
 use serde_json::{Value as Json, json};
 use throng_protocol::ids::{ChannelNumber, Epoch, Seq};
@@ -40,7 +40,6 @@ pub fn samples() -> Vec<Sample> {
     ]
 }
 
-/// The fields of a message about hidden messages.
 pub fn fields(message: &Message) -> Option<Json> {
     let places = |seqs: &[Seq]| seqs.iter().map(|seq| long(seq.0)).collect::<Vec<_>>();
     Some(match message {

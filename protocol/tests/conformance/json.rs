@@ -1,4 +1,4 @@
-//! A message as the JSON of the vectors: the schema's field names, 64-bit numbers as decimal
+//! The JSON form of a message in the vectors: the schema's field names, 64-bit numbers as decimal
 //! strings, bytes in base16, enum values by name.
 
 use serde_json::{Map, Value, json};
@@ -12,7 +12,7 @@ pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Reads base16; `None` for anything else.
+/// Parses base16; `None` if the text is invalid.
 pub fn unhex(text: &str) -> Option<Vec<u8>> {
     let digits = text.as_bytes();
     digits
@@ -21,7 +21,7 @@ pub fn unhex(text: &str) -> Option<Vec<u8>> {
         .collect()
 }
 
-/// A 64-bit number.
+/// A 64-bit number as a decimal string, since JSON numbers lose precision.
 pub fn long(number: u64) -> Value {
     Value::String(number.to_string())
 }
@@ -47,7 +47,7 @@ pub fn entries(entries: &[Entry]) -> Value {
     entries.iter().map(entry).collect()
 }
 
-/// `null` for an ordinary message.
+/// A message's options; `null` if it has none.
 pub fn qualities(qualities: Option<&Qualities>) -> Value {
     let Some(qualities) = qualities else {
         return Value::Null;
@@ -73,12 +73,10 @@ pub fn qualities(qualities: Option<&Qualities>) -> Value {
     })
 }
 
-/// The keys of an expansion.
 pub fn keys(pairs: &[(String, String)]) -> Vec<&str> {
     pairs.iter().map(|(key, _)| key.as_str()).collect()
 }
 
-/// The values of an expansion.
 pub fn values(pairs: &[(String, String)]) -> Vec<&str> {
     pairs.iter().map(|(_, value)| value.as_str()).collect()
 }
@@ -90,7 +88,6 @@ fn place(place: &Place) -> Value {
     with_position(names, place.position)
 }
 
-/// The fields of a message.
 pub fn fields(message: &Message) -> Map<String, Value> {
     let value = opening(message)
         .or_else(|| group(message))

@@ -1,4 +1,4 @@
-//! The vectors about the list of all channels.
+//! The vectors of the channel list's frames.
 
 use bytes::Bytes;
 use serde_json::{Value as Json, json};
@@ -187,7 +187,7 @@ fn personal() -> Vec<Sample> {
     ]
 }
 
-/// A group at a level whose rows have 9 unread messages and 5 mentions, with the badge that each must have.
+/// A group at `level` whose rows have 9 unread messages and 5 mentions, and each row's expected badge count.
 fn leveled_group(name: &str, level: EffectiveLevel, inherited: u64) -> (ListGroup, Vec<u64>) {
     use NotifyLevel::{All, Mentions, Named};
     let own = |level, named| {
@@ -478,7 +478,6 @@ fn kept() -> Vec<Sample> {
     ]
 }
 
-/// The fields of a message about the list.
 pub fn fields(message: &Message) -> Option<Json> {
     let names = |names: &[ChannelName]| -> Json {
         let name = |(group, channel): &ChannelName| json!({"group": group, "channel": channel});

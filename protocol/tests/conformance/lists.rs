@@ -1,4 +1,4 @@
-//! The vectors of the list of all channels: answers and news in the order they come, and what the list shows after each.
+//! The vectors of the client's channel list: sequences of responses and updates, with the list's state after each.
 
 use serde_json::{Value, json};
 use throng_protocol::channel_list::{ChannelList, Refresh};
@@ -11,10 +11,10 @@ use super::json::{fields, hex, long};
 use super::support::at;
 
 const NOW_S: u64 = 1_800_000_000;
-/// The user whose list it is.
+/// The user who owns the list.
 const ME: UserNumber = UserNumber(7);
 
-/// Frames with a name.
+/// A named sequence of frames.
 pub type Sample = (&'static str, Vec<Message>);
 
 pub fn last(seq: u64, body: &'static str) -> LastMessage {
@@ -30,7 +30,7 @@ pub fn last(seq: u64, body: &'static str) -> LastMessage {
     }
 }
 
-/// A list with one channel that ends at 20; the user has read up to 15.
+/// A list with one channel whose head is 20 and whose read position is 15.
 pub fn list(unread: u64, mentions: u64) -> Message {
     let position = at(1, 15);
     let row = ListRow {
@@ -103,7 +103,7 @@ pub fn news(from: u64, head: u64, items: Vec<NewsItem>, last: Option<LastMessage
     news_of("hall", from, head, items, last)
 }
 
-/// The only news are those of a channel that has the name of one from before, or that this is gone.
+/// Moves an update's rows to `epoch`, as for a recreated channel; `gone` marks the channel as deleted.
 pub fn of_epoch(epoch: u32, message: Message, gone: bool) -> Message {
     match message {
         Message::ListNews(mut news) => {
@@ -116,7 +116,7 @@ pub fn of_epoch(epoch: u32, message: Message, gone: bool) -> Message {
     }
 }
 
-/// Another device has read up to a place.
+/// A read position reported by another device.
 pub fn read(seq: u64, generation: u32) -> Message {
     let position = at(1, seq);
     ListRead {
@@ -308,7 +308,7 @@ fn asks() -> Vec<Sample> {
     ]
 }
 
-/// The answer of [`list`], altered.
+/// The response of [`list`], modified by `alter`.
 pub fn list_with(alter: impl FnOnce(&mut List)) -> Message {
     let Message::List(mut told) = list(5, 0) else {
         unreachable!("it makes a list");
@@ -387,7 +387,7 @@ fn late() -> Vec<Sample> {
     ]
 }
 
-/// A response with whole groups, each with whether it is capped.
+/// A response with complete groups, given by name and whether they are capped.
 fn page(groups: &[(&str, bool)], change: impl FnOnce(&mut List)) -> Message {
     let Message::List(mut page) = list(1, 0) else {
         unreachable!("a list");
@@ -427,7 +427,7 @@ pub fn capped_samples() -> Vec<Sample> {
     ]
 }
 
-/// What a list shows after each frame, and whether the client asks.
+/// Applies the frames; returns the list's rows after each, and the refresh that it requires.
 fn replayed(messages: &[Message]) -> Vec<Value> {
     let mut list = ChannelList::default();
     let step = |message: &Message| {
@@ -498,7 +498,7 @@ pub fn personal_vector((name, messages): &Sample) -> Value {
     json!({"name": name, "user": long(ME.0), "steps": steps.collect::<Vec<_>>()})
 }
 
-/// Plays a vector and compares what it says.
+/// Replays a stored vector and checks the expected state after each step.
 pub fn replay(vector: &Value, decoded: impl Fn(&Value) -> Message) {
     let steps = vector["steps"].as_array().expect("steps");
     let messages: Vec<Message> = steps.iter().map(decoded).collect();

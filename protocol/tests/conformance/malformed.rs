@@ -1,4 +1,4 @@
-//! The malformed vectors: frames a receiver refuses, with the code it reports, and frames it skips.
+//! The malformed vectors: frames that a receiver rejects, with the error code, and frames that it skips.
 
 use bytes::Bytes;
 use throng_protocol::cluster::PENDING_CHANNELS_MAX;
@@ -13,28 +13,27 @@ use throng_protocol::message::{Deliver, Join, Message, Ping};
 use super::raw::{self, Table, Value, framed, text};
 use super::samples;
 
-/// Where a receiver notices what is wrong.
+/// The decoding stage that detects the defect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Layer {
-    /// The length prefix, or the end of the stream inside a frame.
+    /// The length prefix, or a stream that ends inside a frame.
     Frame,
     /// The frame type.
     Type,
-    /// The FlatBuffers verifier: needs one that knows the schema.
+    /// The FlatBuffers verifier, which must know the schema.
     Verify,
-    /// The fields of a sound table.
+    /// Field validation of a well-formed table.
     Field,
 }
 
-/// One malformed vector.
 #[derive(Debug, Clone)]
 pub struct Malformed {
     pub name: String,
     pub layer: Layer,
     pub bytes: Bytes,
-    /// The name of the code; `skip` for a frame that is skipped.
+    /// The name of the error code; `skip` for a frame that is skipped.
     pub outcome: &'static str,
-    /// The request the error answers.
+    /// The request id in the error; 0 if there is none.
     pub request: u64,
 }
 
@@ -87,7 +86,7 @@ pub fn files() -> Vec<(&'static str, Vec<Malformed>)> {
     ]
 }
 
-/// A length prefix of up to three bytes.
+/// Encodes a length prefix as a varint.
 fn length(mut length: usize) -> Vec<u8> {
     let mut out = Vec::new();
     while length >= 0x80 {
@@ -181,7 +180,7 @@ fn payloads() -> Vec<Malformed> {
     let mut long = join.clone();
     long[position - 4..position].copy_from_slice(&0x00ff_ffff_u32.to_le_bytes());
     out.push(refused("a_text_longer_than_the_payload", 7, &long));
-    // The offset of the root, its table and its fields lie at odd places, where nothing else is wrong with them.
+    // Shifts the table and its fields by one byte; only their alignment is wrong.
     let mut unaligned = join;
     unaligned.insert(4, 0);
     unaligned[0] += 1;
@@ -192,7 +191,7 @@ fn payloads() -> Vec<Malformed> {
     out
 }
 
-/// Every name of a client's frame: absent, empty, too long, with a control character.
+/// Name fields of client frames, each absent, empty, too long, and with a control character.
 fn names() -> Vec<Malformed> {
     let request = (0, Value::U64(5));
     let group = (1, text("g"));
@@ -265,7 +264,7 @@ fn ranges() -> Vec<Malformed> {
     };
     let place: Table = vec![(0, text("g")), (1, text("c"))];
     let places = |count| vec![(0, Value::U64(6)), (1, Value::Tables(vec![place.clone(); count]))];
-    // A position, of which epochs are 32 bits wide, and a time stamp.
+    // Sets both a position field and a timestamp. The epoch is 32 bits wide.
     let both = |slot: u16, ts: u16| {
         let number = if slot == 3 && ts == 5 {
             Value::U32(1)
@@ -329,7 +328,7 @@ fn ranges() -> Vec<Malformed> {
     ]
 }
 
-/// A request about entry 1 of epoch 1 of a channel, without its group.
+/// A request for seq 1 in epoch 1 of a channel, without the group field.
 fn at_seq(request: &(u16, Value)) -> Table {
     vec![
         request.clone(),
@@ -409,7 +408,7 @@ fn changes() -> Vec<Malformed> {
     ]
 }
 
-/// Sends and reads of places that are more than allowed.
+/// Sends with invalid message options, and `ReadMessages` with invalid positions.
 fn qualities() -> Vec<Malformed> {
     let names = || vec![(0, Value::U64(8)), (1, text("g")), (2, text("c"))];
     let many = |count: usize| Value::Texts((0..count).map(|n| n.to_string()).collect());

@@ -1,4 +1,4 @@
-//! The vectors about the groups of a user.
+//! The vectors of a user's memberships: `ReadGroups` and `Groups`.
 
 use serde_json::{Value as Json, json};
 use throng_protocol::ids::GroupId;
@@ -33,7 +33,6 @@ pub fn samples() -> Vec<Sample> {
     ]
 }
 
-/// The fields of a message about the groups of a user.
 pub fn fields(message: &Message) -> Option<Json> {
     Some(match message {
         Message::ReadGroups(m) => json!({

@@ -64,7 +64,6 @@ pub fn samples() -> Vec<Sample> {
     ]
 }
 
-/// The fields of a message about mentions.
 pub fn fields(message: &Message) -> Option<Json> {
     Some(match message {
         Message::ReadMentions(m) => json!({

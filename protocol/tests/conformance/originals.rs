@@ -1,4 +1,4 @@
-//! The vectors of quotes from other channels: what is to be read after each frame, and what is known (SPEC.md §5.5).
+//! The vectors of cross-channel quotes: the pending reads and the known originals after each frame (SPEC.md §5.5).
 
 use std::collections::BTreeSet;
 
@@ -12,14 +12,14 @@ use super::json::{fields, hex, long};
 use super::samples::entry;
 use super::support::at;
 
-/// The channel that quotes, and the one it quotes.
+/// The quoting channel; [`OTHER`] is the quoted one.
 const OWN: ChannelNumber = ChannelNumber(7);
 const OTHER: ChannelNumber = ChannelNumber(8);
 
-/// A frame, and of a page the step after which it was asked for: it answers the first question of that moment.
+/// A frame and, for a page, the index of the step whose first pending read it answers.
 pub struct Step(Message, Option<usize>);
 
-/// Steps with a name.
+/// A named sequence of steps.
 pub type Sample = (&'static str, Vec<Step>);
 
 fn quoting(seq: u64, number: ChannelNumber, original: u64) -> Entry {
@@ -39,7 +39,7 @@ fn quoting(seq: u64, number: ChannelNumber, original: u64) -> Entry {
     }
 }
 
-/// The entry that tells of a change to what is quoted: by the app.
+/// A notice, sent by the app, that a quoted original has changed.
 fn changed(seq: u64, original: u64, version: u64) -> Entry {
     Entry {
         kind: EntryKind::Quoted.number(),
@@ -85,7 +85,7 @@ fn original(seq: u64, version: u64, hole: Hole) -> Entry {
     }
 }
 
-/// What is read, read again, and not read any more.
+/// Originals that are fetched, refetched after a change, gone or inaccessible.
 pub fn samples() -> Vec<Sample> {
     let there = |seq, version| original(seq, version, Hole::None);
     vec![
@@ -130,7 +130,7 @@ pub fn samples() -> Vec<Sample> {
     ]
 }
 
-/// What is known of the originals that were named.
+/// The state under test, and the originals quoted so far.
 #[derive(Default)]
 struct Reader {
     originals: Originals,
@@ -186,7 +186,7 @@ fn asked(wanted: &Wanted) -> Value {
     })
 }
 
-/// The vector of a sample.
+/// Runs a sample and records it as a vector.
 pub fn vector((name, steps): &Sample) -> Value {
     let (mut reader, mut moments) = (Reader::default(), Vec::new());
     let mut told = Vec::new();
@@ -206,7 +206,7 @@ pub fn vector((name, steps): &Sample) -> Value {
     json!({"name": name, "steps": told})
 }
 
-/// Holds our account of originals to a stored vector, of whose frames `decode` makes messages.
+/// Checks [`Originals`] against a stored vector; `decode` parses a step's frame.
 pub fn replay(vector: &Value, decode: impl Fn(&Value) -> Message) {
     let number = |value: &Value| value.as_str().expect("a string").parse().expect("a number");
     let seqs = |value: &Value| {

@@ -8,7 +8,7 @@ use throng_protocol::notify::{EffectiveLevel, NotifyLevel, NotifyRule};
 
 use super::lists::{self, Sample, kept_from, last, list, list_with, news_of, of_epoch, read};
 
-/// The generation of a report that counts in whichever is current.
+/// The wildcard generation: the report applies to whichever is current.
 const CURRENT: u32 = u32::MAX;
 
 pub fn samples() -> Vec<Sample> {

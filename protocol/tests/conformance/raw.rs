@@ -1,5 +1,5 @@
-//! Tables built slot by slot, without the schema's generated code: what a peer of another version
-//! or with other habits would send, and what no decent peer would.
+//! FlatBuffers tables built slot by slot, without the generated code, to imitate peers of other
+//! versions, other encoders, and invalid input.
 
 use bytes::Bytes;
 use flatbuffers::{FlatBufferBuilder, TableFinishedWIPOffset, UnionWIPOffset, WIPOffset};
@@ -20,10 +20,9 @@ pub enum Value {
     Table(Table),
 }
 
-/// Slots by their place in the schema; the rest are absent.
+/// Values by their slot index in the schema; other slots are absent.
 pub type Table = Vec<(u16, Value)>;
 
-/// A text value.
 pub fn text(text: impl Into<String>) -> Value {
     Value::Text(text.into())
 }
@@ -33,7 +32,7 @@ pub fn framed(kind: u8, table: &Table) -> Bytes {
     frame::encode(kind, &payload(table))
 }
 
-/// A payload.
+/// Encodes `table` as the root of a buffer.
 pub fn payload(table: &Table) -> Vec<u8> {
     let mut builder = FlatBufferBuilder::new();
     let root = build(&mut builder, table);

@@ -1,6 +1,6 @@
-//! The vectors of a subscription: frames in the order they come, and what a client makes of them (SPEC.md §6.2).
+//! The vectors of a subscription: sequences of frames, and the client's reaction to each (SPEC.md §6.2).
 //!
-//! Our own client machine goes through them; Python does the same by the text alone.
+//! They are replayed here on `ClientMachine`, and in Python by an implementation written from the specification alone.
 
 use serde_json::{Map, Value, json};
 use throng_protocol::code::Code;
@@ -14,14 +14,14 @@ use super::json::{fields, hex, long};
 use super::samples::{channel, entry, group};
 use super::support::{Client, NUMBER, at, deliver, request_of, subscribed, welcome};
 
-/// Something that comes, or milliseconds in which nothing does.
+/// An incoming frame, or a pause in milliseconds.
 #[derive(Debug, Clone)]
 pub enum Step {
     Frame(Message),
     Wait(u64),
 }
 
-/// What comes to a client that holds a position, or none.
+/// A sequence of steps for a client that resumes from the position `holds`, or subscribes at the head.
 pub struct Sample {
     name: &'static str,
     holds: Option<Position>,
@@ -29,12 +29,12 @@ pub struct Sample {
     steps: Vec<Step>,
 }
 
-/// The request that began the subscription, and the first and second sync of the client.
+/// The request ids of the subscription, and of the client's first and second `Sync`.
 const BEGUN: RequestId = 1;
 const FIRST: RequestId = 2;
 const SECOND: RequestId = 3;
 
-/// Stands for a request that is none of the client's.
+/// A request id that the client never used.
 const NONE_OF_ITS: RequestId = u64::MAX;
 
 fn begun(position: Position, start: Start) -> Step {
@@ -78,7 +78,7 @@ fn sample(name: &'static str, holds: Option<Position>, steps: Vec<Step>) -> Samp
     }
 }
 
-/// What comes in another order, twice, or not.
+/// Reordered and duplicate deliveries, holes, and unknown entry kinds.
 pub fn order() -> Vec<Sample> {
     let head = || begun(at(1, 10), Start::Head);
     let resumed = || begun(at(1, 10), Start::Resumed);
@@ -127,7 +127,7 @@ pub fn order() -> Vec<Sample> {
     ]
 }
 
-/// What is missing, and asked for.
+/// Gaps, and the `Sync` requests that fill them.
 pub fn gaps() -> Vec<Sample> {
     let missing = || {
         vec![
@@ -173,7 +173,7 @@ pub fn gaps() -> Vec<Sample> {
     ]
 }
 
-/// What makes a position void.
+/// Events that can invalidate the client's position.
 pub fn breaks() -> Vec<Sample> {
     let held = Some(at(1, 10));
     vec![
@@ -220,7 +220,7 @@ pub fn breaks() -> Vec<Sample> {
     ]
 }
 
-/// What is gone by retention before it comes, and the end of a subscription.
+/// Entries that retention removes before their delivery, and the end of a subscription.
 pub fn ends() -> Vec<Sample> {
     let held = Some(at(1, 10));
     let kept_from_15 = |prev| Deliver {
@@ -360,11 +360,11 @@ pub fn skip_faults() -> Vec<Sample> {
     ]
 }
 
-/// A client that has just asked for its channel.
+/// A client that has just requested its subscription.
 struct Receiver {
     client: Client,
     now_ms: u64,
-    /// The ids that the client gave to what the vectors number from 1.
+    /// The client's actual request ids, in order. The vectors number these requests from 1.
     asked: Vec<RequestId>,
 }
 
@@ -395,7 +395,7 @@ impl Receiver {
         }
     }
 
-    /// What a step comes to.
+    /// Runs a step; returns the client's events, its position and any `Sync` that it sent.
     fn take(&mut self, step: &Step) -> Map<String, Value> {
         match step {
             Step::Frame(message) => {
@@ -428,7 +428,7 @@ impl Receiver {
         made
     }
 
-    /// With the ids that the client has given.
+    /// Replaces the vector's request id by the client's actual one.
     fn addressed(&self, message: Message) -> Message {
         let id = |request: RequestId| {
             let place = usize::try_from(request).unwrap_or(usize::MAX);
@@ -451,7 +451,7 @@ impl Receiver {
         }
     }
 
-    /// What the application is told, entries that follow each other as one.
+    /// The events for the application, with consecutive batches of entries merged.
     fn told(&mut self) -> Vec<Value> {
         let mut told: Vec<Value> = Vec::new();
         for event in self.client.events() {
@@ -485,7 +485,7 @@ fn place(position: Position) -> Value {
     json!({"epoch": position.epoch.0, "seq": long(position.seq.0)})
 }
 
-/// The vector of a sample.
+/// Runs a sample and records it as a vector.
 pub fn vector(sample: &Sample) -> Value {
     let mut receiver = Receiver::new(sample.holds, sample.allow_skip);
     let steps = sample.steps.iter().map(|step| {
@@ -509,7 +509,7 @@ pub fn vector(sample: &Sample) -> Value {
     vector
 }
 
-/// Holds our client machine to a stored vector, of whose frames `decode` makes messages.
+/// Checks `ClientMachine` against a stored vector; `decode` parses a step's frame.
 pub fn replay(vector: &Value, decode: impl Fn(&Value) -> Message) {
     let number = |value: &Value| value.as_str().expect("a string").parse().expect("a number");
     let holds = vector["holds"].as_object().map(|held| Position {

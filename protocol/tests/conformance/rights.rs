@@ -1,4 +1,4 @@
-//! The vectors about what a user may do.
+//! The vectors of a user's permissions: `ReadRights` and `Rights`.
 
 use serde_json::{Value as Json, json};
 use throng_protocol::ids::{GroupId, RoleId};
@@ -31,7 +31,6 @@ pub fn samples() -> Vec<Sample> {
     ]
 }
 
-/// The fields of a message about what a user may do.
 pub fn fields(message: &Message) -> Option<Json> {
     Some(match message {
         Message::ReadRights(m) => json!({"request": m.request.to_string(), "group": m.group.as_str()}),

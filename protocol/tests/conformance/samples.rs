@@ -1,5 +1,5 @@
-//! The messages of the positive vectors: at least two of every type, one plain and one at the edges
-//! of its fields.
+//! The messages of the positive vectors: at least two of every type, typically a plain one and one with
+//! boundary values.
 
 use bytes::Bytes;
 use throng_protocol::cluster;
@@ -67,7 +67,7 @@ pub fn entry(seq: u64, body: &'static [u8]) -> Entry {
     }
 }
 
-/// All of them, by type.
+/// The samples of all message types.
 pub fn all() -> Vec<Sample> {
     [
         opening(),
@@ -347,7 +347,7 @@ fn targeted() -> Qualities {
     }
 }
 
-/// Twenty places, as a client that comes back has them.
+/// Twenty positions, as a reconnecting client sends them.
 fn many_places() -> Vec<Place> {
     (0..20)
         .map(|number| Place {
@@ -759,7 +759,7 @@ fn changed() -> Deliver {
     }
 }
 
-/// Messages that are more than their bodies, and one that tells of a change to what they quote.
+/// Messages with options, and a notice that a quoted original has changed.
 fn qualified() -> Deliver {
     let with = |seq, qualities: Qualities| Entry {
         counted: 40,

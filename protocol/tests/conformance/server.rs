@@ -1,4 +1,4 @@
-//! The rules of SPEC.md for an edge that its own tests do not state one by one.
+//! The edge's rules of SPEC.md that the unit tests of `ServerSession` do not cover individually.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use throng_protocol::code::Code;
@@ -50,7 +50,7 @@ fn the_largest_payload_is_waited_for_and_one_byte_more_is_not() {
     whole.put_bytes(0, FRAME_BYTES_MAX);
     let frame = frame::decode(&mut whole).expect("allowed").expect("whole");
     assert_eq!(frame.payload.len(), FRAME_BYTES_MAX);
-    // 196609 as a varint, and not a byte of payload.
+    // The length 196609 as a varint, without a payload.
     let refused = frame::decode(&mut BytesMut::from(&[0x81, 0x80, 0x0c][..]));
     assert_eq!(refused.map_err(|error| error.code()), Err(Code::FrameTooLarge));
 }
@@ -84,7 +84,7 @@ fn a_resume_is_answered_for_each_place_and_then_done() {
     session.respond(&subscribed(4, at(1, 1), Start::Resumed).into());
     session.error(4, Code::NotMember, "no", 0);
     session.respond(&Done { request: 4 }.into());
-    // After Done the request is over.
+    // After `Done`, further responses to the request are dropped.
     session.respond(&subscribed(4, at(1, 1), Start::Resumed).into());
     let names: Vec<u8> = told(&mut session).iter().map(Message::kind).collect();
     assert_eq!(names, [13, 23, 9]);
@@ -187,7 +187,7 @@ fn requests_are_answered_with_their_ids_in_the_order_the_edge_is_done() {
     }
     for request in [20, 30, 10] {
         session.respond(&Done { request }.into());
-        // A second answer to the same request goes nowhere.
+        // A second response to the same request is dropped.
         session.respond(&Done { request }.into());
     }
     let answered: Vec<Message> = [20, 30, 10].map(|request| Done { request }.into()).into();
@@ -295,7 +295,7 @@ fn as_many_requests_as_allowed_are_all_served() {
         );
     }
     assert_eq!(asked_of_shell(&mut session).len(), REQUESTS_IN_FLIGHT_MAX);
-    // One too many disturbs none of them.
+    // A request over the limit does not affect those in flight.
     session.handle_frame(
         1,
         &frame_of(Join {

@@ -1,4 +1,4 @@
-//! Whether an edge serves, and what a client is about to ask for: the vectors, and the rules for both sides.
+//! The `Service` frame (an edge's availability) and the prefetch hints of `Authenticate`: vectors, and rules for both sides.
 
 use bytes::BytesMut;
 use serde_json::{Value as Json, json};
@@ -59,7 +59,7 @@ pub fn samples() -> Vec<Sample> {
     ]
 }
 
-/// What a client is about to ask for.
+/// The JSON form of `Authenticate`'s prefetch hints.
 pub fn opens(opens: &[Intent]) -> Vec<Json> {
     let one = |intent: &Intent| {
         let channel = intent.channel.as_ref().map_or("", ChannelId::as_str);
@@ -68,7 +68,6 @@ pub fn opens(opens: &[Intent]) -> Vec<Json> {
     opens.iter().map(one).collect()
 }
 
-/// The fields of a message about whether an edge serves.
 pub fn fields(message: &Message) -> Option<Json> {
     match message {
         Message::Service(m) => Some(json!({"serves": m.serves, "reason": m.reason, "edges": m.edges})),

@@ -1,4 +1,4 @@
-//! Signals: their vectors, good and malformed, and their fields.
+//! The valid and malformed vectors of signals.
 
 use bytes::Bytes;
 use serde_json::{Value as Json, json};

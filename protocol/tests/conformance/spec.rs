@@ -13,7 +13,7 @@ fn spec() -> String {
     fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("SPEC.md")).expect("SPEC.md")
 }
 
-/// The cells of the rows of tables under a heading that starts with `heading`.
+/// The cells of the table rows under the heading that starts with `heading`, without the header row.
 fn rows(spec: &str, heading: &str) -> Vec<Vec<String>> {
     spec.lines()
         .skip_while(|line| !line.starts_with(heading))
@@ -192,7 +192,7 @@ fn every_limit_of_the_code_is_in_the_table() {
 #[test]
 fn the_table_of_types_is_the_messages() {
     let mut written = BTreeMap::new();
-    // A number that is not used has no name.
+    // Unassigned type numbers have no name.
     for row in rows(&spec(), "### 2.2")
         .iter()
         .filter(|row| row[1].starts_with('`'))

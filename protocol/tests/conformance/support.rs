@@ -1,4 +1,4 @@
-//! A client machine and a server session, each driven by hand-made frames.
+//! Helpers that drive a `ClientMachine` or a `ServerSession` with hand-built frames.
 
 use bytes::{Bytes, BytesMut};
 use throng_protocol::code::Code;
@@ -16,7 +16,7 @@ use throng_protocol::session::server::{ServerEvent, ServerSession};
 
 use super::samples::{channel, entry, group};
 
-/// A command and its one answer.
+/// An operation's id and its result.
 pub type Outcome = (OpId, Result<Answer, RequestError>);
 
 pub const NUMBER: ChannelNumber = ChannelNumber(7);
@@ -71,7 +71,7 @@ pub fn welcome() -> Welcome {
     }
 }
 
-/// A server session that is open, everything said so far forgotten.
+/// An authenticated server session, with its frames and events drained.
 pub fn open_server() -> ServerSession {
     let mut session = ServerSession::new(0, "edge");
     session.handle_frame(0, &frame_of(hello()));
@@ -92,7 +92,7 @@ pub fn asked_of_shell(session: &mut ServerSession) -> Vec<ServerEvent> {
     std::iter::from_fn(|| session.poll_event()).collect()
 }
 
-/// A client machine with what it said and told, by connection.
+/// A client machine, with helpers that feed it frames and drain its frames and events.
 pub struct Client {
     pub machine: ClientMachine,
 }
@@ -105,7 +105,7 @@ impl Client {
         }
     }
 
-    /// Connected and welcomed with `welcome` at `now_ms`; what was said on the way is forgotten.
+    /// A client that has received `welcome` at `now_ms`; the frames and events of its handshake are drained.
     pub fn open(now_ms: u64, welcome: Welcome) -> Self {
         let mut client = Self::new();
         client.connect(now_ms, welcome);
@@ -175,7 +175,7 @@ impl Client {
         .collect()
     }
 
-    /// The seqs of the entries told of.
+    /// Drains the events; returns the seqs of the delivered entries.
     pub fn emitted(&mut self) -> Vec<u64> {
         let events = self.events().into_iter();
         let batches = events.filter_map(|event| match event {

@@ -1,4 +1,4 @@
-//! The vectors of what a client holds of a channel: frames in the order they come, and what is known after each.
+//! The vectors of a client's timeline: sequences of frames, with the timeline's state after each.
 
 use serde_json::{Value, json};
 use throng_protocol::block::{Block, BlockVersions, ChangedBlock};
@@ -20,10 +20,10 @@ const RECALL: u8 = 3;
 const DELETE: u8 = 4;
 const EXPAND: u8 = 5;
 
-/// Something that comes, and the stretch it was asked for, unless it says so itself.
+/// An incoming frame and, if it answers a revalidation, the stale range that was requested.
 pub struct Step(Message, Option<Stale>);
 
-/// Steps with a name.
+/// A named sequence of steps.
 pub type Sample = (&'static str, Vec<Step>);
 
 fn deliver(prev: u64, entries: Vec<Entry>) -> Step {
@@ -50,7 +50,7 @@ fn page(prev: u64, head: u64, entries: Vec<Entry>) -> Step {
     Step(page.into(), None)
 }
 
-/// The same in a log that begins later.
+/// Sets a page's oldest retained entry.
 fn kept_from(oldest: u64, step: Step) -> Step {
     match step {
         Step(Message::Page(page), of) => {
@@ -114,7 +114,7 @@ fn mentioning(name: &str, entry: Entry) -> Entry {
     }
 }
 
-/// One with a type of its own, that does not count.
+/// Gives an entry a content type, and excludes it from unread counts.
 fn uncounted(entry: Entry) -> Entry {
     let qualities = Qualities {
         content_type: "note".to_owned(),
@@ -132,7 +132,7 @@ fn at_version(version: u64, entry: Entry) -> Entry {
     Entry { version, ..entry }
 }
 
-/// What is loaded, and what of it may be stale.
+/// Loaded ranges, and the parts of them that may be stale.
 pub fn stretches() -> Vec<Sample> {
     vec![
         (
@@ -217,7 +217,7 @@ fn in_epoch_two() -> Step {
     Step(deliver.into(), None)
 }
 
-/// A subscription begins after an entry, of a log that ends at `head`.
+/// A subscription that starts after the entry `after`, in a log that ends at `head`.
 fn subscribed(after: u64, head: u64, start: Start) -> Step {
     let subscribed = Subscribed {
         request: 2,
@@ -236,7 +236,7 @@ fn entries(seqs: std::ops::RangeInclusive<u64>) -> Vec<Entry> {
     seqs.map(|seq| entry(seq, b"")).collect()
 }
 
-/// What a client does that comes back, and what it knows then.
+/// A client that returns after an absence, and the gaps that this leaves.
 pub fn absence() -> Vec<Sample> {
     vec![
         (
@@ -307,7 +307,7 @@ fn empty_in_epoch_two() -> Step {
     Step(page.into(), None)
 }
 
-/// What becomes of messages, in whatever order their changes come.
+/// Edits, recalls, deletions and extension changes, in and out of order.
 pub fn changes() -> Vec<Sample> {
     vec![
         (
@@ -436,7 +436,7 @@ pub fn skips() -> Vec<Sample> {
     ]
 }
 
-/// Takes what came, as a client does.
+/// Applies a frame to the timeline, as a client does.
 fn take(timeline: &mut Timeline, message: &Message, of: Option<Stale>) {
     match (message, of) {
         (Message::Deliver(came), _) => {
@@ -453,13 +453,13 @@ fn take(timeline: &mut Timeline, message: &Message, of: Option<Stale>) {
         }
         (Message::Versions(came), Some(of)) => timeline.versions(of, &came.found),
         (Message::Skipped(came), _) => timeline.skip(&Skip::from(came)),
-        // It brings nothing by itself.
+        // `Subscribed` carries no entries.
         (Message::Subscribed(_), _) => {}
         (other, _) => panic!("no timeline takes {other:?}"),
     }
 }
 
-/// How far the log goes, as far as was said.
+/// The newest seq that a frame reports.
 fn head(message: &Message) -> Seq {
     match message {
         Message::Deliver(came) => came.entries.last().expect("an entry").seq,
@@ -471,7 +471,7 @@ fn head(message: &Message) -> Seq {
     }
 }
 
-/// All that is known of a log that ends at `head`.
+/// The timeline's state as JSON, for a log that ends at `head`.
 fn known(timeline: &Timeline, head: Seq) -> Value {
     let stale = |stale: &Stale| json!({"from": long(stale.from.0), "to": long(stale.to.0), "since": long(stale.since.0)});
     let gap = |(from, to): &(Seq, Seq)| json!({"from": long(from.0), "to": long(to.0)});
@@ -491,7 +491,7 @@ fn known(timeline: &Timeline, head: Seq) -> Value {
     })
 }
 
-/// Goes through steps, and tells of each what was known after it.
+/// Applies the steps; returns the timeline's state after each.
 fn go_through<'a>(steps: impl Iterator<Item = (&'a Message, Option<Stale>)>) -> Vec<Value> {
     let (mut timeline, mut end) = (Timeline::new(Epoch(1)), Seq(0));
     let after = steps.map(|(message, of)| {
@@ -506,7 +506,7 @@ fn go_through<'a>(steps: impl Iterator<Item = (&'a Message, Option<Stale>)>) -> 
     after.collect()
 }
 
-/// The vector of a sample.
+/// Runs a sample and records it as a vector.
 pub fn vector((name, steps): &Sample) -> Value {
     let known = go_through(steps.iter().map(|Step(message, of)| (message, *of)));
     let step = |(Step(message, of), known): (&Step, Value)| {
@@ -519,7 +519,7 @@ pub fn vector((name, steps): &Sample) -> Value {
     json!({"name": name, "steps": steps})
 }
 
-/// What is known after each step of a stored vector, of whose frames `decode` makes messages.
+/// The timeline's state after each step of a stored vector; `decode` parses a step's frame.
 pub fn replayed(vector: &Value, decode: impl Fn(&Value) -> Message) -> Vec<Value> {
     let number = |value: &Value| Seq(value.as_str().expect("a string").parse().expect("a number"));
     let steps = vector["steps"].as_array().expect("steps");

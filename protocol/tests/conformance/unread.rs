@@ -1,4 +1,4 @@
-//! The vectors about what is unread.
+//! The vectors of read positions and unread counts.
 
 use serde_json::{Value as Json, json};
 use throng_protocol::cluster::ReadUpTo as Read;
@@ -107,7 +107,6 @@ pub fn samples() -> Vec<Sample> {
     ]
 }
 
-/// The fields of a message about what is unread.
 pub fn fields(message: &Message) -> Option<Json> {
     Some(match message {
         Message::MarkRead(m) => json!({

@@ -1,5 +1,5 @@
-//! `protocol/vectors` against the code, both ways. `THRONG_WRITE_VECTORS=1` writes them anew; a
-//! change of an existing vector is a change of the protocol.
+//! Checks that the code both produces and accepts `protocol/vectors`. `THRONG_WRITE_VECTORS=1` regenerates them;
+//! changing an existing vector changes the protocol.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -34,8 +34,8 @@ fn positive(name: &str, message: &Message, bytes: &[u8], canonical: bool) -> Val
     })
 }
 
-/// Sound frames that this build would not write: fields of a later version, defaults written out,
-/// everything optional left away.
+/// Valid frames that this build would not encode: with fields of a later version, with explicit defaults,
+/// or without any optional field.
 fn foreign() -> Vec<(&'static str, u8, Table)> {
     let later = |mut table: Table, slot| {
         table.push((slot, Raw::U64(0xdead_beef)));
@@ -84,7 +84,7 @@ fn malformed_json(vector: &Malformed) -> Value {
     })
 }
 
-/// Every file as this build would write it.
+/// The generated vector files, by path.
 fn files() -> BTreeMap<String, Value> {
     let mut files: BTreeMap<String, Vec<Value>> = BTreeMap::new();
     for (name, message) in samples::all() {
@@ -156,7 +156,7 @@ fn decode(bytes: &[u8]) -> Result<Option<Message>, (Code, u64)> {
     let mut buffer = BytesMut::from(bytes);
     match frame::decode(&mut buffer) {
         Err(error) => Err((error.code(), 0)),
-        // The vector is all there is: the stream ends inside a frame.
+        // A vector is the whole stream, so an incomplete frame is a truncated one.
         Ok(None) => Err((Code::MalformedFrame, 0)),
         Ok(Some(frame)) => {
             assert!(buffer.is_empty(), "a vector is one frame");
@@ -188,7 +188,7 @@ fn bytes_of(vector: &Value) -> Vec<u8> {
     unhex(vector["hex"].as_str().expect("hex")).expect("base16")
 }
 
-/// Text of a file of vectors: one vector a line, so that a change shows as one.
+/// Formats a file with one vector per line, so that diffs show whole vectors.
 fn text_of(vectors: &Value) -> String {
     let lines: Vec<String> = vectors
         .as_array()

@@ -1,4 +1,4 @@
-//! The vectors about versions of blocks.
+//! The vectors of block versions: `ReadVersions` and `Versions`.
 
 use serde_json::{Value as Json, json};
 use throng_protocol::block::{Block, BlockVersions, ChangedBlock};
@@ -55,7 +55,6 @@ pub fn samples() -> Vec<Sample> {
     ]
 }
 
-/// The fields of a message about versions.
 pub fn fields(message: &Message) -> Option<Json> {
     Some(match message {
         Message::ReadVersions(m) => json!({
