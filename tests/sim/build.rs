@@ -1,5 +1,5 @@
-//! The C library's `getrandom` is replaced in this package's programs (`src/entropy.rs`). Crates that
-//! look the function up while they run find the replacement only if the program exports it.
+//! This package's binaries override libc's `getrandom` (`src/entropy.rs`). Crates that resolve the symbol at run time find the override
+//! only if the binary exports it.
 
 fn main() {
     println!("cargo:rerun-if-changed=build.rs");

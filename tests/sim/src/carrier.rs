@@ -1,4 +1,4 @@
-//! The simulated network as a carrier of the product's endpoints.
+//! Implements the transport's `Carrier` and `Link` traits on the simulated network.
 
 use std::fmt;
 use std::future::poll_fn;
@@ -18,22 +18,21 @@ use throng_transport::{
 
 use crate::net::{Flow, HeldPort, HostId, Knock, LinkHandle, Network, StreamId, Us};
 
-/// Bytes of the largest datagram.
 const DATAGRAM_BYTES_MAX: usize = 1_200;
 
 /// The window of each lane of a [`Role::NarrowClient`]: about four small deliveries.
 const NARROW_WINDOW: u64 = 1_024;
 
-/// Which of the product's endpoints stands on a carrier: its windows, its protocol.
+/// The kind of endpoint that uses a carrier. It determines the flow-control limits and the ALPN protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
-    /// Between nodes.
+    /// An endpoint of the cluster wire.
     Cluster,
-    /// Of an edge, for clients.
+    /// An edge's endpoint for clients.
     Server,
-    /// Of a client, which probes a silent link.
+    /// A client, which sends keep-alives on an idle link.
     Client,
-    /// Of a client whose lanes hold only a few frames, so that its edge soon feels backpressure.
+    /// A client whose lanes hold only a few frames, so that its edge soon sees backpressure.
     NarrowClient,
 }
 
@@ -84,8 +83,7 @@ impl Role {
     }
 }
 
-/// How long a client's link may be silent before it is probed: short, so that a run of some seconds
-/// sees clients find out that their edge was started anew.
+/// A client's keep-alive interval. It is short so that clients detect an edge's restart within a run of a few seconds.
 const CLIENT_PROBE: Duration = Duration::from_millis(500);
 
 /// Intercepts the traffic of the connections that a carrier opens.
@@ -104,7 +102,6 @@ pub trait Tap: fmt::Debug + Send + Sync {
     fn see_datagram(&self, _datagram: &Bytes) {}
 }
 
-/// A port of a host as a carrier.
 #[derive(Debug)]
 pub struct SimCarrier {
     place: HeldPort,
@@ -113,8 +110,7 @@ pub struct SimCarrier {
 }
 
 impl SimCarrier {
-    /// Takes a port of a host, a free one for `None`; one with a free port only connects. `names` are
-    /// what its certificate says.
+    /// Binds a port of a host. With `None` it binds an ephemeral port, which does not listen. `names` are the names in its certificate.
     pub fn bind(
         net: &Network,
         host: HostId,
@@ -172,7 +168,7 @@ impl Carrier for SimCarrier {
     }
 
     fn wait_idle(&self) -> BoxFuture<'_, ()> {
-        // A close is in the air at once.
+        // Close packets are queued immediately, so there is nothing to wait for.
         Box::pin(std::future::ready(()))
     }
 }
@@ -189,7 +185,7 @@ impl Incoming for SimIncoming {
     }
 
     fn is_validated(&self) -> bool {
-        // Nobody forges addresses here.
+        // The simulation has no address spoofing.
         true
     }
 
@@ -338,7 +334,7 @@ impl SendHalf for SimSend {
     }
 
     fn set_priority(&mut self, _: i32) {
-        // Without bandwidth nothing stands in line.
+        // Bandwidth is unlimited, so streams never compete.
     }
 
     fn stopped(&self) -> BoxFuture<'static, Result<Option<u32>, LinkClosed>> {

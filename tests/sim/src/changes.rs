@@ -1,8 +1,7 @@
-//! Changes to messages in a run: what is asked for, what it makes of a message, and how that is seen.
+//! The model of message changes: the requests, their effect on a message, and the form in which the history records entries.
 //!
-//! Bodies and values are functions of keys, so that a run's history, which holds hashes, says what every
-//! message must be. A body that was modified is the first one with a mark and the change's key after it:
-//! whose message it is can still be told from it.
+//! Bodies and expansion values are derived from idempotency keys, so the history needs only hashes to determine every message's content. An
+//! edited body is the original one followed by a marker and the change's key, so it still identifies its message.
 
 use std::collections::BTreeMap;
 
@@ -13,62 +12,58 @@ use throng_protocol::message::Entry;
 use crate::history::{BodyHash, Seen, User};
 use crate::{qualities, quotes, world};
 
-/// Stands before the key of the change in a modified body; no first body ends so.
+/// Precedes the change's key in an edited body. No original body has this byte at that offset from its end.
 const MARK: u8 = 0xfe;
 
-/// What is done to a message.
+/// The kind of a change.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Deed {
-    /// It gets another body.
+    /// Replaces the body.
     Modify,
-    /// The same, and it mentions these users alone from then on: a bit for each.
+    /// Replaces the body and the mentions. The bit mask selects the users who are mentioned afterwards.
     Mention(u8),
-    /// It is taken back.
     Recall,
-    /// It is deleted for all.
     Delete,
-    /// A key of its expansion is set.
+    /// Sets an expansion key.
     Set(u8),
-    /// A key of its expansion is removed.
+    /// Removes an expansion key.
     Unset(u8),
 }
 
-/// A change that is asked for.
+/// A request to change a message.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct Changing {
-    /// The message.
     pub target: Position,
-    /// Who sent it.
+    /// The target's sender.
     pub owner: User,
-    /// The key it was sent under.
+    /// The target's idempotency key.
     pub key: ClientMessageId,
-    /// Its first body.
+    /// The hash of the target's original body.
     pub hash: BodyHash,
-    /// What is done to it.
     pub deed: Deed,
 }
 
-/// How an entry is shown beside what it is.
+/// The attributes of an entry that [`Seen`] omits. Unlike its identity, they may depend on the reader and the time of the read.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub struct Shown {
-    /// The number of its kind.
+    /// The number of its `EntryKind`.
     pub kind: u8,
-    /// The message it changes.
+    /// For a change, the message that it changes; otherwise 0.
     pub target: Seq,
-    /// Of a message the last change in it, of a change the one before.
+    /// For a message, the seq of its last change. For a change, that of the previous one.
     pub version: Seq,
-    /// The number of its hole.
+    /// The number of its `Hole`.
     pub hole: u8,
-    /// Its body and its expansion.
+    /// The hash of its body and expansion.
     pub content: BodyHash,
-    /// How many entries up to it count as unread.
+    /// The number of entries up to this one that count as unread.
     pub counted: u64,
-    /// What the message is beside that; see [`crate::qualities`].
+    /// The hash of the message options; see [`crate::qualities`].
     pub beside: BodyHash,
 }
 
 impl Shown {
-    /// What changes to a message make of it: the rest stays as it was sent, or goes with the message.
+    /// Clears the unread count and the message options, which [`Message`] does not model.
     #[must_use]
     pub fn by_changes(self) -> Self {
         Self {
@@ -89,7 +84,7 @@ impl Deed {
         }
     }
 
-    /// Whom the message mentions by it; `None` if that stays.
+    /// The users whom the message mentions after this change; `None` if the mentions are unchanged.
     #[must_use]
     pub fn mentions(self) -> Option<Vec<User>> {
         match self {
@@ -98,7 +93,7 @@ impl Deed {
         }
     }
 
-    /// Whether nothing is left of the message.
+    /// Whether it removes the message's content.
     #[must_use]
     pub fn ends(self) -> bool {
         matches!(self, Self::Recall | Self::Delete)
@@ -106,14 +101,13 @@ impl Deed {
 }
 
 impl Changing {
-    /// What the entry of the change is told from: its kind and its target, which it keeps whatever becomes of
-    /// the message.
+    /// The hash that identifies the change's entry. It covers only the kind and the target, which survive the removal of the message.
     #[must_use]
     pub fn identity(&self) -> BodyHash {
         identity(self.deed.kind().number(), self.target.seq)
     }
 
-    /// Whether a user may make it without a role.
+    /// Whether a user may make this change without the moderator role.
     #[must_use]
     pub fn is_allowed_for(&self, user: User) -> bool {
         user == world::CREATOR
@@ -124,7 +118,7 @@ impl Changing {
             }
     }
 
-    /// The change as the SDK is asked for it, under its key.
+    /// The SDK's form of the change with idempotency key `key`; `None` if the target's original body cannot be derived.
     #[must_use]
     pub fn wire(&self, key: ClientMessageId) -> Option<Change> {
         let name = |key: u8| format!("k{key}");
@@ -158,7 +152,7 @@ fn modified(first: &[u8], key: ClientMessageId) -> Vec<u8> {
     [first, &[MARK], &key.0.to_be_bytes()].concat()
 }
 
-/// The first body of a message with this one.
+/// Strips the suffix of an edit, which leaves the original body.
 fn first(body: &[u8]) -> &[u8] {
     match body.len().checked_sub(9).map(|at| body.split_at(at)) {
         Some((first, [MARK, ..])) => first,
@@ -166,10 +160,10 @@ fn first(body: &[u8]) -> &[u8] {
     }
 }
 
-/// What stands for the first body of a message of which nothing is left; [`crate::run`] finds it by its key.
+/// The placeholder hash of a message without content. [`crate::run`] restores the original hash from the idempotency key.
 pub const GONE: BodyHash = BodyHash(0);
 
-/// The hash that tells an entry from others.
+/// The hash that identifies an entry: of a message's original body, or of another entry's kind and target.
 #[must_use]
 pub fn told_from(kind: u8, target: Seq, hole: u8, body: &[u8]) -> BodyHash {
     match kind {
@@ -187,13 +181,13 @@ fn content(body: &[u8], keys: &BTreeMap<String, String>) -> BodyHash {
     BodyHash::of(&bytes)
 }
 
-/// Whether an entry says nothing but that there is one.
+/// Whether an entry reveals no sender, idempotency key or expansion metadata.
 fn tells_nothing(entry: &Entry) -> bool {
     let from_nobody = entry.sender.as_str() == "-" && entry.sender_number.0 == 0;
     from_nobody && entry.client_message_id.0 == 0 && entry.removed.is_empty() && !entry.keys_elsewhere
 }
 
-/// An entry that somebody was shown; `None` if its sender is not of this world.
+/// Converts a received entry to the history's form; `None` if its sender is unknown to the world.
 #[must_use]
 pub fn seen(entry: &Entry) -> Option<(Seen, Shown)> {
     let Entry {
@@ -222,7 +216,7 @@ pub fn seen(entry: &Entry) -> Option<(Seen, Shown)> {
         version: entry.version,
         hole: *hole,
         content: match hole {
-            // Nothing is told but that there is one: what is, shows here.
+            // A withheld entry that leaks metadata gets a wrong hash, so that `targets` reports it.
             &qualities::WITHHELD if !tells_nothing(entry) => BodyHash::of(&[MARK]),
             _ => content(body, &keys),
         },
@@ -232,7 +226,7 @@ pub fn seen(entry: &Entry) -> Option<(Seen, Shown)> {
     Some((seen, shown))
 }
 
-/// A message from its first body on.
+/// The model of one message, to which changes are applied in log order.
 #[derive(Debug, Clone)]
 pub struct Message {
     first: Vec<u8>,
@@ -243,7 +237,7 @@ pub struct Message {
 }
 
 impl Message {
-    /// As it was sent.
+    /// An unchanged message with this body.
     #[must_use]
     pub fn new(first: Vec<u8>) -> Self {
         Self {
@@ -255,7 +249,7 @@ impl Message {
         }
     }
 
-    /// Makes a change that was stored at `seq` under `key`.
+    /// Applies the change that was stored at `seq` with idempotency key `key`.
     pub fn make(&mut self, seq: Seq, key: ClientMessageId, deed: Deed) {
         self.version = seq;
         match deed {
@@ -273,7 +267,7 @@ impl Message {
         self.keys.clear();
     }
 
-    /// How it must be shown.
+    /// The expected attributes of the message at its current version.
     #[must_use]
     pub fn shown(&self) -> Shown {
         Shown {

@@ -15,29 +15,29 @@ use crate::runner::{self, Report, SCENARIO_CLAUSE, Violation};
 use crate::scenario::{self, Scenario};
 use crate::summary::Counts;
 
-/// Every so many seeds one runs twice, and both traces must be equal.
+/// One seed in this many runs twice, and both traces must be equal.
 const TWICE_EVERY: u64 = 10;
-/// Of every so many seeds, one also runs the scenario `notifications` and another the scenario `push`.
+/// The seeds in a block. In each block, one seed also runs the scenario `notifications` and another the scenario `push`.
 const SCENARIO_EVERY: u64 = 20;
-/// Of every so many blocks of those seeds, one also has a seed that runs the scenario `lists`.
+/// The scenario `lists` runs in one block out of this many.
 const LISTS_EVERY: u64 = 10;
-/// Of every so many of those blocks, one also has a seed that runs the scenario `hot`.
+/// The same for `hot`.
 const HOT_EVERY: u64 = 3;
-/// Of every so many of those blocks, one also has a seed that runs the scenario `inbox`.
+/// The same for `inbox`.
 const INBOX_EVERY: u64 = 3;
-/// Of every so many of those blocks, one also has a seed that runs the scenario `scale_out`.
+/// The same for `scale_out`.
 const SCALE_OUT_EVERY: u64 = 5;
-/// Of every so many of those blocks, one also has seeds that run the scenarios `planes` and `grant_expiry`.
+/// The same for `planes` and `grant_expiry`.
 const PLANES_EVERY: u64 = 6;
-/// Of every so many of those blocks, one also has a seed that runs the scenario `events`.
+/// The same for `events`.
 const EVENTS_EVERY: u64 = 2;
-/// Seeds below which what they did is not judged: a few say little about a mean.
+/// The fewest seeds for which coverage is checked. Means over fewer seeds are too noisy.
 const JUDGED_FROM: u64 = 20;
-/// A checked promise does not hold; the numbers are those of the product's own commands.
+/// The exit code for a failed check. The exit codes match those of `throng`.
 const FAILED: u8 = 1;
-/// The command line asks for something there is not.
+/// The exit code for invalid arguments.
 const USAGE: u8 = 2;
-/// Nothing could be run.
+/// The exit code if the simulation could not be run.
 const COULD_NOT_RUN: u8 = 3;
 
 /// Runs seeds of the simulation.
@@ -50,13 +50,13 @@ struct Args {
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     start: u64,
-    /// How many seeds run at a time; as many as there are processors if not given.
+    /// How many seeds run in parallel; by default one per CPU core.
     #[arg(long)]
     jobs: Option<usize>,
     /// Runs this one seed in this process.
     #[arg(long, conflicts_with_all = ["seeds", "start", "jobs"])]
     one: Option<u64>,
-    /// Prints everything that happened, with --one.
+    /// Prints the whole history, with --one.
     #[arg(long, requires = "one")]
     trace: bool,
     /// Runs a scenario with the seed of --one, or 1, and prints its measurements: noisy_neighbour, error_bound, slow_mode, events, hot, inbox, lists, notifications, planes, grant_expiry, push, push_limits, scale_out or a drill. An unknown name lists all.
@@ -65,14 +65,14 @@ struct Args {
     /// The disk bandwidth for Raft logs in a scenario, which sets the throughput of a shard.
     #[arg(long, value_name = "KIB", requires = "scenario", default_value_t = scenario::LOG_KIB_PER_S)]
     log_kib_per_s: NonZeroU32,
-    /// Runs with this mistake turned on until a seed brings it to light, and fails then. Builds the
-    /// program with the mistakes in it first, unless this is such a build.
+    /// Runs seeds with this injected bug until one detects it, and then fails. First builds the program with the injected bugs, unless this
+    /// is such a build.
     #[arg(long, value_name = "NAME")]
     planted: Option<String>,
-    /// Looks for every mistake; fails if one is not found by the invariant it is planted for.
+    /// Runs all injected bugs; fails if one is not detected by its intended invariant.
     #[arg(long, conflicts_with_all = ["planted", "one"])]
     planted_all: bool,
-    /// Of all mistakes looks for a part alone, as the second quarter.
+    /// Runs only a share of the injected bugs, such as the second quarter.
     #[arg(
         long,
         value_name = "2/4",
@@ -87,23 +87,23 @@ struct Args {
     /// Has no effect, since drills find the bugs that few seeds did.
     #[arg(long, requires = "planted_all", hide = true)]
     without_rare: bool,
-    /// Begins with this one of them, and goes round.
+    /// Starts at the bug with this index, and wraps around.
     #[arg(long, requires = "planted_all", default_value_t = 0)]
     from: usize,
-    /// Fails if the mistakes are not all found within so many seconds.
+    /// Fails unless all bugs are found within this many seconds.
     #[arg(long, value_name = "SECONDS", requires = "planted_all")]
     within: Option<u64>,
-    /// Prints reports as JSON, one a line.
+    /// Prints reports as JSON, one per line.
     #[arg(long)]
     json: bool,
 }
 
-/// Runs what the command line asks for.
+/// Parses the command line and runs it.
 pub fn main() -> ExitCode {
     let args = Args::parse();
     let seed = args.one.or(args.scenario.map(|_| 1));
     if seed.is_some() && std::env::var_os("RUST_LOG").is_some() {
-        // Without times: those of this machine mean nothing.
+        // No timestamps: real time is meaningless in a simulation.
         tracing_subscriber::fmt()
             .with_env_filter(tracing_subscriber::EnvFilter::from_default_env())
             .with_writer(std::io::stderr)
@@ -120,7 +120,7 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// Looks for mistakes, in a build that holds them.
+/// Searches for injected bugs, after building a binary that contains them if this one does not.
 fn with_mistakes(args: &Args) -> ExitCode {
     if !planted::holds_mistakes() {
         return match planted::again_with_mistakes() {
@@ -158,7 +158,6 @@ fn could_not(error: &std::io::Error) -> ExitCode {
     ExitCode::from(COULD_NOT_RUN)
 }
 
-/// How many seeds run at a time.
 fn jobs(args: &Args) -> usize {
     let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     args.jobs.unwrap_or(cores).max(1)
@@ -200,7 +199,7 @@ fn exit(passed: bool) -> ExitCode {
     }
 }
 
-/// Runs a seed; every so often twice, or also as a scenario with random faults.
+/// Runs a seed. Some seeds run a second time to check determinism, and some also run a scenario with random faults.
 fn checked(seed: u64) -> Report {
     let mut report = runner::run_apart(seed, None, None);
     if seed.is_multiple_of(TWICE_EVERY) && report.passed() {
@@ -304,7 +303,7 @@ fn show(report: &Report, json: bool) {
         return;
     }
     let mut out = std::io::stdout().lock();
-    // Fails only when nobody reads.
+    // A closed stdout is not an error.
     let _ = write(&mut out, report);
 }
 

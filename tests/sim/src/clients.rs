@@ -1,5 +1,4 @@
-//! Drivers of the workload's clients: real SDK clients that do what it says, and record what they see
-//! at the boundary of the SDK.
+//! The client drivers: real SDK clients that execute the workload's steps and record the results at the SDK's API.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,17 +28,15 @@ pub use back_end::BackEnd;
 use mentions::Cursors;
 use unread::{Leak, List, Live};
 
-/// Before a client that could not connect tries again.
+/// The pause before a failed connect or list update is retried.
 const AGAIN: Duration = Duration::from_millis(200);
-/// How far ahead a driver sleeps when nothing is due.
+/// The longest sleep of an idle driver.
 const FAR: Us = 60_000_000;
 
-/// A client of the workload: its host, and what its device keeps over restarts.
+/// A client's host, and the state that survives its restarts.
 #[derive(Debug)]
 pub struct Device {
-    /// Which.
     pub client: Client,
-    /// Its host.
     pub host: Host,
     /// The edge that it connects to, from its next start; `None` for any.
     pub edge: Option<u8>,
@@ -50,7 +47,7 @@ pub struct Device {
     starts: u64,
 }
 
-/// What a driver works with.
+/// The state that the tasks of a running client share.
 #[derive(Debug, Clone)]
 struct Driver {
     client: Client,
@@ -67,7 +64,7 @@ struct Driver {
 }
 
 impl Device {
-    /// A client's device, switched off.
+    /// Creates a device that is switched off.
     pub fn new(net: &Network, client: Client) -> Self {
         Self {
             client,
@@ -102,7 +99,7 @@ impl Device {
         Ok(())
     }
 
-    /// The application and its device stop at once.
+    /// Kills the application and its host.
     pub fn crash(&mut self, recorder: &Recorder, now: Us) {
         self.host.crash();
         recorder.record(now, Where::Client(self.client), What::Crash);
@@ -143,7 +140,7 @@ impl Driver {
         }
     }
 
-    /// What the back end of the app is asked, beside this client.
+    /// Performs a back-end operation from this client's host.
     async fn govern(&self, ask: Ask) -> Answer {
         match BackEnd::new(&self.net, self.host) {
             Ok(back_end) => back_end.govern(ask).await,
@@ -151,7 +148,7 @@ impl Driver {
         }
     }
 
-    /// Connects as often as it takes; `None` if the client cannot be made.
+    /// Retries until connected; `None` if the client's configuration cannot be created.
     async fn connect(&self) -> Option<Sdk> {
         let device = self.client.device();
         let tokens = token::source(&self.net, self.client.user());
@@ -173,7 +170,7 @@ impl Driver {
         }
     }
 
-    /// Sends that the device kept over a restart are asked for again.
+    /// Records the sends that the SDK restored from its store after a restart as new operations.
     fn restored(&self, sdk: &Sdk) {
         let bodies = self.store.load().unwrap_or_default().sends;
         for send in sdk.take_restored() {
@@ -194,7 +191,7 @@ impl Driver {
         }
     }
 
-    /// Records sessions. A client that is closed for good is started anew, as people do.
+    /// Records each new session, and restarts a client that is permanently closed, as a user would.
     async fn watch(self, sdk: Sdk) {
         let mut states = sdk.state();
         loop {
@@ -253,13 +250,12 @@ impl Driver {
     }
 }
 
-/// The number of an edge by the name it tells.
+/// Parses the id from an edge's name; 0 if it has none.
 fn edge_number(name: &str) -> u8 {
     let number = name.strip_prefix("edge-").and_then(|number| number.parse().ok());
     number.unwrap_or_default()
 }
 
-/// How a request was refused.
 fn refused(error: &RequestError) -> Answer {
     Answer::Refused {
         code: error.number,

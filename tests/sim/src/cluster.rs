@@ -1,4 +1,4 @@
-//! The system under test on its hosts: core nodes on simulated disks, and edges.
+//! The system under test: core nodes on simulated disks, and edges.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -28,27 +28,23 @@ use crate::carrier::{Role, SimCarrier};
 use crate::host::Host;
 use crate::net::{Network, Us};
 
-/// Core nodes.
+/// The number of core nodes.
 pub const CORES: u8 = 3;
-/// Edges.
+/// The number of edges.
 pub const EDGES: u8 = 2;
-/// The cluster's name.
 pub const CLUSTER: &str = "sim";
 /// The name on the certificates of edges.
 pub const SERVER_NAME: &str = "edge.sim";
-/// Where core nodes listen.
 const CORE_PORT: u16 = 7_001;
-/// Where edges listen.
 const EDGE_PORT: u16 = 7_100;
 
-/// Elections take a fraction of a second, so that a run of some seconds sees several.
+/// Elections take a fraction of a second, so that a short run has several.
 const TIMINGS: Timings = Timings {
     heartbeat_ms: 150,
     election_min_ms: 400,
     election_max_ms: 700,
 };
-/// Snapshots and purges happen every second or two, and a node that was away for some seconds needs
-/// a snapshot.
+/// Snapshots and log purges happen every second or two, so a node that was down for a few seconds needs a snapshot.
 const STORAGE: Storage = Storage {
     mib_max: 64,
     snapshot_every: 40,
@@ -61,10 +57,10 @@ const SHARDS: InitialShards = InitialShards {
     replicas: CORES as usize,
 };
 
-/// Entries are kept for so short a time that a run sees them go.
+/// The interval of retention passes, which is short enough for entries to expire during a run.
 const SWEEP_EVERY: Duration = Duration::from_millis(400);
 
-/// Bytes of history that an edge keeps: few enough that some have to leave.
+/// The bytes of an edge's history cache, few enough to cause evictions.
 const PAGES: usize = 64 * 1024;
 
 /// A component that runs in the process of a core node.
@@ -76,13 +72,11 @@ pub trait Guest: fmt::Debug + Send + Sync {
 /// A core node: its host, its disk, and the node while it runs.
 #[derive(Debug)]
 pub struct Core {
-    /// Its id.
     pub id: u8,
-    /// Its host.
     pub host: Host,
-    /// Its disk, which outlives its crashes.
+    /// Survives crashes.
     pub disk: SimDisk,
-    /// How many disks it has lost before.
+    /// How often its disk has been replaced.
     pub lost: u8,
     /// Whether its disk is a restored snapshot.
     pub is_restored: bool,
@@ -103,24 +97,22 @@ pub struct Core {
     node: Arc<Mutex<Slot<Arc<CoreNode>>>>,
 }
 
-/// An edge: its host, and the gateway while it runs.
+/// An edge's host, and its gateway while it runs.
 #[derive(Debug)]
 pub struct Edge {
-    /// Its id.
     pub id: u8,
-    /// Its host.
     pub host: Host,
-    /// What it keeps of history, which outlives its crashes as on a disk.
+    /// The history cache, which survives crashes as if it were on disk.
     pages: Option<PageStore>,
     gateway: Arc<Mutex<Slot<Gateway>>>,
 }
 
-/// A process on its host.
+/// The state of a host's process.
 #[derive(Debug)]
 enum Slot<T> {
     Starting,
     Running(T),
-    /// It does not start, and why.
+    /// It failed to start, for this reason.
     Failed(String),
 }
 
@@ -148,7 +140,7 @@ pub fn leader(cores: &[Core], shard: ShardId) -> Option<u8> {
 }
 
 impl Core {
-    /// A core node with an empty disk, down.
+    /// Creates a stopped core node with an empty disk.
     pub fn new(net: &Network, id: u8, seed: u64) -> Self {
         Self {
             id,
@@ -203,7 +195,7 @@ impl Core {
     pub fn start(&mut self, net: &Network, now: Us) -> std::io::Result<()> {
         let clock = self.host.boot(now)?;
         let (net, host, disk, id) = (net.clone(), self.host.id, self.disk.clone(), self.id);
-        // A node that was there before has died with its host.
+        // The previous process died with its host.
         self.node = Arc::new(Mutex::new(Slot::Starting));
         let slot = Arc::clone(&self.node);
         let (config, guest, sweep_every) = (self.config.clone(), self.guest.clone(), self.sweep_every);
@@ -261,21 +253,21 @@ impl Core {
         });
     }
 
-    /// The host dies, and the disk loses what it had not synced.
+    /// Kills the host. Writes that were not fsynced may be lost.
     pub fn crash(&mut self) {
         self.host.crash();
         self.disk.crash();
         *self.node.lock() = Slot::Starting;
     }
 
-    /// Its disk is exchanged for an empty one while it is down.
+    /// Replaces the disk of a stopped node with an empty one.
     pub fn lose_disk(&mut self, seed: u64) {
         self.disk = SimDisk::new(seed);
         self.lost += 1;
         (self.is_restored, self.has_declared_stale) = (false, false);
     }
 
-    /// Its disk is exchanged for a snapshot while it is down.
+    /// Replaces the disk of a stopped node with a snapshot.
     pub fn restore_disk(&mut self, seed: u64, snapshot: Image) {
         self.disk = SimDisk::with_image(seed, snapshot);
         self.lost += 1;
@@ -292,7 +284,7 @@ impl Core {
         matches!(&*self.node.lock(), Slot::Running(node) if node.can_resync())
     }
 
-    /// How far its Raft groups are; nothing while it is not running.
+    /// The progress of its Raft groups; empty unless it is running.
     pub fn progress(&self) -> Vec<Progress> {
         match &*self.node.lock() {
             Slot::Running(node) => node.progress(),
@@ -300,7 +292,7 @@ impl Core {
         }
     }
 
-    /// How much each of its replicas has applied; nothing while it does not run.
+    /// The applied index of each replica; empty unless it is running.
     pub fn applied(&self) -> Vec<(ShardId, u64)> {
         match &*self.node.lock() {
             Slot::Running(node) => {
@@ -319,7 +311,7 @@ impl Core {
         }
     }
 
-    /// Why it does not serve, if it does not.
+    /// The reason why it is not ready, if any.
     pub fn unready(&self) -> Option<String> {
         match &*self.node.lock() {
             Slot::Running(node) => {
@@ -331,7 +323,7 @@ impl Core {
         }
     }
 
-    /// Whether one of its replicas has stopped, which only a restart mends.
+    /// Whether it failed to start or one of its replicas has failed. Only a restart fixes either.
     pub fn has_stopped(&self) -> bool {
         match &*self.node.lock() {
             Slot::Running(node) if node.is_stale() => false,
@@ -348,7 +340,7 @@ impl Core {
 }
 
 impl Edge {
-    /// An edge, down.
+    /// Creates a stopped edge.
     pub fn new(net: &Network, id: u8) -> Self {
         Self {
             id,
@@ -371,13 +363,13 @@ impl Edge {
         Ok(())
     }
 
-    /// The host dies.
+    /// Kills the host.
     pub fn crash(&mut self) {
         self.host.crash();
         *self.gateway.lock() = Slot::Starting;
     }
 
-    /// Why it does not serve, if it does not.
+    /// The reason why it is not ready, if any.
     pub fn unready(&self) -> Option<String> {
         match &*self.gateway.lock() {
             Slot::Running(gateway) => self.host.ask(|| gateway.unready().map(str::to_owned)),
@@ -481,15 +473,15 @@ fn edge_config(id: u8) -> GatewayConfig {
         workers: Some(1),
         web_socket: None,
         web_origins: Vec::new(),
-        // The edge is given what it keeps.
+        // The history cache is passed in through `GatewayParts`.
         pages: KeptPages::default(),
         limits: GatewayLimits {
-            // A few frames, so that what a slow session lacks is read from the core.
+            // A small ring, so that slow sessions must catch up from the core.
             ring_frames_max: 16,
             ..GatewayLimits::default()
         },
     }
 }
 
-/// How long a request of a client is tried: short, so that clients see requests fail.
+/// The deadline of a client's request. It is short so that some requests fail.
 pub const REQUEST_DEADLINE: Duration = Duration::from_secs(3);

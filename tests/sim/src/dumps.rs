@@ -1,6 +1,5 @@
-//! What was durable of Raft's own records: a dump of a replica for every crash of its node and for
-//! the end of a run. Taken from the disks, where nothing can be hidden by a process that believes
-//! otherwise; read by the invariants alone.
+//! Dumps of each replica's durable Raft records, taken at every crash of its node and at the end of a run, for the invariants. They are
+//! read from the disks, so they do not depend on a process's in-memory view.
 
 use std::collections::BTreeMap;
 
@@ -11,13 +10,11 @@ use throng_raft_store::store::Reads;
 /// A replica's durable records at one moment.
 #[derive(Clone, Debug)]
 pub struct Dump {
-    /// How many events the history had.
+    /// The length of the history when the dump was taken.
     pub event: usize,
-    /// On which node.
     pub node: u8,
     /// How many disks the node had lost before this one.
     pub lost: u8,
-    /// Of which shard.
     pub shard: ShardId,
     /// The records, or why they cannot be read.
     pub found: Result<inspect::Replica, String>,
@@ -52,28 +49,28 @@ impl Dump {
     }
 }
 
-/// Entries known to be committed: those up to where a replica knew the log to be, or had applied it.
+/// The entries that are known to be committed: those up to any replica's committed or applied index.
 #[derive(Default)]
 pub(crate) struct Committed<'a> {
     entries: BTreeMap<(ShardId, u64), Known<'a>>,
 }
 
-/// An entry, and who first knew it to be committed.
+/// A committed entry, and the first dump that showed it as committed.
 struct Known<'a> {
     entry: &'a inspect::LogEntry,
     dump: &'a Dump,
-    /// The latest term in which it can have been committed: no later than that of any replica that knew.
+    /// An upper bound on the term of its commit: the lowest current term of any replica that knew it to be committed.
     term: u64,
 }
 
-/// Two entries are committed at one index.
+/// Two different entries that were committed at the same index.
 pub(crate) type Twice<'a> = (
     (&'a inspect::LogEntry, &'a Dump),
     (&'a inspect::LogEntry, &'a Dump),
 );
 
 impl<'a> Committed<'a> {
-    /// The committed entries of some dumps, and the first index that has two.
+    /// Collects the committed entries of the dumps, and also returns the first conflict.
     pub fn of(dumps: &'a [Dump]) -> (Self, Option<Twice<'a>>) {
         let mut committed = Self::default();
         let mut twice = None;
@@ -98,8 +95,7 @@ impl<'a> Committed<'a> {
         (committed, twice)
     }
 
-    /// Those of one shard, ascending, each with who knew and the latest term in which it can have been
-    /// committed.
+    /// A shard's committed entries in ascending order, each with its first dump and the upper bound on the term of its commit.
     pub fn shard(&self, shard: ShardId) -> impl DoubleEndedIterator<Item = (At, &'a Dump, u64)> {
         let range = (shard, 0)..=(shard, u64::MAX);
         self.entries
@@ -108,8 +104,8 @@ impl<'a> Committed<'a> {
     }
 }
 
-/// How far the log of a replica is known to be committed. Behind an installed snapshot the log may be
-/// one that is about to be purged, of which nothing is known.
+/// The index up to which a replica's log is known to be committed. It is 0 if an installed snapshot is ahead of the log, whose entries may
+/// then be uncommitted ones that are about to be purged.
 fn known(replica: &inspect::Replica) -> u64 {
     if replica.applied > replica.last() {
         return 0;
@@ -130,7 +126,7 @@ pub(crate) mod testing {
         At { term, index }
     }
 
-    /// A node's replica with entries of these terms from index 1, all durable, none known committed.
+    /// A replica whose log has entries of these terms from index 1. None is known to be committed.
     pub fn replica(terms: &[u64]) -> Replica {
         let log = (1..).zip(terms).map(|(index, term)| LogEntry {
             at: at(*term, index),

@@ -1,12 +1,11 @@
-//! Randomness of the whole process, as a function of the seed.
+//! Derives all of the process's randomness from the seed.
 //!
-//! Hash maps, tokio's `select!`, thread-local generators and key material all begin with
-//! `getrandom` of the C library. This file puts a function of that name in its place, which the
-//! linker prefers and which crates that look it up while they run find (`build.rs`). Until
-//! [`seed`] is called it is the stream of seed 0: the programs of this package hold no secrets.
+//! Hash maps, tokio's `select!`, thread-local generators and key material are all seeded by libc's `getrandom`. This module overrides that
+//! symbol, both at link time and for crates that resolve it at run time (`build.rs`). Until [`seed`] is called it returns the stream of
+//! seed 0, which is safe because these binaries hold no secrets.
 //!
-//! ring asks the kernel itself and is not reached. Nothing on a simulated host draws from it: there is
-//! no TLS, and grants and tokens are sealed without nonces.
+//! ring makes the system call directly and bypasses the override. No simulated host uses its randomness: there is no TLS, and grants and
+//! tokens are sealed without nonces.
 
 #![expect(
     unsafe_code,
@@ -24,15 +23,14 @@ use crate::rng;
 static STREAM: Mutex<Option<StdRng>> = Mutex::new(None);
 static BYTES: AtomicU64 = AtomicU64::new(0);
 
-/// Begins the process's randomness anew. Threads that have hash maps or generators keep theirs: run
-/// a seed on a thread of its own.
+/// Reseeds the process's randomness. Existing threads keep their hash keys and generators, so run each seed on a new thread.
 pub fn seed(seed: u64) {
     *STREAM.lock() = Some(rng::stream(seed, "entropy"));
-    // Named, so that the linker cannot leave the replacement out.
+    // The reference keeps the linker from discarding the override.
     std::hint::black_box(getrandom as unsafe extern "C" fn(*mut u8, usize, u32) -> isize);
 }
 
-/// Bytes that were drawn so far.
+/// The number of bytes drawn so far.
 pub fn drawn() -> u64 {
     BYTES.load(Ordering::Relaxed)
 }
@@ -45,10 +43,10 @@ fn fill(bytes: &mut [u8]) {
         .fill_bytes(bytes);
 }
 
-/// Stands for the function of the C library.
+/// Overrides libc's `getrandom`.
 ///
 /// # Safety
-/// `buf` points to `len` bytes that may be written, as for the function it replaces.
+/// `buf` must point to `len` writable bytes, as for libc's function.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn getrandom(buf: *mut u8, len: usize, _flags: u32) -> isize {
     if len > 0 {

@@ -1,5 +1,5 @@
-//! An operator takes a core node out of the cluster, whose disk is gone, and adds one in its place that knows nothing and has the same
-//! id: whatever the old one has promised must bind nobody.
+//! Node replacement: an operator removes a core node that has lost its disk, and adds an empty one with the same id. The cluster must not
+//! rely on the old node's votes or acks.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -13,33 +13,33 @@ use tokio::time::sleep;
 use crate::clients::BackEnd;
 use crate::net::{HostId, Network};
 
-/// Before something is asked for again: somebody was away, or the leader is another one now.
+/// The interval of retries and polls. A request fails while a node is down or the leader changes.
 const PAUSE: Duration = Duration::from_millis(300);
 
-/// How far an exchange is.
+/// The progress of a replacement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Step {
-    /// The node is down, and is taken out of the cluster.
+    /// The node is down and is being removed from the cluster.
     Removing,
-    /// It is out, and may start on its empty disk.
+    /// It has been removed, and may start on its empty disk.
     Out,
-    /// It runs, and is added.
+    /// It is running and is being added.
     Adding,
-    /// It has all the data and its votes.
+    /// It has all its data and is a voter again.
     Done,
 }
 
-/// An exchange under way.
+/// A replacement in progress, shared by the operator's task and the simulation.
 #[derive(Debug, Clone)]
 pub struct Exchange {
-    /// The place of the node among the core nodes.
+    /// The node's index in `Simulation::cores`.
     pub place: usize,
     step: Arc<AtomicU8>,
 }
 
 impl Exchange {
-    /// Begins with a node that is down.
+    /// Starts replacing a node that is down.
     pub fn new(place: usize) -> Self {
         Self {
             place,
@@ -47,19 +47,17 @@ impl Exchange {
         }
     }
 
-    /// How far it is.
     pub fn step(&self) -> Step {
         let all = [Step::Removing, Step::Out, Step::Adding, Step::Done];
         all[usize::from(self.step.load(Ordering::Relaxed))]
     }
 
-    /// Notes how far it is.
     pub fn reach(&self, step: Step) {
         self.step.store(step as u8, Ordering::Relaxed);
     }
 }
 
-/// What the operator does, from a host.
+/// The operator's task: removes the node, waits for its restart, and adds it again.
 pub async fn operate(net: Network, host: HostId, node: NewNode, exchange: Exchange) {
     let Ok(operator) = BackEnd::new(&net, host) else {
         return;
@@ -73,12 +71,12 @@ pub async fn operate(net: Network, host: HostId, node: NewNode, exchange: Exchan
     exchange.reach(Step::Done);
 }
 
-/// Asks for a change until all shards have followed it.
+/// Requests a membership change, and polls until it is complete.
 async fn change(operator: &BackEnd, change: NodesChange) {
     let mut request = NodesRequest::Change {
         change,
         dry_run: false,
-        // Of three nodes two stay.
+        // The removal leaves only two of three nodes.
         force: true,
     };
     loop {

@@ -1,4 +1,4 @@
-//! What goes wrong in a run, as the seed says, and the end of each trouble.
+//! Fault injection: the seed schedules each fault and its recovery.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,42 +13,41 @@ use crate::rng;
 use crate::simulation::Simulation;
 use crate::stale::{self, StaleDisks};
 
-/// Between two troubles.
+/// The time between the starts of two faults.
 const PAUSE: std::ops::RangeInclusive<Us> = 150_000..=1_100_000;
-/// How long a process is down: short enough to be a supervisor's restart, long enough for its peers
-/// to elect, and now and then to give its links up.
+/// The downtime of a process: as short as a supervisor's restart, or long enough for its peers to elect a leader and sometimes to drop
+/// their links to it.
 const DOWN: std::ops::RangeInclusive<Us> = 50_000..=2_500_000;
-/// How long hosts are apart.
+/// The duration of a partition.
 const APART: std::ops::RangeInclusive<Us> = 200_000..=2_500_000;
-/// How long packets are lost or held up.
+/// The duration of heavy packet loss and delay.
 const ROUGH: std::ops::RangeInclusive<Us> = 200_000..=2_000_000;
 /// How long a disk is slow or full.
 const DISK: std::ops::RangeInclusive<Us> = 300_000..=2_000_000;
-/// How much longer a sync of a slow disk takes, in milliseconds.
+/// The extra fsync latency of a slow disk, in milliseconds.
 const SLOW_MS: std::ops::RangeInclusive<u64> = 20..=700;
-/// How far a wall clock jumps, in milliseconds. An edge takes tokens and grants that come from a
-/// little ahead of it; a leader that is half a second ahead steps down.
+/// The offset of a wall clock after a jump, in milliseconds. An edge accepts tokens and grants from slightly in its future; a leader that
+/// is half a second ahead steps down.
 const JUMP_MS: std::ops::RangeInclusive<i64> = -2_000..=2_000;
-/// How many days a clock leaps ahead or back, more than a retry may be late.
+/// The days by which a clock leaps forward or back, which exceed the maximum age of a retry.
 const LEAP_DAYS: std::ops::RangeInclusive<i64> = 3..=9;
-/// For how long.
+/// How long a leap lasts.
 const LEAPT: std::ops::RangeInclusive<Us> = 200_000..=3_000_000;
-/// By how many parts in a million clocks are fast or slow: real ones by a hundred or two, virtual
-/// machines by more.
+/// Clock drift in parts per million. Real clocks drift by 100 to 200, and those of virtual machines by more.
 const DRIFT_PPM: std::ops::RangeInclusive<i64> = -3_000..=3_000;
 
-/// One emptied node in so many is taken out of the cluster by an operator, and added anew.
+/// One in this many emptied nodes is removed and added again by an operator.
 const EXCHANGED_ONE_IN: u64 = 2;
 
 /// The share of seeds in which an edge is far from the core.
 const FAR_SEEDS: f64 = 0.3;
-/// How long a packet takes there at least, and how much longer it may take.
+/// The minimum one-way delay to the far region, and the extra jitter.
 const FAR_DELAY: std::ops::RangeInclusive<Us> = 40_000..=130_000;
 const FAR_JITTER: std::ops::RangeInclusive<Us> = 0..=30_000;
-/// Packets in a million that are lost on the way.
+/// The extra packet loss to and from the far region, in parts per million.
 const FAR_LOST_PPM: std::ops::RangeInclusive<u32> = 0..=20_000;
 
-/// The troubles of a run.
+/// The fault schedule of a run.
 #[derive(Debug)]
 pub struct Faults {
     random: StdRng,
@@ -59,23 +58,23 @@ pub struct Faults {
     stale_disks: StaleDisks,
 }
 
-/// The end of a trouble.
+/// The recovery from a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum End {
     StartCore(usize),
     StartEdge(usize),
     Heal,
     Calm,
-    /// The disk is as fast as ever.
+    /// The disk's latency returns to normal.
     Quick(usize),
-    /// The disk has room, and the process is started anew.
+    /// The disk has free space again, and the node is restarted if it has failed.
     Room(usize),
-    /// The clock is as right as before.
+    /// The clock's leap is undone.
     ClockBack(usize),
 }
 
 impl Faults {
-    /// The troubles of a seed; the first comes soon after `now`.
+    /// Creates the schedule of a seed. The first fault comes soon after `now`.
     pub fn new(seed: u64, now: Us) -> Self {
         let mut random = rng::stream(seed, "faults");
         let next = now + random.random_range(PAUSE) * 2;
@@ -88,7 +87,7 @@ impl Faults {
         }
     }
 
-    /// The clocks and the everyday network of a seed.
+    /// Chooses the seed's clock errors and baseline network conditions.
     pub fn dress(seed: u64, simulation: &mut Simulation) {
         let mut random = rng::stream(seed, "dress");
         let calm = random.random_bool(0.25);
@@ -107,8 +106,8 @@ impl Faults {
         }
     }
 
-    /// Puts an edge of some seeds into a region far from the core, and about half of the clients with it. The
-    /// others reach it from afar, as these do the other edge.
+    /// In some seeds, moves one edge and about half of the clients to a region far from the core. Clients still use either edge, so some of
+    /// their connections cross regions.
     pub fn send_away(seed: u64, simulation: &mut Simulation) {
         let mut random = rng::stream(seed, "far");
         if !random.random_bool(FAR_SEEDS) {
@@ -127,7 +126,7 @@ impl Faults {
         simulation.net.set(|net| net.far = Some(far));
     }
 
-    /// Lets happen what is due.
+    /// Starts and ends the faults that are due.
     pub fn due(&mut self, simulation: &mut Simulation) {
         let now = simulation.now;
         while let Some(place) = self.ends.iter().position(|(at, _)| *at <= now) {
@@ -146,7 +145,7 @@ impl Faults {
         }
     }
 
-    /// Ends all troubles.
+    /// Ends all faults, and restarts failed nodes.
     pub fn stop(&mut self, simulation: &mut Simulation) {
         for (_, end) in std::mem::take(&mut self.ends) {
             Self::end(simulation, end);
@@ -184,7 +183,7 @@ impl Faults {
     }
 
     fn crash_core(&mut self, simulation: &mut Simulation) {
-        // The leaders are the interesting ones.
+        // Prefer leaders, whose crashes cause failovers.
         let leaders: Vec<usize> = (0..simulation.cores.len())
             .filter(|place| {
                 let progress = simulation.cores[*place].progress();
@@ -218,7 +217,7 @@ impl Faults {
             self.empties = false;
             let seed: u64 = self.random.random();
             if seed.is_multiple_of(EXCHANGED_ONE_IN) {
-                // Its operator starts it when it is out of the cluster.
+                // The node is restarted once the operator has removed it.
                 return simulation.exchange_core(place, seed);
             }
             simulation.empty_core(place, seed);
@@ -234,8 +233,7 @@ impl Faults {
         }
     }
 
-    /// Cuts some hosts of the system off the others, in one direction or both. Clients are cut off
-    /// from some edges only with them.
+    /// Partitions some core nodes and edges from the others, in one direction or both. The links of clients are not cut.
     fn part(&mut self, simulation: &mut Simulation) {
         let nodes = simulation.cores.len() + simulation.edges.len();
         let one_way = self.random.random_bool(0.35);
@@ -296,7 +294,7 @@ impl Faults {
             self.random.random_range(JUMP_MS),
         );
         let host = simulation.place_of(place);
-        // Jumps do not add up to hours: the clock is wrong by this much now.
+        // `jump_ms` is the clock's new offset, so that jumps do not accumulate.
         let jumped = simulation.hosts_mut().nth(place).map(|found| {
             let by = jump_ms - found.wrong_ms;
             found.jump(by);
@@ -307,7 +305,7 @@ impl Faults {
         }
     }
 
-    /// The clock of a core node is days wrong for a moment.
+    /// Sets a core node's clock days forward or back for a moment.
     fn leap(&mut self, simulation: &mut Simulation) {
         let place = self.random.random_range(0..simulation.cores.len());
         let days = self.random.random_range(LEAP_DAYS);

@@ -1,9 +1,8 @@
-//! What was seen in a run: an append-only list of events with simulated times.
+//! The history of a run: an append-only list of events in simulated time.
 //!
-//! The drivers of hosts write it, the invariants read it once the run is over. It knows no protocol
-//! and no clock: whoever writes says when. Clients are seen at the boundary of the SDK, core nodes
-//! through what they tell observers, the world through the faults it causes. Its hash is the trace
-//! of a seed: two runs of a seed have the same one.
+//! The hosts' drivers write it and supply the timestamps, and the invariants read it after the run. It records clients at the SDK's API,
+//! core nodes through their status reports, and the injected faults. Its hash is the seed's trace, which is the same in every run of that
+//! seed.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -37,53 +36,51 @@ macro_rules! index {
 }
 
 index!(
-    /// A chat group of the world.
+    /// A group of the [world](crate::world).
     Group,
     "g"
 );
 index!(
-    /// A channel of the world.
+    /// A channel of the [world](crate::world).
     Channel,
     "c"
 );
 index!(
-    /// A user of the world, who has one client or two.
+    /// A user of the [world](crate::world), with one or two clients.
     User,
     "u"
 );
 index!(
-    /// A client: one device of a user. A client that is started anew keeps its number.
+    /// One device of a user. It keeps its number across restarts.
     Client,
     "d"
 );
 
-/// An operation of the workload, numbered over all clients.
+/// The id of an operation, unique across all clients.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Op(pub u32);
 
-/// A subscription, numbered over all clients. It lasts over the reconnects of its client.
+/// The id of a subscription, unique across all clients. It survives reconnects.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Sub(pub u32);
 
-/// Where something happened.
+/// The source of an event.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Host {
-    /// Around all hosts: the network, the phases.
+    /// No single host: for events of the network, the cluster or the run.
     World,
     /// A core node, by its node id.
     Core(u8),
     /// An edge, by its id.
     Edge(u8),
-    /// A client.
     Client(Client),
 }
 
-/// The hash of a body: what an invariant compares instead of it.
+/// The invariants compare bodies by this hash.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct BodyHash(pub u64);
 
 impl BodyHash {
-    /// The hash of `body`.
     #[must_use]
     pub fn of(body: &[u8]) -> Self {
         let mut hasher = StableHasher::default();
@@ -98,279 +95,218 @@ impl fmt::Debug for BodyHash {
     }
 }
 
-/// An entry of a channel's log as somebody saw it.
+/// The identity of a log entry, as a reader or a replica has it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct Seen {
-    /// Its position.
     pub seq: Seq,
-    /// Its time stamp.
     pub ts: Ts,
-    /// Who sent it.
     pub sender: User,
-    /// The sender's key.
+    /// The sender's idempotency key.
     pub key: ClientMessageId,
-    /// Its body.
+    /// See [`crate::changes::told_from`].
     pub hash: BodyHash,
 }
 
-/// Where a subscription or a page begins.
+/// The requested start of a subscription.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum From {
     /// After the last entry.
     Head,
     /// Before the first entry.
     Start,
-    /// After a position held.
     Position(Position),
     /// After the last entry with at most this time stamp.
     Ts(Ts),
-    /// After what the client's store holds.
+    /// After the position in the client's local store.
     Stored,
 }
 
-/// The anchor of a page.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Anchor {
-    /// An entry's position.
     Seq(Seq),
-    /// A time stamp.
     Ts(Ts),
 }
 
-/// Which way a page goes.
+/// The side of the anchor that a page covers.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Direction {
-    /// After the anchor.
     After,
-    /// Before it.
     Before,
 }
 
-/// Why deliveries begin where they do; `Subscribed.start` of the wire.
+/// The reason for a subscription's starting position (`Subscribed.start` on the wire).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Start {
-    /// After the position asked for.
+    /// After the requested position.
     Resumed,
-    /// At the head, as asked.
+    /// At the head, as requested.
     Head,
-    /// At the head: the position was of another epoch.
+    /// At the head, because the position is of another epoch.
     FullEpoch,
-    /// At the head: the position was beyond what the edge knew.
+    /// At the head, because the position is beyond the edge's head.
     FullAhead,
-    /// At the head: the user was out of the group in between.
+    /// At the head, because the user was out of the group since the position.
     FullFence,
-    /// With the oldest entry that is kept.
+    /// At the oldest retained entry.
     FullRetention,
 }
 
-/// What a fence is for.
+/// The cause of a fence.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum FenceKind {
-    /// The user was removed.
     Kick,
-    /// The user left.
     Left,
-    /// The user may not send for a while.
     Mute,
     /// The user lost a role.
     Rights,
-    /// The user, or everybody, may have lost what lets into private channels.
+    /// The user, or all users, may have lost access to private channels.
     Access,
 }
 
-/// A phase of a run.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Phase {
-    /// Faults happen.
+    /// Faults are injected.
     Safety,
-    /// No faults any more: everything must converge.
+    /// The faults have ended, and the system must converge.
     Liveness,
-    /// Everything has converged, or the time is up.
+    /// The system has converged or timed out, and the disks are about to be read.
     Scan,
 }
 
-/// What a client asked for.
+/// A request of a client or of the back end.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Ask {
-    /// To store a message.
     Send {
-        /// Where.
         channel: Channel,
-        /// Under which key.
         key: ClientMessageId,
-        /// What.
         hash: BodyHash,
     },
-    /// To change a message.
     Change {
-        /// Where.
         channel: Channel,
-        /// Under which key.
         key: ClientMessageId,
-        /// What.
         change: Changing,
     },
-    /// To remove a member.
     Kick {
-        /// From where.
         group: Group,
-        /// Whom.
         user: User,
     },
-    /// To silence a member, or with 0 to end that.
+    /// Mutes a member, or unmutes one if `until_ms` is 0.
     Mute {
-        /// Where.
         group: Group,
-        /// Whom.
         user: User,
-        /// Until when, by the log's time.
+        /// The end of the mute, by the log's clock.
         until_ms: u64,
     },
-    /// To give a member the role, or to take it; for the app's back end.
+    /// The back end gives a member the moderator role, or removes it.
     Assign {
-        /// Where.
         group: Group,
-        /// Whom.
         user: User,
-        /// Whether to have it.
         has: bool,
     },
-    /// To let a group's role do what it is for, or nothing; for the app's back end.
+    /// The back end gives the moderator role its permissions, or removes all of them.
     Permit {
-        /// Where.
         group: Group,
-        /// Whether it lets do anything.
         may: bool,
     },
-    /// To become a member.
     Join {
-        /// Where.
         group: Group,
     },
-    /// To be none any more.
     Leave {
-        /// Where.
         group: Group,
     },
-    /// To be given a channel's entries.
     Subscribe {
-        /// The subscription, if it comes about.
+        /// The id of the subscription, if the request succeeds.
         sub: Sub,
-        /// Which channel.
         channel: Channel,
-        /// From where on.
         from: From,
     },
-    /// For a page of a channel's log.
+    /// Reads a page of a channel's history.
     Page {
-        /// Which channel.
         channel: Channel,
-        /// From where.
         anchor: Anchor,
-        /// Which way.
         direction: Direction,
-        /// At most how many entries; 0 leaves it to the edge.
+        /// The maximum number of entries; 0 for the edge's default.
         limit: u32,
     },
-    /// To decide about a channel; for the app's back end.
+    /// The back end changes a channel or the access to it.
     Place {
-        /// Which.
         channel: Channel,
-        /// What is decided.
         placing: Placing,
     },
-    /// For a message by its place, as whoever shows a quote does.
+    /// Reads one message by its position, as for displaying a quote.
     Original {
-        /// In which channel.
         channel: Channel,
-        /// Which place.
         at: Position,
     },
-    /// For messages of a channel in another way than by a page of its log.
+    /// Reads a range of a channel by a method other than history pages.
     Read {
-        /// Which channel.
         channel: Channel,
-        /// In which way.
         way: Way,
-        /// From which place on.
         from: Seq,
     },
-    /// To put a member into the user group; for the app's back end.
+    /// The back end adds a member to the user group [`crew`](crate::world::crew).
     Enlist {
-        /// Where.
         group: Group,
-        /// Whom.
         user: User,
     },
-    /// Where the user was mentioned.
+    /// Reads the user's mentions in a group.
     Mentions {
-        /// Where.
         group: Group,
-        /// All there is, or the next of what this device was not told yet.
+        /// Whether to read all mentions, or only the next page after the device's cursor.
         whole: bool,
     },
-    /// To hide messages from oneself.
+    /// Hides messages for the user.
     Hide {
-        /// Where.
         channel: Channel,
-        /// The first.
+        /// The first message.
         from: Seq,
-        /// How many after it.
+        /// The number of further messages.
         more: u8,
     },
-    /// What the user has hidden.
+    /// Lists the user's hidden messages.
     Hidden {
-        /// Of which channel.
         channel: Channel,
     },
-    /// To take note that the user has read a channel.
+    /// Marks a channel as read up to `upto`.
     MarkRead {
-        /// Which.
         channel: Channel,
-        /// Up to this entry.
         upto: Seq,
     },
-    /// To take note that the user wants a channel to be unread after an entry.
+    /// Marks a channel as unread after `upto`.
     MarkUnread {
-        /// Which.
         channel: Channel,
-        /// After this one.
         upto: Seq,
     },
-    /// What the user has not read.
+    /// Reads a channel's unread count.
     Unread {
-        /// Of which channel.
         channel: Channel,
     },
-    /// What the device's list of all channels says, once it is up to date.
+    /// Refreshes the device's channel list, and reads a channel's row.
     Listed {
-        /// Of which channel.
         channel: Channel,
     },
-    /// What the list says that the device keeps current without a question, once it knows so much.
+    /// Reads a channel's row from the device's live list, once it has reached `head` and `read`. It sends no request.
     Live {
-        /// Of which channel.
         channel: Channel,
-        /// That the channel has this entry; 0 for whatever it knows.
+        /// The head to wait for; 0 to return at once.
         head: Seq,
-        /// That the user has read up to here.
+        /// The read position to wait for.
         read: Seq,
     },
-    /// To signal something to whoever is online.
+    /// Sends a signal to online users.
     Signal {
-        /// Where.
         group: Group,
-        /// To those who follow this channel, or any of the group.
+        /// The channel whose subscribers receive it; `None` for the whole group.
         channel: Option<Channel>,
-        /// To this user alone.
+        /// The only recipient, if any.
         to: Option<User>,
-        /// Whether it may be dropped before others.
+        /// Low priority: it may be dropped before other signals.
         low: bool,
     },
 }
 
 impl Ask {
-    /// The channel that a client's request reads or writes. Signals and decisions of the back end have none.
+    /// The channel that a client's request reads or writes. Signals and back-end operations have none.
     #[must_use]
     pub fn channel(self) -> Option<Channel> {
         match self {
@@ -392,109 +328,95 @@ impl Ask {
     }
 }
 
-/// A message that somebody is told to be mentioned by.
+/// A mention that was reported to a user.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct Mention {
-    /// Its channel.
     pub channel: Channel,
-    /// Its place.
     pub seq: Seq,
-    /// By what, as bits: 1 with everybody, 2 by a role, 4 by a user group, 8 by name.
+    /// A bit mask of the reasons: 1 for everyone, 2 for a role, 4 for a user group, 8 for the user's name.
     pub how: u8,
 }
 
-/// A way to read messages without following their log.
+/// The method of an [`Ask::Read`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Way {
-    /// By their places, as originals of quotes are read.
+    /// By seq, as the originals of quotes are read.
     Places,
-    /// Those that have changed.
+    /// The messages that have changed.
     Changes,
-    /// Not them, but in which blocks of the log some have changed.
+    /// Only the versions of the blocks that have changed.
     Versions,
 }
 
-/// A page as a client got it.
+/// A page as a client received it.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Page {
-    /// The log's incarnation.
     pub epoch: Epoch,
-    /// The entry before the first.
+    /// The seq that precedes the first entry.
     pub prev: Seq,
-    /// The last entry of the log.
     pub head: Seq,
-    /// The oldest entry that is kept.
+    /// The oldest retained entry.
     pub oldest: Seq,
-    /// The entries.
     pub entries: Vec<Seen>,
-    /// How each of them is shown.
+    /// The attributes of each entry, in the same order.
     pub shown: Vec<Shown>,
 }
 
-/// The answer to what a client asked for.
+/// The result of an [`Ask`].
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum Answer {
-    /// To a send or a change: it is stored.
+    /// A send or a change is stored.
     Acked {
-        /// The log's incarnation.
         epoch: Epoch,
-        /// Its position.
         seq: Seq,
-        /// Its time stamp.
         ts: Ts,
-        /// Whether an earlier attempt had stored it.
+        /// Whether it is a deduplicated retry.
         repeat: bool,
     },
-    /// To a kick, a mute or a change of roles.
+    /// A kick, a mute or a back-end operation is committed.
     Fenced {
-        /// The version of the group's management state it made.
+        /// The group version that it created.
         version: u64,
-        /// The channels whose shard does not have it yet; none: done.
+        /// The channels whose shards have not applied it yet. It is complete if there are none.
         pending: Vec<Channel>,
-        /// How many more than named.
+        /// The number of further pending channels.
         more: u32,
     },
-    /// To a join or a leave.
+    /// The success of a join, a leave, a hide or a signal.
     Done,
-    /// To a subscribe.
     Subscribed {
-        /// Why there.
         start: Start,
-        /// Entries after this position come.
+        /// Deliveries start after this position.
         at: Position,
-        /// The last entry of the log as the edge knew it.
+        /// The head of the log, as far as the edge knew.
         head: Seq,
     },
-    /// To a page.
     Page(Page),
-    /// To anything: no.
+    /// Any request has failed.
     Refused {
-        /// The protocol's code; 0 where the client gave up by itself.
+        /// The protocol's error code; 0 if the client gave up by itself.
         code: u16,
-        /// Whether it may have been carried out all the same.
+        /// Whether the request may have taken effect nevertheless.
         unknown: bool,
     },
-    /// To a question for mentions.
     Mentioned {
-        /// The mentions.
         found: Vec<Mention>,
-        /// Whether there may be more now.
+        /// Whether another request may return more at once.
         more: bool,
     },
-    /// To a question for what is hidden.
+    /// The user's hidden messages.
     Hidden(Vec<Seq>),
-    /// To the note that something was read: up to where, on all devices.
+    /// The user's read position after a mark as read or unread.
     ReadUpTo(Seq),
-    /// To a question for what is unread, and for a channel in a list.
+    /// An unread count, or a row of a channel list.
     Unread {
-        /// Up to where the user has read; 0 for nowhere.
+        /// The user's read position; 0 if nothing was read.
         read: Seq,
-        /// The last entry that the count knows of.
+        /// The last entry that the count covers.
         head: Seq,
-        /// How many messages count.
         count: u64,
     },
-    /// To a question where messages have changed: the blocks with their versions.
+    /// The blocks that have changed, with their versions.
     Versions(Vec<(u64, Seq)>),
 }
 
@@ -519,127 +441,107 @@ impl Answer {
     }
 }
 
-/// What happened.
+/// The payload of an [`Event`].
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum What {
-    /// The run entered a phase.
     Phase(Phase),
-    /// A client asked for something.
+    /// An operation has started.
     Asked(Op, Ask),
-    /// A client has its answer.
+    /// An operation has completed.
     Answered(Op, Answer),
     /// An entry was handed to the application.
     Delivered {
-        /// For which subscription.
         sub: Sub,
-        /// The log's incarnation.
         epoch: Epoch,
-        /// The entry before it, for this subscriber.
+        /// The seq that precedes the entry for this subscriber.
         prev: Seq,
-        /// The entry.
         entry: Seen,
-        /// How it is shown.
         shown: Shown,
-        /// Over which edge.
+        /// The edge that delivered it.
         edge: u8,
-        /// Over which connection of the client, from 1.
+        /// The number of the client's connection, from 1.
         connection: u32,
     },
-    /// What a subscription held is void, or could not be continued; it goes on after another position.
+    /// A subscription could not continue from its position, and resumes after another.
     Reset {
-        /// Which subscription.
         sub: Sub,
-        /// What it had.
+        /// The position that it had reached.
         from: Position,
-        /// After what it goes on.
+        /// The position after which it resumes.
         to: Position,
     },
     /// The cluster ended a subscription.
     Ended {
-        /// Which.
         sub: Sub,
-        /// Why.
+        /// The error code.
         code: u16,
     },
-    /// The application gave a subscription up, or its client was stopped.
+    /// The application dropped a subscription, or its client was stopped.
     Dropped {
-        /// Which.
         sub: Sub,
     },
-    /// A client has a session.
+    /// A client has opened a session.
     Connected {
-        /// At which edge.
         edge: u8,
-        /// Which of its connections, from 1.
+        /// The number of the client's connection, from 1.
         connection: u32,
     },
-    /// A client's connection was ended on purpose.
+    /// The workload dropped a client's connection.
     DroppedConnection,
-    /// A client, or a process, stands still.
+    /// A client stops reading for a time.
     Frozen {
-        /// For how long.
         ms: u64,
     },
     /// A process was killed.
     Crash,
     /// A process was started.
     Restart,
-    /// A process was stopped as planned.
+    /// A process was shut down gracefully.
     Stopped,
-    /// Packets of one host reach another no more.
+    /// The link from one host to another was cut.
     Cut {
-        /// From where.
         from: Host,
-        /// To where.
         to: Host,
     },
-    /// One or both directions between hosts of two sides are cut.
+    /// Some hosts are partitioned from the others.
     Partition {
-        /// Hosts of the smaller side, as bits in the order of the world's hosts.
+        /// The hosts of one side, as a bit mask by host index.
         side: u32,
-        /// Whether packets from the other side still arrive.
+        /// Whether only one direction is cut.
         one_way: bool,
     },
-    /// Some hosts are far from all others, in the whole run.
+    /// Some hosts are in a far region for the whole run.
     Far {
-        /// Which, as bits in the order of the world's hosts.
+        /// Those hosts, as a bit mask by host index.
         side: u32,
-        /// How long a packet takes at least, in milliseconds.
+        /// The minimum one-way delay.
         ms: u64,
     },
-    /// The level of the cluster has risen.
+    /// The cluster version was raised.
     Raised,
-    /// All cuts are over.
+    /// All partitions have healed.
     Heal,
-    /// A node leads a shard.
+    /// A node has become the leader of a shard.
     LeaderChanged {
-        /// Which shard.
         shard: ShardId,
-        /// Since which term.
         term: u64,
-        /// Which node.
         node: u8,
     },
-    /// A replica has purged its log up to an entry which its snapshot covers.
+    /// A replica has purged its log up to `index`, which its snapshot covers.
     Purged {
-        /// Which shard.
         shard: ShardId,
-        /// Up to where.
         index: u64,
     },
-    /// A replica has taken a snapshot of another in place of its state.
+    /// A replica has installed another one's snapshot as of `index`.
     Installed {
-        /// Which shard.
         shard: ShardId,
-        /// As of which entry.
         index: u64,
     },
     /// A host's wall clock jumped.
     Clock {
-        /// How far, in milliseconds.
         jump_ms: i64,
     },
-    /// A disk is full, or not any more.
+    /// A disk has become full, or has free space again.
     DiskFull(bool),
     /// A node that is down has lost all data.
     DiskEmptied,
@@ -647,38 +549,31 @@ pub enum What {
     DiskRestored,
     /// A node has declared its store stale.
     DeclaredStale,
-    /// A node was taken out of the cluster, and another one added in its place.
+    /// A node was removed from the cluster and replaced by an empty one.
     Exchanged,
-    /// A disk takes this long for a sync.
+    /// A disk's fsyncs take this much longer; 0 ends the fault.
     DiskSlow {
-        /// Milliseconds.
         ms: u64,
     },
     /// A signal was handed to the application.
     Heard {
-        /// The operation that it names, if any.
+        /// The operation that its body identifies, if any.
         op: Option<Op>,
-        /// Of which group.
         group: Option<Group>,
-        /// Of which channel; none for all of the group.
+        /// `None` for a signal to the whole group.
         channel: Option<Channel>,
-        /// From whom.
         sender: Option<User>,
-        /// Over which connection of the client.
+        /// The number of the client's connection.
         connection: u32,
     },
     /// A rate limit is durable on all core nodes, and stays until the end.
     RateLimited(Fixed),
 }
 
-/// An event.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Event {
-    /// When, in microseconds of simulated time.
     pub at_us: u64,
-    /// Where.
     pub host: Host,
-    /// What.
     pub what: What,
 }
 
@@ -689,26 +584,25 @@ impl fmt::Display for Event {
     }
 }
 
-/// Everything that happened, in order.
+/// All events of a run, in the order of time.
 #[derive(Clone, Default, Debug)]
 pub struct History {
     events: Vec<Event>,
 }
 
 impl History {
-    /// Appends an event. Time never goes back.
+    /// Appends an event, which must not be earlier than the last one.
     pub fn push(&mut self, at_us: u64, host: Host, what: What) {
         debug_assert!(self.events.last().is_none_or(|last| last.at_us <= at_us));
         self.events.push(Event { at_us, host, what });
     }
 
-    /// The events, in order.
     #[must_use]
     pub fn events(&self) -> &[Event] {
         &self.events
     }
 
-    /// Lets every entry that was seen be named anew, with its channel and how it was shown.
+    /// Calls `name` on every entry that was delivered or read, so that it can rewrite the entry's identity and attributes.
     pub(crate) fn name(&mut self, name: impl Fn(Channel, &mut Seen, &mut Shown)) {
         let mut channels: BTreeMap<Sub, Channel> = BTreeMap::new();
         let mut pages: BTreeMap<Op, Channel> = BTreeMap::new();
@@ -741,7 +635,7 @@ impl History {
         }
     }
 
-    /// The trace of the run: equal for equal histories on every run of a build.
+    /// The trace of the run. Within one build, equal histories have equal traces.
     #[must_use]
     pub fn trace_hash(&self) -> u64 {
         let mut hasher = StableHasher::default();
@@ -750,8 +644,7 @@ impl History {
     }
 }
 
-/// FNV-1a over 64 bits, finished by a mixing step: the same for the same bytes on every run, which
-/// the hasher of the standard library is only while its keys are.
+/// 64-bit FNV-1a with a final mixing step. Unlike the standard library's hasher, it has no random keys.
 #[derive(Clone, Debug)]
 pub struct StableHasher(u64);
 

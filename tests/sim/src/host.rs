@@ -1,4 +1,4 @@
-//! A host: a runtime of its own that stands still unless it is its turn, and dies in a crash.
+//! A simulated host: a tokio runtime with a paused clock, which advances only in the host's turn and is dropped in a crash.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::net::{HostId, Network, Us};
 
-/// The wall clock of the world when a run begins, Unix milliseconds.
+/// The true time at the start of a run, in Unix milliseconds.
 pub const EPOCH_MS: u64 = 1_750_000_000_000;
 
 /// Starts a task on the host that runs the caller. Unlike `tokio::spawn`, it shares its code among all tasks.
@@ -27,20 +27,19 @@ fn erased(task: impl Future<Output = ()> + Send + 'static) -> BoxFuture<'static,
     Box::pin(task)
 }
 
-/// The wall clock of a host: it may be wrong, run at another rate, and jump.
+/// A host's wall clock, which may have an offset, drift and jump.
 #[derive(Debug, Clone)]
 pub struct WallClock {
     began: Instant,
-    /// What it said at `began`; jumps move it.
+    /// The reading at `began`, plus all jumps since.
     ms: Arc<AtomicI64>,
-    /// By how much more it is wrong for a moment.
+    /// A temporary extra offset.
     leap_ms: Arc<AtomicI64>,
-    /// What the processes of the host take for the time.
+    /// Delays large steps, as the clock of a real process does.
     steady: Arc<Mutex<Steady>>,
 }
 
 impl WallClock {
-    /// Moves the clock.
     pub fn jump(&self, ms: i64) {
         self.ms.fetch_add(ms, Ordering::Relaxed);
     }
@@ -57,18 +56,17 @@ impl Clock for WallClock {
     }
 }
 
-/// A host of a run. It is down until it is booted.
+/// A host is down until it is booted.
 #[derive(Debug)]
 pub struct Host {
-    /// Its place in the network.
     pub id: HostId,
     net: Network,
     running: Option<Running>,
-    /// By how much its wall clock is wrong when it boots.
+    /// The offset of its wall clock from the true time.
     pub wrong_ms: i64,
-    /// Parts in a million by which all its clocks are fast.
+    /// The drift of all its clocks, in parts per million.
     pub fast_ppm: i64,
-    /// A thread was started: what runs on it depends on no seed.
+    /// Set if the runtime has started a thread, which would break determinism.
     threads: Arc<AtomicBool>,
 }
 
@@ -81,7 +79,7 @@ struct Running {
 }
 
 impl Host {
-    /// A host of a network, down.
+    /// Adds a host to the network. It starts out down.
     pub fn new(net: &Network) -> Self {
         Self {
             id: net.add_host(),
@@ -93,7 +91,6 @@ impl Host {
         }
     }
 
-    /// Whether it is up.
     pub fn is_up(&self) -> bool {
         self.running.is_some()
     }
@@ -103,7 +100,7 @@ impl Host {
         self.threads.load(Ordering::Relaxed)
     }
 
-    /// Boots the host at a time of the world.
+    /// Boots the host at the simulated time `now`.
     pub fn boot(&mut self, now: Us) -> std::io::Result<WallClock> {
         let threads = Arc::clone(&self.threads);
         let runtime = Builder::new_current_thread()
@@ -135,13 +132,13 @@ impl Host {
         }
     }
 
-    /// Asks something that runs on the host and looks at a clock: at the host's, which stands still between its turns.
+    /// Runs a closure in the host's runtime context, so that it reads the host's paused clock.
     pub fn ask<T>(&self, question: impl FnOnce() -> T) -> T {
         let _clock = self.running.as_ref().map(|running| running.runtime.enter());
         question()
     }
 
-    /// Moves the wall clock, for good: it is as wrong after the next boot.
+    /// Moves the wall clock permanently: the offset survives a reboot.
     pub fn jump(&mut self, ms: i64) {
         self.wrong_ms += ms;
         if let Some(running) = &self.running {
@@ -149,14 +146,14 @@ impl Host {
         }
     }
 
-    /// Makes the wall clock wrong by so much until it is told otherwise, or boots.
+    /// Adds a temporary offset to the wall clock, until the next call or reboot.
     pub fn leap(&self, ms: i64) {
         if let Some(running) = &self.running {
             running.wall.leap_ms.store(ms, Ordering::Relaxed);
         }
     }
 
-    /// Lets the host run through a window.
+    /// Runs the host for one window, and delivers the packets that arrive in it.
     pub fn run(&mut self, start: Us, width: Us) {
         let (id, net, fast_ppm) = (self.id, self.net.clone(), self.fast_ppm);
         let Some(running) = &mut self.running else { return };
@@ -174,14 +171,14 @@ impl Host {
         running.local = end;
     }
 
-    /// The host is gone at once: nothing that is dropped with it reaches anybody.
+    /// Kills the host. It leaves the network first, so that dropping its tasks sends no packets.
     pub fn crash(&mut self) {
         self.net.crash(self.id);
         self.running = None;
     }
 }
 
-/// A stretch of the world's time as a clock sees it that is fast by some parts in a million.
+/// A duration of true time as measured by a clock that is fast by `fast_ppm`.
 fn stretched(us: Us, fast_ppm: i64) -> Duration {
     let ppm = 1_000_000_u64.saturating_add_signed(fast_ppm);
     Duration::from_nanos(us * ppm / 1_000)

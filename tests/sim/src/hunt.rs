@@ -1,5 +1,5 @@
-//! Looking for planted mistakes: seeds run with one turned on until its invariant is broken. A suite
-//! that does not find what is known to be there would not find what is not.
+//! Mutation testing: runs seeds with an injected bug until its invariant is violated. This shows that the simulation can detect such bugs
+//! at all.
 
 use std::fmt;
 use std::ops::Range;
@@ -15,29 +15,29 @@ use crate::scenario;
 /// The seeds of a bug's drill that run before ordinary ones.
 const DRILL_SEEDS: usize = 3;
 
-/// What came of looking for a mistake.
+/// The result of the search for one injected bug.
 #[derive(Debug)]
 pub struct Hunt {
     mistake: Mistake,
-    /// The first seed that broke the intended invariant.
+    /// The lowest seed that violated the intended invariant.
     intended: Option<Report>,
-    /// The first seed with which anything was wrong.
+    /// The lowest seed that failed for any reason.
     first: Option<Report>,
     seeds: u64,
-    /// Whether there was no time for all seeds.
+    /// Whether the deadline passed before all seeds had run.
     given_up: bool,
     /// Whether `intended` is a seed of the bug's drill.
     in_drill: bool,
 }
 
-/// How much is done to find mistakes.
+/// The budget of a search.
 #[derive(Debug, Clone)]
 pub struct Effort {
-    /// The seeds tried for each.
+    /// The seeds to try for each bug.
     pub seeds: Range<u64>,
-    /// How many run at a time.
+    /// How many seeds run in parallel.
     pub jobs: usize,
-    /// When there is no more time.
+    /// The deadline.
     pub until: Option<Instant>,
 }
 
@@ -59,19 +59,19 @@ impl Hunt {
         }
     }
 
-    /// Whether the mistake was noticed, by whatever.
+    /// Whether any check detected the bug.
     #[must_use]
     pub fn found_anything(&self) -> bool {
         self.shown().next().is_some()
     }
 
-    /// Whether the invariant it was planted for was broken.
+    /// Whether the intended invariant detected it.
     #[must_use]
     pub fn found_as_intended(&self) -> bool {
         self.intended.is_some()
     }
 
-    /// The seeds worth showing: the one that broke the intended invariant, or else the first.
+    /// The report to print: that of the intended violation, or else of the first failure.
     pub fn shown(&self) -> impl Iterator<Item = &Report> {
         self.intended.iter().chain(self.first.iter()).take(1)
     }
@@ -121,7 +121,7 @@ fn broken(report: &Report) -> impl Iterator<Item = &str> {
     invariants.chain(report.broken.iter().map(|_| "the run itself"))
 }
 
-/// Runs seeds with a mistake turned on until one breaks the invariant it is planted for.
+/// Runs seeds with an injected bug until one violates its intended invariant. The bug's drill, if it has one, runs first.
 #[must_use]
 pub fn one(mistake: Mistake, effort: &Effort) -> Hunt {
     let seeds = &effort.seeds;
@@ -137,7 +137,7 @@ pub fn one(mistake: Mistake, effort: &Effort) -> Hunt {
             ..hunt
         };
     }
-    // A bug that a scenario detects runs in it.
+    // If a scenario is the detector, the seeds run that scenario.
     let scenario = scenario::named(mistake.found_by)
         .ok()
         .map(|scenario| scenario.name);
@@ -169,7 +169,7 @@ pub fn one(mistake: Mistake, effort: &Effort) -> Hunt {
         .unwrap_or_else(std::sync::PoisonError::into_inner)
 }
 
-/// Seeds come in any order; the lowest of each kind counts.
+/// Records a report. Seeds finish in any order, so the lowest one of each kind is kept.
 fn take(hunt: &mut Hunt, report: Report) {
     if report.passed() {
         return;
@@ -184,7 +184,7 @@ fn take(hunt: &mut Hunt, report: Report) {
     }
 }
 
-/// Which mistakes are looked for, where there is no time for all of them at once.
+/// A share of the injected bugs, to split the search across jobs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Part {
     /// From 1.
@@ -193,7 +193,7 @@ pub struct Part {
 }
 
 impl Part {
-    /// The mistakes of this part: neighbours in the table, which often need the same seeds, are in different ones.
+    /// The bugs of this share. Neighbours in the table often need the same seeds, so they go to different shares.
     pub(crate) fn mistakes(self) -> impl Iterator<Item = Mistake> {
         MISTAKES.iter().copied().skip(self.part - 1).step_by(self.of)
     }

@@ -1,8 +1,7 @@
-//! What must hold of every run, whatever its faults: one file per promise.
+//! The invariants that every run must satisfy, whatever its faults. Each has its own file.
 //!
-//! Each is a pure function over a finished [`Run`] and stands for the clause of `protocol/SPEC.md` that
-//! [`ALL`] names. An invariant says what it saw and where; it knows nothing of how a run was made, and
-//! it judges only what is certain: where two things overlap in time, either order is granted.
+//! An invariant is a pure function of a finished [`Run`], and checks the clause of `protocol/SPEC.md` that [`ALL`] names. It does not
+//! depend on how the run was produced, and reports only certain violations: concurrent operations may take effect in either order.
 
 use std::fmt;
 
@@ -63,14 +62,14 @@ mod within_limits;
 
 type Check = fn(&Run) -> Result<(), Violation>;
 
-/// A promise.
+/// A named check of a finished run.
 #[derive(Clone, Copy)]
 pub struct Invariant {
-    /// Its name: that of its file.
+    /// The name of its file.
     pub name: &'static str,
-    /// The clause of the specification it stands for.
+    /// The clause of the specification that it checks.
     pub clause: &'static str,
-    /// Judges a run.
+    /// Returns the first violation.
     pub check: Check,
 }
 
@@ -80,12 +79,12 @@ impl fmt::Debug for Invariant {
     }
 }
 
-/// A promise was broken.
+/// A violation of an invariant.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Violation {
-    /// The place in the history where it shows; `None` if only the final logs show it.
+    /// The index of the event that reveals it; `None` if only the final logs do.
     pub event: Option<usize>,
-    /// What was seen, and what would have been right.
+    /// A description of the actual and the expected behaviour.
     pub text: String,
 }
 
@@ -98,7 +97,7 @@ impl Violation {
     }
 
     fn at_dump(dump: &crate::dumps::Dump, text: impl Into<String>) -> Self {
-        // The event that the dump was taken at is the last one before it.
+        // `dump.event` is the length of the history, so this is the last event before the dump.
         Self {
             event: dump.event.checked_sub(1),
             text: text.into(),
@@ -117,7 +116,6 @@ const fn invariant(name: &'static str, clause: &'static str, check: Check) -> In
     Invariant { name, clause, check }
 }
 
-/// All invariants.
 pub const ALL: &[Invariant] = &[
     invariant("access", "AC-4.4-M3", access::check),
     invariant("acked_survives", "SE-5.1-M2", acked_survives::check),
@@ -168,7 +166,7 @@ pub const ALL: &[Invariant] = &[
     invariant("within_limits", "RL-8.2-M1", within_limits::check),
 ];
 
-/// The promises a run broke, each with its first violation.
+/// The invariants that a run violates, each with its first violation.
 #[must_use]
 pub fn broken(run: &Run) -> Vec<(Invariant, Violation)> {
     let judged = ALL.iter().map(|invariant| (*invariant, (invariant.check)(run)));
@@ -177,11 +175,11 @@ pub fn broken(run: &Run) -> Vec<(Invariant, Violation)> {
         .collect()
 }
 
-/// How late an edge may hear what has become of what it hands out: it is cut off or down for up to 2.5 s, and its
-/// connections may hang for as long before it finds another node.
+/// The longest that an edge may serve outdated data: it can be partitioned or down for 2.5 s, and its connections can hang for as long
+/// again before it switches to another node.
 pub(crate) const HEARD_US: u64 = 7_000_000;
 
-/// The log of a channel, which every run has at its end.
+/// A channel's final log. It is a violation if no replica has one.
 fn log(run: &Run, channel: crate::history::Channel) -> Result<&crate::logs::ChannelLog, Violation> {
     run.logs
         .log(channel)

@@ -1,4 +1,4 @@
-//! The rise of the cluster's level while everything else goes wrong: as `throng up` does, a host asks for it until it is done.
+//! Raises the cluster version (`level`) under faults. Like `throng up`, an operator's task repeats the request until it succeeds.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,11 +14,11 @@ use crate::net::{HostId, Network, Us};
 use crate::rate_limits;
 use crate::rng::stream;
 
-/// Before it is asked for again: somebody was away, or the leader is another one now.
+/// The retry interval. A request fails while a node is down or the leader changes.
 const PAUSE: Duration = Duration::from_millis(300);
 
-/// When the level begins to rise in the run of a seed, after it has begun: in one of four at once, in one never. So every
-/// invariant holds of both levels, and of shards that are not of one. Rate limits need the newest level, so their seeds rise at once.
+/// The time from the start of the faults to the upgrade: 0 in a quarter of the seeds, and never in another. The invariants thus cover both
+/// versions, and shards at different ones. Seeds with rate limits need the newest version, so they upgrade at once.
 #[must_use]
 pub fn due(seed: u64, lasts: Us) -> Option<Us> {
     let mut random = stream(seed, "levels");
@@ -30,14 +30,14 @@ pub fn due(seed: u64, lasts: Us) -> Option<Us> {
     }
 }
 
-/// The level at which the cluster of a seed is founded: the newest in half of the runs that rise at once, and otherwise the first.
+/// The cluster version at founding: the newest in half of the seeds that upgrade at once, and otherwise the first.
 #[must_use]
 pub fn initial(seed: u64) -> Level {
     let is_new = due(seed, Us::MAX) == Some(0) && stream(seed, "initial level").random_bool(0.5);
     if is_new { Level::NEWEST } else { Level::FIRST }
 }
 
-/// Asks for the rise from a host until the cluster has it, and tells so.
+/// Requests the upgrade until the cluster has the newest version, and then sets the flag.
 pub async fn raise(net: Network, host: HostId, told: Arc<AtomicBool>) {
     let Ok(operator) = BackEnd::new(&net, host) else {
         return;

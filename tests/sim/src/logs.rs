@@ -1,6 +1,5 @@
-//! What every replica of every shard held at the end of a run: the truth that histories are
-//! compared with. Filled from the durable planes of the nodes' disks and their live states once the
-//! run is over; read by the invariants alone.
+//! The state of every replica at the end of a run: the ground truth with which the invariants compare the history. It is read from the
+//! durable data on the nodes' disks.
 
 use std::collections::BTreeMap;
 
@@ -11,32 +10,27 @@ use crate::dumps::Dump;
 use crate::history::{Channel, FenceKind, Group, Seen, User};
 use crate::remains::Remains;
 
-/// An entry of a log and the index of the Raft entry that made it one.
+/// A channel's entry, and the index of the Raft entry that appended it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Stored {
-    /// The entry.
     pub seen: Seen,
-    /// Its kind, target, version and hole; the content is not read.
+    /// Its kind, target, version, hole and unread count. The content and options are not read.
     pub shown: Shown,
-    /// Its Raft index in the shard.
     pub index: u64,
 }
 
 /// A channel's log on one replica.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ChannelLog {
-    /// Which channel.
     pub channel: Channel,
-    /// The log's incarnation.
     pub epoch: Epoch,
-    /// The last entry, as the log's tail record says.
+    /// The last seq, according to the log's tail record.
     pub head: Seq,
-    /// The last time stamp, as the log's tail record says.
+    /// The last timestamp, according to the tail record.
     pub last_ts: Ts,
-    /// The oldest entry that is kept, as the log's tail record says. Of those before it only that their keys were
-    /// used may be left.
+    /// The oldest retained entry, according to the tail record. Earlier entries may remain as tombstones.
     pub oldest: Seq,
-    /// The entries as stored, ascending by key.
+    /// The stored entries, in ascending order of seq.
     pub entries: Vec<Stored>,
 }
 
@@ -58,7 +52,7 @@ impl ChannelLog {
         &self.entries[start..]
     }
 
-    /// The last entry with at most `ts`; 0 if there is none.
+    /// The seq of the last entry whose timestamp is at most `ts`; 0 if there is none.
     #[must_use]
     pub fn until(&self, ts: Ts) -> Seq {
         let behind = self.entries.partition_point(|stored| stored.seen.ts <= ts);
@@ -67,7 +61,7 @@ impl ChannelLog {
             .map_or(Seq(0), |last| self.entries[last].seen.seq)
     }
 
-    /// The place of what was applied at `index`: after the last entry with a smaller one.
+    /// The seq of the last entry that was appended before Raft index `index`; 0 if there is none.
     #[must_use]
     pub fn place(&self, index: u64) -> Seq {
         let behind = self.entries.partition_point(|stored| stored.index < index);
@@ -80,11 +74,9 @@ impl ChannelLog {
 /// A fence on one replica of a message shard.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Fence {
-    /// The version of the group's management state that made it.
+    /// The group version that created it.
     pub version: u64,
-    /// Whom it is for.
     pub user: User,
-    /// What it does.
     pub kind: FenceKind,
     /// The Raft index in the shard at which it was applied.
     pub index: u64,
@@ -93,11 +85,10 @@ pub struct Fence {
 /// A group's fences on one replica of a message shard.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GroupFences {
-    /// Which group.
     pub group: Group,
     /// Grants below this version are void.
     pub floor: u64,
-    /// The version of the last fence or floor that came.
+    /// The version of the last fence or floor that the shard has received.
     pub last: u64,
     /// The fences that are kept, ascending by version.
     pub fences: Vec<Fence>,
@@ -106,35 +97,31 @@ pub struct GroupFences {
 /// One replica of one shard.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Replica {
-    /// On which node.
     pub node: u8,
-    /// Of which shard.
     pub shard: ShardId,
-    /// The last entry it has applied.
+    /// The index of the last applied Raft entry.
     pub applied: u64,
-    /// A hash over all its records.
+    /// A hash of all records of its state.
     pub records: u64,
-    /// Its channels.
     pub channels: Vec<ChannelLog>,
-    /// Its fences, a table per group.
+    /// One table per group.
     pub fences: Vec<GroupFences>,
-    /// What it has of channels that are gone.
+    /// Its traces of deleted channels.
     pub remains: Remains,
-    /// Whether its log has a sweep that is not in its state yet, which is written later.
+    /// Whether its Raft log has a retention pass that is not in its durable state yet.
     pub sweep_waits: bool,
 }
 
 /// All replicas at the end.
 #[derive(Clone, Default, Debug)]
 pub struct FinalLogs {
-    /// The replicas, in any order.
     pub replicas: Vec<Replica>,
-    /// What was durable at each crash of a node and at the end, in the order of time.
+    /// The dumps from each crash of a node and from the end of the run, in the order of time.
     pub dumps: Vec<Dump>,
 }
 
 impl FinalLogs {
-    /// The log of a channel on the replica that has applied most.
+    /// A channel's log on the replica with the highest applied index.
     #[must_use]
     pub fn log(&self, channel: Channel) -> Option<&ChannelLog> {
         self.copies(channel)
@@ -150,7 +137,7 @@ impl FinalLogs {
         })
     }
 
-    /// The replica of each shard that has applied most.
+    /// For each shard, the replica with the highest applied index.
     #[must_use]
     pub fn newest(&self) -> Vec<&Replica> {
         let mut newest: BTreeMap<ShardId, &Replica> = BTreeMap::new();
@@ -163,8 +150,7 @@ impl FinalLogs {
         newest.into_values().collect()
     }
 
-    /// The fences of the group of `channel` on the shard of `channel`, on the replica that has
-    /// applied most.
+    /// The fences of a channel's group on the channel's shard, from the replica with the highest applied index.
     #[must_use]
     pub fn fences(&self, channel: Channel) -> Option<&GroupFences> {
         let (replica, _) = self.copies(channel).max_by_key(|(replica, _)| replica.applied)?;

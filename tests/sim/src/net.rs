@@ -1,17 +1,14 @@
-//! The simulated network: hosts, links of many streams between them, and packets that are late, lost,
-//! doubled and overtaken.
+//! The simulated network: hosts, multiplexed links between them, and packets that are delayed, lost, duplicated and reordered.
 //!
 //! ```text
 //!  host's tasks ──► carrier ──► pieces, credits, closes ──► air ──step──► inbox ──arrive──► other host
 //! ```
 //!
-//! Time is cut into windows that are no wider than the shortest delay: what a host sends in a window
-//! arrives at no other before the next, so that hosts run one after the other and still see each
-//! other's packets in the order of time. What is sent waits in the air until `Network::step` judges
-//! all of a window together; what is lost is sent again as QUIC would. The rules of a link are those
-//! of QUIC as far as its users can tell: streams in order each by itself, bounded windows, ends that
-//! are told or noticed by silence, and a stateless reset by a host that was started anew. Congestion
-//! and bandwidth do not exist here.
+//! Time advances in windows no wider than the minimum delay, so a packet never arrives in the window in which it was sent. Hosts can
+//! therefore run one after another and still receive packets in the order of time. Sent packets wait in `air` until `Network::step` decides
+//! the fate of a whole window's packets, and lost ones are retransmitted as in QUIC. To its users a link behaves like a QUIC connection:
+//! independently ordered streams, flow control, explicit closes, idle timeouts, and a stateless reset by a restarted host. Congestion and
+//! bandwidth are not modelled.
 
 mod arrive;
 mod conditions;
@@ -46,35 +43,35 @@ use crate::rng;
 /// Microseconds of simulated time.
 pub type Us = u64;
 
-/// Before the first packet of a handshake is sent again, as QUIC does without a known round trip.
+/// The initial retransmission timeout of a handshake, as in QUIC without an RTT sample.
 const HANDSHAKE_RESEND: Us = 1_000_000;
-/// How long an ended link answers what still comes for it.
+/// How long a closed link is kept, so that it can respond to late packets.
 const REMEMBERED: Us = 3_000_000;
-/// How often silence is looked for.
+/// The interval at which idle timeouts and keep-alives are checked.
 const SWEEP: Us = 20_000;
-/// The first port given to whoever asks for none.
+/// The first ephemeral port.
 const FREE_PORTS: u16 = 40_000;
 
-/// A host of the network.
+/// The index of a host in the network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct HostId(pub usize);
 
-/// What an end of a link allows the other, and how it deals with silence.
+/// The transport parameters of one end of a link: flow-control limits and timeouts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Flow {
-    /// Streams of two directions the other end may have open.
+    /// The most bidirectional streams that the peer may have open.
     pub two_way_max: u64,
-    /// Streams of one direction the other end may have open.
+    /// The most unidirectional streams that the peer may have open.
     pub one_way_max: u64,
-    /// Unread bytes of a two-way stream.
+    /// The receive window of a bidirectional stream, in bytes.
     pub stream_window: u64,
-    /// Unread bytes of a one-way stream.
+    /// The receive window of a unidirectional stream.
     pub one_way_window: u64,
-    /// Unread bytes of all streams.
+    /// The receive window of the whole link.
     pub link_window: u64,
-    /// Silence after which the link has ended.
+    /// The idle timeout.
     pub idle: Us,
-    /// Silence after which the other end is asked for a sign; none without it.
+    /// The idle time after which a ping is sent; `None` for no pings.
     pub keep_alive: Option<Us>,
 }
 
@@ -87,16 +84,15 @@ impl Flow {
     }
 }
 
-/// What the network has done so far.
+/// Packet counters.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Traffic {
-    /// Packets sent, repeated ones included.
+    /// Includes retransmissions.
     pub sent: u64,
-    /// Packets lost on the way.
     pub lost: u64,
 }
 
-/// The network. Clones are the same one.
+/// A shared handle to the network.
 #[derive(Debug, Clone)]
 pub struct Network(Arc<Mutex<State>>);
 
@@ -114,16 +110,16 @@ struct State {
     acks: Vec<(LinkId, End)>,
     swept: Us,
     traffic: Traffic,
-    /// Woken when the lock is free.
+    /// Wakers to call after the lock is released.
     due: Vec<Waker>,
 }
 
-/// How the time is known.
+/// The source of the current time.
 #[derive(Debug, Clone, Copy)]
 enum Now {
     /// Between two windows.
     At(Us),
-    /// In a window, by the clock of the host that runs.
+    /// Within a window, where the running host's clock gives the time.
     In {
         start: Us,
         width: Us,
@@ -136,7 +132,7 @@ enum Now {
 #[derive(Debug)]
 struct Host {
     up: bool,
-    /// Counts starts: what a former life of the host holds is void.
+    /// Incremented at each boot, which invalidates the handles of earlier boots.
     life: u64,
     next_port: u16,
     ports: BTreeMap<u16, Port>,
@@ -147,7 +143,7 @@ struct Host {
 struct Port {
     names: Vec<String>,
     flow: Flow,
-    /// Takes links; others only connect.
+    /// Whether it accepts connections. Ephemeral ports do not.
     listens: bool,
     closed: bool,
     knocks: VecDeque<LinkId>,
@@ -155,7 +151,7 @@ struct Port {
 }
 
 impl Network {
-    /// A calm network without hosts.
+    /// Creates a network without hosts or faults.
     pub fn new(seed: u64, delay_min: Us) -> Self {
         Self(Arc::new(Mutex::new(State {
             random: rng::stream(seed, "net"),
@@ -173,7 +169,7 @@ impl Network {
         })))
     }
 
-    /// A new host, which is not up yet.
+    /// Adds a host, which is down.
     pub fn add_host(&self) -> HostId {
         self.with(|state| {
             state.hosts.push(Host {
@@ -193,7 +189,7 @@ impl Network {
         SocketAddr::new(IpAddr::V4(Ipv4Addr::new(10, 0, high, low)), port)
     }
 
-    /// A host begins to hear and to speak.
+    /// Brings a host up, so that it can send and receive.
     pub fn start(&self, host: HostId) {
         self.with(|state| {
             let host = &mut state.hosts[host.0];
@@ -201,27 +197,26 @@ impl Network {
         });
     }
 
-    /// A host falls silent at once, and forgets everything. Whoever held a link to it is not told.
+    /// Takes a host down and drops its ports and links, without notifying its peers.
     pub fn crash(&self, host: HostId) {
         self.with(|state| state.crash(host));
     }
 
-    /// Changes what the network is like.
+    /// Changes the network conditions.
     pub fn set(&self, change: impl FnOnce(&mut Conditions)) {
         self.with(|state| change(&mut state.conditions));
     }
 
-    /// What the network has done so far.
     pub fn traffic(&self) -> Traffic {
         self.with(|state| state.traffic)
     }
 
-    /// The time: exact while a host runs, the border of the windows otherwise.
+    /// The simulated time: exact while a host runs, and otherwise the boundary between two windows.
     pub fn now(&self) -> Us {
         self.with(|state| state.now())
     }
 
-    /// A host runs from now on, from the start of a window, which is `began` by its own clock.
+    /// Starts a host's turn in the window at `start`, which is `began` on the host's clock.
     pub(crate) fn enter(&self, start: Us, width: Us, began: Instant, fast_ppm: i64) {
         self.with(|state| {
             state.now = Now::In {
@@ -233,7 +228,7 @@ impl Network {
         });
     }
 
-    /// When the next packet arrives at a host, if that is before `end`.
+    /// The arrival time of a host's next packet, if it is before `end`.
     pub(crate) fn next_arrival(&self, host: HostId, end: Us) -> Option<Us> {
         self.with(|state| {
             let Reverse(next) = state.hosts[host.0].inbox.peek()?;
@@ -241,7 +236,7 @@ impl Network {
         })
     }
 
-    /// Lets the next packet arrive at a host.
+    /// Delivers a host's next packet.
     pub(crate) fn arrive(&self, host: HostId) {
         self.with(|state| {
             if let Some(Reverse(next)) = state.hosts[host.0].inbox.pop() {
@@ -250,7 +245,7 @@ impl Network {
         });
     }
 
-    /// Judges everything that was sent before `end`, where a window ends.
+    /// Ends the window at `end`: transmits the packets that were sent before then, and checks timeouts.
     pub(crate) fn step(&self, end: Us) {
         self.with(|state| {
             state.now = Now::At(end);
@@ -297,7 +292,7 @@ impl State {
         }
     }
 
-    /// Puts a packet into the air.
+    /// Queues a packet for transmission at the end of the window.
     fn send(&mut self, link: LinkId, from: End, kind: Kind) {
         let at = self.now();
         let packet = Packet {
@@ -326,7 +321,7 @@ impl State {
         self.links.get_mut(&link)?[end as usize].as_mut()
     }
 
-    /// Sends a packet now: it is lost, or on its way into an inbox.
+    /// Decides a packet's fate: it enters the receiver's inbox, or is lost and, if reliable, scheduled for retransmission.
     fn transmit(&mut self, timed: Timed) {
         let Timed { at, packet, .. } = timed;
         let Some((from, to)) = self.route(&packet) else {
@@ -351,7 +346,7 @@ impl State {
                 }
             }
             Fate::Arrives(after, again) => {
-                // Whoever gets a packet of QUIC twice drops it; what streams carry is told from its place.
+                // QUIC drops duplicate packets, so datagrams are never duplicated. Streams deduplicate by piece number.
                 let again = again.filter(|_| !matches!(packet.kind, Kind::Datagram(_)));
                 for after in again.into_iter().chain([after]) {
                     let order = self.order();
@@ -363,7 +358,7 @@ impl State {
         }
     }
 
-    /// From where to where a packet goes; `None` if nobody wants it sent any more.
+    /// A packet's source and destination hosts; `None` if it should no longer be sent.
     fn route(&self, packet: &Packet) -> Option<(HostId, HostId)> {
         let sides = self.links.get(&packet.link)?;
         let side = sides[packet.from as usize].as_ref();
@@ -374,7 +369,7 @@ impl State {
             (None, None) => return None,
         };
         let Some(side) = side else {
-            // The one thing that is said without knowing the link.
+            // Only a stateless reset is sent by a host without state for the link.
             let known = other.map(|other| host_of(other.remote));
             return matches!(packet.kind, Kind::Unknown)
                 .then_some(())
@@ -405,7 +400,7 @@ impl State {
         }
     }
 
-    /// Looks for silence: asks for signs, ends what was silent too long, forgets what has ended.
+    /// Sends keep-alives, closes links that have timed out, and forgets links that closed long ago.
     fn sweep(&mut self, now: Us) {
         let mut pings = Vec::new();
         for (id, sides) in &mut self.links {
@@ -444,7 +439,7 @@ impl State {
     fn crash(&mut self, id: HostId) {
         let host = &mut self.hosts[id.0];
         host.up = false;
-        // Nobody is woken: their runtime goes as well.
+        // No task is woken, because the host's runtime is dropped too.
         host.ports.clear();
         host.inbox.clear();
         for sides in self.links.values_mut() {
@@ -471,7 +466,7 @@ impl Port {
     }
 }
 
-/// The host of an address of this network.
+/// The inverse of [`Network::address`].
 fn host_of(addr: SocketAddr) -> HostId {
     let IpAddr::V4(ip) = addr.ip() else {
         return HostId(usize::MAX);

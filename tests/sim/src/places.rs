@@ -1,4 +1,4 @@
-//! What the back end of the app decides about channels in a run: which are archived, and who gets into private ones.
+//! The back end's operations on channels: archiving, access lists, retention, deletion and creation.
 
 use throng_protocol::cluster::{FenceRequest, Request, Retention};
 use throng_protocol::ids::{ChannelNumber, UserGroupId, UserNumber};
@@ -7,61 +7,57 @@ use crate::history::{Channel, User};
 use crate::requests::GroupRequests;
 use crate::world::{self, VALID_NAME};
 
-/// What is decided about a channel.
+/// An operation of the back end on a channel.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Placing {
-    /// Whether it is archived.
+    /// Archives or unarchives the channel.
     Archive(bool),
-    /// Whether only those get in who are on its access list, and what is on that beside members.
+    /// Makes the channel private or public, and sets the role and the user group on its access list.
     List {
-        /// Whether only they get in.
         private: bool,
-        /// Whether the group's role is on it.
+        /// Whether the moderator role is on the list.
         role: bool,
-        /// Whether the group's user group is.
+        /// Whether the user group [`team`] is on the list.
         team: bool,
     },
-    /// A member comes onto the access list.
+    /// Adds a member to the access list.
     LetIn(User),
-    /// A member goes off it.
+    /// Removes a member from the access list.
     PutOut(User),
-    /// A member comes into the user group.
+    /// Adds a member to the user group [`team`].
     Fill(User),
-    /// A member goes out of it.
+    /// Removes a member from that user group.
     TakeOut(User),
-    /// How many entries it keeps, and for how long; 0 for all and for ever.
+    /// Sets the retention limits; 0 means unlimited.
     Retain {
-        /// How many.
         entries: u64,
-        /// For how many milliseconds.
         age_ms: u64,
     },
-    /// The channel is deleted.
     Delete,
-    /// A channel of its name is made, unless there is one; as a private one if it is to be secret.
+    /// Creates the channel unless it exists. Only [`world::SECRET`] is created private.
     Create,
 }
 
-/// Everybody is let into a channel.
+/// Makes a channel public.
 pub const PUBLIC: Placing = Placing::List {
     private: false,
     role: true,
     team: true,
 };
 
-/// What is kept when all is to come to an end.
+/// The retention that is set at the end of a run.
 pub const KEPT: Placing = Placing::Retain {
     entries: 8,
     age_ms: 0,
 };
 
-/// The user group of each group.
+/// The user group for access to the private channel.
 pub fn team() -> UserGroupId {
     UserGroupId::new("team").expect(VALID_NAME)
 }
 
 impl Placing {
-    /// Whom it names.
+    /// The member that it concerns, if any.
     #[must_use]
     pub fn user(self) -> Option<User> {
         match self {
@@ -70,7 +66,7 @@ impl Placing {
         }
     }
 
-    /// What opens again what it closes to somebody, when all is to come to an end.
+    /// The operation that replaces its restriction when the run settles, if one is needed.
     #[must_use]
     pub fn undone_by(self) -> Option<Self> {
         match self {
@@ -82,7 +78,7 @@ impl Placing {
         }
     }
 
-    /// The request to a core node, with the numbers of whom it names and of the channel, where it takes them.
+    /// Builds the cluster request. The numbers of the member and the channel are used only by operations that need them.
     pub fn request(self, channel: Channel, (number, of): (UserNumber, ChannelNumber)) -> Request {
         let is_secret = channel == world::SECRET;
         let (group, channel, by) = (GroupRequests::new(channel.group().id()), channel.id(), None);
@@ -115,7 +111,7 @@ impl Placing {
     }
 }
 
-/// How long a channel keeps what is in it; 0 for no limit.
+/// Converts retention limits, where 0 means unlimited.
 fn retention(entries: u64, age_ms: u64) -> Retention {
     Retention {
         max_age_ms: (age_ms > 0).then_some(age_ms),

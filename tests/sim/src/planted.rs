@@ -1,17 +1,16 @@
-//! The mistakes the simulation must find, each with the invariant it is planted for.
+//! The injected bugs that the simulation must find, each with its intended detector.
 //!
-//! A mistake may break more than one promise; it counts as found once the intended one is among
-//! them. The sites are in the product (`throng_planted::planted!`), `docs/develop/testing.md` says what each
-//! does wrong.
+//! A bug may violate several invariants, and counts as found once the intended one is among them. The injection sites are in the product
+//! (`throng_planted::planted!`), and `docs/develop/testing.md` describes the bugs.
 
 use std::io;
 use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 
-/// A mistake that some seed must bring to light.
+/// An injected bug that some seed must detect.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Mistake {
-    /// The name it is planted under.
+    /// The name at its `planted!` sites.
     pub name: &'static str,
     /// The invariant, or the scenario, that must detect it.
     pub found_by: &'static str,
@@ -35,7 +34,7 @@ const fn drilled(name: &'static str, found_by: &'static str, drill: &'static str
     }
 }
 
-/// All of them.
+/// All injected bugs, sorted by name.
 pub const MISTAKES: &[Mistake] = &[
     drilled("ack_before_sync", "acked_survives", "power_loss"),
     drilled("applied_twice", "replicas", "restarted_replica"),
@@ -125,10 +124,7 @@ pub const MISTAKES: &[Mistake] = &[
     mistake("wide_mention_lost", "mentions"),
 ];
 
-/// The mistake of a name.
-///
-/// # Errors
-/// The names of all mistakes, if none has this one.
+/// Looks a bug up by name. The error lists all valid names.
 pub fn named(name: &str) -> Result<Mistake, String> {
     let found = MISTAKES.iter().copied().find(|mistake| mistake.name == name);
     found.ok_or_else(|| {
@@ -137,10 +133,7 @@ pub fn named(name: &str) -> Result<Mistake, String> {
     })
 }
 
-/// Turns a mistake on in this process, which must be one that holds them.
-///
-/// # Errors
-/// In a build that holds no mistakes.
+/// Enables an injected bug in this process. Fails if the build contains none.
 pub fn choose(name: &str) -> io::Result<()> {
     if throng_planted::choose!(name) {
         return Ok(());
@@ -150,13 +143,13 @@ pub fn choose(name: &str) -> io::Result<()> {
     )))
 }
 
-/// Whether this build holds the mistakes.
+/// Whether this build contains the injected bugs.
 #[must_use]
 pub fn holds_mistakes() -> bool {
     throng_planted::BUILT == Some("all")
 }
 
-/// Builds this program with the mistakes in it, in a target folder of its own, and runs it with the same arguments.
+/// Builds this program with the injected bugs in a separate target directory, and runs it with the same arguments.
 /// The profile is `release` if this is a release build, and otherwise `ci`, because `dev` is too slow to search many seeds.
 ///
 /// # Errors

@@ -1,8 +1,7 @@
-//! What messages of a run are beside their bodies: for whom they are, whom they mention, and whether they count as
-//! unread. A function of the channel, the sender and the key, as bodies and quotes are, so that a run's history need
-//! not say it.
+//! Message options (`qualities`): recipients, mentions, and whether a message counts as unread. They are derived from the channel, the
+//! sender and the idempotency key, so the history need not record them.
 //!
-//! Messages for some members are sent in one channel, [`FOR_SOME`]: the others show everybody the same.
+//! Targeted messages, which only some members may read, are sent only in [`FOR_SOME`].
 
 use std::hash::Hasher;
 
@@ -15,35 +14,35 @@ use crate::history::{BodyHash, Channel, History, Op, Seen, StableHasher, User};
 use crate::logs::FinalLogs;
 use crate::{quotes, world};
 
-/// The channel in which some messages are for some members.
+/// The channel with targeted messages.
 pub const FOR_SOME: Channel = Channel(3);
 
-/// The number of the hole that stands for a message that is for others.
+/// The number of the hole that replaces a targeted message for other readers.
 pub const WITHHELD: u8 = 5;
 
-/// What the bodies of some messages are said to be.
+/// The content type of the messages that have one.
 const CONTENT_TYPE: &str = "text/plain";
 
-/// What a message is beside its body.
+/// The options of a message, in terms of the simulated world.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct SimQualities {
-    /// Who alone may read it, beside its sender; empty for everybody.
+    /// The users who may read it, apart from its sender; empty if it is not targeted.
     pub targets: Vec<User>,
     /// It does not count as unread.
     pub uncounted: bool,
     /// It mentions every member.
     pub all: bool,
-    /// It mentions whoever has the role.
+    /// It mentions the moderator role.
     pub role: bool,
-    /// It mentions whoever is in the user group.
+    /// It mentions the user group [`world::crew`].
     pub crew: bool,
     /// It mentions these users.
     pub users: Vec<User>,
-    /// It says what its body is.
+    /// It has a content type.
     typed: bool,
 }
 
-/// What a message is beside its body.
+/// Derives a message's options from its channel, sender and key.
 #[must_use]
 pub fn of(channel: Channel, (sender, key): (User, ClientMessageId)) -> SimQualities {
     let mut hasher = StableHasher::default();
@@ -60,7 +59,7 @@ pub fn of(channel: Channel, (sender, key): (User, ClientMessageId)) -> SimQualit
     if channel == FOR_SOME && throw(2, 2) == 0 {
         said.targets = some(3);
     }
-    // Who finds a mention where messages go is judged by tests of the state.
+    // No mentions in channels whose messages may disappear; the tests of `core/state` cover those.
     if !channel.keeps_all() {
         return said;
     }
@@ -89,7 +88,7 @@ impl SimQualities {
     }
 }
 
-/// The users of which each has a bit.
+/// The users that a bit mask selects.
 pub fn chosen(bits: u64) -> impl Iterator<Item = User> {
     world::users().filter(move |user| bits >> user.0 & 1 == 1)
 }
@@ -107,7 +106,7 @@ fn ids(users: &[User]) -> Vec<UserId> {
     users.iter().map(|user| user.id()).collect()
 }
 
-/// A message as it is sent.
+/// The SDK's draft of a message, with its derived options and quote.
 #[must_use]
 pub fn draft(channel: Channel, (sender, key): (User, ClientMessageId), body: Vec<u8>) -> Draft {
     let said = of(channel, (sender, key));
@@ -130,20 +129,20 @@ pub fn draft(channel: Channel, (sender, key): (User, ClientMessageId), body: Vec
     }
 }
 
-/// The body of a signal: nothing that a message may have.
+/// The body of a signal, which differs from every message body.
 #[must_use]
 pub fn signal_body(op: Op) -> Vec<u8> {
     [&b"signal "[..], &op.0.to_be_bytes()].concat()
 }
 
-/// The operation that the body of a signal names.
+/// The inverse of [`signal_body`].
 #[must_use]
 pub fn signal_of(body: &[u8]) -> Option<Op> {
     let number = body.strip_prefix(b"signal ")?.try_into().ok()?;
     Some(Op(u32::from_be_bytes(number)))
 }
 
-/// What tells qualities that somebody was shown from others.
+/// A hash of the options that a reader received; the default value if there are none.
 #[must_use]
 pub fn told(qualities: Option<&Qualities>) -> BodyHash {
     let Some(qualities) = qualities else {
@@ -172,8 +171,8 @@ pub fn told(qualities: Option<&Qualities>) -> BodyHash {
     BodyHash::of(text.as_bytes())
 }
 
-/// How the qualities of a message must be shown, before and after it was recalled or deleted; `edited` are whom it mentions if that
-/// was changed.
+/// The expected hash of a message's options. `gone` means that it was recalled or deleted, and `edited` holds its mentions if an edit has
+/// replaced them.
 #[must_use]
 pub fn shown(
     channel: Channel,
@@ -200,8 +199,8 @@ pub fn shown(
     }))
 }
 
-/// Gives entries that were withheld the names of what lies at their places: everybody sees that there is something, and
-/// when it came. What was shown instead is as it was, for `targets` to judge.
+/// Gives each withheld entry the identity of the stored entry with its seq and timestamp, which every reader sees. Its [`Shown`] stays as
+/// received, for `targets` to check.
 pub(crate) fn name_what_is_withheld(history: &mut History, logs: &FinalLogs) {
     history.name(|channel, seen: &mut Seen, shown: &mut Shown| {
         let nothing = (seen.sender, seen.key, seen.hash) == (world::NOBODY, ClientMessageId(0), GONE);
@@ -215,7 +214,7 @@ pub(crate) fn name_what_is_withheld(history: &mut History, logs: &FinalLogs) {
     });
 }
 
-/// How an entry must be shown to whom it is not for.
+/// The expected attributes of a targeted entry for a reader who is not a recipient.
 #[must_use]
 pub fn withheld(counted: u64) -> Shown {
     Shown {
@@ -246,7 +245,7 @@ mod tests {
             assert!(count(|said| said.crew) > 50);
             assert!(count(|said| !said.users.is_empty()) > 100);
             assert!(count(|said| said.uncounted) > 100);
-            // Whoever may not read a message cannot be meant by one for everybody.
+            // A targeted message never mentions everyone, a role or a user group.
             assert_eq!(
                 count(|said| !said.targets.is_empty() && (said.all || said.role || said.crew)),
                 0

@@ -1,5 +1,5 @@
-//! Quotes in a run: what a message refers to is a function of its channel and its key, as its body is, so that a
-//! run's history need not say it. Only other channels are quoted: that is taken whatever is there.
+//! Quotes. A message's original is derived from its channel and idempotency key, so the history need not record it. Only other channels are
+//! quoted, because such a quote is accepted whatever is at that position.
 
 use throng_client::Draft;
 use throng_protocol::cluster::{EntryKind, Qualities};
@@ -9,10 +9,10 @@ use crate::history::{BodyHash, Channel};
 
 /// One message in so many quotes another.
 const ONE_IN: u64 = 8;
-/// Quotes are of the first entries of a log, where several meet on one.
+/// Only the first entries of a log are quoted, so that several quotes share an original.
 const FIRST: u64 = 40;
 
-/// What a message quotes: an entry of another channel of its group, if it has one.
+/// The entry that a message quotes, if any. It is in another channel of the same group.
 #[must_use]
 pub fn of(channel: Channel, key: ClientMessageId) -> Option<(Channel, Seq)> {
     let others: Vec<Channel> = channel
@@ -26,7 +26,7 @@ pub fn of(channel: Channel, key: ClientMessageId) -> Option<(Channel, Seq)> {
     quotes.then_some(original)
 }
 
-/// A message as it is sent.
+/// The SDK's draft of a message, with its derived quote.
 #[must_use]
 pub fn draft(channel: Channel, key: ClientMessageId, body: Vec<u8>) -> Draft {
     let draft = Draft::from(body);
@@ -36,7 +36,7 @@ pub fn draft(channel: Channel, key: ClientMessageId, body: Vec<u8>) -> Draft {
     }
 }
 
-/// The key by which a run tells news of quoted messages apart, which have none of their own.
+/// A synthetic idempotency key for the notice that a quoted message has changed, which has no key of its own.
 #[must_use]
 pub fn news(original: (Channel, Seq), version: Seq) -> ClientMessageId {
     let (channel, seq) = original;
@@ -44,7 +44,7 @@ pub fn news(original: (Channel, Seq), version: Seq) -> ClientMessageId {
     ClientMessageId(BodyHash::of(&parts.concat()).0)
 }
 
-/// The key of an entry: its own, unless it tells of a quoted message.
+/// An entry's own key, or the synthetic one if it is a notice about a quoted message.
 #[must_use]
 pub fn key(kind: u8, own: ClientMessageId, version: Seq, qualities: Option<&Qualities>) -> ClientMessageId {
     let quote = qualities.and_then(|qualities| qualities.quote.as_ref());

@@ -45,13 +45,11 @@ const PAGE_BYTES: u32 = 10_000;
 /// An enforced limit of a channel that stays as it is.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct Fixed {
-    /// The channel.
     pub channel: Channel,
     /// [`Kind::Message`] or [`Kind::SlowMode`].
     pub kind: Kind,
     /// Messages per period.
     pub rate: u32,
-    /// The period.
     pub per_seconds: u32,
     /// The size of the bucket.
     pub burst: u32,
@@ -60,7 +58,6 @@ pub struct Fixed {
 /// The fixed limits on their way to the disks of all core nodes.
 #[derive(Debug)]
 pub struct Rollout {
-    /// The limits.
     pub fixed: [Fixed; 2],
     is_acked: Arc<AtomicBool>,
     /// The highest applied index of the meta shard until the ack, so at least that of the limits.

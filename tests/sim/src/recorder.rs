@@ -1,7 +1,7 @@
-//! What all hosts of a run write into: the history and the workload that reads it.
+//! The state that all hosts share: the history, and the workload that reacts to it.
 //!
-//! Hosts run one after the other through a window, so their events are put in the order of time when
-//! the window is over. The workload hears of each at once, as a client knows what it did itself.
+//! Hosts run through a window one after another, so their events are sorted by time when it ends. The workload observes each event
+//! immediately, as a client knows its own actions.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -15,21 +15,21 @@ use crate::net::Us;
 use crate::workload::{Step, Workload};
 use crate::world;
 
-/// The shared end. Clones are the same one.
+/// A shared handle to the history and the workload.
 #[derive(Debug, Clone)]
 pub struct Recorder(Arc<Mutex<Inner>>);
 
 #[derive(Debug)]
 struct Inner {
     history: History,
-    /// Events of the window that runs.
+    /// The events of the current window.
     window: Vec<Event>,
     workload: Workload,
-    /// Told when the workload may have something for a client.
+    /// Notified when the workload may have a new step for a client.
     news: BTreeMap<Client, Arc<Notify>>,
     asked: BTreeMap<Op, Client>,
     following: BTreeMap<Sub, Client>,
-    /// Clients that are to be started anew.
+    /// The clients to restart when the window ends.
     restarts: BTreeSet<Client>,
     /// Replaces the workload in a drill.
     script: Option<Script>,
@@ -43,7 +43,6 @@ struct Script {
 }
 
 impl Recorder {
-    /// The recorder of a seed.
     pub fn new(seed: u64) -> Self {
         Self(Arc::new(Mutex::new(Inner {
             history: History::default(),
@@ -84,7 +83,7 @@ impl Recorder {
         self.0.lock().script.as_ref()?.answers.get(&op).cloned()
     }
 
-    /// Records that something happened.
+    /// Records an event, and wakes the clients that may react to it.
     pub fn record(&self, at_us: Us, host: Host, what: What) {
         let mut inner = self.0.lock();
         match (&what, host) {
@@ -112,12 +111,12 @@ impl Recorder {
         }
     }
 
-    /// A client follows a channel.
+    /// Registers an open subscription of a client.
     pub fn follows(&self, client: Client, sub: Sub) {
         self.0.lock().following.insert(sub, client);
     }
 
-    /// Records that a client is gone: what it asked for is open, what it followed is given up.
+    /// Records a client's crash: its pending operations get an unknown outcome, and its subscriptions are dropped.
     pub fn client_gone(&self, at_us: Us, client: Client) {
         let of = |open: &BTreeMap<Op, Client>| -> Vec<Op> {
             let ours = open.iter().filter(|(_, whose)| **whose == client);
@@ -137,7 +136,7 @@ impl Recorder {
         }
     }
 
-    /// What a client does now.
+    /// A client's next step.
     pub fn next(&self, client: Client, now: Us) -> Step {
         let mut inner = self.0.lock();
         let Some(script) = &mut inner.script else {
@@ -147,30 +146,26 @@ impl Recorder {
         order.unwrap_or(Step::Wait(Us::MAX))
     }
 
-    /// A number for what a restarted client does by itself.
+    /// Allocates an id for a send that the SDK restores after a restart.
     pub fn op(&self) -> Op {
         self.0.lock().workload.op()
     }
 
-    /// Told when there may be something new for a client.
+    /// Notified when the workload may have a new step for the client.
     pub fn news(&self, client: Client) -> Arc<Notify> {
         Arc::clone(&self.0.lock().news[&client])
     }
 
-    /// Asks for a client to be started anew when the window is over.
+    /// Schedules a client's restart for the end of the window.
     pub fn restart(&self, client: Client) {
         self.0.lock().restarts.insert(client);
     }
 
-    /// The clients that are to be started anew.
     pub fn take_restarts(&self) -> BTreeSet<Client> {
         std::mem::take(&mut self.0.lock().restarts)
     }
 
-    /// Whether everything has converged, as far as clients can tell.
-    ///
-    /// # Errors
-    /// The first thing that is missing, for people.
+    /// Checks that the clients have converged. The error describes the first unmet condition.
     pub fn settled(&self) -> Result<(), String> {
         let inner = self.0.lock();
         match (&inner.script, inner.asked.keys().next()) {
@@ -180,7 +175,7 @@ impl Recorder {
         }
     }
 
-    /// Puts the events of a window into the history.
+    /// Sorts the window's events by time, and appends them to the history.
     pub fn window_ends(&self) {
         let mut inner = self.0.lock();
         let mut window = std::mem::take(&mut inner.window);
@@ -190,13 +185,13 @@ impl Recorder {
         }
     }
 
-    /// How many events there are.
+    /// The number of events so far.
     pub fn events(&self) -> usize {
         let inner = self.0.lock();
         inner.history.events().len() + inner.window.len()
     }
 
-    /// The history, once nobody writes any more.
+    /// Takes the history. Call it after all hosts have stopped.
     pub fn into_history(self) -> History {
         self.window_ends();
         std::mem::take(&mut self.0.lock().history)

@@ -1,4 +1,4 @@
-//! What a replica has of channels that are gone: nothing, once all has been done that their end asks for.
+//! Finds a replica's leftovers of deleted channels. There must be none once a deletion has completed.
 
 use std::collections::BTreeSet;
 
@@ -7,21 +7,21 @@ use throng_protocol::model::Level;
 use throng_raft_store::inspect;
 use throng_state::keys;
 
-/// What a replica has of the channels there are and were.
+/// A summary of a replica's records of existing and deleted channels.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct Remains {
     /// The channels whose logs it has.
     pub channels: BTreeSet<ChannelNumber>,
-    /// Channels that are to be told of changes to messages they quote.
+    /// The channels that are registered for notices about changes to the messages that they quote.
     pub told: BTreeSet<ChannelNumber>,
-    /// Records of channels whose logs it has not, and that nothing is about to remove.
+    /// The records of channels that have no log here and no deletion in progress.
     pub orphans: Vec<String>,
-    /// Whether something is yet to be removed, or to be told to another shard.
+    /// Whether a deletion is in progress, or the outbox is not empty.
     pub is_busy: bool,
 }
 
 impl Remains {
-    /// What a replica's records say.
+    /// Scans a replica's state.
     #[must_use]
     pub fn of(found: &inspect::Replica) -> Self {
         let has = |key: &[u8]| {
@@ -58,7 +58,7 @@ impl Remains {
     }
 }
 
-/// The channel that a key begins with, after its table.
+/// The channel number that follows a key's table byte.
 fn number(key: &[u8]) -> Option<ChannelNumber> {
     let number = key.get(1..9)?.try_into().ok()?;
     Some(ChannelNumber(u64::from_be_bytes(number)))

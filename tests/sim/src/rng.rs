@@ -1,12 +1,11 @@
-//! Randomness of a run: every part draws from a stream of its own, so that a part that draws once
-//! more does not change what the others draw.
+//! Each component draws from its own random stream, so that an extra draw in one does not change the others.
 
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
-/// The stream of one part of a run, named so that two parts never share one.
+/// The random stream of the component named `part`.
 pub fn stream(seed: u64, part: &str) -> StdRng {
-    // FNV-1a: the names are ours and few, so that a simple hash tells them apart.
+    // FNV-1a is enough, because the names are few and fixed.
     let named = part.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
     });

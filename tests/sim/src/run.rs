@@ -1,4 +1,4 @@
-//! A finished run, prepared for the invariants: the history with what belongs together put together.
+//! A finished run, indexed for the invariants: requests are paired with their answers, and deliveries grouped by subscription.
 
 use std::collections::BTreeMap;
 
@@ -12,28 +12,23 @@ use crate::logs::FinalLogs;
 use crate::qualities;
 use crate::world::{FLEETING, RETAINED};
 
-/// Longer than this an operation may have been tried more than once: by its client on another
-/// connection, or by its edge at another node, which it waits for by 25 ms at least.
+/// A slower operation may have been retried: by its client on another connection, or by its edge at another node after at least 25 ms.
 const RETRIED_US: u64 = 20_000;
 
-/// How long after its answer an attempt of an operation may still be carried out: a proposal waits for
-/// as long as its leader is cut off, and is committed with the next one's first entry.
+/// How long after the answer an earlier attempt may still take effect: a proposal waits while its leader is partitioned, and commits with
+/// the next leader's first entry.
 pub(crate) const LATE_US: u64 = 5_000_000;
 
 /// An operation with its answer.
 #[derive(Clone, Debug)]
 pub struct Asked {
-    /// Which.
     pub op: Op,
-    /// Who asked.
     pub client: Client,
-    /// When, in microseconds.
     pub at_us: u64,
-    /// The place of the question in the history.
+    /// The index of the request in the history.
     pub event: usize,
-    /// What.
     pub ask: Ask,
-    /// The answers with their times and places in the history: one, in a history without fault.
+    /// Each answer with its time and its index in the history. A correct history has exactly one.
     pub answers: Vec<(u64, usize, Answer)>,
 }
 
@@ -44,7 +39,7 @@ impl Asked {
         self.answers.first().map(|(_, _, answer)| answer)
     }
 
-    /// The place of the first answer in the history, or of the request if it has none.
+    /// The index of the first answer in the history, or of the request if it has none.
     #[must_use]
     pub fn answer_event(&self) -> usize {
         self.answers.first().map_or(self.event, |(_, event, _)| *event)
@@ -56,15 +51,14 @@ impl Asked {
         matches!(self.answer(), Some(Answer::Fenced { pending, more: 0, .. }) if pending.is_empty())
     }
 
-    /// When the first answer came; never is the end of time.
+    /// The time of the first answer; `u64::MAX` if there is none.
     #[must_use]
     pub fn answered_us(&self) -> u64 {
         self.answers.first().map_or(u64::MAX, |(at_us, _, _)| *at_us)
     }
 
-    /// When it can no longer be carried out; never is the end of time, as for what is open. What took
-    /// long may have been tried more than once, and an attempt that hangs at a node, or in a log that
-    /// is not committed yet, is carried out after another one was answered.
+    /// The time after which it can no longer take effect; `u64::MAX` if it has no answer or an unknown outcome. A slow operation may have
+    /// been retried, and an attempt that is stuck at a node or in an uncommitted log can take effect after another one was answered.
     #[must_use]
     pub fn ends_us(&self) -> u64 {
         match self.answer() {
@@ -74,13 +68,13 @@ impl Asked {
         }
     }
 
-    /// From the question to the first answer.
+    /// The times of the request and the first answer.
     #[must_use]
     pub fn span(&self) -> (u64, u64) {
         (self.at_us, self.answered_us())
     }
 
-    /// Whether it may have been carried out: it was, or nobody knows.
+    /// Whether it succeeded or its outcome is unknown.
     #[must_use]
     pub fn may_have_happened(&self) -> bool {
         !matches!(self.answer(), Some(Answer::Refused { unknown: false, .. }))
@@ -90,75 +84,63 @@ impl Asked {
 /// An entry handed to an application.
 #[derive(Clone, Copy, Debug)]
 pub struct Delivery {
-    /// When, in microseconds.
     pub at_us: u64,
-    /// Its place in the history.
+    /// Its index in the history.
     pub event: usize,
-    /// The log's incarnation.
     pub epoch: Epoch,
-    /// The entry before it, as the client was told.
+    /// The preceding seq, as reported to the client.
     pub prev: Seq,
-    /// The entry.
     pub entry: Seen,
-    /// How it is shown.
     pub shown: Shown,
-    /// Over which edge.
+    /// The edge that delivered it.
     pub edge: u8,
-    /// Over which connection of its client.
+    /// The number of the client's connection.
     pub connection: u32,
 }
 
 /// How a stretch of deliveries ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum End {
-    /// The run was over.
+    /// It was still open at the end of the run.
     Open,
-    /// The application gave it up.
+    /// The application dropped the subscription.
     Dropped,
-    /// The cluster ended it.
+    /// The cluster ended the subscription.
     Ended {
-        /// Why.
         code: u16,
     },
-    /// It went on after another position.
+    /// The subscription resumed after another position.
     Reset {
-        /// Which position it had.
+        /// The position that it had reached.
         from: Position,
     },
 }
 
-/// Deliveries that have to follow each other without a gap: a subscription from its start, or from a
-/// reset, to its end or its next reset.
+/// A sequence of deliveries that must have no gap: from a subscription's start or a reset to its end or its next reset.
 #[derive(Clone, Debug)]
 pub struct Stretch {
-    /// Of which subscription.
     pub sub: Sub,
-    /// Whose.
     pub client: Client,
-    /// Of which channel.
     pub channel: Channel,
-    /// What was asked for; `None` after a reset.
+    /// The requested start; `None` after a reset.
     pub from: Option<From>,
-    /// Why it begins where it does; `None` after a reset.
+    /// The reason for its starting position; `None` after a reset.
     pub start: Option<Start>,
-    /// When it was asked for, in microseconds.
+    /// The time of the request or the reset.
     pub asked_us: u64,
-    /// When it began, in microseconds.
     pub began_us: u64,
-    /// The place of its beginning in the history.
+    /// The index of its start in the history.
     pub event: usize,
-    /// After which position.
+    /// Deliveries start after this position.
     pub at: Position,
-    /// The entries.
     pub deliveries: Vec<Delivery>,
-    /// How it ended.
     pub end: End,
-    /// When, in microseconds.
+    /// `u64::MAX` if it is still open.
     pub ended_us: u64,
 }
 
 impl Stretch {
-    /// Everything up to here was delivered.
+    /// The last delivered position, or the starting one.
     #[must_use]
     pub fn reached(&self) -> Position {
         self.deliveries.last().map_or(self.at, |last| Position {
@@ -168,51 +150,43 @@ impl Stretch {
     }
 }
 
-/// An entry somebody saw.
+/// An entry that a client received, by delivery or by a read.
 #[derive(Clone, Copy, Debug)]
 pub struct Sighting {
-    /// When it was seen, in microseconds.
     pub at_us: u64,
-    /// The place in the history.
+    /// The index of the event in the history.
     pub event: usize,
-    /// By whom.
     pub client: Client,
-    /// In which channel's log.
     pub channel: Channel,
-    /// The log's incarnation.
     pub epoch: Epoch,
-    /// The entry.
     pub entry: Seen,
-    /// How it is shown.
     pub shown: Shown,
 }
 
-/// A key of a sender in a channel.
+/// An idempotency key with its scope: the channel and the sender.
 pub type Key = (Channel, User, ClientMessageId);
 
 /// A finished run.
 #[derive(Debug)]
 pub struct Run {
-    /// What happened.
     pub history: History,
-    /// What every replica held at the end.
+    /// The final state of every replica.
     pub logs: FinalLogs,
-    /// The operations, by number.
     pub ops: BTreeMap<Op, Asked>,
-    /// The stretches, in the order of their beginnings.
+    /// The stretches in the order of their starts, except those of the next two fields.
     pub stretches: Vec<Stretch>,
-    /// Those of the channel that does not keep everything.
+    /// The stretches of [`RETAINED`].
     pub retained: Vec<Stretch>,
-    /// Those of the channel that is deleted and made anew.
+    /// The stretches of [`FLEETING`].
     pub fleeting: Vec<Stretch>,
-    /// When the faults had stopped, in microseconds.
+    /// The time at which the faults ended; `u64::MAX` if they never did.
     pub liveness_us: u64,
-    /// What does not fit together in the history itself: an answer to nothing, a delivery to nobody.
+    /// Inconsistencies of the history itself, such as an answer without a request or a delivery without a subscription.
     pub torn: Vec<(usize, String)>,
 }
 
 impl Run {
-    /// Puts together what belongs together.
+    /// Indexes a history, after restoring the identities of removed and withheld entries.
     #[must_use]
     pub fn new(history: History, logs: FinalLogs) -> Self {
         let (mut history, mut logs) = (history, logs);
@@ -238,13 +212,12 @@ impl Run {
         }
     }
 
-    /// All sends and changes with their keys and what tells their entries, but those to channels that do not keep
-    /// everything.
+    /// The sends and changes in channels that keep all entries, each with its key and the hash that identifies its entry.
     pub fn sends(&self) -> impl Iterator<Item = (Key, BodyHash, &Asked)> {
         self.all_sends().filter(|((channel, ..), ..)| channel.keeps_all())
     }
 
-    /// The same with all.
+    /// The same for all channels.
     pub fn all_sends(&self) -> impl Iterator<Item = (Key, BodyHash, &Asked)> {
         self.ops.values().filter_map(|asked| match asked.ask {
             Ask::Send { channel, key, hash } => Some(((channel, asked.client.user(), key), hash, asked)),
@@ -255,22 +228,22 @@ impl Run {
         })
     }
 
-    /// All pages, with their questions, but those of channels that do not keep everything.
+    /// The history pages of channels that keep all entries, with their requests.
     pub fn pages(&self) -> impl Iterator<Item = (&Asked, Channel, &Page)> {
         self.all_pages().filter(|(_, channel, _)| channel.keeps_all())
     }
 
-    /// The same with all.
+    /// The same for all channels.
     pub fn all_pages(&self) -> impl Iterator<Item = (&Asked, Channel, &Page)> {
         self.pages_of(|ask| matches!(ask, Ask::Page { .. }))
     }
 
-    /// All messages that were asked for by their places, with their questions.
+    /// The results of [`Ask::Original`], with their requests.
     pub fn originals(&self) -> impl Iterator<Item = (&Asked, Channel, &Page)> {
         self.pages_of(|ask| matches!(ask, Ask::Original { .. }))
     }
 
-    /// What was read in other ways than by pages of logs, with the questions.
+    /// The pages that [`Ask::Read`] returned, with their requests.
     pub fn reads(&self) -> impl Iterator<Item = (&Asked, Channel, &Page)> {
         self.pages_of(|ask| matches!(ask, Ask::Read { .. }))
     }
@@ -292,7 +265,7 @@ impl Run {
         })
     }
 
-    /// Every entry anybody saw, by delivery, in a page, or read in another way.
+    /// Every entry that a client was delivered or has read. It omits [`RETAINED`] and [`FLEETING`], which have their own invariants.
     pub fn sightings(&self) -> impl Iterator<Item = Sighting> {
         let delivered = self.stretches.iter().flat_map(|stretch| {
             stretch.deliveries.iter().map(|delivery| Sighting {
@@ -312,7 +285,7 @@ impl Run {
     }
 }
 
-/// What a page showed.
+/// The sightings of a page's entries.
 fn seen_in<'a>(
     (asked, channel, page): (&'a Asked, Channel, &'a Page),
 ) -> impl Iterator<Item = Sighting> + 'a {
@@ -328,8 +301,7 @@ fn seen_in<'a>(
     })
 }
 
-/// Gives entries of which nothing is left the hash of the body they were sent with: that of the send under their
-/// key that was acked, or of the first.
+/// Restores the original body hash of entries without content: that of the acked send with the same key, or else of the first such send.
 fn name_what_is_gone(history: &mut History, logs: &mut FinalLogs) {
     let mut asked: BTreeMap<Op, (Key, BodyHash)> = BTreeMap::new();
     let (mut acked, mut sent): (BTreeMap<Key, BodyHash>, BTreeMap<Key, BodyHash>) = Default::default();

@@ -1,4 +1,4 @@
-//! Seeds in processes of their own, some at a time, and what came of them.
+//! Runs a seed or a scenario in this process or in a child process, and reports the result.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::process::{Child, Command, Stdio};
@@ -15,58 +15,53 @@ use crate::scenario::{self, Scenario};
 use crate::simulation::{Outcome, Simulation};
 use crate::summary::Counts;
 
-/// Longest a seed may take by the clock on the wall, on however busy a machine.
+/// The wall-clock timeout of a seed. It allows for a very busy machine.
 const PATIENCE: Duration = Duration::from_secs(300);
-/// Stack of the thread a seed runs on: openraft's futures are large in unoptimised builds.
+/// The stack size of a seed's thread. openraft's futures are large in unoptimised builds.
 const STACK_BYTES: usize = 64 * 1024 * 1024;
-/// Events shown before the one that broke an invariant.
+/// The number of events that are printed up to a violation.
 const LAST_EVENTS: usize = 25;
 /// The clause of a scenario's own checks.
 pub(crate) const SCENARIO_CLAUSE: &str = "scenario";
 
-/// What came of a seed: the one line its process prints.
+/// The result of a seed. A child process prints it as one line of JSON.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
-    /// The seed.
     pub seed: u64,
     /// The hash of its history.
     pub trace: u64,
-    /// What it did.
     pub counts: Counts,
-    /// Invariants that were broken, with their clauses and explanations.
+    /// The first violation of each invariant.
     pub violations: Vec<Violation>,
-    /// What is wrong with the run itself.
+    /// A failure of the run itself, such as a panic or a timeout.
     pub broken: Option<String>,
     /// The measurements of a scenario, one per line.
     pub figures: Vec<String>,
     /// Simulated microseconds.
     pub lasted_us: u64,
-    /// Processor time, in milliseconds.
+    /// CPU time, in milliseconds.
     pub cpu_ms: u64,
 }
 
-/// A promise that was broken.
+/// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Violation {
-    /// The invariant.
     pub invariant: String,
     /// The clause of the specification.
     pub clause: String,
-    /// What was seen.
+    /// A description of the violation.
     pub text: String,
-    /// The last events before it.
+    /// The last events up to the violation.
     pub events: Vec<String>,
 }
 
 impl Report {
-    /// Whether nothing is wrong.
     pub fn passed(&self) -> bool {
         self.violations.is_empty() && self.broken.is_none()
     }
 }
 
-/// Runs a seed here, and prints its whole history if that is asked for. The process must not have
-/// run another.
+/// Runs a seed in this process, which must not have run another. With `trace`, prints the whole history.
 pub fn run_here(seed: u64, trace: bool) -> io::Result<Report> {
     seeded(seed, move || report(seed, &Simulation::new(seed).run(), trace))
 }
@@ -104,7 +99,7 @@ fn seeded(seed: u64, work: impl FnOnce() -> Report + Send + 'static) -> io::Resu
         }
         Ok(work())
     };
-    // A thread of its own has drawn nothing yet.
+    // A new thread has no hash keys or generators from before the seeding.
     let thread = std::thread::Builder::new().stack_size(STACK_BYTES).spawn(work)?;
     thread.join().map_err(|_| io::Error::other("the seed panicked"))?
 }
@@ -115,7 +110,7 @@ fn report(seed: u64, outcome: &Outcome, trace: bool) -> Report {
     if trace {
         let mut out = io::stderr().lock();
         for event in events {
-            // A reader that has seen enough is no failure.
+            // A closed pipe is not an error.
             let _ = writeln!(out, "{event}");
         }
         for channel in crate::world::first_channels() {
@@ -134,7 +129,7 @@ fn report(seed: u64, outcome: &Outcome, trace: bool) -> Report {
     }
 }
 
-/// The invariants that a run has broken.
+/// Checks all invariants, and returns their violations.
 pub(crate) fn violations(run: &Run) -> Vec<Violation> {
     let events = run.history.events();
     let broken = invariants::broken(run).into_iter();
@@ -151,7 +146,7 @@ pub(crate) fn violations(run: &Run) -> Vec<Violation> {
     violations.collect()
 }
 
-/// A channel's final log with the fences at their places.
+/// Prints a channel's final log, with the fences in log order.
 fn write_log(out: &mut impl Write, run: &Run, channel: Channel) -> io::Result<()> {
     let Some(log) = run.logs.log(channel) else {
         return writeln!(out, "{channel} has no log");
@@ -172,7 +167,7 @@ fn write_log(out: &mut impl Write, run: &Run, channel: Channel) -> io::Result<()
     fences.try_for_each(|fence| writeln!(out, "  {fence:?}"))
 }
 
-/// Processor time of this process so far.
+/// The CPU time of this process so far.
 fn cpu_ms() -> u64 {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
     let ms = time.tv_sec * 1_000 + time.tv_nsec / 1_000_000;
@@ -202,13 +197,13 @@ fn wait(mut child: Child, seed: u64) -> io::Result<Report> {
     let (told, lines) = mpsc::channel();
     let reader = std::thread::spawn(move || {
         let line = out.map(|out| BufReader::new(out).lines().next());
-        // Fails if nobody waits any more.
+        // Fails only if the receiver is gone.
         let _ = told.send(line.flatten());
     });
     let complaints = std::thread::spawn(move || {
         let mut text = String::new();
         if let Some(mut err) = err {
-            // What can be read is shown.
+            // On an error, keep the text that was read.
             let _ = err.read_to_string(&mut text);
         }
         text
@@ -233,7 +228,7 @@ fn wait(mut child: Child, seed: u64) -> io::Result<Report> {
     }
 }
 
-/// The report of a seed that made none.
+/// The report for a seed whose process produced none.
 fn lost(seed: u64, reason: String) -> Report {
     Report {
         seed,

@@ -1,4 +1,4 @@
-//! Reading what every replica holds on disk when a run is over.
+//! Reads the durable state of every replica at the end of a run.
 
 use std::collections::BTreeMap;
 use std::hash::Hasher;
@@ -19,10 +19,7 @@ use crate::logs::{ChannelLog, Fence, FinalLogs, GroupFences, Replica, Stored};
 use crate::remains::Remains;
 use crate::{quotes, token, world};
 
-/// What the disks of all nodes hold.
-///
-/// # Errors
-/// What cannot be read, and on which node.
+/// Reads the disks of all nodes. The error names the node and the data that is unreadable or inconsistent.
 pub fn logs(cores: &[Core]) -> Result<FinalLogs, String> {
     let mut logs = FinalLogs::default();
     for core in cores {
@@ -39,7 +36,7 @@ pub fn logs(cores: &[Core]) -> Result<FinalLogs, String> {
     Ok(logs)
 }
 
-/// How far the state of each shard is on the disk of each node; of a disk that cannot be read, nothing.
+/// For each node, the durable applied index of each shard. An unreadable disk has no shards.
 pub fn applied(cores: &[Core]) -> Vec<Vec<(ShardId, u64)>> {
     let of_node = |core: &Core| {
         let image = core.disk.durable();
@@ -87,7 +84,7 @@ fn is_sweep(entry: &inspect::LogEntry) -> bool {
     matches!(sweep, Ok(Command::Message(MessageCommand::Sweep { .. })))
 }
 
-/// The fences of each group that the shard has heard of.
+/// The fence table of each group that has one on this shard.
 fn fences(found: &inspect::Replica) -> Result<Vec<GroupFences>, String> {
     let app = token::app();
     let mut tables = Vec::new();
@@ -135,7 +132,7 @@ fn kind(kind: cluster::FenceKind) -> Result<FenceKind, String> {
     }
 }
 
-/// A channel's log; `None` for one that is not of the world.
+/// Reads a channel's log; `None` if the channel is unknown to the world.
 fn channel(found: &inspect::Replica, log: &LogRecord) -> Result<Option<ChannelLog>, String> {
     let Some(channel) = Channel::named(&log.info.channel) else {
         return Ok(None);

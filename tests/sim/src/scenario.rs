@@ -43,7 +43,6 @@ const ALL: &[Scenario] = &[
     slow_mode::SCENARIO,
 ];
 
-/// A scenario.
 #[derive(Debug, Clone, Copy)]
 pub struct Scenario {
     /// Its name on the command line.
@@ -57,7 +56,6 @@ pub struct Scenario {
 pub struct Options {
     /// The scenario's name, which distinguishes its random streams.
     pub name: &'static str,
-    /// The seed.
     pub seed: u64,
     /// See [`LOG_KIB_PER_S`].
     pub log_kib_per_s: NonZeroU32,
@@ -87,10 +85,7 @@ impl Findings {
     }
 }
 
-/// The scenario of a name.
-///
-/// # Errors
-/// The names of all scenarios, if none has this one.
+/// Looks a scenario or drill up by name. The error lists all valid names.
 pub fn named(name: &str) -> Result<Scenario, String> {
     let all = ALL.iter().copied().chain(drills::all());
     let found = all.clone().find(|scenario| scenario.name == name);

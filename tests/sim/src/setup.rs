@@ -1,4 +1,4 @@
-//! What is there before a run begins: the app, its groups and their channels.
+//! Creates the app, its groups and their channels before a run begins.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use crate::requests::GroupRequests;
 use crate::world::PRIVATE;
 use crate::{token, world};
 
-/// Makes everything, from a host of its own; tries until it is done.
+/// Creates the world from the operator's host. The back end's requests are retried until they succeed.
 pub async fn run(net: Network, host: HostId, seed: u64) -> Result<()> {
     let back_end = BackEnd::new(&net, host)?;
     back_end.create_app(&token::app()).await;
@@ -55,7 +55,7 @@ pub async fn run(net: Network, host: HostId, seed: u64) -> Result<()> {
     Ok(())
 }
 
-/// A client's settings on a host of the network, with an endpoint of its own.
+/// The configuration of an SDK client with its own endpoint on a simulated host.
 pub fn client_config(
     net: &Network,
     host: HostId,

@@ -1,5 +1,4 @@
-//! A run of one seed: all hosts, window after window, from the first boot to the last look at the
-//! disks.
+//! The scheduler of one seed: it runs all hosts window by window, from the first boot to the final scan of the disks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,39 +21,35 @@ use crate::recorder::Recorder;
 use crate::run::Run;
 use crate::{levels, scan, setup, stale, world};
 
-/// The width of a window, and so the shortest delay of the network.
+/// The width of a window, which is also the network's minimum delay.
 pub(crate) const WINDOW: Us = 5_000;
-/// How long the cluster may take to begin and to make the groups; nothing goes wrong meanwhile.
+/// The time limit for starting the cluster and creating the groups. No faults are injected meanwhile.
 const SETUP_MAX: Us = 20_000_000;
-/// How long things go wrong.
+/// The duration of the fault phase.
 pub(crate) const SAFETY: Us = 14_000_000;
-/// How long everything may take to converge once nothing goes wrong any more: links that have to be
-/// given up, elections, and requests that are tried again.
+/// The time limit for convergence after the last fault. It covers idle timeouts, elections and retries.
 const LIVENESS_MAX: Us = 60_000_000;
 /// Restarts of failed nodes after the last fault, beyond which they are in a crash loop that would take minutes to simulate.
 const RESTARTS_MAX: usize = 30;
-/// How long nothing happens before the disks are read: what is applied is written later.
+/// The idle time before the disks are read, since applied state reaches them with a delay.
 const QUIET: Us = 1_000_000;
-/// How often leaders are looked for.
+/// The interval at which leaders and Raft progress are polled.
 const LOOK: Us = 20_000;
 
-/// A run under way.
+/// A run in progress.
 #[derive(Debug)]
 pub struct Simulation {
     seed: u64,
-    /// The time of the world.
+    /// The true simulated time.
     pub now: Us,
-    /// The network of all hosts.
     pub net: Network,
     pub(crate) recorder: Recorder,
-    /// Core nodes, by place.
+    /// Methods identify a core node, an edge or a device by its index, which they call its `place`.
     pub cores: Vec<Core>,
-    /// Edges, by place.
     pub edges: Vec<Edge>,
-    /// The clients' devices, by place.
     pub devices: Vec<Device>,
     setup: Host,
-    /// Told by whoever asks for the rise of the level, when it has risen.
+    /// Set by the operator's task when the cluster version has been raised.
     raised: Arc<AtomicBool>,
     has_risen: bool,
     exchange: Option<Exchange>,
@@ -68,20 +63,18 @@ pub struct Simulation {
     broken: Option<String>,
 }
 
-/// How a run ended.
+/// The result of a run.
 #[derive(Debug)]
 pub struct Outcome {
-    /// What happened, for the invariants.
     pub run: Run,
-    /// What is wrong with the run itself, if anything: it did not begin, did not converge, cannot be
-    /// read, or depends on more than its seed.
+    /// A failure of the run itself: it did not start or converge, a disk is unreadable, or it was not deterministic.
     pub broken: Option<String>,
-    /// How long it was, in simulated microseconds.
+    /// Its duration in simulated time.
     pub lasted: Us,
 }
 
 impl Simulation {
-    /// All hosts of a seed, down.
+    /// Creates all hosts of a seed. They start out down.
     pub fn new(seed: u64) -> Self {
         Self::with_hosts(seed, CORES, world::clients().collect())
     }
@@ -137,7 +130,7 @@ impl Simulation {
         simulation
     }
 
-    /// Runs to the end.
+    /// Runs all phases: setup, faults, convergence and the scan of the disks.
     pub fn run(mut self) -> Outcome {
         if let Err(error) = self.set_up() {
             self.broken.get_or_insert(error);
@@ -193,7 +186,7 @@ impl Simulation {
         let (until, mut restarts) = (self.now + LIVENESS_MAX, 0);
         while self.now < until && self.unsettled().is_some() {
             self.window();
-            // A node may find only now that its disk was full a moment ago.
+            // A node may notice only now that its disk was full.
             restarts += self.restart_stopped();
             if restarts > RESTARTS_MAX {
                 self.broken
@@ -264,7 +257,7 @@ impl Simulation {
         })
     }
 
-    /// Has somebody ask for the rise of the level from now on, until it is done.
+    /// Starts the operator's task that raises the cluster version.
     fn raise_level(&mut self) {
         if let Err(error) = self.setup.boot(self.now) {
             self.broken.get_or_insert(error.to_string());
@@ -273,7 +266,7 @@ impl Simulation {
         self.setup.spawn(asked);
     }
 
-    /// Starts the operator of the rate limits, if the seed has them, beside the one that raises the level.
+    /// Starts the operator's task for rate limits, if the seed has them. It shares the host that `raise_level` has booted.
     fn set_rate_limits(&mut self, until: Us) {
         if rate_limits::apply_to(self.seed) {
             let (rollout, operator) = Rollout::new(self.seed, self.net.clone(), self.setup.id, until);
@@ -282,7 +275,7 @@ impl Simulation {
         }
     }
 
-    /// Lets all hosts run through a window.
+    /// Runs all hosts for one window.
     pub(crate) fn window(&mut self) {
         let start = self.now;
         for host in self.hosts_mut() {
@@ -312,7 +305,7 @@ impl Simulation {
         }
     }
 
-    /// All hosts, in the order of the network.
+    /// All hosts: core nodes, edges, devices, and last the operator's.
     pub fn hosts_mut(&mut self) -> impl Iterator<Item = &mut Host> {
         let cores = self.cores.iter_mut().map(|core| &mut core.host);
         let edges = self.edges.iter_mut().map(|edge| &mut edge.host);
@@ -320,7 +313,7 @@ impl Simulation {
         cores.chain(edges).chain(devices).chain([&mut self.setup])
     }
 
-    /// The name of a host of the system, by its place in the network.
+    /// The history's name for a core node or an edge, by its index in [`Self::hosts_mut`].
     pub fn place_of(&self, place: usize) -> Where {
         match self.cores.get(place) {
             Some(core) => Where::Core(core.id),
@@ -328,7 +321,7 @@ impl Simulation {
         }
     }
 
-    /// Records what happened to the world.
+    /// Records an event at the current time, unless the run is still in its setup.
     pub fn record(&self, host: Where, what: What) {
         if self.recording {
             tracing::debug!("{} us: {host:?} {what:?}", self.now);
@@ -383,8 +376,7 @@ impl Simulation {
             .or_else(|| self.lagging())
     }
 
-    /// Whether disks hold different states, as they do while followers have not learned that an entry
-    /// of a leader's own is committed, or have not written what it did.
+    /// Whether the replicas' applied indexes differ, in memory or on disk. Followers learn of a commit and write its effects with a delay.
     fn uneven(&self) -> bool {
         if self.lagging().is_some() {
             return true;
@@ -394,7 +386,7 @@ impl Simulation {
         applied.iter().any(|of_node| Some(of_node) != first)
     }
 
-    /// A shard of which one replica has applied less than another.
+    /// Describes a replica that has applied less than another one of its shard.
     fn lagging(&self) -> Option<String> {
         let mut most: BTreeMap<ShardId, u64> = BTreeMap::new();
         let all: Vec<_> = self
@@ -442,7 +434,7 @@ impl Simulation {
         self.record(Where::Core(id), What::Crash);
     }
 
-    /// Kills a core node, and starts it again at once.
+    /// Kills a core node, and restarts it at once.
     pub fn restart_core(&mut self, place: usize) {
         self.crash_core(place);
         self.start_core(place);
@@ -467,14 +459,14 @@ impl Simulation {
         throng_core::discard_blocker(&reports.collect()).is_none()
     }
 
-    /// Kills a core node and takes all data from it.
+    /// Kills a core node and wipes its disk.
     pub fn empty_core(&mut self, place: usize, seed: u64) {
         self.crash_core(place);
         self.cores[place].lose_disk(seed);
         self.record(Where::Core(self.cores[place].id), What::DiskEmptied);
     }
 
-    /// Takes a core node whose disk was emptied out of the cluster, and adds one in its place.
+    /// Wipes a core node's disk, and starts an operator who removes the node and adds it again.
     pub fn exchange_core(&mut self, place: usize, seed: u64) {
         self.empty_core(place, seed);
         let exchange = Exchange::new(place);
@@ -488,7 +480,7 @@ impl Simulation {
         self.exchange = Some(exchange);
     }
 
-    /// Whether an operator is still exchanging a node.
+    /// Whether a node replacement is in progress.
     pub(crate) fn is_exchanging(&self) -> bool {
         self.exchange.is_some()
     }
@@ -529,7 +521,7 @@ impl Simulation {
         self.record(Where::Edge(self.edges[place].id), What::Crash);
     }
 
-    /// Starts nodes anew whose store has failed, as their operator does. Returns their number.
+    /// Restarts the failed nodes, as an operator would. Returns their number.
     pub fn restart_stopped(&mut self) -> usize {
         let mut restarts = 0;
         for place in 0..self.cores.len() {
@@ -550,7 +542,7 @@ impl Simulation {
         self.record(Where::Client(client), What::Restart);
     }
 
-    /// Makes the network lose and hold up packets.
+    /// Sets the rates of packet loss and extra delay.
     pub fn rough(&self, lost_ppm: u32, held_up_ppm: u32) {
         self.net.set(|net| {
             net.lost_ppm = lost_ppm;
@@ -559,7 +551,7 @@ impl Simulation {
         });
     }
 
-    /// Makes the network what it is every day.
+    /// Restores the seed's baseline loss and extra delay.
     pub fn calm(&self) {
         let everyday = &self.everyday;
         self.net.set(|net| {

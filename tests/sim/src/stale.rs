@@ -14,11 +14,11 @@ use crate::simulation::Simulation;
 
 /// The share of seeds that try this fault; other faults often prevent it. All seeds check that no intact store is declared stale.
 const SEEDS: f64 = 0.7;
-/// Before a snapshot is taken, and before it is restored.
+/// The delay before a snapshot is taken, and before it is restored.
 const PAUSE: std::ops::RangeInclusive<Us> = 300_000..=3_000_000;
 /// How long the restore takes: longer than any packet of the killed process is under way.
 pub const DOWN: std::ops::RangeInclusive<Us> = 400_000..=1_500_000;
-/// Between two attempts while the fault has to wait.
+/// The retry interval while the fault's preconditions are unmet.
 const RETRY: Us = 50_000;
 
 /// Takes snapshots of disks and restores them, one node at a time.
@@ -26,12 +26,11 @@ const RETRY: Us = 50_000;
 pub struct StaleDisks {
     random: StdRng,
     next: Us,
-    /// The place of a node, and a snapshot of its disk.
+    /// The index of a node, and a snapshot of its disk.
     snapshot: Option<(usize, Image)>,
 }
 
 impl StaleDisks {
-    /// The faults of a seed.
     pub fn new(seed: u64, now: Us) -> Self {
         let mut random = rng::stream(seed, "stale disks");
         let next = match random.random_bool(SEEDS) {

@@ -1,5 +1,4 @@
-//! What all seeds of a run together did: a run whose faults did not happen proves nothing, so it
-//! fails when there was too little of anything.
+//! Coverage counters across all seeds. A run without enough load and faults proves nothing, so it fails.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -12,54 +11,51 @@ use crate::run::Run;
 
 /// Acked sends per seed, on average, below which a run proves too little. A seed has about 215, or 155 under rate limits.
 const ACKED_MEAN_MIN: u64 = 180;
-/// Crashes per seed.
+/// The minimum mean of crashes per seed.
 const CRASHES_MEAN_MIN: u64 = 2;
-/// Partitions per seed.
+/// The minimum mean of partitions per seed.
 const PARTITIONS_MEAN_MIN: u64 = 1;
-/// Changes of a leader per seed, those of the start aside.
+/// The minimum mean of leader changes per seed, not counting each shard's first leader.
 const LEADER_CHANGES_MEAN_MIN: u64 = 2;
 
-/// What a seed did, or all of them together.
+/// The counters of one seed, or their sums over several.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct Counts {
-    /// Things clients asked for.
     pub operations: u64,
-    /// Sends that were acked.
+    /// Acked sends and changes.
     pub acked: u64,
-    /// Acks that repeated an earlier one.
+    /// Acks of deduplicated retries.
     pub repeats: u64,
     /// Entries handed to applications.
     pub delivered: u64,
-    /// Processes killed.
+    /// Crashes of core nodes and edges.
     pub crashes: u64,
-    /// Partitions, whole or one-way.
+    /// Partitions, including one-way ones.
     pub partitions: u64,
-    /// Shards that got another leader than before.
+    /// Elections that gave a shard a different leader.
     pub leader_changes: u64,
-    /// Snapshots that a replica took in place of its state, while clients sent.
+    /// Snapshots that replicas installed after the setup.
     pub snapshots: u64,
-    /// Times a replica purged its log.
+    /// Purges of Raft logs.
     pub purges: u64,
-    /// Kicks and mutes that were answered.
+    /// Successful kicks, mutes and back-end operations.
     pub fences: u64,
-    /// Kicks and mutes that were asked for while a send of their user was in flight.
+    /// Kicks and mutes that were requested while their user had a send or change in flight in that group.
     pub fences_in_flight: u64,
-    /// Clocks that jumped.
     pub clock_jumps: u64,
-    /// Disks that were full or slow.
+    /// Disks that were filled, emptied or restored, and changes of a disk's latency.
     pub disk_faults: u64,
     /// Edges that were far from the core.
     pub far_edges: u64,
-    /// Levels that rose while clients sent.
+    /// Upgrades of the cluster version.
     pub rises: u64,
-    /// Core nodes that were taken out of their cluster, and others added in their place.
+    /// Core nodes that were removed and added again.
     pub exchanges: u64,
     /// Requests that a rate limit held up until their deadline, or refused at once.
     pub rate_limited: u64,
 }
 
 impl Counts {
-    /// What a seed did.
     #[must_use]
     pub fn of(run: &Run) -> Self {
         let mut counts = Self::default();
@@ -98,7 +94,6 @@ impl Counts {
         counts
     }
 
-    /// Adds another seed's.
     pub fn add(&mut self, other: &Self) {
         for (sum, more) in self.all_mut().into_iter().zip(other.all()) {
             *sum += more;
@@ -132,7 +127,7 @@ impl Counts {
         ]
     }
 
-    /// What there was too little of in `seeds` seeds; empty if the run proves something.
+    /// Describes each counter that is too low for `seeds` seeds; empty if the coverage suffices.
     #[must_use]
     pub fn too_little(&self, seeds: u64) -> Vec<String> {
         let means = [
@@ -164,7 +159,7 @@ impl Counts {
     }
 }
 
-/// Kicks and mutes whose user had a send in flight when they were asked for.
+/// See [`Counts::fences_in_flight`].
 fn fences_in_flight(run: &Run) -> u64 {
     let mut sending = BTreeSet::new();
     let mut fences = 0;

@@ -1,4 +1,4 @@
-//! The back end of the simulated app: it registers the app's key and signs tokens.
+//! The simulated app's signing key and tokens.
 
 use std::sync::Arc;
 
@@ -12,21 +12,18 @@ use crate::host::EPOCH_MS;
 use crate::net::Network;
 use crate::world::VALID_NAME;
 
-/// The app's id.
 pub const APP: &str = "sim";
 const KEY_ID: &str = "1";
 const SECRET: &[u8] = b"the secret of the simulated app, known to all";
-/// Tokens are from a while ago, so that an edge whose clock is behind takes them.
+/// Tokens are backdated, so that an edge whose clock is behind accepts them.
 const ISSUED_BEFORE_S: u64 = 60;
 /// Longer than any run.
 const LIFETIME_S: u64 = 3_600;
 
-/// The app's id, as a typed name.
 pub fn app() -> AppId {
     AppId::new(APP).expect(VALID_NAME)
 }
 
-/// The app's key.
 pub fn key() -> AppKey {
     AppKey {
         kid: KEY_ID.to_owned(),
@@ -35,7 +32,7 @@ pub fn key() -> AppKey {
     }
 }
 
-/// Where a user's tokens come from.
+/// A source of fresh tokens for a user of the standard app.
 pub fn source(net: &Network, user: User) -> Arc<dyn TokenSource> {
     source_in(APP, net, user)
 }
@@ -49,7 +46,7 @@ pub fn source_in(app: &'static str, net: &Network, user: User) -> Arc<dyn TokenS
     })
 }
 
-/// One token of a user, issued at a time in Unix seconds.
+/// A source that always returns the token issued at `iat`, in Unix seconds.
 pub fn issued_at(user: User, iat: u64) -> Arc<dyn TokenSource> {
     token_fn(move || std::future::ready(sign(APP, user, iat)))
 }

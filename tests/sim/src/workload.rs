@@ -1,14 +1,13 @@
-//! What clients do in a run: a pure generator, and the rules by which clients react.
+//! The standard workload: a pure generator of client operations, and the rules by which clients react to events.
 //!
-//! A driver asks [`Workload::next`] for each client what to do, does it with a real SDK client, and
-//! shows every event it records to [`Workload::observe`]. Nothing here reads a clock or waits: times
-//! come in, and "not before then" goes out. Every client draws from a stream of its own, so that
-//! what one does changes nothing of what another would do by itself.
+//! Each client's driver gets its steps from [`Workload::next`] and executes them with the real SDK. Every recorded event goes to
+//! [`Workload::observe`]. This module neither reads a clock nor waits: it takes the time as an argument, and returns the time to wait for.
+//! Each client has its own random stream, so that one client's draws do not change another's.
 //!
-//! Until it settles clients send in bursts and do what makes trouble: keys again from the
-//! other device, retries at the other edge after a time-out, kicks, mutes and archives while sends are in
-//! flight, subscriptions from everywhere, pages both ways, lost connections, pauses, restarts. Then
-//! everyone comes back to every channel, finishes what has no answer yet, and says a last word.
+//! During the faults, clients send in bursts and provoke races: keys reused from the other device, retries at the other edge after a
+//! timeout, kicks, mutes and archiving while sends are in flight, subscriptions from any position, pages in both directions, dropped
+//! connections, pauses and restarts. Then the run settles: every client rejoins, subscribes to all channels, completes its pending
+//! operations, and sends a final message to each channel.
 
 mod known;
 mod places;
@@ -23,35 +22,32 @@ use crate::workload::known::Known;
 use crate::workload::player::Player;
 use crate::world;
 
-/// How long everybody has had nothing left to do when they ask for what may come a moment late.
+/// How long all clients must have been idle before the final queries, whose results may lag.
 const MOMENT_US: u64 = 600_000;
 
 /// How long outboxes may take to deliver their backlog after an election.
 const RESENT_US: u64 = 2_000_000;
 
-/// What a driver does next for a client.
+/// The next action of a client's driver.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Step {
-    /// Ask for something; record it as asked, and its answer when it comes.
+    /// Perform an operation, and record its request and its answer.
     Ask(Op, Ask),
-    /// Give a subscription up.
+    /// Drop a subscription.
     Drop(Sub),
-    /// End the connection; the client finds another edge.
+    /// Drop the connection, so that the client reconnects.
     DropConnection,
-    /// Let the client stand still.
+    /// Stop reading from the connection for a time.
     Freeze {
-        /// For how long.
         ms: u64,
     },
-    /// Stop the client without a farewell and start it anew from its local store. What has no answer
-    /// is answered as unknown, what was subscribed is dropped; sends the store still holds are asked
-    /// for again, under numbers of [`Workload::op`].
+    /// Kill the client and restart it from its local store. Pending operations get an unknown outcome, and subscriptions are dropped. Sends
+    /// that the store still holds are resumed with new ids from [`Workload::op`].
     Restart,
-    /// Nothing before this time, in microseconds, unless something is observed before.
+    /// Wait until this time, in microseconds, or until the next observed event.
     Wait(u64),
 }
 
-/// The clients of a run.
 #[derive(Debug)]
 pub struct Workload {
     players: Vec<Player>,
@@ -59,13 +55,13 @@ pub struct Workload {
     ops: u32,
     subs: u32,
     settling: bool,
-    /// Since when everybody has had nothing left to do, in microseconds.
+    /// Since when all clients have been idle, in microseconds.
     rests_us: Option<u64>,
     /// When the latest leader of any shard was elected, in microseconds.
     elected_us: u64,
 }
 
-/// Numbers given out to players.
+/// The counters from which players allocate ids.
 #[derive(Debug)]
 struct Numbers<'a> {
     ops: &'a mut u32,
@@ -85,7 +81,6 @@ impl Numbers<'_> {
 }
 
 impl Workload {
-    /// The clients of a seed.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         Self {
@@ -99,13 +94,13 @@ impl Workload {
         }
     }
 
-    /// A number for an operation that a restarted client does by itself.
+    /// Allocates an operation id outside the generator, as for a send that is restored after a restart.
     pub fn op(&mut self) -> Op {
         self.ops += 1;
         Op(self.ops)
     }
 
-    /// What a client does now. Steps are for at once; the driver asks again right after each.
+    /// A client's next step. The driver starts it at once and, unless it is a wait, calls this again.
     pub fn next(&mut self, client: Client, now_us: u64) -> Step {
         let looks_back = self.settling && self.has_rested(now_us);
         let mentions_due = self.are_mentions_due(now_us);
@@ -127,7 +122,7 @@ impl Workload {
         }
     }
 
-    /// Whether everything has been said, and a moment has passed since.
+    /// Whether all clients have been idle for [`MOMENT_US`].
     fn has_rested(&mut self, now_us: u64) -> bool {
         let rested = self
             .rests_us
@@ -149,10 +144,10 @@ impl Workload {
         delivered && self.elected_us + RESENT_US <= now_us
     }
 
-    /// Takes notice of what was recorded.
+    /// Updates the clients' state with a recorded event.
     pub fn observe(&mut self, event: &Event) {
         if let Some((group, user)) = self.known.kicked(event) {
-            // Now at the latest nothing of them gets through.
+            // The kick has reached all shards. The user's devices try to send, which must fail.
             let devices = self.players.iter_mut();
             for player in devices.filter(|player| player.client.user() == user) {
                 player.object(event.at_us, group);
@@ -169,11 +164,8 @@ impl Workload {
         }
     }
 
-    /// Whether everyone has come back, has every answer and every entry that was ever acked; if not,
-    /// what is missing.
-    ///
-    /// # Errors
-    /// The first thing that is missing, for people.
+    /// Checks that every client has rejoined, has all its answers and all acked entries, and has completed its final queries. The error
+    /// describes the first unmet condition.
     pub fn settled(&self) -> Result<(), String> {
         if !self.settling {
             return Err("faults still happen".to_owned());
@@ -183,25 +175,24 @@ impl Workload {
         players.try_for_each(|player| player.looked_back(&self.known))
     }
 
-    /// Whether nobody has anything to say or to receive any more.
+    /// Checks that no client has anything left to send or receive.
     fn said_all(&self) -> Result<(), String> {
         self.players
             .iter()
             .try_for_each(|player| player.settled(&self.known))
     }
 
-    /// How many sends were acked so far.
     #[must_use]
     pub fn acked(&self) -> u64 {
         self.known.acked()
     }
 }
 
-/// The body of a message: a function of its key and its variant, so that every device of a user says
-/// the same under one key. Variant 0 is the message; another is a conflict.
+/// Derives a message's body from its idempotency key, so that all devices of a user send the same body for a key. Variant 0 is the normal
+/// body, and any other one provokes an idempotency conflict.
 #[must_use]
 pub fn body(key: ClientMessageId, variant: u8) -> Vec<u8> {
-    // Mostly short, now and then long enough for a page to end by its bytes.
+    // Mostly short, and sometimes long enough for a page to reach its byte limit.
     let filler = match key.0 % 16 {
         0 => 6_000,
         1..=3 => 500,
@@ -213,7 +204,7 @@ pub fn body(key: ClientMessageId, variant: u8) -> Vec<u8> {
     body
 }
 
-/// The body that hashes to `hash` under `key`; the driver of a send needs it.
+/// The variant of a key's body that has this hash, if any.
 #[must_use]
 pub fn body_of(key: ClientMessageId, hash: BodyHash) -> Option<Vec<u8>> {
     (0..=1)
@@ -221,7 +212,7 @@ pub fn body_of(key: ClientMessageId, hash: BodyHash) -> Option<Vec<u8>> {
         .find(|body| BodyHash::of(body) == hash)
 }
 
-/// Whether an answer leaves open whether the thing was done, or says that it may be done later.
+/// Whether a request failed with an unknown outcome or a non-fatal error, so that a retry may succeed.
 fn may_succeed_later(answer: &Answer) -> bool {
     use throng_protocol::code::{Class, Code};
     match *answer {

@@ -1,5 +1,5 @@
-//! Who and what there is in a run: groups, channels, users and their clients. The same in every
-//! seed; what they do differs. Names are the letter and the number that `history` prints.
+//! The groups, channels, users and clients of a run, which are the same in every seed. Each is named by the letter and number that
+//! `history` prints.
 
 use throng_protocol::cluster::Permissions;
 use throng_protocol::ids::{ChannelId, DeviceId, GroupId, RoleId, UserGroupId, UserId};
@@ -10,8 +10,7 @@ use crate::token;
 /// The message for `expect` on a name that the simulation has made up.
 pub(crate) const VALID_NAME: &str = "invariant: the simulation's names are valid";
 
-/// The groups: the first holds most of the traffic, the second shows that fences of one group are
-/// none of another.
+/// The number of groups. The first has most of the traffic, and the second shows that one group's fences do not affect another.
 pub const GROUPS: u8 = 2;
 
 /// The group of each channel.
@@ -26,43 +25,43 @@ pub const CHANNELS: &[Group] = &[
     Group(0),
 ];
 
-/// The channel that is private at first, and again and again: who gets in changes all the time.
+/// The channel that starts out private, and whose access changes throughout the run.
 pub const PRIVATE: Channel = Channel(4);
 
-/// The channel that does not keep everything. It is none of [`channels`], whose logs are judged whole.
+/// The channel with retention limits. It is not in [`channels`], whose complete logs are checked.
 pub const RETAINED: Channel = Channel(5);
 
-/// The channel that is deleted and made anew. Nobody waits for it in the end, and it is none of [`all_channels`].
+/// The channel that is deleted and recreated. It need not exist when the run settles, and is not in [`all_channels`].
 pub const FLEETING: Channel = Channel(6);
 
-/// The channel that is made while the run goes on, as a private one that only the creator gets into. Nobody else ever hears of it, and it is
-/// none of [`first_channels`].
+/// A private channel that is created during the run. Only the creator has access, and no other user may learn of it. It is not in
+/// [`first_channels`].
 pub const SECRET: Channel = Channel(7);
 
-/// The user of each client. User 0 makes the groups and is never fenced; users 1 and 2 have two
-/// devices, so that a kick meets sends and deliveries at two edges.
+/// The user of each client. User 0 creates the groups and is never fenced. Users 1 and 2 have two devices each, so that a kick races with
+/// sends and deliveries at two edges.
 pub const CLIENTS: &[User] = &[User(0), User(1), User(1), User(2), User(2), User(3)];
 
-/// The user who made the groups, and may kick and mute.
+/// The user who created the groups, and may kick and mute.
 pub const CREATOR: User = User(0);
 
-/// Stands for the app itself, which no user is: the sender of what the cluster tells of by itself.
+/// A pseudo-user for the app: the sender of entries that the cluster generates itself.
 pub const APP: User = User(u8::MAX);
 
-/// Stands for whoever sent what a reader is told nothing of.
+/// A pseudo-user for the hidden sender of a withheld entry.
 pub const NOBODY: User = User(u8::MAX - 1);
 
-/// The role of each group that lets change messages of others.
+/// Each group's role that may change other users' messages.
 pub fn moderator() -> RoleId {
     RoleId::new("moderator").expect(VALID_NAME)
 }
 
-/// The user group of each group.
+/// Each group's user group for mentions.
 pub fn crew() -> UserGroupId {
     UserGroupId::new("crew").expect(VALID_NAME)
 }
 
-/// What the role lets do.
+/// The moderator role's permissions; none unless `may`.
 #[must_use]
 pub fn permissions(may: bool) -> Permissions {
     let all = [
@@ -76,68 +75,62 @@ pub fn permissions(may: bool) -> Permissions {
     }
 }
 
-/// All groups.
 pub fn groups() -> impl Iterator<Item = Group> {
     (0..GROUPS).map(Group)
 }
 
-/// All channels with which a run begins.
+/// The channels that exist at the start of a run.
 pub fn first_channels() -> impl Iterator<Item = Channel> {
     let all = (0u8..).zip(CHANNELS).map(|(number, _)| Channel(number));
     all.filter(|channel| *channel != SECRET)
 }
 
-/// All channels that are there all the time.
+/// The channels that exist throughout a run.
 pub fn all_channels() -> impl Iterator<Item = Channel> {
     first_channels().filter(|channel| *channel != FLEETING)
 }
 
-/// All channels that keep everything.
+/// The channels that keep all their entries.
 pub fn channels() -> impl Iterator<Item = Channel> {
     first_channels().filter(|channel| channel.keeps_all())
 }
 
-/// All clients.
 pub fn clients() -> impl Iterator<Item = Client> {
     (0u8..).zip(CLIENTS).map(|(number, _)| Client(number))
 }
 
-/// Whether a client keeps a list of all channels current: one device of each user who has two.
+/// Whether a client keeps a live channel list: the creator's, and one device of each user who has two.
 #[must_use]
 pub fn keeps_list(client: Client) -> bool {
     client.0.is_multiple_of(2)
 }
 
-/// All users.
 pub fn users() -> impl Iterator<Item = User> {
     let last = CLIENTS.iter().map(|user| user.0).max().unwrap_or_default();
     (0..=last).map(User)
 }
 
 impl Channel {
-    /// The group it is in.
     #[must_use]
     pub fn group(self) -> Group {
         CHANNELS[usize::from(self.0)]
     }
 
-    /// Whether everything that is said there is there in the end.
+    /// Whether the channel exists throughout the run and keeps all its entries.
     #[must_use]
     pub fn keeps_all(self) -> bool {
         ![RETAINED, FLEETING, SECRET].contains(&self)
     }
 
-    /// Its name.
     pub fn id(self) -> ChannelId {
         ChannelId::new(&self.to_string()).expect(VALID_NAME)
     }
 
-    /// The names of its group and of itself.
     pub fn names(self) -> (GroupId, ChannelId) {
         (self.group().id(), self.id())
     }
 
-    /// The channel of a name of this world.
+    /// Parses a channel's name; `None` if it is unknown to the world.
     #[must_use]
     pub fn named(name: &ChannelId) -> Option<Self> {
         number_of(name.as_str(), 'c')
@@ -147,12 +140,11 @@ impl Channel {
 }
 
 impl Group {
-    /// Its name.
     pub fn id(self) -> GroupId {
         GroupId::new(&self.to_string()).expect(VALID_NAME)
     }
 
-    /// The group of a name of this world.
+    /// Parses a group's name; `None` if it is unknown to the world.
     #[must_use]
     pub fn named(name: &GroupId) -> Option<Self> {
         number_of(name.as_str(), 'g')
@@ -160,19 +152,18 @@ impl Group {
             .filter(|group| group.0 < GROUPS)
     }
 
-    /// Its channels that keep everything.
+    /// Its channels that keep all their entries.
     pub fn channels(self) -> impl Iterator<Item = Channel> {
         channels().filter(move |channel| channel.group() == self)
     }
 }
 
 impl User {
-    /// Its name.
     pub fn id(self) -> UserId {
         UserId::new(&self.to_string()).expect(VALID_NAME)
     }
 
-    /// The user of a name of this world.
+    /// Parses a user's name, including those of [`APP`] and [`NOBODY`]; `None` if it is unknown to the world.
     #[must_use]
     pub fn named(name: &UserId) -> Option<Self> {
         if name.as_str() == token::APP {
@@ -188,7 +179,6 @@ impl User {
 }
 
 impl Client {
-    /// Whose device it is.
     #[must_use]
     pub fn user(self) -> User {
         CLIENTS[usize::from(self.0)]
@@ -200,7 +190,6 @@ impl Client {
         clients().find(|other| *other != self && other.user() == self.user())
     }
 
-    /// Its device's name.
     pub fn device(self) -> DeviceId {
         DeviceId::new(&self.to_string()).expect(VALID_NAME)
     }

@@ -1,4 +1,4 @@
-//! Seeds and scenarios of the simulation, in processes of their own as `throng-sim` runs them.
+//! Runs seeds and scenarios through the `throng-sim` binary.
 
 use std::collections::BTreeSet;
 use std::process::{Command, Output};
@@ -33,7 +33,7 @@ fn a_seed_has_the_same_trace_in_every_process_and_another_seed_has_another() {
         report["trace"].as_u64().unwrap()
     };
     let first = trace("4", &[]);
-    // Printing the history is no part of it.
+    // Printing the history must not change the trace.
     assert_eq!(trace("4", &["--trace"]), first);
     assert_ne!(trace("5", &[]), first);
 }

@@ -1,4 +1,4 @@
-//! What clients ask for, as calls of the SDK.
+//! Translates the workload's operations into SDK calls.
 
 use throng_client::{
     Ack, Changed, Client as Sdk, Code, Entry, Fenced, Hole, Page as SdkPage, RequestError, SendError,
@@ -11,7 +11,7 @@ use crate::history::{Anchor, Answer, Ask, Channel, Direction, Op, Page, Way};
 use crate::workload;
 use crate::{changes, qualities};
 
-/// How many places beyond the first are read at once without a page of the log.
+/// The number of seqs after the first that an [`Ask::Read`] covers.
 const READ_MAX: u64 = 40;
 
 impl Driver {
@@ -84,7 +84,7 @@ fn acked(changed: Changed) -> Answer {
     }
 }
 
-/// The answer to a send.
+/// Converts the SDK's result of a send.
 pub(super) fn sent(sent: Result<Ack, SendError>) -> Answer {
     match sent {
         Ok(Ack {
@@ -122,7 +122,7 @@ async fn page(
     Ok(paged(&sdk.history(&group, &id, anchor, direction, limit).await?))
 }
 
-/// Reads messages as who shows quotes of them does, or who held them before.
+/// Reads messages by seq, as for quotes, or their changes or block versions, as for revalidating a cache.
 async fn read(sdk: &Sdk, channel: Channel, way: Way, from: Seq) -> Result<Answer, RequestError> {
     let (group, id) = channel.names();
     let (epoch, span) = (Epoch(1), from.0..=from.0 + READ_MAX);
@@ -144,7 +144,7 @@ async fn read(sdk: &Sdk, channel: Channel, way: Way, from: Seq) -> Result<Answer
     Ok(paged(&page))
 }
 
-/// A page of what the user may not read is as good as a refusal: it says nothing of a channel, not even that there is one.
+/// Converts a page. One with only `NoPermission` holes counts as a refusal, since it does not even reveal that the channel exists.
 fn paged(page: &SdkPage) -> Answer {
     let closed = |entry: &Entry| entry.hole == Hole::NoPermission.number();
     if !page.entries.is_empty() && page.entries.iter().all(closed) {

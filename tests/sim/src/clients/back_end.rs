@@ -1,8 +1,8 @@
-//! The back end of the app, at the core nodes: it gives and takes roles, and decides about channels. It runs beside
-//! the creator's client, and goes down with it.
+//! The app's back end, which manages roles and channels directly at the core nodes. In the standard workload it runs on the host of the
+//! creator's client, and crashes with it.
 //!
-//! An attempt whose answer is lost is not repeated behind the workload's back: the operation ends as unknown, so
-//! what is not unknown was carried out between its question and its answer or never.
+//! The workload's operations are not retried after a lost response: their outcome is reported as unknown. Any other operation therefore
+//! took effect between its request and its response, or never.
 
 use std::io;
 use std::sync::Arc;
@@ -25,34 +25,30 @@ use crate::places::Placing;
 use crate::requests::{GroupRequests, Member};
 use crate::{token, world};
 
-/// How long one node may take: what a shard without a quorum lets an answer wait for, and an election.
+/// The timeout of one attempt. It covers the wait for a shard without a quorum, plus an election.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(3_500);
-/// Before the next node is asked.
+/// The pause before the next node is tried.
 const PAUSE: Duration = Duration::from_millis(50);
-/// Before a refused request is repeated.
+/// The pause before a failed request is repeated.
 const INSIST_PAUSE: Duration = Duration::from_millis(100);
 
-/// The back end of the app.
+/// A cluster client with an admin's identity.
 #[derive(Debug, Clone)]
 pub struct BackEnd {
     pool: Arc<ClusterPool>,
 }
 
-/// Why there is no reply.
+/// The failure of one attempt.
 enum Failed {
-    /// The node told why.
     Refused(Refusal),
-    /// The node was not asked.
+    /// The request was not sent.
     Unreachable,
-    /// The node was asked, and may have done it.
+    /// The request was sent, and may have taken effect.
     Lost,
 }
 
 impl BackEnd {
-    /// On a host of the network.
-    ///
-    /// # Errors
-    /// If the host has no ports.
+    /// Creates a client on an ephemeral port of `host`. Fails if the host is down.
     pub fn new(net: &Network, host: HostId) -> io::Result<Self> {
         let names = vec![node_name(PeerId::Admin, CLUSTER)];
         let carrier = SimCarrier::bind(net, host, None, Role::Cluster, names)?;
@@ -62,16 +58,15 @@ impl BackEnd {
         })
     }
 
-    /// Carries out a change of roles or of a channel.
+    /// Changes a role, a user group or a channel.
     pub async fn govern(&self, ask: Ask) -> Answer {
         let reply = async { self.ask(&self.request(ask).await?).await };
         reply.await.map_or_else(|refused| refused, |reply| fenced(&reply))
     }
 
-    /// Asks until a node answers, each in turn and each at most once without an answer.
+    /// Tries the nodes in turn until one replies, and follows leader hints. A lost response is not retried.
     ///
-    /// # Errors
-    /// The answer to an operation that was refused or is unknown.
+    /// The error is the answer to record for a refusal or an unknown outcome.
     pub async fn ask(&self, request: &Request) -> Result<Reply, Answer> {
         let until = Instant::now() + REQUEST_DEADLINE;
         let mut next = 1;
@@ -80,7 +75,7 @@ impl BackEnd {
                 Ok(reply) => return Ok(reply),
                 Err(Failed::Lost) => return Err(Answer::LOST),
                 Err(Failed::Refused(Refusal::Code { code, .. })) => {
-                    // What a leader began that was lost, or whose disk filled after it, may be done.
+                    // The request may still take effect if its leader was lost, or its disk filled up, after the proposal.
                     return Err(Answer::Refused {
                         code: code.number(),
                         unknown: code.class() != Class::Fatal || code == Code::Internal,
@@ -178,7 +173,7 @@ impl BackEnd {
         })
     }
 
-    /// The same for a channel.
+    /// Looks a channel up. A failure has no effect, so its outcome is never unknown.
     async fn channel_number(&self, channel: Channel) -> Result<ChannelNumber, Answer> {
         let find = GroupRequests::new(channel.group().id()).find_channel(channel.id());
         match self.ask(&find).await {
@@ -200,7 +195,7 @@ fn fenced(reply: &Reply) -> Answer {
             pending: pending.iter().filter_map(Channel::named).collect(),
             more: *more,
         },
-        // A channel that was made, or is there.
+        // The channel was created, or already existed.
         Reply::Channel { .. } => Answer::Fenced {
             version: 0,
             pending: Vec::new(),

@@ -8,7 +8,7 @@ use crate::changes;
 use crate::history::{Answer, Channel, From, Op, Start, Sub, What};
 
 impl Driver {
-    /// Subscribes and takes what comes until the subscription ends or this is aborted.
+    /// Subscribes, and records the events until the subscription ends or the task is aborted.
     pub(super) async fn follow(self, sdk: Sdk, op: Op, sub: Sub, channel: Channel, from: From) {
         let begun = self.begin(&sdk, channel, from).await;
         match begun {

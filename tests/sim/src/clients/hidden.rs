@@ -1,4 +1,4 @@
-//! Hiding messages from a client's user, and asking what is hidden.
+//! Hides messages for a client's user, and lists the hidden ones.
 
 use throng_client::{Client as Sdk, RequestError};
 use throng_protocol::ids::{Epoch, Seq};
@@ -15,7 +15,7 @@ pub(super) async fn hide(
     sdk.hide(&group, &id, Epoch(1), seqs).await.map(|()| Answer::Done)
 }
 
-/// Everything the user has hidden of a channel.
+/// Reads all pages of the user's hidden messages in a channel.
 pub(super) async fn hidden(sdk: &Sdk, channel: Channel) -> Result<Answer, RequestError> {
     let (group, id) = channel.names();
     let mut all: Vec<Seq> = Vec::new();

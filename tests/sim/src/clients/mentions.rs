@@ -1,4 +1,4 @@
-//! Reading where the user of a client was mentioned: all of it anew, or what a device has not read yet.
+//! Reads a user's mentions, either from the start or from the device's cursor.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,16 +10,16 @@ use throng_protocol::cluster;
 use super::Driver;
 use crate::history::{Answer, Channel, Group, Mention};
 
-/// How far a device has read in each group; kept over its restarts.
+/// The device's cursor in each group. It survives restarts.
 pub(super) type Cursors = Arc<Mutex<BTreeMap<Group, String>>>;
 
-/// Mentions of a page where all are read: several pages in most runs.
+/// The page size of a full read, which gives several pages in most runs.
 const PAGE: u32 = 12;
-/// Mentions of a page where what is new is read.
+/// The page size of an incremental read.
 const NEWS_PAGE: u32 = 4;
 
 impl Driver {
-    /// All there are, page by page.
+    /// Reads all mentions, page by page.
     pub(super) async fn all_mentions(&self, sdk: &Sdk, group: Group) -> Result<Answer, RequestError> {
         let (mut found, mut since) = (Vec::new(), String::new());
         loop {
@@ -32,11 +32,11 @@ impl Driver {
         }
     }
 
-    /// The next page after what this device has read.
+    /// Reads the next page after this device's cursor.
     pub(super) async fn new_mentions(&self, sdk: &Sdk, group: Group) -> Result<Answer, RequestError> {
         let since = self.cursors.lock().get(&group).cloned().unwrap_or_default();
         let page = sdk.mentions(&group.id(), &since, NEWS_PAGE).await?;
-        // With the answer, or not at all: nothing is awaited in between.
+        // No await follows, so a crash cannot advance the cursor without recording the answer.
         self.cursors.lock().insert(group, page.next);
         Ok(Answer::Mentioned {
             found: page.mentions.iter().filter_map(mention).collect(),
@@ -45,7 +45,7 @@ impl Driver {
     }
 }
 
-/// `None` for one in a channel that is not of this world.
+/// `None` if the mention's channel is unknown to the world.
 fn mention(mention: &cluster::Mention) -> Option<Mention> {
     let how = mention.how;
     let bits = [how.all, how.role, how.user_group, how.user].map(u8::from);

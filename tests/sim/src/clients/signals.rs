@@ -1,4 +1,4 @@
-//! Signals of a client, and those it hears.
+//! Sends signals, and records the received ones.
 
 use throng_client::{Client as Sdk, RequestError, Signals, State};
 use throng_protocol::session::client::Signal;
@@ -11,7 +11,7 @@ use crate::qualities;
 const CONTENT_TYPE: &str = "cursor";
 
 impl Driver {
-    /// Signals something that names the operation.
+    /// Sends a signal whose body identifies the operation.
     pub(super) async fn signal(&self, sdk: &Sdk, op: Op, ask: Ask) -> Result<Answer, RequestError> {
         let Ask::Signal {
             group,
@@ -33,7 +33,7 @@ impl Driver {
         Ok(Answer::Done)
     }
 
-    /// Records what is heard, with the session that hears it.
+    /// Records each received signal with the number of the current connection.
     pub(super) async fn hear(self, sdk: Sdk, mut signals: Signals) {
         let (states, mut heard_over) = (sdk.state(), 0);
         while let Some(signal) = signals.recv().await {

@@ -1,4 +1,4 @@
-//! Saying what a client's user has read, asking what is unread, and keeping a list of all channels.
+//! Read positions, unread counts and channel lists.
 
 use std::sync::Arc;
 
@@ -12,10 +12,10 @@ use super::{AGAIN, Driver};
 use crate::history::{Answer, Channel};
 use crate::world::SECRET;
 
-/// The list of a device; kept over its restarts.
+/// The list that a device refreshes on demand. It survives restarts.
 pub(super) type List = Arc<tokio::sync::Mutex<ChannelList>>;
 
-/// The list that a device keeps current while it runs.
+/// The list that live updates keep current while the device runs.
 pub(super) type Live = Arc<watch::Sender<ChannelList>>;
 
 /// The last row of [`SECRET`] that a device's live list has ever had; kept over its restarts. The next `List` removes a leaked row, so
@@ -23,7 +23,7 @@ pub(super) type Live = Arc<watch::Sender<ChannelList>>;
 pub(super) type Leak = Arc<parking_lot::Mutex<Option<Answer>>>;
 
 impl Driver {
-    /// Keeps a list of all channels current, for ever.
+    /// Applies live updates to the channel list for as long as the client runs.
     pub(super) async fn keep_live(self, sdk: Sdk) {
         let mut list = ChannelList::default();
         loop {
@@ -39,7 +39,7 @@ impl Driver {
         }
     }
 
-    /// Looks a channel up in that list, once it knows of an entry and up to where the user has read.
+    /// Waits until the live list's row has reached `head` and `read`, and returns it. Does not wait if `head` is 0.
     pub(super) async fn live(&self, channel: Channel, head: Seq, read: Seq) -> Answer {
         if let Some(leaked) = self.leak.lock().clone().filter(|_| channel == SECRET) {
             return leaked;
@@ -53,11 +53,11 @@ impl Driver {
         let Ok(list) = lists.wait_for(knows).await else {
             return unnamed();
         };
-        // Nobody was asked, so nobody refuses.
+        // No request was sent, so a missing row has no error code.
         list.get(&group, &id).map_or(Answer::ABANDONED, told)
     }
 
-    /// Brings the list up to date, and looks a channel up.
+    /// Refreshes the list, and returns a channel's row.
     pub(super) async fn listed(&self, sdk: &Sdk, channel: Channel) -> Result<Answer, RequestError> {
         let (group, id) = channel.names();
         let mut list = self.list.lock().await;
@@ -78,8 +78,8 @@ fn told(row: &ListRow) -> Answer {
     }
 }
 
-/// Reports a place up to which the user has read, or after which everything is to be unread again. The device knows of no such wish from
-/// before: once there was one, what it reports is too old to count.
+/// Marks a channel as read up to `upto` or, with `unread`, as unread after it. Read positions are sent in generation 0, so the cluster
+/// ignores them as outdated once the user has marked the channel as unread.
 pub(super) async fn mark(
     sdk: &Sdk,
     channel: Channel,

@@ -1,8 +1,8 @@
-//! A private channel is there for whoever gets in, and for nobody else: who has certainly no access writes
-//! nothing, reads no page, does not find it in a list, and is shown nothing that was said since the loss; who has it again misses nothing.
+//! A user who certainly has no access to a private channel cannot write to it, read its pages or find it in a list, and receives no message
+//! that was sent after the loss. A user who regains access misses nothing.
 //!
-//! A change takes effect between its question and its answer, so it is judged from the answer to a loss until the
-//! question of what may let the user in again. What was said before may arrive late.
+//! A change takes effect between its request and its answer, so a loss is certain from its answer until the next request that may restore
+//! access. Earlier messages may arrive late.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +24,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
     for ((channel, user, key), _, send) in run.sends().filter(|((channel, ..), ..)| *channel == PRIVATE) {
         let first = asked_us.entry((user, key)).or_insert(send.at_us);
         *first = send.at_us.min(*first);
-        // What was stored before the loss is answered the same.
+        // A retry of a message that was stored before the loss still gets its ack.
         let fresh = matches!(send.answer(), Some(Answer::Acked { repeat: false, .. }));
         if fresh && is_out(user, send.span()) {
             let text = format!("{user} has no access to {channel} and {:?} was acked", send.ask);
@@ -55,7 +55,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
             );
             return Err(Violation::at(asked.event, text));
         }
-        // It may have lost the channel only lately.
+        // A live list may lag behind a loss, so check only users who never had access.
         let of_live = matches!(asked.ask, Ask::Live { channel: PRIVATE, .. });
         if of_live && is_listed && is_out(asked.client.user(), (0, asked.answered_us())) {
             let text = format!(
@@ -79,7 +79,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
     nothing_kept_back(run)
 }
 
-/// A loss of access is no reason to begin after what was held: only who was out of the group does.
+/// A subscription may start after a fence only if its user was out of the group. A loss of access is no reason to skip entries.
 fn nothing_kept_back(run: &Run) -> Result<(), Violation> {
     for stretch in &run.stretches {
         let user = stretch.client.user();
@@ -96,12 +96,12 @@ fn nothing_kept_back(run: &Run) -> Result<(), Violation> {
     Ok(())
 }
 
-/// What lets a user into the private channel: any of these. The list names the role and the user group at first, and
-/// the creator for good.
+/// The sources of a user's access to the private channel, any of which suffices. The access list initially has the role and the user group,
+/// and always the creator.
 pub(super) struct Access<'a> {
     public: Switch<'a>,
     named: Switch<'a>,
-    /// What is on the list, and whether the user has it.
+    /// For the role and the user group: whether it is on the access list, and whether the user has it.
     held: [(Switch<'a>, Switch<'a>); 2],
     is_creator: bool,
 }
@@ -144,7 +144,7 @@ impl<'a> Access<'a> {
         }
     }
 
-    /// Whether the user certainly got in all the time, if the user is a member.
+    /// Whether the user certainly had access throughout the span, provided that they were a member.
     pub(super) fn certainly(&self, span: (u64, u64)) -> bool {
         let by = |(listed, has): &(Switch<'_>, Switch<'_>)| {
             listed.is(true, true, span) && has.is(true, false, span)
@@ -154,7 +154,7 @@ impl<'a> Access<'a> {
             || self.held.iter().any(by)
     }
 
-    /// Whether the user certainly did not at any moment.
+    /// Whether the user certainly had no access throughout the span.
     pub(super) fn certainly_not(&self, span: (u64, u64)) -> bool {
         let not_by = |(listed, has): &(Switch<'_>, Switch<'_>)| {
             listed.is(false, false, span) || has.is(false, true, span)
@@ -166,7 +166,7 @@ impl<'a> Access<'a> {
     }
 }
 
-/// What a member is put on by one thing, and taken off by another or by the end of the membership.
+/// A member's entry in an access list or user group: `puts` adds it, and `takes`, a kick or a leave removes it.
 fn membership(run: &Run, mine: (Group, User), (puts, takes): (Placing, Placing)) -> Switch<'_> {
     let is = |ask: Ask, wanted: Placing| matches!(ask, Ask::Place { placing, .. } if placing == wanted);
     Switch {
@@ -271,7 +271,7 @@ mod tests {
 
     #[test]
     fn what_was_said_behind_a_loss_and_a_page_are_found() {
-        // Whether the user is put out before the message is sent, and let in again before it is shown.
+        // Whether the user loses access before the send, and regains it before the delivery.
         for (out, again, fine) in [(false, false, true), (true, false, false), (true, true, true)] {
             let mut story = story(&[Placing::LetIn(USER)]);
             story.subscribed_in(PRIVATE, D1, 1, From::Start, (Start::Resumed, 0));

@@ -1,4 +1,4 @@
-//! What was acked is in the log, exactly as acked: an ack means a quorum has it on disk.
+//! Durability: every acked entry is in the final log exactly as acked, because an ack means that a quorum has it on disk.
 
 use super::{Violation, log};
 use crate::history::Answer;

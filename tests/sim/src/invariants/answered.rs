@@ -1,4 +1,4 @@
-//! Every request is answered, and once.
+//! Every request gets exactly one answer, and the history is well-formed.
 
 use super::Violation;
 use crate::run::Run;

@@ -1,5 +1,5 @@
-//! Nothing new is written to a channel by its members from when its archive was answered as done until it was asked
-//! to be opened again; and nobody is refused for an archive that there was not, or that was over.
+//! Members append nothing to a channel between the completion of its archiving and the next request to unarchive it. No request is refused
+//! as archived while the channel certainly is not.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +23,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
         for (at_us, event, answer) in &send.answers {
             let span = (send.at_us, *at_us);
             let wrong = match *answer {
-                // What was stored before is answered the same.
+                // A retry of an earlier message still gets its ack.
                 Answer::Acked { repeat: false, .. } => archived.is(true, false, span),
                 Answer::Refused { code, .. } if Code::from_number(code) == Some(Code::ChannelArchived) => {
                     archived.is(false, true, span)
@@ -39,7 +39,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
     Ok(())
 }
 
-/// When a channel is archived. The back end repeats nothing by itself.
+/// The operations that archive and unarchive a channel.
 fn archived(run: &Run, channel: Channel) -> Switch<'_> {
     let asked = |archived: bool| {
         let placing = Placing::Archive(archived);

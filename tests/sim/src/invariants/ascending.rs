@@ -1,4 +1,4 @@
-//! The seqs of a log are dense from 1 and its time stamps strictly ascending, whatever clocks do.
+//! A log's seqs run from 1 without gaps, and its timestamps strictly increase despite clock faults.
 
 use throng_protocol::ids::{Seq, Ts};
 

@@ -1,5 +1,5 @@
-//! Nobody changes what is not theirs to change: a message's body and its being there belong to its sender and
-//! to the group's creator, deletions to the creator alone; and to whoever may have had a role that lets do them.
+//! Only a message's sender or the group's creator edits or recalls it, and only the creator deletes it. The exception is a user who may
+//! have had the moderator role with its permissions.
 
 use super::{Violation, roles};
 use crate::history::Answer;
@@ -17,7 +17,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
     Ok(())
 }
 
-/// From when the change was asked for first until it was answered: a repeat is answered as the first was.
+/// The span from the first attempt of a change to this answer, since a retry gets the first attempt's result.
 fn since_first(run: &Run, asked: &Asked) -> (u64, u64) {
     let same = run
         .ops

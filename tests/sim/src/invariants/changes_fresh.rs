@@ -1,4 +1,4 @@
-//! A page that is asked for after a change was acked shows the message with it.
+//! A page that is requested after a change was acked shows the message with that change applied.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::qualities;
 use crate::run::Run;
 
 pub(super) fn check(run: &Run) -> Result<(), Violation> {
-    // By message: when each of its changes was acked, and where it lies.
+    // For each message: the ack time and the seq of each of its changes.
     let mut acked: BTreeMap<(Channel, Seq), Vec<(u64, Seq)>> = BTreeMap::new();
     for ((channel, ..), change, asked) in run.changes() {
         if let Some(Answer::Acked { seq, .. }) = asked.answer() {
@@ -23,7 +23,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
             let changes = acked.get(&(channel, entry.seq)).into_iter().flatten();
             let before = changes.filter(|(acked_us, _)| *acked_us < asked.at_us);
             let newest = before.map(|(_, seq)| *seq).max().unwrap_or_default();
-            // A message that is withheld has no version.
+            // A withheld message has no version.
             let told = shown.kind == 1 && shown.hole != qualities::WITHHELD;
             if told && shown.version < newest {
                 let text = format!(

@@ -1,5 +1,4 @@
-//! A message is shown as the changes up to the version it is shown with have made it, wherever it is read;
-//! and a change names the one before it.
+//! However a message is read, its content is the result of all changes up to its reported version. Each change names the previous one.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +10,7 @@ use crate::history::Channel;
 use crate::run::{Key, Run};
 use crate::{qualities, workload, world};
 
-/// How a message must be shown with each of its versions.
+/// The expected attributes of a message at each of its versions.
 type Versions = BTreeMap<Seq, Shown>;
 
 pub(super) fn check(run: &Run) -> Result<(), Violation> {
@@ -25,7 +24,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
             continue;
         };
         let shown = sighting.shown;
-        // What tells of other channels changes nothing here; what is withheld is judged by `targets`.
+        // Notices about quoted messages change nothing in this channel, and `targets` checks withheld entries.
         if sighting.entry.sender == world::APP || shown.hole == qualities::WITHHELD {
             continue;
         }
@@ -44,7 +43,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
             }
             continue;
         }
-        // A message that nobody sent is not judged here.
+        // Other invariants report a message that no client sent.
         let Some(versions) = messages.get(&seq) else {
             continue;
         };
@@ -60,7 +59,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
     Ok(())
 }
 
-/// The versions of each message of a channel, from its log and what was asked for.
+/// Computes the versions of each message by replaying the requested changes in log order.
 fn versions(run: &Run, channel: Channel) -> Result<BTreeMap<Seq, Versions>, Violation> {
     let asked: BTreeMap<Key, _> = run.changes().map(|(key, change, _)| (key, change.deed)).collect();
     let mut messages = BTreeMap::new();
@@ -101,7 +100,7 @@ mod tests {
     use crate::changes::Deed;
     use crate::history::{BodyHash, Seen, User};
 
-    /// Message 1 of user 1, which is modified at 2 and recalled at 3; how it is shown with each version.
+    /// A story in which message 1 of user 1 is edited at seq 2 and recalled at seq 3, and the message at each version.
     fn story() -> (Story, Vec<(Seen, Shown)>) {
         let mut story = Story::new();
         let (sent, first) = spoken(User(1), 1);
@@ -124,7 +123,7 @@ mod tests {
             message.make(Seq(seq), entry.key, deed);
             shown.push((sent, message.shown()));
         }
-        // The first change has none before it.
+        // The first change has no predecessor.
         stored[1].1.version = Seq(0);
         story.stored(&stored);
         (story, shown)

@@ -1,5 +1,5 @@
-//! Once the faults are over everything converges: replicas have the same entries, every client that
-//! is a member has deliveries of every channel running, and they have reached the end of the log.
+//! Liveness: after the faults, all replicas of a shard have the same applied index, and every member's client has an open subscription to
+//! each channel that has reached the head.
 
 use std::collections::BTreeMap;
 
@@ -60,7 +60,7 @@ fn replicas(run: &Run) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Whether a kick or a leave may have taken effect while the faults were over already.
+/// Whether a kick or a leave may have taken effect after the faults ended.
 fn out_since(run: &Run, client: Client, channel: Channel) -> bool {
     departures(run, channel.group(), client.user()).any(|end| end.ends_us() >= run.liveness_us)
 }

@@ -1,5 +1,5 @@
-//! What counts as unread is every message for everybody that does not say otherwise, and nothing else: the count of each
-//! entry is how many of those lie up to it, whoever reads it.
+//! For every reader, an entry's `counted` is the number of messages up to it that count as unread: those that are neither targeted nor
+//! marked as uncounted.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +30,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
     Ok(())
 }
 
-/// How many entries count up to each.
+/// The expected `counted` of each entry.
 pub(super) fn counts_of(channel: Channel, log: &ChannelLog) -> BTreeMap<Seq, u64> {
     let mut count = 0;
     let entries = log.entries.iter().map(|stored| {

@@ -1,6 +1,5 @@
-//! A deleted channel is gone with all it had: nothing is written to it or read of it from then on, edges deliver nothing of
-//! it once they must have heard of that, and one that is made anew under its name has nothing of it, but everything that was
-//! said there since. Nor is any record of it left behind.
+//! A deleted channel accepts no writes or reads, and edges stop serving it once they must have learned of the deletion. A new channel with
+//! the same name has none of the old entries and all of its own. No record of the deleted channel remains.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,12 +34,12 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
     nothing_left(run)
 }
 
-/// Whether something is refused for want of the channel, as it may be: it was not there all the time.
+/// Whether a request concerns [`FLEETING`] and the channel may have been missing at some time in the span.
 pub(super) fn may_lack(run: &Run, ask: Ask, span: (u64, u64)) -> bool {
     names(ask) && !there(run).is(true, true, span)
 }
 
-/// When there is such a channel.
+/// The operations that create and delete the channel.
 fn there(run: &Run) -> Switch<'_> {
     let asked = |wanted: Placing| {
         of(
@@ -64,21 +63,21 @@ fn names(ask: Ask) -> bool {
     }
 }
 
-/// What tells an entry from others.
+/// The fields that identify an entry.
 type Identity = (User, ClientMessageId, BodyHash, Ts);
 
-/// An entry that somebody was told of.
+/// An entry as a client observed it.
 struct ShownEntry {
     event: usize,
-    /// What had happened before this was to be known when it was told.
+    /// The response must reflect everything that completed before this time.
     asked_us: u64,
-    /// Since when it was there for certain.
+    /// The time by which the entry certainly existed.
     known_us: u64,
     place: (Epoch, Seq),
     entry: Identity,
 }
 
-/// Everything that anybody was told of the channel.
+/// All entries of the channel in acks, pages and deliveries.
 fn told(run: &Run) -> Vec<ShownEntry> {
     let identity = |seen: &Seen| (seen.sender, seen.key, seen.hash, seen.ts);
     let mut told = Vec::new();
@@ -115,7 +114,7 @@ fn told(run: &Run) -> Vec<ShownEntry> {
     for stretch in &run.fleeting {
         told.extend(stretch.deliveries.iter().map(|delivery| ShownEntry {
             event: delivery.event,
-            // As if it had been asked for when its edge knew the least.
+            // The edge's view may be this old.
             asked_us: stretch.asked_us.saturating_sub(HEARD_US),
             known_us: delivery.at_us,
             place: (delivery.epoch, delivery.entry.seq),
@@ -125,7 +124,7 @@ fn told(run: &Run) -> Vec<ShownEntry> {
     told
 }
 
-/// A place is of one entry, whatever becomes of the name; what is there in the end is what was said there.
+/// Each position names one entry across all recreations, and the final log has every entry that was observed in its epoch.
 fn nothing_mixed(run: &Run, told: &[ShownEntry]) -> Result<(), Violation> {
     let mut known: BTreeMap<(Epoch, Seq), Identity> = BTreeMap::new();
     for ShownEntry {
@@ -159,7 +158,7 @@ fn nothing_mixed(run: &Run, told: &[ShownEntry]) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Who asks after a deletion is shown nothing that was there before it.
+/// A request that starts after a deletion returns no entry from before it.
 fn nothing_old(run: &Run, told: &[ShownEntry]) -> Result<(), Violation> {
     let mut since_us: BTreeMap<Epoch, u64> = BTreeMap::new();
     for ShownEntry { place, known_us, .. } in told {
@@ -188,7 +187,7 @@ fn nothing_old(run: &Run, told: &[ShownEntry]) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Deliveries follow each other, in one log.
+/// Deliveries are consecutive and stay in one epoch.
 fn without_gaps(stretch: &Stretch) -> Result<(), Violation> {
     let mut reached = stretch.at;
     for delivery in &stretch.deliveries {
@@ -203,7 +202,7 @@ fn without_gaps(stretch: &Stretch) -> Result<(), Violation> {
     Ok(())
 }
 
-/// No record of a channel outlives it, and nobody goes on telling it of changes.
+/// No record outlives its channel, and no deleted channel stays registered for notices about quoted messages.
 fn nothing_left(run: &Run) -> Result<(), Violation> {
     for replica in &run.logs.replicas {
         if let Some(orphan) = replica.remains.orphans.first() {
@@ -246,7 +245,7 @@ mod tests {
         story.governed(Ask::Place { channel, placing });
     }
 
-    /// A message under a key is acked as the first entry of an epoch.
+    /// Sends a message with `key`, which is acked as the first entry of `epoch`.
     fn sent(story: &mut Story, key: u64, epoch: u32) {
         let op = story.send_in(FLEETING, D1, key);
         let answer = Answer::Acked {
@@ -258,7 +257,7 @@ mod tests {
         story.answer(D1, op, answer);
     }
 
-    /// A page with an entry of that key.
+    /// Reads a page of `epoch` whose only entry has `key`.
     fn paged(story: &mut Story, key: u64, epoch: u32) {
         let op = story.ask_page(FLEETING, D0, (Anchor::Seq(Seq(0)), Direction::After));
         let page = Page {
@@ -268,7 +267,7 @@ mod tests {
         story.answer(D0, op, Answer::Page(page));
     }
 
-    /// The channel is not there in the end, unless a test says so.
+    /// A story in which the channel has no final log.
     fn story() -> Story {
         let mut story = Story::new();
         for replica in &mut story.logs.replicas {

@@ -1,5 +1,5 @@
-//! What a crash leaves on a disk can always be gone on with: every record is whole, the log has no
-//! hole, the state is not ahead of the log and nothing is purged that is not in the state.
+//! Crash consistency: after any crash, a disk's records are intact, its Raft log has no gap, its state is not ahead of the log, and no
+//! entry was purged before it was applied.
 
 use super::Violation;
 use crate::run::Run;

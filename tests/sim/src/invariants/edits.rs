@@ -1,4 +1,4 @@
-//! Whom messages mention since they were modified, from the logs and what was asked for.
+//! Derives the mentions of edited messages from the final logs and the requests.
 
 use std::collections::BTreeMap;
 
@@ -10,20 +10,17 @@ use crate::history::{Channel, User};
 use crate::run::{Key, Run};
 use crate::world;
 
-/// A modification that says whom its message mentions.
+/// An edit that replaces its message's mentions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Edit {
-    /// Its place.
     pub seq: Seq,
-    /// Who made it.
     pub by: User,
-    /// Under which key.
     pub key: ClientMessageId,
-    /// Whom the message mentions by it, and nobody else.
+    /// The only users whom the message mentions afterwards.
     pub users: Vec<User>,
 }
 
-/// The modifications of messages that say whom these mention, by message and in their order.
+/// The edits that replace mentions, by message and in log order.
 pub(super) struct Edits(BTreeMap<(Channel, Seq), Vec<Edit>>);
 
 impl Edits {
@@ -50,12 +47,11 @@ impl Edits {
         Ok(Self(edits))
     }
 
-    /// Those of a message.
     pub fn of_message(&self, channel: Channel, seq: Seq) -> &[Edit] {
         self.0.get(&(channel, seq)).map_or(&[], Vec::as_slice)
     }
 
-    /// Whom a message mentions with a version; `None` for those it was sent with.
+    /// The users whom a message mentions at a version; `None` if it still has its original mentions.
     pub fn users(&self, channel: Channel, seq: Seq, version: Seq) -> Option<&[User]> {
         let edits = self.of_message(channel, seq);
         let last = edits.iter().rfind(|edit| edit.seq <= version)?;

@@ -1,5 +1,5 @@
-//! A term has one winner (Raft's election safety), no node votes for two in one term, and what a
-//! node has voted is never forgotten in a crash: its durable term does not fall. A disk that was emptied is another voter's.
+//! Raft's election safety, checked on the disks: a term has at most one winner, a node votes at most once per term, and its durable term
+//! never decreases in a crash. An emptied disk counts as a new voter.
 
 use std::collections::BTreeMap;
 
@@ -53,7 +53,7 @@ mod tests {
     use super::*;
     use crate::dumps::testing::{dump, logs, replica};
 
-    /// Term, for whom, and whether that one is known to have won.
+    /// The term, the candidate, and whether the candidate is known to have won.
     type Vote = (u64, u64, bool);
 
     fn judged(votes: &[(u8, Option<Vote>)]) -> Result<(), Violation> {
@@ -83,7 +83,7 @@ mod tests {
             Ok(())
         );
         assert!(judged(&[(1, Some((3, 1, false))), (1, Some((3, 2, false)))]).is_err());
-        // Who voted for the loser follows the winner.
+        // A node that voted for the loser may later follow the winner.
         assert_eq!(
             judged(&[(1, Some((3, 1, false))), (1, Some((3, 2, true)))]),
             Ok(())

@@ -1,5 +1,5 @@
-//! A kick or a mute that was answered is a fence, or below the floor, on every replica of every shard
-//! that holds channels of the group: at once where the answer says so, in the end everywhere.
+//! By the end of the run, every successful kick or mute is stored as a fence, or folded into the floor, on every replica of each shard with
+//! a channel of the group.
 
 use super::Violation;
 use crate::history::{Answer, Ask};

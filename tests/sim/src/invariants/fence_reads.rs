@@ -1,8 +1,7 @@
-//! Nothing after a fence reaches the user it is for.
+//! A user who was kicked or has left receives no entry after the fence.
 //!
-//! While the user is out, no device is shown an entry after the fence, by whatever way. And no
-//! deliveries ever run across the fence: what began before its place ends there, also for a user who
-//! came back meanwhile; who comes back begins after it.
+//! While the user is out, none of their devices gets such an entry by any kind of read. A subscription that started before the fence also
+//! ends there if the user has rejoined meanwhile; a new one starts after the fence.
 
 use super::fences::{Placed, placed};
 use super::{Violation, log};
@@ -15,8 +14,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
         let log = log(run, channel)?;
         let all = placed(run, channel, log);
         for placed in all.iter().filter(|placed| placed.ends_membership()) {
-            // Where a user may have lost access, or everybody, subscriptions end and are asked for again over the same
-            // connection.
+            // An access fence for this user, or for all users, ends subscriptions, and the client resubscribes on the same connection.
             let asked_again = all.iter().any(|other| {
                 let concerns = [world::APP, placed.fence.user].contains(&other.fence.user);
                 concerns && other.fence.kind == FenceKind::Access && other.place == placed.place
@@ -49,8 +47,8 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
     Ok(())
 }
 
-/// The first entry after a fence, unless the client that had everything before it came back with
-/// another connection, or with another subscription, when its user had: nothing was skipped, and nothing came in between.
+/// The first delivery after a fence, unless it is legitimate: the client had all entries up to the fence, and then reconnected or
+/// resubscribed when its user may have rejoined.
 fn across<'a>(stretch: &'a Stretch, placed: &Placed, asked_again: bool) -> Option<&'a Delivery> {
     let place = stretch
         .deliveries
@@ -73,7 +71,7 @@ mod tests {
     use crate::history::{Anchor, Client, Direction, From, Start, User};
     use throng_protocol::ids::Seq;
 
-    /// Two entries of the creator with the kick of user 1 between them.
+    /// Two entries of the creator, with the kick of user 1 between them.
     fn kicked() -> Story {
         let mut story = Story::new();
         story.join(D1);

@@ -1,7 +1,7 @@
-//! No message of a user who is out of the group gets a seq after the fence.
+//! No message of a user who is out of the group is appended after the fence.
 //!
-//! Two views of it: by the order of the shard's log, where the fence has its place; and by time,
-//! where nothing sent after a kick was answered as done, and before a return was asked for, is acked.
+//! This is checked twice: by the order of the shard's log, and by time. No new message may be acked if it was sent after a kick had
+//! completed and before a rejoin was requested.
 
 use super::fences::{causes, first_seen, joins, placed};
 use super::{Violation, log};
@@ -55,7 +55,7 @@ mod tests {
     use super::*;
     use crate::history::User;
 
-    /// User 1 sends entry 1, is kicked after it, and entry 2 is `sender`'s.
+    /// User 1 sends entry 1 and is kicked after it. `sender` then sends entry 2.
     fn kicked(sender: crate::history::Client, rejoined: bool) -> Story {
         let mut story = Story::new();
         story.join(D1);

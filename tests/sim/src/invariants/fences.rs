@@ -1,8 +1,7 @@
-//! When a user was certainly out of a group, or silenced: what the invariants about fences share.
+//! Helpers for the fence invariants: the periods in which a user was certainly out of a group or muted.
 //!
-//! An operation takes effect at a moment between its question and its answer that nobody sees. So
-//! each fence is given the earliest moment at which it can have taken effect, and each return the
-//! earliest moment at which it can have been asked for: between them the user is out for certain.
+//! An operation takes effect at an unobserved time between its request and its answer. Each fence is therefore dated as early as possible,
+//! and the user counts as out only until the first join that may have taken effect after that.
 
 use std::collections::BTreeMap;
 
@@ -14,16 +13,16 @@ use crate::history::{Answer, Ask, Channel, FenceKind, Group, Host, User, What};
 use crate::logs::{ChannelLog, Fence};
 use crate::run::{Asked, Run};
 
-/// How long the way between an edge and the core may take, in milliseconds.
+/// The longest delay between an edge and the core, in milliseconds.
 const WAY_MS_MAX: u64 = 250;
 
-/// A fence in the log of a channel's shard, with what is known of its cause.
+/// A fence, located in a channel's log.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Placed {
     pub fence: Fence,
-    /// After which entry of the channel it lies.
+    /// The last entry of the channel before the fence.
     pub place: Seq,
-    /// The earliest moment at which a return may have been asked for; the end of time if never.
+    /// The earliest time at which the user may have rejoined; `u64::MAX` if never.
     pub back_us: u64,
 }
 
@@ -34,7 +33,7 @@ impl Placed {
     }
 }
 
-/// The fences of a channel's group as its shard has them.
+/// The fences of a channel's group on the channel's shard.
 pub(super) fn placed(run: &Run, channel: Channel, log: &ChannelLog) -> Vec<Placed> {
     let Some(table) = run.logs.fences(channel) else {
         return Vec::new();
@@ -55,10 +54,9 @@ pub(super) fn placed(run: &Run, channel: Channel, log: &ChannelLog) -> Vec<Place
     found
 }
 
-/// The earliest moment at which a fence can have taken effect: when it was asked for, if an answer
-/// names it, and otherwise not before the earliest that may still have been under way at `after_us`,
-/// when the fence before it was asked for. One question may make two fences: it is tried again, and
-/// the user was back in between.
+/// The earliest time at which a fence can have taken effect: the request whose answer has the fence's version, or else the first one that
+/// may still have been in flight at `after_us`, the time of the previous fence. One request can cause two fences if it is retried and the
+/// user rejoins in between.
 fn asked_for(run: &Run, group: Group, fence: &Fence, after_us: u64) -> u64 {
     let causes = causes(run, group, fence.user, fence.kind);
     let named = causes.iter().find(
@@ -69,7 +67,7 @@ fn asked_for(run: &Run, group: Group, fence: &Fence, after_us: u64) -> u64 {
     cause.map_or(0, |asked| asked.at_us.max(after_us))
 }
 
-/// The operations that may have caused a fence of a user, in the order they were asked for.
+/// The operations that may have caused a user's fence of this kind, in the order of their requests.
 pub(super) fn causes(run: &Run, group: Group, user: User, kind: FenceKind) -> Vec<&Asked> {
     let caused = |asked: &&Asked| match (asked.ask, kind) {
         (ask, FenceKind::Kick) => ask == Ask::Kick { group, user },
@@ -115,7 +113,7 @@ pub(super) fn joins(run: &Run, group: Group, user: User) -> impl Iterator<Item =
     })
 }
 
-/// The earliest moment at which a join was asked for that can have taken effect after `from_us`.
+/// The earliest time from `from_us` on at which a join can have taken effect; `u64::MAX` if there is none.
 fn back(run: &Run, group: Group, user: User, from_us: u64) -> u64 {
     let can_undo = joins(run, group, user).filter(|join| join.ends_us() >= from_us);
     can_undo
@@ -124,7 +122,7 @@ fn back(run: &Run, group: Group, user: User, from_us: u64) -> u64 {
         .unwrap_or(u64::MAX)
 }
 
-/// When somebody first saw each entry of a channel, or its sender was told of it.
+/// For each entry of a channel, the time and the event at which it was first acked or received.
 pub(super) fn first_seen(run: &Run, channel: Channel) -> BTreeMap<Seq, (u64, usize)> {
     let mut first: BTreeMap<Seq, (u64, usize)> = BTreeMap::new();
     let mut take = |seq: Seq, at_us: u64, event: usize| {
@@ -144,20 +142,20 @@ pub(super) fn first_seen(run: &Run, channel: Channel) -> BTreeMap<Seq, (u64, usi
     first
 }
 
-/// A silence as its answer promised it, by one shard's fence.
+/// An acked mute whose fence is on a channel's shard.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Silence {
     pub user: User,
     /// The fence's Raft index.
     pub index: u64,
-    /// Until which time of the log.
+    /// The earliest timestamp at which it may end.
     pub until: Ts,
-    /// Another word about the user may have taken effect from here on.
+    /// The time from which another mute or unmute of the user may have replaced it.
     pub next_us: u64,
 }
 
-/// How much sooner than asked a mute may end. Askers reckon by the clock of their edge, and an edge whose clock is ahead of the
-/// core's takes that off; here they always say the core's time.
+/// How much earlier than requested a mute may end. Real clients compute the end by their edge's clock, so an edge that is ahead of the core
+/// subtracts its offset. The workload always uses the core's time.
 fn sooner_ms(run: &Run) -> u64 {
     let (mut ahead, mut most) = (BTreeMap::new(), 0);
     for event in run.history.events() {
@@ -167,14 +165,14 @@ fn sooner_ms(run: &Run) -> u64 {
             most = most.max(*ahead);
         }
     }
-    // Little differences are left, and the way to the core makes the comparison less exact.
+    // An edge ignores small offsets, and the delay to the core makes its measurement inexact.
     match u64::try_from(most) {
         Ok(most) if most + WAY_MS_MAX > FOLLOWED_MS => most + WAY_MS_MAX,
         _ => 0,
     }
 }
 
-/// The silences of a channel's group.
+/// The acked mutes of a channel's group.
 pub(super) fn silences(run: &Run, channel: Channel) -> Vec<Silence> {
     let Some(table) = run.logs.fences(channel) else {
         return Vec::new();

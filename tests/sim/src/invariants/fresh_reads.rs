@@ -1,4 +1,4 @@
-//! A page is read as a quorum confirms it: it shows at least what was acked before it was asked for.
+//! Reads are not stale: a page's head is at least the highest seq that was acked or reported as a head before its request.
 
 use std::collections::BTreeMap;
 
@@ -10,12 +10,12 @@ use crate::run::Run;
 use crate::world::FLEETING;
 
 pub(super) fn check(run: &Run) -> Result<(), Violation> {
-    // The newest entry anybody knew to be stored, as time goes on.
+    // The highest seq of each channel that was acked or reported as a head so far.
     let mut known: BTreeMap<Channel, Seq> = BTreeMap::new();
     let mut asked: BTreeMap<crate::history::Op, (Channel, Seq)> = BTreeMap::new();
     for (event, at) in run.history.events().iter().enumerate() {
         match &at.what {
-            // A channel that is made anew begins from the start.
+            // A recreated channel restarts its seqs.
             What::Asked(op, Ask::Page { channel, .. }) if *channel != FLEETING => {
                 asked.insert(*op, (*channel, known.get(channel).copied().unwrap_or_default()));
             }

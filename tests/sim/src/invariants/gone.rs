@@ -1,5 +1,5 @@
-//! Of a message that was recalled or deleted nobody is shown anything who asks later: not in pages, neither of the message
-//! nor of what changed it before, and not in deliveries, out of whatever an edge holds, once it must have heard of it.
+//! After a recall or deletion is acked, later requests get no content of the message or of its earlier changes. This holds at once for
+//! reads, and for deliveries once the edge must have learned of the removal.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::history::{Answer, Ask, Channel, Client, Host, What};
 use crate::run::{Run, Sighting};
 
 pub(super) fn check(run: &Run) -> Result<(), Violation> {
-    // By message: when it was gone for certain.
+    // For each message, the time of the first ack of its removal.
     let mut gone: BTreeMap<(Channel, Seq), u64> = BTreeMap::new();
     for asked in run.ops.values() {
         if let (Ask::Change { channel, change, .. }, Some(Answer::Acked { .. })) = (asked.ask, asked.answer())
@@ -48,8 +48,8 @@ fn found(sighting: &Sighting, message: Seq) -> Violation {
     Violation::at(sighting.event, text)
 }
 
-/// When what each event shows was asked for: a page by itself, a delivery when its subscription was, or when its client
-/// came back with the connection that brought it.
+/// The request time for each event with entries. For a read it is that of the request; for a delivery, the later of the subscription's
+/// request and the start of the delivering connection.
 fn asked_us(run: &Run) -> BTreeMap<usize, u64> {
     let read = run.pages().chain(run.reads());
     let read = read.filter_map(|(asked, ..)| Some((asked.answers.first()?.1, asked.at_us)));
@@ -64,7 +64,7 @@ fn asked_us(run: &Run) -> BTreeMap<usize, u64> {
         let Host::Client(client) = at.host else { continue };
         match at.what {
             What::Connected { connection, .. } => drop(connected.insert((client, connection), at.at_us)),
-            // Connections are numbered anew.
+            // Connection numbers restart after a crash.
             What::Crash => connected.retain(|(of, _), _| *of != client),
             What::Delivered { connection, .. } => {
                 let back_us = connected.get(&(client, connection)).copied().unwrap_or_default();

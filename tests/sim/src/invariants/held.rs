@@ -1,5 +1,4 @@
-//! A client claims only what its application has: what its store keeps of a channel is never ahead
-//! of the entries it handed over.
+//! The position in a client's local store is never ahead of the entries that were handed to the application.
 
 use std::collections::BTreeMap;
 

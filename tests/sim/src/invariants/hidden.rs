@@ -1,4 +1,4 @@
-//! What a user has hidden stays hidden on all the user's devices, whatever crashes, and nothing else is.
+//! A user's hidden messages stay hidden on all their devices across crashes, and no other message is hidden.
 
 use std::collections::BTreeSet;
 
@@ -52,7 +52,7 @@ fn judge(run: &Run, asked: &Asked, channel: Channel, found: &[Seq]) -> Result<()
     }
 }
 
-/// The places that some of a user's requests were to hide.
+/// The seqs in those of a user's hide requests in a channel that `which` selects.
 pub(super) fn hidden(run: &Run, of: (Channel, User), which: impl Fn(&Asked) -> bool) -> BTreeSet<Seq> {
     let mut places = BTreeSet::new();
     for asked in run.ops.values() {

@@ -1,8 +1,8 @@
-//! An entry that is committed stands in the log of every later leader (Raft's leader completeness).
-//! A replica with an entry of a later term has it from such a leader, so its log holds every entry
-//! committed in an earlier term, or has purged it. The term that counts is that of the leader who
-//! committed an entry, not the entry's own: an entry that an old leader left behind is committed with
-//! the first one of a later leader, and leaders in between may never have seen it.
+//! Raft's leader completeness: a committed entry is in the log of every later leader.
+//!
+//! A replica with an entry of a later term got it from such a leader, so it has stored or purged every entry that was committed in an
+//! earlier term. The term of the commit counts, not the entry's own: an old leader's entry may be committed only with the first entry of a
+//! later leader, and the leaders in between may never have seen it.
 
 use super::Violation;
 use crate::dumps::{Committed, Dump};
@@ -39,7 +39,7 @@ mod tests {
     use super::*;
     use crate::dumps::testing::{at, dump, logs, replica};
 
-    /// Entries 1 to 3 of terms 1, 1 and 2 are committed on one node, another has this log.
+    /// One node has committed entries of the terms 1, 1 and 2. Another has entries of `terms`, and has purged the first `purged`.
     fn judged(terms: &[u64], purged: usize) -> Result<(), Violation> {
         let mut committed = replica(&[1, 1, 2]);
         committed.committed = Some(at(2, 3));

@@ -1,8 +1,7 @@
-//! There is one order of everything that was asked of a channel that explains every answer: each send,
-//! read, join, leave and kick took effect at one moment between its question and its answer.
+//! Each channel is linearizable: one total order explains all answers, and in it each send, read, join, leave and kick takes effect between
+//! its request and its answer.
 //!
-//! The search is another package's; here histories are only translated. A search that comes to no end
-//! is no pass.
+//! `throng-lin` does the search, and this module only translates the history. An unfinished search is a failure.
 
 use throng_lin::{ChannelHistory, Entry, Operation, Outcome, Timed, Verdict};
 use throng_protocol::code::Code;
@@ -32,7 +31,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
     Ok(())
 }
 
-/// What happened to a channel.
+/// Translates a channel's operations and its final log.
 fn history(run: &Run, channel: Channel) -> Result<ChannelHistory, Violation> {
     let log = log(run, channel)?;
     let mut operations = Vec::new();
@@ -51,12 +50,12 @@ fn history(run: &Run, channel: Channel) -> Result<ChannelHistory, Violation> {
     Ok(ChannelHistory {
         log: log.entries.iter().map(|stored| entry(stored.seen)).collect(),
         operations,
-        // Whether users are members before the first answer that says so is not part of a history.
+        // The initial membership is left unknown.
         ..ChannelHistory::default()
     })
 }
 
-/// What the cluster writes by itself: nobody asks for it, and it comes at any moment.
+/// Models a notice that the cluster appends by itself as a send with an unknown outcome, at any time.
 fn told(news: Seen) -> Timed {
     Timed {
         start: 0,
@@ -68,7 +67,7 @@ fn told(news: Seen) -> Timed {
     }
 }
 
-/// What attempts of an operation may do that are carried out after its answer.
+/// The extra operations that model attempts which may take effect after the answer.
 fn again(asked: &Asked, timed: &Timed) -> Vec<Timed> {
     if asked.ends_us() == asked.answered_us() {
         return Vec::new();
@@ -88,7 +87,7 @@ fn entry(seen: Seen) -> Entry {
     }
 }
 
-/// An operation as far as it concerns a channel.
+/// Translates an operation; `None` if it is irrelevant to the channel's linearizability.
 fn timed(asked: &Asked, channel: Channel) -> Option<Timed> {
     let who = user(asked.client.user());
     let send = |key: ClientMessageId, hash: BodyHash| Operation::Send {
@@ -128,7 +127,7 @@ fn timed(asked: &Asked, channel: Channel) -> Option<Timed> {
         Ask::Kick { group, user: whom } if group == channel.group() => Operation::Kick {
             user: user(whom),
             outcome: outcome(asked, |answer| match answer {
-                // Channels beyond those named may be any.
+                // Any channel may be among the `more` pending ones.
                 Answer::Fenced { pending, more, .. } => Some(*more == 0 && !pending.contains(&channel)),
                 _ => None,
             }),

@@ -1,6 +1,5 @@
-//! Two logs that have an entry of one index and term have the same entry there and the same before it
-//! (Raft's log matching), on all nodes and at all times. By induction it is enough that an index and
-//! a term stand for one payload and one term of the entry before.
+//! Raft's log matching, across all nodes and dumps: logs that share an index and term are identical up to that entry. By induction it
+//! suffices that an index and a term determine the payload and the term of the previous entry.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +10,7 @@ use crate::run::Run;
 pub(super) fn check(run: &Run) -> Result<(), Violation> {
     let mut known = BTreeMap::new();
     for (dump, replica) in run.logs.dumps.iter().filter_map(Dump::readable) {
-        // What stands before the first entry is known only if it was purged.
+        // The term before the first entry is known only if the log was purged.
         let mut before = replica.purged.map(|purged| purged.term);
         for entry in &replica.log {
             let (first, term, node) = *known

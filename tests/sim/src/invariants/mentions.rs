@@ -1,9 +1,8 @@
-//! Where a user is told to be mentioned is what a naive model makes of the logs and of who was asked for what: each
-//! message that means them, whoever they were when it was said, and none that is gone, was theirs, or is for others.
+//! A user's mentions match a naive model of the logs and requests: every message that mentioned the user, by their membership, role and
+//! user group at the time of sending, except for removed messages, their own, and those targeted at others.
 //!
-//! The model knows when a membership, a role or a place in a user group must have begun and when it may have. A message
-//! from between is granted either way, and so is one that an edge may have passed on without having reached the
-//! management of its group.
+//! The model knows the earliest and the latest start of a membership, role or user group. A message in between may count or not, and so may
+//! one that an edge may have forwarded without reaching the group's management shard.
 //!
 //! No mention is excused for being late: the workload sends its final queries only when all mentions are due.
 
@@ -20,8 +19,7 @@ use crate::qualities::{self, SimQualities};
 use crate::run::{Asked, Run};
 use crate::world::{self, PRIVATE};
 
-/// A send that is acked within this time was not passed on without an answer of management, for which an edge waits
-/// longer.
+/// A send that is acked within this time was not forwarded without a response from management, because an edge waits longer for one.
 const PROMPT_US: u64 = 1_000_000;
 
 pub(super) fn check(run: &Run) -> Result<(), Violation> {
@@ -48,26 +46,26 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
     news(run, &messages, &edits)
 }
 
-/// A message as the model needs it. One that was modified so that it mentions others counts as sent then.
+/// A message with mentions. If an edit has changed them, it counts as sent by that edit.
 #[derive(Debug)]
 struct Message {
     channel: Channel,
     seq: Seq,
     sender: User,
     key: ClientMessageId,
-    /// Whom it mentions.
+    /// Its options after all edits.
     said: SimQualities,
-    /// Nothing is left of it.
+    /// It was recalled or deleted.
     gone: bool,
-    /// When it was asked for first.
+    /// The time of its first request.
     asked_us: u64,
-    /// When it was there for certain.
+    /// The time by which it certainly existed.
     known_us: u64,
-    /// It was sent while management could be reached.
+    /// The first attempt stored it within [`PROMPT_US`], so management was reachable.
     prompt: bool,
 }
 
-/// The messages that mention somebody.
+/// All stored messages that have mentions.
 fn messages(run: &Run, edits: &Edits) -> Result<Vec<Message>, Violation> {
     let mut sends: BTreeMap<_, &Asked> = BTreeMap::new();
     for (key, _, asked) in run.sends() {
@@ -108,10 +106,10 @@ fn messages(run: &Run, edits: &Edits) -> Result<Vec<Message>, Violation> {
     Ok(messages)
 }
 
-/// What says whom a message mentions: its place, and its sender with the key.
+/// The entry that set a message's mentions: its seq, sender and idempotency key.
 type Saying = (Seq, (User, ClientMessageId));
 
-/// Whom a message mentions after its modifications, and what says so: the last that changed it.
+/// Applies edits to a message's mentions, and also returns the last entry that changed them.
 fn as_edited(mut said: SimQualities, mut saying: Saying, edits: &[Edit]) -> (SimQualities, Saying) {
     for edit in edits {
         if is_wide(&said) || said.users != edit.users {
@@ -131,7 +129,7 @@ fn mentions(said: &SimQualities) -> bool {
     is_wide(said) || !said.users.is_empty()
 }
 
-/// When something that lasted until a moment began: not before, and not after.
+/// Bounds on the start of a state that still holds; `u64::MAX` where no request or answer supports one.
 #[derive(Debug, Clone, Copy)]
 struct Begun {
     earliest_us: u64,
@@ -144,7 +142,7 @@ impl Begun {
         latest_us: 0,
     };
 
-    /// Both of two things.
+    /// The start of the period in which both states hold.
     fn and(self, other: Self) -> Self {
         Self {
             earliest_us: self.earliest_us.max(other.earliest_us),
@@ -152,7 +150,7 @@ impl Begun {
         }
     }
 
-    /// What begins by one operation and ends by another, as of `to_us`.
+    /// The start of a state that holds at `to_us`, given the operations that begin and end it.
     fn between(
         run: &Run,
         to_us: u64,
@@ -189,16 +187,16 @@ impl Begun {
     }
 }
 
-/// What a user is in a group at a moment, and since when.
+/// A user's membership, role and user group at the time of a query, each with its start.
 struct Model {
     group: Group,
     user: User,
     member: Begun,
     role: Begun,
     crew: Begun,
-    /// Whether the user may get into the private channel, which decides when the question is answered.
+    /// Whether the user may have had access to the private channel, which is evaluated at query time.
     may_enter: bool,
-    /// Whether the user certainly does.
+    /// Whether the user certainly had access.
     enters: bool,
 }
 
@@ -238,7 +236,7 @@ impl Model {
         }
     }
 
-    /// By what a message may mention the user: since when each holds, by the bits of an answer.
+    /// The ways in which a message may mention the user: each with its bit of [`Mention::how`], and since when it applies.
     fn ways(&self, message: &Message) -> Vec<(u8, Begun)> {
         let said = &message.said;
         let readable = qualities::is_for(message.channel, message.sender, message.key, self.user);
@@ -294,18 +292,18 @@ fn judge(messages: &[Message], model: &Model, told: &BTreeMap<(Channel, Seq), u8
     }
 }
 
-/// What a device has read of its user's mentions in a group.
+/// The mentions that a device has read incrementally in a group.
 #[derive(Debug, Default)]
 struct Read<'a> {
     told: BTreeSet<(Channel, Seq)>,
-    /// The last answer left none of the older ones: the next brings news.
+    /// The last answer had no more pages, so the next one has only new mentions.
     caught_up: bool,
-    /// The question that brought no news, if it was the last.
+    /// The last query, if it confirmed that nothing is left.
     last: Option<&'a Asked>,
 }
 
-/// What a device read by and by, while things were said, recalled and taken away: nothing came twice, and what is a
-/// mention in the end was told if all was read.
+/// Checks the incremental reads, which race with sends, recalls and revocations: no mention comes twice, and a device that has read to the
+/// end has received all that remain.
 fn news(run: &Run, messages: &[Message], edits: &Edits) -> Result<(), Violation> {
     let mut read: BTreeMap<_, Read<'_>> = BTreeMap::new();
     for asked in run.ops.values() {
@@ -317,7 +315,7 @@ fn news(run: &Run, messages: &[Message], edits: &Edits) -> Result<(), Violation>
         let read = read.entry((asked.client, group)).or_default();
         read.last = (read.caught_up && !more && found.is_empty()).then_some(asked);
         read.caught_up = !more;
-        // One that was modified mentions anew.
+        // An edit can mention a user again.
         let twice = |mention: &&Mention| {
             let told = !read.told.insert((mention.channel, mention.seq));
             told && edits.of_message(mention.channel, mention.seq).is_empty()
@@ -332,7 +330,7 @@ fn news(run: &Run, messages: &[Message], edits: &Edits) -> Result<(), Violation>
             continue;
         };
         let model = Model::new(run, group, client.user(), last.span());
-        // Who had no access when news were read is not told of them again.
+        // Mentions that were skipped while the user had no access are not reported later.
         let open = messages.iter().filter(|message| message.channel != PRIVATE);
         for message in open.filter(|message| message.channel.group() == group) {
             let ways = model.ways(message);

@@ -1,5 +1,5 @@
-//! A mute holds: after its fence no message of the user has a time stamp before the mute's end,
-//! unless another word about the user came in between. Leaving and coming back changes nothing.
+//! After a mute's fence, no message of the user has a timestamp before the mute's end, unless another mute or unmute may have replaced it.
+//! Leaving and rejoining does not lift a mute.
 
 use super::fences::{first_seen, silences};
 use super::{Violation, log};
@@ -15,7 +15,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
                 let Some((at_us, event)) = seen.get(&stored.seen.seq) else {
                     continue;
                 };
-                // A recall and a deletion say nothing.
+                // A muted user may still recall and delete.
                 let speaks = !matches!(stored.shown.kind, 3 | 4);
                 let silenced = speaks && stored.seen.sender == silence.user && stored.seen.ts < silence.until;
                 if silenced && *at_us < silence.next_us {

@@ -1,4 +1,4 @@
-//! No entry reaches an application twice through one subscription, over all its connections.
+//! A subscription delivers no entry twice, even across reconnects.
 
 use super::Violation;
 use crate::run::Run;

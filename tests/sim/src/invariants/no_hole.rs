@@ -1,5 +1,5 @@
-//! Deliveries are complete: from where a subscription began, every entry of the log comes, each
-//! with the one before it as `prev`, over all connections, edges and resumes.
+//! A subscription delivers every entry after its start in order, each with its predecessor as `prev`, across reconnects and changes of
+//! edge.
 
 use super::{Violation, log};
 use crate::run::Run;

@@ -1,5 +1,5 @@
-//! Every entry of a log is a message that its sender asked to store there: under that key, with that
-//! body. Nothing is made up, and no retry turns into another message.
+//! Every stored entry was requested by its sender in that channel, with that idempotency key and body. In particular, no retry turns into a
+//! different message.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
         for (replica, log) in run.logs.copies(channel) {
             for stored in &log.entries {
                 let seen = stored.seen;
-                // News of quoted messages are judged by `quotes_told`.
+                // `quotes_told` checks the notices about quoted messages.
                 if seen.sender != world::APP
                     && !asked.contains(&(channel, seen.sender, seen.key, seen.hash.0))
                 {

@@ -1,5 +1,5 @@
-//! A message is in the log once, however often it was sent: no two entries of a channel have one
-//! sender and key, as long as they lie within the idempotency window of each other.
+//! A message is stored at most once, however often it is retried: no two entries of a channel within the idempotency window have the same
+//! sender and key.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,4 @@
-//! A term of a shard has one leader. It is Raft's election safety, and what an ack by a quorum
-//! rests on.
+//! Raft's election safety, checked on the running nodes: a shard has at most one leader per term. Quorum acks rely on it.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! A channel has one order everywhere: every entry anybody was shown, at whatever moment and through
-//! whichever edge, is the entry that every replica has at that place in the end.
+//! A channel has one total order: every entry that a client received, at any time and through any edge, equals the entry at that seq in the
+//! final logs of the replicas.
 
 use super::{Violation, log};
 use crate::run::Run;

@@ -1,5 +1,5 @@
-//! Who shows a quote finds its original: a message that is asked for by its place is given, it alone, unless it was
-//! taken back or retention has removed it.
+//! A quote's original can be fetched: a read by position returns exactly that message, unless it was recalled, deleted or removed by
+//! retention.
 
 use super::{Violation, log};
 use crate::history::{Ask, Channel};
@@ -29,7 +29,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Whether somebody asked for the message to be recalled or deleted.
+/// Whether a recall or deletion of the message was requested.
 fn may_be_ended(run: &Run, channel: Channel, at: Position) -> bool {
     run.changes()
         .any(|((of, ..), change, _)| (of, change.target) == (channel, at) && change.deed.ends())

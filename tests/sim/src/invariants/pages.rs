@@ -1,5 +1,5 @@
-//! A page is a stretch of the log beside its anchor: ascending, complete, without the anchor, and
-//! not empty while there is something.
+//! A page is a contiguous, ascending range of the log next to its anchor. It excludes the anchor, and is empty only if there are no entries
+//! in its direction.
 
 use throng_protocol::ids::Seq;
 
@@ -39,7 +39,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
 }
 
 fn judge(log: &ChannelLog, page: &Page, (anchor, direction): (Seq, Direction)) -> Result<(), &'static str> {
-    // Entries `first..=last` were there to choose from.
+    // The entries `first..=last` lie in the requested direction.
     let (first, last) = match direction {
         Direction::After => (anchor.next(), page.head),
         Direction::Before if anchor == Seq(0) || anchor > page.head => (Seq(1), page.head),

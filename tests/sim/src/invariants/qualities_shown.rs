@@ -1,5 +1,5 @@
-//! What a message is beside its body is shown as it was said, and once the message is gone only for whom it was and that
-//! it does not count.
+//! A message's options are shown as they were sent or edited. After a recall or deletion, only its recipients and its `uncounted` flag
+//! remain.
 
 use super::Violation;
 use super::edits::Edits;

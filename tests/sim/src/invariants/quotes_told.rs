@@ -1,5 +1,5 @@
-//! A channel that quotes a message of another one tells of its last change when all is over, and tells of nothing
-//! that it does not quote.
+//! By the end of a run, a channel has a notice for the last change of each message that it quotes from another channel, and no notice for a
+//! message that it does not quote.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -47,7 +47,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Nobody is told of changes to a message that is for some alone.
+/// Whether a message is not targeted. Changes to targeted messages cause no notices.
 fn is_for_all(run: &Run, channel: Channel, seq: Seq) -> bool {
     let original = run.logs.log(channel).and_then(|log| log.at(seq));
     original.is_none_or(|original| {
@@ -63,7 +63,7 @@ mod tests {
     use crate::changes::{Deed, Shown};
     use crate::history::{Seen, User};
 
-    /// A log of channel 0 whose first message is changed, and of channel 1 that quotes it and tells of `versions`.
+    /// Channel 0 has a message that is edited at seq 2. Channel 1 quotes it, and has a notice for each of `versions`.
     fn judged(versions: &[u64]) -> Result<(), Violation> {
         let mut story = Story::new();
         let (sent, first) = spoken(User(1), 1);

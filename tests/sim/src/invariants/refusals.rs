@@ -1,5 +1,5 @@
-//! What is refused for good has a reason in what happened: nobody is told that they are no member
-//! who certainly are one, that they are muted who never were, or that a key is taken which is not.
+//! The history must justify every final refusal. For example, a certain member never gets `not_member`, a user who was never muted never
+//! gets `muted`, and an unused key never causes an idempotency conflict.
 
 use super::Violation;
 use super::fences::{causes, departures, joins};
@@ -12,7 +12,7 @@ use crate::run::{Asked, Run};
 use crate::{quotes, world};
 use throng_protocol::code::Code;
 
-/// `muted` of the client wire.
+/// The number of the error code `muted`.
 const MUTED: u16 = 307;
 
 pub(super) fn check(run: &Run) -> Result<(), Violation> {
@@ -30,7 +30,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
     Ok(())
 }
 
-/// The group that something was asked of, and the user whom it is about.
+/// The group of a request, and the user that it concerns.
 fn concerns(asked: &Asked) -> (Group, User) {
     let user = asked.client.user();
     match asked.ask {
@@ -59,7 +59,7 @@ fn reason(run: &Run, asked: &Asked, code: u16) -> Result<(), &'static str> {
         return if muted { Ok(()) } else { Err("there was no mute") };
     }
     if let Ask::Change { channel, change, .. } = asked.ask {
-        // Who may not read a message learns nothing of it.
+        // A user who may not read a message must learn nothing about it.
         let readable = qualities::is_for(channel, change.owner, change.key, user);
         match Code::from_number(code) {
             Some(Code::TargetUnknown) if !readable => return Ok(()),
@@ -110,7 +110,7 @@ fn reason(run: &Run, asked: &Asked, code: u16) -> Result<(), &'static str> {
     }
 }
 
-/// Whether the log of the secret channel may not have heard yet whom it lets in, as was said to the one who let them in.
+/// Whether a send to the secret channel may precede its access list: the change was reported as pending, and no send was acked yet.
 fn has_not_heard(run: &Run, asked: &Asked) -> bool {
     let is_secret = |ask| matches!(ask, Ask::Send { channel, .. } if channel == world::SECRET);
     let lets_in = |ask| {
@@ -132,7 +132,7 @@ fn has_not_heard(run: &Run, asked: &Asked) -> bool {
         && !others.any(|other| is_secret(other.ask) && matches!(other.answer(), Some(Answer::Acked { .. })))
 }
 
-/// Whether a client asks for something of the private channel, or quotes a message of it.
+/// Whether a request concerns the private channel, or quotes one of its messages.
 fn names_private(ask: Ask) -> bool {
     match ask {
         Ask::Send { channel, key, .. } => {
@@ -145,20 +145,20 @@ fn names_private(ask: Ask) -> bool {
     }
 }
 
-/// Whether the user was a member from the question to the answer, however what overlaps is ordered.
+/// Whether the user was a member from the request to the answer, in every order of concurrent operations.
 fn certainly_member(run: &Run, group: Group, user: User, asked: &Asked) -> bool {
     let ends: Vec<&Asked> = departures(run, group, user)
         .filter(|end| end.at_us <= asked.answered_us())
         .collect();
     let joined = joins(run, group, user)
         .filter(|join| join.answer() == Some(&Answer::Done) && join.answered_us() < asked.at_us);
-    // A join that began after every end had been answered, and was answered before the question.
+    // This needs a join that began after all departures had ended, and completed before the request.
     joined
         .max_by_key(|join| join.at_us)
         .is_some_and(|join| ends.iter().all(|end| end.ends_us() < join.at_us))
 }
 
-/// Whether the message may have been recalled or deleted when the question was answered.
+/// Whether the message may have been recalled or deleted before the answer.
 fn was_ended(run: &Run, channel: Channel, change: &Changing, asked: &Asked) -> bool {
     run.changes().any(|((of, ..), end, other)| {
         let ends_it = (of, end.target) == (channel, change.target) && end.deed.ends();

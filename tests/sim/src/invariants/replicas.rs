@@ -1,5 +1,5 @@
-//! Replicas that have applied the same entries hold the same records, byte for byte. It is Raft's
-//! state machine safety, and what one order everywhere rests on.
+//! Replicas with the same applied index have byte-identical state. This is Raft's state machine safety, on which a channel's total order
+//! relies.
 
 use std::collections::BTreeMap;
 

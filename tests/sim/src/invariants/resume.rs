@@ -1,6 +1,5 @@
-//! Deliveries begin where the specification says: after the position held, on any edge; at the head
-//! only for those who hold nothing, whose position is beyond what the edge knows, or who were out of
-//! the group in between.
+//! A subscription starts where the specification requires: after the client's position, on any edge. It starts at the head only if the
+//! client has no position, the position is beyond the edge's head, or the user was out of the group in between.
 
 use throng_protocol::ids::{Position, Seq};
 
@@ -43,14 +42,14 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
 
 fn judge(stretch: &Stretch, start: Start, asked: Option<Position>) -> Result<(), &'static str> {
     match (start, asked) {
-        // What a store held is not seen from here; `held` judges it.
+        // The history does not have the stored position; `held` checks it.
         (_, None) if stretch.from == Some(From::Stored) => Ok(()),
         (Start::Head, None) => Ok(()),
         (_, None) => Err("whoever holds nothing begins at the head"),
         (Start::Head, Some(_)) => Err("a position was held"),
         (Start::Resumed, Some(asked)) if asked == stretch.at => Ok(()),
         (Start::Resumed, Some(_)) => Err("that is not the position asked for"),
-        // At most the position asked for: that much of the log this edge can vouch for.
+        // The edge starts at its own head, which must not be after the requested position.
         (Start::FullAhead, Some(asked)) if stretch.at <= asked => Ok(()),
         (Start::FullAhead, Some(_)) => Err("the position asked for is not ahead of it"),
         (Start::FullEpoch, Some(_)) => Err("the log was never rebuilt"),

@@ -1,6 +1,6 @@
-//! A channel that does not keep everything loses its oldest entries, no others, none too early, and for good: every
-//! page says where the log begins and holds everything from there on, deliveries leave out only what is gone, a
-//! change to what is gone shows a hole, and a key stays used. When all is over, nothing is left that was to go.
+//! Retention removes only the oldest entries, never too early, and permanently. Every page reports the oldest entry and is complete from
+//! there, deliveries skip only removed entries, a change to a removed message is a hole, and idempotency keys stay in use. By the end of
+//! the run, every entry that is due for removal is gone.
 
 use std::collections::BTreeMap;
 
@@ -19,10 +19,10 @@ mod rules;
 
 use rules::{Rule, not_too_early};
 
-/// How long a run goes on at most after its last event.
+/// The longest that a run continues after its last event.
 const QUIET_US: u64 = 3_000_000;
 
-/// The hole of a change whose message is gone.
+/// The hole of a change whose message retention has removed.
 const GONE: u8 = 3;
 
 pub(super) fn check(run: &Run) -> Result<(), Violation> {
@@ -59,7 +59,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
     }
     let last = run.history.events().last();
     let ended_us = last.map_or(0, |event| event.at_us) + QUIET_US;
-    // As if there were no news: they push nothing out.
+    // Notices about quoted messages do not count towards the limit.
     let head = Seq(log.head.0 - news(log));
     let end = not_too_early(&rules, &entries, (log.oldest, head), ended_us);
     end.map_err(|why| Violation::in_logs(format!("{RETAINED} begins with {}: {why}", log.oldest)))?;
@@ -71,14 +71,14 @@ pub(super) fn is_gone(run: &Run, channel: Channel, seq: Seq) -> bool {
     channel == RETAINED && run.logs.log(channel).is_some_and(|log| seq < log.oldest)
 }
 
-/// What tells an entry from others.
+/// The fields that identify an entry.
 type Identity = (User, ClientMessageId, BodyHash, Ts);
 
 fn identity(seen: &Seen) -> Identity {
     (seen.sender, seen.key, seen.hash, seen.ts)
 }
 
-/// The entry of each place as anybody was told of it, which must be the same one for all, and in the log if kept.
+/// The entry at each known seq. All acks, pages and deliveries must agree on it, and so must the final log if it retains the entry.
 fn entries(run: &Run, log: &ChannelLog) -> Result<BTreeMap<Seq, Identity>, Violation> {
     let mut known: BTreeMap<Seq, Identity> = BTreeMap::new();
     let kept = log.entries.iter().filter(|stored| stored.seen.seq >= log.oldest);
@@ -121,7 +121,7 @@ fn entries(run: &Run, log: &ChannelLog) -> Result<BTreeMap<Seq, Identity>, Viola
     Ok(known)
 }
 
-/// A key is one entry for good, also when that is gone.
+/// An idempotency key always gets the same seq, even after its entry is removed.
 fn keys_stay_used(run: &Run) -> Result<(), Violation> {
     let mut places = BTreeMap::new();
     for ((channel, user, key), _, asked) in run.all_sends() {
@@ -136,7 +136,7 @@ fn keys_stay_used(run: &Run) -> Result<(), Violation> {
     Ok(())
 }
 
-/// A page holds everything that is kept beside its anchor.
+/// A page is a contiguous range of retained entries next to its anchor.
 fn judge_page(ask: Ask, page: &Page) -> Result<(), &'static str> {
     if page.oldest > page.head.next() {
         return Err("the log begins behind its end");
@@ -182,7 +182,7 @@ fn judge_page(ask: Ask, page: &Page) -> Result<(), &'static str> {
     Ok(())
 }
 
-/// Deliveries hold everything from where they begin, and begin after what is asked for, or with the oldest entry.
+/// A stretch has no gaps, and starts at the requested position unless retention, a fence or a lagging edge explains another.
 fn judge_stretch(run: &Run, log: &ChannelLog, stretch: &Stretch) -> Result<(), Violation> {
     let mut last = stretch.at.seq;
     for delivery in &stretch.deliveries {
@@ -204,7 +204,7 @@ fn judge_stretch(run: &Run, log: &ChannelLog, stretch: &Stretch) -> Result<(), V
         _ => None,
     };
     let fine = match (stretch.start, asked) {
-        // It went on after what is gone, or its user was back.
+        // A reset needs removed entries or a departure of the user.
         (None, _) => is_gone || was_out(),
         (Some(Start::Resumed), Some(asked)) => stretch.at.seq == asked,
         (Some(Start::FullRetention), Some(asked)) => stretch.at.seq > asked && is_gone,
@@ -224,16 +224,16 @@ fn judge_stretch(run: &Run, log: &ChannelLog, stretch: &Stretch) -> Result<(), V
     Ok(())
 }
 
-/// How many of the entries that a log keeps are news of quoted messages, which do not count.
+/// The number of retained notices about quoted messages, which do not count towards the limit.
 fn news(log: &ChannelLog) -> u64 {
     let kept = log.entries.iter().filter(|stored| stored.seen.seq >= log.oldest);
     kept.filter(|stored| stored.shown.kind == EntryKind::Quoted.number())
         .count() as u64
 }
 
-/// What was decided last is carried out in the end, whoever leads the shard by then.
+/// The final retention limit is eventually enforced, whichever node leads the shard by then.
 fn all_gone(run: &Run, log: &ChannelLog) -> Result<(), Violation> {
-    // The last sweep may be in the log alone.
+    // The last retention pass may not be in the durable state yet.
     let newest = run
         .logs
         .copies(RETAINED)
@@ -261,7 +261,7 @@ fn all_gone(run: &Run, log: &ChannelLog) -> Result<(), Violation> {
     let (Placing::Retain { entries, .. }, true) = (placing, placing == KEPT) else {
         return Ok(());
     };
-    // An earlier decision without an answer, or with a later one, may have been carried out after it.
+    // An earlier setting that failed or overlapped the last one may have taken effect after it.
     let alone = decided.iter().all(|other| {
         let is_over =
             matches!(other.answer(), Some(Answer::Fenced { .. })) && other.answered_us() < last.at_us;
@@ -284,7 +284,7 @@ mod tests {
     use crate::changes::Shown;
     use crate::history::{Host, Sub, What};
 
-    /// Six messages of user 1, of which `oldest` and those after it are kept.
+    /// Six messages of user 1, of which those from `oldest` on are retained.
     fn story(decided: &[Placing], oldest: u64) -> Story {
         let mut story = Story::new();
         for placing in decided {
@@ -360,7 +360,7 @@ mod tests {
             (4, 4, seen_still, false),
             (4, 5, MESSAGE, false),
             (4, 3, MESSAGE, false),
-            // More than in the end.
+            // The page reports more removed entries than the final log.
             (5, 5, MESSAGE, false),
         ] {
             let mut story = story(&[number(3)], 4);

@@ -1,21 +1,20 @@
-//! When a user certainly had a role that lets change messages of others, and when certainly not: what the
-//! invariants about permissions share.
+//! Helpers for the permission invariants: the periods in which a user certainly could, or certainly could not, change other users' messages
+//! through the moderator role.
 //!
-//! A change of roles takes effect between its question and its answer. So a user certainly has no role after
-//! the answer of what took it, until the question of what may give it again; and certainly has one the other way
-//! round.
+//! A change takes effect between its request and its answer. A user therefore certainly lacks the role from the answer to a removal until
+//! the next request that may assign it, and vice versa.
 
 use crate::history::{Answer, Ask, Group, User};
 use crate::run::{Asked, Run};
 
-/// The moments of two kinds of operations of which one undoes the other.
+/// A boolean state, given by the operations that may have turned it on and off.
 pub(super) struct Switch<'a> {
     pub on: Vec<&'a Asked>,
     pub off: Vec<&'a Asked>,
 }
 
 impl Switch<'_> {
-    /// Whether it was certainly on (or off) all the time, if it is so from the beginning or not.
+    /// Whether the state was certainly equal to `on` throughout a span. `at_first` is whether it had that value at the start of the run.
     pub fn is(&self, on: bool, at_first: bool, (from_us, to_us): (u64, u64)) -> bool {
         let (makes, ends) = match on {
             true => (&self.on, &self.off),
@@ -30,14 +29,14 @@ impl Switch<'_> {
     }
 }
 
-/// Whether an answer says that it holds: a gain of rights holds when it is made, everything else when every shard
-/// knows it.
+/// Whether the answer proves that a change is in effect: a gain through a role once it is committed, and any other change once all shards
+/// have it.
 fn is_done(asked: &Asked, on: bool) -> bool {
     let gain = on && !matches!(asked.ask, Ask::Place { .. });
     asked.is_fenced_everywhere() || (gain && matches!(asked.answer(), Some(Answer::Fenced { .. })))
 }
 
-/// When it can no longer be carried out. The back end repeats nothing by itself.
+/// The time after which an operation can no longer take effect. Unlike clients, the back end does not retry after a lost response.
 pub(super) fn ends_us(asked: &Asked) -> u64 {
     match (asked.ask, asked.answer()) {
         (
@@ -58,7 +57,7 @@ pub(super) fn of(run: &Run, is: impl Fn(Ask, User) -> bool) -> Vec<&Asked> {
         .collect()
 }
 
-/// Whether a member has the role.
+/// Whether a member has the moderator role.
 pub(super) fn assigned(run: &Run, group: Group, user: User) -> Switch<'_> {
     let mine = (group, user);
     Switch {
@@ -79,7 +78,7 @@ pub(super) fn assigned(run: &Run, group: Group, user: User) -> Switch<'_> {
     }
 }
 
-/// Whether the role lets do anything.
+/// Whether the moderator role has its permissions.
 fn permitted(run: &Run, group: Group) -> Switch<'_> {
     let put = |wanted: bool| {
         of(
@@ -93,12 +92,12 @@ fn permitted(run: &Run, group: Group) -> Switch<'_> {
     }
 }
 
-/// Whether a user certainly could not change messages of others by a role at any moment of a span.
+/// Whether the role certainly did not let a user change others' messages at any time in a span.
 pub(super) fn certainly_not(run: &Run, group: Group, user: User, span: (u64, u64)) -> bool {
     assigned(run, group, user).is(false, true, span) || permitted(run, group).is(false, false, span)
 }
 
-/// Whether a user certainly could all the time.
+/// Whether it certainly did throughout the span.
 pub(super) fn certainly(run: &Run, group: Group, user: User, span: (u64, u64)) -> bool {
     assigned(run, group, user).is(true, false, span) && permitted(run, group).is(true, true, span)
 }
@@ -122,7 +121,7 @@ mod tests {
         story.governed(assignment(has));
     }
 
-    /// User 1 has the role.
+    /// A story in which user 1 has the role.
     fn given() -> Story {
         let mut story = Story::new();
         assign(&mut story, true);
@@ -133,7 +132,7 @@ mod tests {
         story.governed(Ask::Permit { group: GROUP, may });
     }
 
-    /// Whether user 1 is found guilty of a change to a message of another, made at the end of a story.
+    /// Whether `change_rights` reports it if user 1 recalls another user's message at the end of the story.
     fn is_found(mut story: Story) -> bool {
         let owner = world::users()
             .find(|user| *user != D1.user())
@@ -170,7 +169,7 @@ mod tests {
         assert!(is_found(kicked));
         let mut left = given();
         left.leave(D2);
-        // A leave is answered before every shard knows of it.
+        // A leave is answered before it has reached all shards.
         assert!(!is_found(left));
     }
 
@@ -185,7 +184,7 @@ mod tests {
         let op = maybe.ask(D0, assignment(true));
         maybe.refused(D0, op, 0, true);
         assign(&mut maybe, false);
-        // The gift may arrive after the loss.
+        // The assignment may take effect after the removal.
         assert!(!is_found(maybe));
     }
 

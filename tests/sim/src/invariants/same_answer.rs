@@ -1,5 +1,5 @@
-//! A retry is answered like the first attempt: one key and body have one place for ever, only one
-//! attempt is ever told that it is the first, and another body under the key is refused.
+//! Sends are idempotent: all acks for a key have the same position and timestamp, only one is not marked as a repeat, and a different body
+//! with that key is never acked.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! A signal is heard by whoever is online when it is sent and whom it is for, once by each session, and then by nobody:
-//! it is not made up, not kept, and nothing for who was removed from the group before.
+//! A signal reaches only its intended recipients, at most once per session and within a bounded time. It is never invented or stored, and a
+//! user who was kicked before it neither sends nor receives it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,16 +9,14 @@ use crate::history::{Answer, Ask, BodyHash, Channel, Client, Group, Host, Op, Us
 use crate::run::{Asked, Run};
 use crate::{qualities, world};
 
-/// The longest way of a signal. An edge tries for 1.5 s to have it passed on, it waits for up to 2 s at the core and as long
-/// at the edge of whoever hears it; in between, a connection between them may hang for 5 s before it is given up, and a
-/// client may stand still.
+/// The longest latency of a signal. The sender's edge tries to forward it for 1.5 s, and it waits up to 2 s each at the core and at the
+/// recipient's edge. In addition, a connection may hang for 5 s before it times out, and the client may stop reading.
 const WAY_US: u64 = 12_000_000;
 
-/// How late an edge may hear that a client follows a channel no more: the client stands still for up to 1.5 s, and its
-/// connection may hang for 5 s.
+/// The longest that an edge takes to learn of an unsubscribe: the client may pause for 1.5 s, and its connection may hang for 5 s.
 const LEAVING_US: u64 = 7_000_000;
 
-/// A signal as a client heard it.
+/// A signal as a client received it.
 #[derive(Debug, Clone, Copy)]
 struct Heard {
     event: usize,
@@ -32,7 +30,7 @@ struct Heard {
 
 pub(super) fn check(run: &Run) -> Result<(), Violation> {
     let (mut known, mut sessions) = (BTreeSet::new(), BTreeMap::new());
-    // The session from which each signal was sent.
+    // The connection on which each signal was sent.
     let mut from: BTreeMap<Op, u32> = BTreeMap::new();
     for (event, at) in run.history.events().iter().enumerate() {
         let Host::Client(client) = at.host else { continue };
@@ -41,7 +39,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
                 sessions.insert(client, connection);
             }
             What::Crash => {
-                // Sessions are numbered anew.
+                // Connection numbers restart after a crash.
                 known.retain(|(of, _, _)| *of != client);
             }
             What::Asked(op, Ask::Signal { .. }) => {
@@ -110,7 +108,7 @@ fn judge(run: &Run, asked: &Asked, heard: &Heard, from: Option<u32>) -> Result<(
     if heard.at_us > asked.at_us + WAY_US {
         return Err("it comes far too late");
     }
-    // Who is named is reached anywhere, and only as a member.
+    // A signal to one user without a channel needs no subscription, only membership.
     match (to, channel) {
         (Some(_), None) if is_out(run, group, hearer, (asked.at_us, heard.at_us)) => {
             return Err("the user was no member");
@@ -127,7 +125,7 @@ fn judge(run: &Run, asked: &Asked, heard: &Heard, from: Option<u32>) -> Result<(
     }
 }
 
-/// Whether whoever heard a signal followed its channel, or one of its group, when it was on its way.
+/// Whether the recipient may have been subscribed to the signal's channel, or to any of its group, while it was in transit.
 fn follows(run: &Run, (group, channel): (Group, Option<Channel>), (asked, heard): (&Asked, &Heard)) -> bool {
     let of = |followed: Channel| match channel {
         Some(channel) => followed == channel,
@@ -140,7 +138,7 @@ fn follows(run: &Run, (group, channel): (Group, Option<Channel>), (asked, heard)
     let listed = stretches.into_iter().any(|stretch| {
         stretch.client == heard.client && of(stretch.channel) && then(stretch.asked_us, stretch.ended_us)
     });
-    // One that the client gave up itself may have begun at its edge.
+    // A subscription that the client abandoned may still have started at its edge.
     let given_up = |ask: &Asked| match (ask.ask, ask.answer()) {
         (Ask::Subscribe { channel, .. }, None | Some(Answer::Refused { code: 0, .. })) => of(channel),
         _ => false,
@@ -152,8 +150,8 @@ fn follows(run: &Run, (group, channel): (Group, Option<Channel>), (asked, heard)
             .any(|ask| ask.client == heard.client && given_up(ask) && then(ask.at_us, ask.answered_us()))
 }
 
-/// Whether a user was certainly no member of a group from one moment to another: never let in, or out by an end that was
-/// answered before, with no join that may have come after it.
+/// Whether a user was certainly not a member throughout a span: they never joined, or a departure completed before the span and no join can
+/// have taken effect after it.
 fn is_out(run: &Run, group: Group, user: User, (from_us, to_us): (u64, u64)) -> bool {
     let joined_us = joins(run, group, user)
         .filter(|join| join.at_us <= to_us)
@@ -169,7 +167,7 @@ fn is_out(run: &Run, group: Group, user: User, (from_us, to_us): (u64, u64)) -> 
         && joined_us.is_none_or(|joined_us| ended_us.is_some_and(|ended_us| joined_us < ended_us))
 }
 
-/// When a client was started last before it heard a signal.
+/// The time of the client's last crash before it received the signal; 0 if there was none.
 fn started_us(run: &Run, heard: &Heard) -> u64 {
     let events = run.history.events()[..heard.event].iter().rev();
     let mut crashes =
@@ -177,8 +175,8 @@ fn started_us(run: &Run, heard: &Heard) -> u64 {
     crashes.next().map_or(0, |crash| crash.at_us)
 }
 
-/// Since when a user has certainly been out of a group at a moment: since a kick was answered that every shard had, unless
-/// a join may have been under way since.
+/// The time since which a user has certainly been out of a group at `at_us`: the answer to a kick that reached all shards, unless a join
+/// may have taken effect after it.
 fn out_since(run: &Run, group: Group, user: User, at_us: u64) -> Option<u64> {
     let kicks = run.ops.values().filter(|asked| {
         asked.ask == Ask::Kick { group, user } && asked.is_fenced_everywhere() && asked.answered_us() < at_us
@@ -190,7 +188,7 @@ fn out_since(run: &Run, group: Group, user: User, at_us: u64) -> Option<u64> {
     lasting.map(Asked::answered_us).min()
 }
 
-/// Who was removed signals nothing.
+/// A kicked user's signals are not accepted.
 fn passed_on(run: &Run) -> Result<(), Violation> {
     for asked in run.ops.values() {
         let Ask::Signal { group, .. } = asked.ask else {
@@ -206,7 +204,7 @@ fn passed_on(run: &Run) -> Result<(), Violation> {
     Ok(())
 }
 
-/// No log has a signal, and nobody was shown one as an entry.
+/// No signal is stored in a log or received as an entry.
 fn nowhere(run: &Run) -> Result<(), Violation> {
     let signals: BTreeSet<u64> = run
         .ops
@@ -260,7 +258,7 @@ mod tests {
         }
     }
 
-    /// The creator signals, and a client of user 1 follows the channel.
+    /// The creator sends a signal while a client of user 1 is subscribed to the channel.
     fn sent(to: Option<User>) -> (Story, Op) {
         let mut story = Story::new();
         story.join(D1);

@@ -1,6 +1,5 @@
-//! No two nodes apply different entries at one index, ever, and what is durable of the state after
-//! an entry is the same everywhere (Raft's state machine safety), also on a disk that crashed in the
-//! middle of a run. A message applied twice after a restart shows here.
+//! Raft's state machine safety: no two nodes commit different entries at one index, and the durable state at an applied index is the same
+//! on all disks, including those of crashed nodes. This detects an entry that is applied twice after a restart.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
-//! Histories for the tests of invariants, told in few words.
+//! A builder of small histories for the invariants' unit tests.
 //!
-//! Entry `n` of a channel has the seq, and by default the key, `n`; its time stamp and Raft index
-//! follow from it. Times count up by themselves.
+//! Entry `n` of a channel has seq `n` and, by default, idempotency key `n`. Its timestamp and Raft index are derived from `n`. Each event
+//! advances the time by a millisecond.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ use crate::run::Run;
 use crate::{qualities, world};
 
 pub(super) const C0: Channel = Channel(0);
-/// The creator's client, and the two of user 1.
+/// The creator's client. `D1` and `D2` are the clients of user 1.
 pub(super) const D0: Client = Client(0);
 pub(super) const D1: Client = Client(1);
 pub(super) const D2: Client = Client(2);
@@ -27,7 +27,7 @@ pub(super) const EPOCH: Epoch = Epoch(1);
 pub(super) const UNAVAILABLE: u16 = 500;
 pub(super) const NOT_MEMBER: u16 = 302;
 
-/// A run as it is being told.
+/// A history and its final logs, under construction.
 pub(super) struct Story {
     pub history: History,
     pub logs: FinalLogs,
@@ -35,7 +35,7 @@ pub(super) struct Story {
     ops: u32,
 }
 
-/// How a message is shown that was never changed; what it says is not judged.
+/// The attributes of an unchanged message, with a dummy content hash.
 pub(super) const MESSAGE: Shown = Shown {
     kind: 1,
     target: Seq(0),
@@ -46,7 +46,7 @@ pub(super) const MESSAGE: Shown = Shown {
     beside: BodyHash(0),
 };
 
-/// The message at `seq`, sent by `user` under the key `seq`, as bodies of the workload have it.
+/// The message at `seq`, sent by `user` with the key `seq` and the workload's real body for that key.
 pub(super) fn spoken(user: User, seq: u64) -> (Seen, Shown) {
     let first = crate::workload::body(ClientMessageId(seq), 0);
     let hash = BodyHash::of(&first);
@@ -135,7 +135,7 @@ impl Story {
         }
     }
 
-    /// Nothing happens for a while.
+    /// Advances the time.
     pub fn wait(&mut self, span_us: u64) {
         self.at_us += span_us;
     }
@@ -156,7 +156,7 @@ impl Story {
         self.event(Host::Client(client), What::Answered(op, answer));
     }
 
-    /// A request and its answer.
+    /// Records a request and its answer.
     pub fn exchange(&mut self, client: Client, ask: Ask, answer: Answer) {
         let op = self.ask(client, ask);
         self.answer(client, op, answer);
@@ -197,7 +197,7 @@ impl Story {
         self.changed_in(C0, client, seq, of, deed)
     }
 
-    /// The same in another channel.
+    /// The same for any channel.
     pub fn changed_in(
         &mut self,
         channel: Channel,
@@ -220,12 +220,12 @@ impl Story {
         change
     }
 
-    /// Every replica's log of the channel has these entries.
+    /// Appends entries to every replica's log of [`C0`], without updating its head.
     pub fn stored(&mut self, entries: &[(Seen, Shown)]) {
         self.stored_in(C0, entries);
     }
 
-    /// The same of another channel.
+    /// The same for any channel.
     pub fn stored_in(&mut self, channel: Channel, entries: &[(Seen, Shown)]) {
         for replica in &mut self.logs.replicas {
             let log = &mut replica.channels[usize::from(channel.0)];
@@ -237,12 +237,12 @@ impl Story {
         }
     }
 
-    /// A page that holds these entries.
+    /// Records the read of a page of [`C0`] with these entries.
     pub fn paged(&mut self, client: Client, entries: &[(Seen, Shown)]) {
         self.paged_in(C0, client, entries);
     }
 
-    /// The same of another channel.
+    /// The same for any channel.
     pub fn paged_in(&mut self, channel: Channel, client: Client, entries: &[(Seen, Shown)]) {
         let op = self.ask_page(channel, client, (Anchor::Seq(Seq(0)), Direction::After));
         let (entries, shown): (Vec<Seen>, _) = entries.iter().copied().unzip();
@@ -265,7 +265,7 @@ impl Story {
         self.exchange(client, Ask::Leave { group: Group(0) }, Answer::Done);
     }
 
-    /// The creator kicks `user`, and is told that it is done.
+    /// Records a kick by the creator that has reached all shards.
     pub fn kicked(&mut self, user: User, version: u64) {
         let group = Group(0);
         let op = self.ask(D0, Ask::Kick { group, user });
@@ -282,7 +282,7 @@ impl Story {
         self.fenced(op, version);
     }
 
-    /// The back end changes roles, and is told that it is done.
+    /// Records a back-end operation that has reached all shards.
     pub fn governed(&mut self, ask: Ask) {
         let op = self.ask(D0, ask);
         self.fenced(op, 1);
@@ -390,7 +390,7 @@ impl Story {
         Run::new(self.history, self.logs)
     }
 
-    /// Shows what stories say nothing of as it must be: counts, and what messages are beside their bodies.
+    /// Fills in the correct unread counts and message options wherever the story has left the defaults.
     fn complete(&mut self) {
         let counts: BTreeMap<_, _> = world::channels()
             .filter_map(|channel| Some((channel, counted::counts_of(channel, self.logs.log(channel)?))))
@@ -406,13 +406,13 @@ impl Story {
         });
     }
 
-    /// What `invariant` says of the story.
+    /// Checks the story against one invariant.
     pub fn judged(self, invariant: Check) -> Result<(), Violation> {
         invariant(&self.run())
     }
 }
 
-/// A short run with a bit of everything, in which all goes well.
+/// A short run with several kinds of operations that satisfies all invariants.
 pub(super) fn good() -> Story {
     let mut story = Story::new();
     story.join(D1);

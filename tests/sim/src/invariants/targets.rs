@@ -1,6 +1,5 @@
-//! A message for some members is shown to them and to its sender, and so are its changes; everybody else sees that there
-//! is something, whatever way they look, and changes nothing of it. Who asks what has changed hears of all that they may
-//! read, and of nothing else.
+//! Only a targeted message's sender and recipients can read it and its changes. Other users see a placeholder in every kind of read, and
+//! cannot change the message. A query for changes reports all that the user may read, and no others.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +16,7 @@ use crate::world;
 pub(super) fn check(run: &Run) -> Result<(), Violation> {
     for sighting in run.sightings() {
         let log = log(run, sighting.channel)?;
-        // What is not in the log is judged by `one_order`.
+        // `one_order` reports entries that are not in the log.
         let Some(stored) = log.at(sighting.entry.seq) else {
             continue;
         };
@@ -65,7 +64,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
     Ok(())
 }
 
-/// An answer to who reads without following the log.
+/// An [`Ask::Read`], with the context for checking its answer.
 struct Reading<'a> {
     run: &'a Run,
     asked: &'a Asked,
@@ -79,7 +78,7 @@ impl Reading<'_> {
         is_for(self.log, self.channel, stored, self.asked.client.user())
     }
 
-    /// What is for others is there, be it a message or a change.
+    /// A read by seq must include a placeholder for each withheld entry, whether it is a message or a change.
     fn places(&self, page: &Page) -> Result<(), String> {
         let last = page.entries.last().map_or(Seq(0), |entry| entry.seq);
         let asked_for = self.log.behind(Seq(self.from.0.saturating_sub(1)));
@@ -99,7 +98,7 @@ impl Reading<'_> {
         if let Some(seq) = told.keys().find(foreign) {
             return Err(format!("it tells that {seq} has changed, which is for others"));
         }
-        // After its last entry a page says nothing.
+        // A page covers nothing after its last entry.
         let last = told.keys().next_back().copied().unwrap_or(self.from);
         for (target, version) in self.changed_before() {
             if (self.from..=last).contains(&target) && told.get(&target).is_none_or(|told| *told < version) {
@@ -126,7 +125,7 @@ impl Reading<'_> {
         }
     }
 
-    /// Changes to what the reader may read that were acked before the question, with their targets.
+    /// The target and seq of each change that the reader may see and that was acked before the request.
     fn changed_before(&self) -> impl Iterator<Item = (Seq, Seq)> {
         self.run
             .ops
@@ -143,7 +142,7 @@ impl Reading<'_> {
     }
 }
 
-/// Whether an entry is for a user: a change is for whom its message is for.
+/// Whether a user may read an entry. A change has the same readers as its message.
 fn is_for(log: &ChannelLog, channel: Channel, stored: &Stored, reader: User) -> bool {
     let message = log.at(stored.shown.target).unwrap_or(stored).seen;
     if message.sender == world::APP {
@@ -162,7 +161,7 @@ mod tests {
 
     const SENDER: User = User(1);
 
-    /// A message for some, and a client of its sender, of one it is for and of another.
+    /// A targeted message, and clients of its sender, of a recipient and of another user.
     fn message() -> (Seen, Shown, [Client; 3]) {
         let of = |user: User| world::clients().find(|client| client.user() == user);
         let told = (1..).find_map(|key| {
@@ -200,7 +199,7 @@ mod tests {
         assert!(judged(2, version).is_err(), "it tells that there was a change");
     }
 
-    /// What a client is answered that reads a message for some, the change to it after it, and nothing else.
+    /// Checks a client's answer to a read of a log with only a targeted message and its edit.
     fn read(client: usize, way: Way, answer: Answer) -> Result<(), Violation> {
         let (seen, whole, clients) = message();
         let (channel, from, change) = (qualities::FOR_SOME, seen.seq, seen.seq.next());
@@ -214,7 +213,7 @@ mod tests {
         story.judged(check)
     }
 
-    /// A page with the message, the change, or both.
+    /// A page with the entries at these offsets: 0 for the message, and 1 for its edit.
     fn page(places: &[u64], shown: impl Fn(Shown) -> Shown) -> Answer {
         let (seen, whole, _) = message();
         let seqs = places.iter().map(|place| Seq(seen.seq.0 + place));

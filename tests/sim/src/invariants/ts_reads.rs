@@ -1,4 +1,4 @@
-//! Reading by time stamp gives what reading by seq gives: the same stretch of the log.
+//! A page anchored at a timestamp is the contiguous range of the log next to that timestamp.
 
 use throng_protocol::ids::Seq;
 
@@ -19,7 +19,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
         let log = log(run, channel)?;
         let seqs: Vec<Seq> = page.entries.iter().map(|entry| entry.seq).collect();
         let dense = seqs.windows(2).all(|pair| pair[1] == pair[0].next());
-        // The entry at the stamp, if there is one, is in neither direction's page.
+        // An entry with exactly this timestamp is excluded in both directions.
         let beside = match direction {
             Direction::After => {
                 let first = log.until(ts).next();

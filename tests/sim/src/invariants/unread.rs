@@ -1,14 +1,13 @@
-//! What a user is told to be unread is what comes after the last place that any device has reported, and of that what counts for the user:
-//! nothing of the user's own, nothing that is for others, and nothing that is gone or hidden.
+//! An unread count covers the messages after the highest read position of any of the user's devices. It excludes the user's own messages,
+//! and those that are uncounted, targeted at others, removed or hidden.
 //!
-//! Lists of all channels say the same. Who wants to read something again later has not read what comes after that place, whatever devices report
-//! that do not know of it yet; here none ever does, but for calls that the same device makes before its own mark is answered.
+//! Channel lists must report the same. A mark as unread overrides the read positions of devices that do not know of it. In this workload
+//! none ever does, except in calls that the marking device makes before its mark is answered.
 //!
-//! A list that is kept current may be some seconds old: it says what was so up to the last entry that it knows of. In the end it comes to know
-//! everything by itself.
+//! A live list may be seconds old, so it is checked as of its own head. It must eventually catch up without a request.
 //!
-//! What happens while somebody asks may count or not. How much must count is judged for the creator alone: others come and go, and have
-//! nothing unread from before. What was written before the cluster knew what is unread counts for nobody.
+//! Concurrent operations may count or not. The lower bound is checked only for the creator, because the other users leave and rejoin, which
+//! clears their unread messages. Messages from before the cluster version with unread counts need not count.
 
 use std::collections::BTreeSet;
 
@@ -21,7 +20,7 @@ use crate::logs::Stored;
 use crate::run::{Asked, Run};
 use crate::{qualities, world};
 
-/// What a user was told of a channel.
+/// An unread count or a list row, with its request.
 struct UnreadAnswer<'a> {
     asked: &'a Asked,
     channel: Channel,
@@ -79,17 +78,17 @@ impl UnreadAnswer<'_> {
         self.asked.client.user()
     }
 
-    /// Whether it is of a list that may be some seconds old.
+    /// Whether it comes from a live list, which may be seconds old.
     fn is_live(&self) -> bool {
         matches!(self.asked.ask, Ask::Live { .. })
     }
 
-    /// Whether something had happened when the user asked.
+    /// Whether another operation was answered before this request.
     fn came_before(&self, other: &Asked) -> bool {
         other.answered_us() < self.asked.at_us
     }
 
-    /// Whether it can have happened when the user was answered.
+    /// Whether another operation may have taken effect before this answer.
     fn may_have_come(&self, other: &Asked) -> bool {
         other.may_have_happened() && other.at_us <= self.asked.answered_us()
     }
@@ -131,13 +130,13 @@ impl UnreadAnswer<'_> {
             (least, acked, is_again) = (known, Seq(0), false);
         }
         if again.contains(&read) {
-            // The first one holds; which that was, is not known if several came at once.
+            // The first mark wins, but the order of concurrent ones is unknown.
         } else if is_again {
             return Err(format!(
                 "read up to {read}, and the user wanted to read what comes after one of {again:?}"
             ));
         } else if !again.is_empty() {
-            // It may have come or not.
+            // A mark as unread may or may not have taken effect.
             least = Seq(0);
         }
         if !again.contains(&read) && !(least..=most).contains(&read) {
@@ -188,7 +187,7 @@ impl UnreadAnswer<'_> {
         }
     }
 
-    /// Whether a message counts for the user while it is there.
+    /// Whether an entry counts as unread for the user, unless it is removed or hidden.
     fn counts(&self, stored: &Stored) -> bool {
         let (sender, user) = (stored.seen.sender, self.user());
         let said = qualities::of(self.channel, (sender, stored.seen.key));
@@ -196,7 +195,7 @@ impl UnreadAnswer<'_> {
         stored.shown.kind == 1 && sender != user && is_for && !said.uncounted
     }
 
-    /// Messages that some changes were to take away.
+    /// The targets of those recalls and deletions that `which` selects.
     fn removed(&self, run: &Run, which: impl Fn(&Asked) -> bool) -> BTreeSet<Seq> {
         let removes = run.changes().filter(|((channel, ..), change, asked)| {
             *channel == self.channel && change.deed.ends() && which(asked)
@@ -204,7 +203,7 @@ impl UnreadAnswer<'_> {
         removes.map(|(_, change, _)| change.target.seq).collect()
     }
 
-    /// Where the first count ended: what was written after that, was written when its shard knew what is unread.
+    /// The lowest head of any earlier count, or else this one's. Later entries were certainly written with unread counts enabled.
     fn known_from(&self, run: &Run) -> Seq {
         let others = all(run).filter(|other| other.channel == self.channel && self.came_before(other.asked));
         others.map(|other| other.head).min().unwrap_or(self.head)
@@ -243,7 +242,7 @@ mod tests {
         }
     }
 
-    /// Twenty messages of user 1, of which the creator's client was told that there are none at first.
+    /// Twenty messages of user 1, which follow an empty count for the creator. Also returns how many of them count.
     fn written() -> (Story, u64) {
         let mut story = Story::new();
         let entries: Vec<_> = (1..=20).map(|seq| seen(User(1), seq)).collect();
@@ -265,7 +264,7 @@ mod tests {
             told(&mut story, D0, 0, 20, count);
             assert_eq!(story.judged(check).is_ok(), fine, "{count} of {all}");
         }
-        // One's own never count.
+        // A user's own messages never count.
         for (count, fine) in [(0, true), (1, false)] {
             let (mut story, _) = written();
             told(&mut story, D2, 0, 20, count);

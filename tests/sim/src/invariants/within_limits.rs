@@ -24,12 +24,12 @@ const NOTICED_US: Us = 100_000;
 /// A leader's clock may be fast by 0.3 % and counts whole milliseconds.
 const CLOCK_ERROR_PERCENT: u64 = 1;
 
-/// The life of a stored message's requests.
+/// The times of a stored message's first request and first ack.
 #[derive(Clone, Copy)]
 struct Admitted {
     sent_us: Us,
     acked_us: Us,
-    /// The place of the ack in the history.
+    /// The index of the ack in the history.
     event: usize,
 }
 

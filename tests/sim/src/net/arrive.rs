@@ -1,4 +1,4 @@
-//! What a packet does at the host it arrives at.
+//! Handles packets at the receiving host.
 
 use throng_transport::LinkClosed;
 
@@ -7,9 +7,9 @@ use super::side::{Phase, Side};
 use super::stream::Piece;
 use super::{Flow, HostId, Network, State, Us};
 
-/// Datagrams held for an application that does not take them; the oldest go first.
+/// The most unread datagrams of a link. The oldest are dropped first.
 const DATAGRAMS_MAX: usize = 16;
-/// First packets that wait to be let in.
+/// The listen backlog of a port.
 const KNOCKS_MAX: usize = 1_024;
 
 impl State {
@@ -32,7 +32,7 @@ impl State {
             return;
         }
         if let Some(closed) = side.ended().cloned() {
-            // One that has closed says so again to whoever has not heard it.
+            // After a local close, repeat the close for a peer that has missed it.
             if closed == LinkClosed::Local && kind.is_acknowledged() {
                 let (code, reason) = side.said.clone();
                 self.send(link, me, Kind::Close(code, reason));
@@ -47,8 +47,7 @@ impl State {
         self.take(link, me, kind, at);
     }
 
-    /// A packet of a link that this host does not know: a host that was started anew says so where
-    /// something listens.
+    /// Responds to a packet of an unknown link with a stateless reset, if the port is listening, as after a restart.
     fn deny(&mut self, host: HostId, link: LinkId, me: End) {
         let other = self.side(link, me.other()).map(|other| other.remote);
         let listens = other.is_some_and(|addr| {
@@ -102,7 +101,7 @@ impl State {
             }
             Kind::Knock(..) | Kind::Welcome(..) | Kind::Refused | Kind::Ping | Kind::Ack => {}
             other => {
-                // Whatever comes after the handshake shows that the other end has finished it.
+                // Any later packet proves that the peer has completed the handshake.
                 if side.phase == Phase::Welcoming {
                     side.phase = Phase::Open;
                     side.waiting.wake(due);
@@ -194,7 +193,7 @@ impl State {
         }
     }
 
-    /// Tells the other end what it may send, once that has moved by an eighth of a window.
+    /// Sends new flow-control credit, once a limit has advanced by an eighth of its window.
     pub(super) fn allow(&mut self, link: LinkId, me: End, stream: Option<StreamId>) {
         let Some(side) = self.side(link, me) else { return };
         let window = side.flow.link_window;
@@ -216,14 +215,13 @@ impl State {
     }
 }
 
-/// Makes a stream known to its end, and tells who waits for one.
+/// Registers a stream that the peer may have opened, and wakes the tasks that wait for one.
 fn meet(side: &mut Side, stream: StreamId, due: &mut Vec<std::task::Waker>) {
     side.meet(stream);
     side.waiting.wake(due);
 }
 
 impl Network {
-    /// Whether a host is up.
     pub fn is_up(&self, host: HostId) -> bool {
         self.with(|state| state.hosts[host.0].up)
     }

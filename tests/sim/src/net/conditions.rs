@@ -1,4 +1,4 @@
-//! What the network does to a packet: how long it takes, whether it is lost or comes twice.
+//! The network's fault model: delay, loss, duplication and partitions.
 
 use std::collections::BTreeSet;
 
@@ -6,47 +6,44 @@ use rand::Rng;
 
 use super::{HostId, Us};
 
-/// One in a million.
 const MILLION: u32 = 1_000_000;
 
-/// What the network is like now. Between every two hosts it is the same, but for what is cut and what is far.
+/// The current conditions. They are the same for all pairs of hosts, except for cuts and the far region.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Conditions {
-    /// Every packet takes at least this long; the width of the scheduler's windows hangs on it.
+    /// The minimum delay of a packet. The scheduler's windows must not be wider.
     pub delay_min: Us,
-    /// And up to this much longer.
+    /// The maximum random delay on top of it.
     pub jitter: Us,
-    /// Packets in a million that are held up, and so overtaken by others.
+    /// The packets per million that get an extra delay, which reorders them.
     pub held_up_ppm: u32,
-    /// How long at most.
+    /// The maximum of that extra delay.
     pub held_up_max: Us,
-    /// Packets in a million that are lost.
+    /// The packets per million that are lost.
     pub lost_ppm: u32,
-    /// Packets in a million that arrive twice.
+    /// The packets per million that are duplicated.
     pub doubled_ppm: u32,
-    /// A region far from everybody else, if there is one.
+    /// A region that is far from all other hosts.
     pub far: Option<Far>,
     cuts: BTreeSet<(HostId, HostId)>,
 }
 
-/// Hosts of another region. Among themselves they are as near as all hosts are.
+/// The hosts of another region. Links within the region have the normal conditions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Far {
-    /// Which.
     pub hosts: BTreeSet<HostId>,
-    /// Packets into the region and out of it take at least this long.
+    /// The minimum delay of packets into or out of the region.
     pub delay: Us,
-    /// And so much longer than others may.
+    /// Their extra jitter.
     pub jitter: Us,
-    /// Packets in a million that are lost on the way, beside those that are lost everywhere.
+    /// Their extra loss, in parts per million.
     pub lost_ppm: u32,
 }
 
-/// What becomes of a packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fate {
     Lost,
-    /// Arrives after so long, and perhaps once more.
+    /// The delay of the packet, and that of its duplicate, if any.
     Arrives(Us, Option<Us>),
 }
 
@@ -65,7 +62,7 @@ impl Conditions {
         }
     }
 
-    /// Nothing of `from` reaches `to` from now on.
+    /// Drops all further packets from `from` to `to`.
     pub fn cut(&mut self, from: HostId, to: HostId) {
         self.cuts.insert((from, to));
     }
@@ -80,17 +77,16 @@ impl Conditions {
         }
     }
 
-    /// Everything reaches everybody.
+    /// Removes all cuts.
     pub fn heal(&mut self) {
         self.cuts.clear();
     }
 
-    /// Whether nothing of `from` reaches `to`.
     pub fn is_cut(&self, from: HostId, to: HostId) -> bool {
         self.cuts.contains(&(from, to))
     }
 
-    /// Decides about a packet.
+    /// Draws whether a packet is lost, and otherwise its delay.
     pub(super) fn fate(&self, random: &mut impl Rng, from: HostId, to: HostId) -> Fate {
         if self.is_cut(from, to) || one_in(random, self.lost_ppm) {
             return Fate::Lost;
@@ -110,7 +106,7 @@ impl Conditions {
         (far.hosts.contains(&from) != far.hosts.contains(&to)).then_some(far)
     }
 
-    /// The shortest delay of a way, and how much longer a packet may take.
+    /// The minimum delay and the jitter of a path.
     fn span(&self, far: Option<&Far>) -> (Us, Us) {
         match far {
             // Never shorter than the scheduler's windows.
@@ -128,8 +124,7 @@ impl Conditions {
         delay
     }
 
-    /// How long a sender waits for a packet to be acknowledged before it sends it again, as QUIC
-    /// does: a round trip and what an acknowledgement may be held back, doubled each time.
+    /// The retransmission timeout, as in QUIC: a round trip plus the maximum ack delay, with exponential backoff.
     pub(super) fn resend_after(&self, tries: u32, from: HostId, to: HostId) -> Us {
         const ACK_DELAY: Us = 25_000;
         const MAX: Us = 2_000_000;

@@ -1,4 +1,4 @@
-//! What travels.
+//! The packets of the simulated network.
 
 use std::cmp::Ordering;
 
@@ -7,11 +7,11 @@ use bytes::Bytes;
 use super::stream::Piece;
 use super::{Flow, Us};
 
-/// A link, unique in a run.
+/// The id of a link, unique in a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct LinkId(pub u64);
 
-/// The end of a link that connected, or the one that was connected to.
+/// `Near` is the end that connected, and `Far` the end that accepted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum End {
     Near = 0,
@@ -27,7 +27,7 @@ impl End {
     }
 }
 
-/// A stream of a link: numbered by who opened it, and by kind.
+/// The id of a stream within its link. Each opener numbers its streams separately for each kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct StreamId {
     pub opener: End,
@@ -35,35 +35,35 @@ pub(crate) struct StreamId {
     pub number: u64,
 }
 
-/// What a packet says.
+/// The payload of a packet.
 #[derive(Debug, Clone)]
 pub(super) enum Kind {
     /// The first flight of a handshake, with the names in the certificate.
     Knock(Flow, Vec<String>),
-    /// Its answer, with the names in the certificate.
+    /// The listener's response, with the names in its certificate.
     Welcome(Flow, Vec<String>),
     /// The last flight of a handshake.
     Done,
-    /// The answer to a knock that is not let in.
+    /// The listener rejects the connection.
     Refused,
     Piece(StreamId, u64, Piece),
-    /// The stream is given up; so many bytes of it were sent.
+    /// The sender resets a stream, with an error code and the final size.
     Reset(StreamId, u32, u64),
     Stop(StreamId, u32),
-    /// All of a finished stream is here.
+    /// The receiver has all data of a finished stream.
     Complete(StreamId),
-    /// Bytes allowed on a stream and on the link, from the beginning.
+    /// Flow-control credit: the new absolute byte limits of a stream, if any, and of the link.
     Allow(Option<(StreamId, u64)>, u64),
     Datagram(Bytes),
     Ping,
     Ack,
     Close(u32, String),
-    /// The answer to a packet of a link that is not known.
+    /// A stateless reset: the response to a packet of an unknown link.
     Unknown,
 }
 
 impl Kind {
-    /// Whether it is sent again until it has arrived.
+    /// Whether it is retransmitted when lost.
     pub fn is_reliable(&self) -> bool {
         !matches!(
             self,
@@ -71,7 +71,7 @@ impl Kind {
         )
     }
 
-    /// Whether it is of a handshake, whose first packets are repeated slowly.
+    /// Whether it belongs to the handshake, whose packets are retransmitted slowly.
     pub fn is_handshake(&self) -> bool {
         matches!(self, Self::Knock(..) | Self::Welcome(..) | Self::Done)
     }
@@ -82,7 +82,6 @@ impl Kind {
     }
 }
 
-/// A packet of a link.
 #[derive(Debug, Clone)]
 pub(super) struct Packet {
     pub link: LinkId,
@@ -91,7 +90,7 @@ pub(super) struct Packet {
     pub tries: u32,
 }
 
-/// A packet and a time: when it is sent, or when it arrives. The order breaks ties.
+/// A packet with its time of sending or arrival. `order` breaks ties.
 #[derive(Debug, Clone)]
 pub(super) struct Timed {
     pub at: Us,

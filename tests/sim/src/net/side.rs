@@ -1,4 +1,4 @@
-//! One end of a link, as the host that it is on knows it.
+//! The connection state at one end of a link.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -12,20 +12,18 @@ use super::stream::{Receiving, Sending};
 use super::wakers::Wakers;
 use super::{Flow, HostId, Us};
 
-/// How far an end is.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Phase {
-    /// Has knocked, and waits.
+    /// Has sent the first flight, and awaits the response.
     Knocking,
-    /// Was knocked at; the endpoint has not let anybody in yet.
+    /// Has received the first flight, which the endpoint has not accepted yet.
     Knocked,
-    /// Has let the other in, and waits for the end of the handshake.
+    /// Has accepted, and awaits the last flight of the handshake.
     Welcoming,
     Open,
     Ended(LinkClosed),
 }
 
-/// One end of a link.
 #[derive(Debug)]
 pub(super) struct Side {
     pub end: End,
@@ -33,34 +31,34 @@ pub(super) struct Side {
     pub local: SocketAddr,
     pub remote: SocketAddr,
     pub phase: Phase,
-    /// What this end allows the other.
+    /// The local transport parameters.
     pub flow: Flow,
-    /// What the other end allows this one.
+    /// The peer's transport parameters.
     pub theirs: Flow,
-    /// The names in the other's certificate.
+    /// The names in the peer's certificate.
     pub names: Vec<String>,
     pub heard: Us,
     pub spoke: Us,
     pub ended_at: Us,
-    /// With what it was closed here, for whoever has not heard it.
+    /// The code and reason of a local close, which are repeated to a peer that has missed them.
     pub said: (u32, String),
     pub ack_due: bool,
     pub sends: BTreeMap<StreamId, Sending>,
     pub recvs: BTreeMap<StreamId, Receiving>,
-    /// Streams this end has opened, by kind.
+    /// The number of streams that this end has opened: bidirectional, then unidirectional.
     opened: [u64; 2],
-    /// Streams the other end has opened, by kind.
+    /// The same for the peer.
     known: [u64; 2],
     pub two_way: VecDeque<StreamId>,
     pub one_way: VecDeque<StreamId>,
     pub datagrams: VecDeque<Bytes>,
-    /// Bytes sent on all streams, and how many are allowed.
+    /// The bytes sent on all streams. `allowed` is the peer's limit for them.
     pub sent: u64,
     pub allowed: u64,
-    /// Bytes taken off all streams, and how many the other was told are allowed.
+    /// The bytes read or discarded on all streams. `announced` is the last limit sent to the peer.
     pub taken: u64,
     pub announced: u64,
-    /// Who waits for anything of the link.
+    /// The tasks that wait for the handshake, a new stream, a datagram or the close.
     pub waiting: Wakers,
 }
 
@@ -99,7 +97,7 @@ impl Side {
         }
     }
 
-    /// What the other end allows, learnt in the handshake.
+    /// Adopts the peer's transport parameters from the handshake.
     pub fn learn(&mut self, theirs: Flow) {
         self.theirs = theirs;
         self.allowed = theirs.link_window;
@@ -112,7 +110,7 @@ impl Side {
         }
     }
 
-    /// Ends this end, and wakes everybody who waits for anything of it.
+    /// Closes this end, and wakes all tasks that wait on the link or its streams.
     pub fn end(&mut self, closed: LinkClosed, now: Us, due: &mut Vec<Waker>) {
         if self.ended().is_some() {
             return;
@@ -129,7 +127,7 @@ impl Side {
         }
     }
 
-    /// Opens a stream if the other end allows one more.
+    /// Opens a stream, unless the peer's stream limit is reached.
     pub fn open(&mut self, one_way: bool) -> Option<StreamId> {
         let under_way = |id: &&StreamId| id.opener == self.end && id.one_way == one_way;
         let sends = self.sends.iter().filter(|(_, sending)| !sending.is_over());
@@ -160,7 +158,7 @@ impl Side {
         Some(id)
     }
 
-    /// Makes a stream of the other end known, and those it must have opened before.
+    /// Registers a stream that the peer has opened, and all lower-numbered ones of its kind.
     pub fn meet(&mut self, id: StreamId) {
         let known = self.known[usize::from(id.one_way)];
         if id.opener == self.end || id.number < known {

@@ -1,5 +1,4 @@
-//! One direction of a stream: what the sender may still send, and what the receiver has put
-//! together of the pieces that came, in whatever order.
+//! One direction of a stream: the sender's flow control, and the receiver's reassembly of out-of-order pieces.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -7,37 +6,35 @@ use bytes::Bytes;
 
 use super::wakers::Wakers;
 
-/// A piece of a stream on its way.
+/// A chunk of stream data, like a QUIC STREAM frame.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Piece {
     pub bytes: Bytes,
-    /// Nothing comes after it.
+    /// The FIN flag.
     pub last: bool,
 }
 
-/// The sending end.
 #[derive(Debug, Default)]
 pub(super) struct Sending {
-    /// Pieces sent so far: the number of the next one.
+    /// The number of the next piece.
     pub pieces: u64,
-    /// Bytes sent so far.
     pub sent: u64,
-    /// Bytes the receiver allows altogether.
+    /// The receiver's flow-control limit, in total bytes.
     pub allowed: u64,
     pub finished: bool,
     pub reset: bool,
-    /// The receiver wants no more.
+    /// The error code with which the receiver has stopped the stream.
     pub stopped: Option<u32>,
-    /// The receiver has all of a finished stream.
+    /// The receiver has all data of the finished stream.
     pub complete: bool,
-    /// Who waits to write.
+    /// The tasks that wait for credit.
     pub writers: Wakers,
-    /// Who waits for the stream's end.
+    /// The tasks that wait for the stream to end.
     pub watchers: Wakers,
 }
 
 impl Sending {
-    /// A stream on which the receiver allows so many bytes at first.
+    /// Creates the sending half with its initial credit.
     pub fn new(allowed: u64) -> Self {
         Self {
             allowed,
@@ -45,39 +42,38 @@ impl Sending {
         }
     }
 
-    /// Whether pieces that are on their way are still of use.
+    /// Whether unsent or lost pieces still need to be transmitted.
     pub fn wanted(&self) -> bool {
         !self.reset && self.stopped.is_none()
     }
 
-    /// Whether nothing happens on it any more.
+    /// Whether the stream is in a terminal state.
     pub fn is_over(&self) -> bool {
         self.reset || self.complete || self.stopped.is_some()
     }
 }
 
-/// The receiving end.
 #[derive(Debug, Default)]
 pub(super) struct Receiving {
-    /// The number of the piece that comes next.
+    /// The number of the next expected piece.
     next: u64,
     early: BTreeMap<u64, Piece>,
     ready: VecDeque<Bytes>,
-    /// All has come.
+    /// All pieces have arrived.
     pub finished: bool,
-    /// The sender gave it up.
+    /// The error code with which the sender has reset the stream.
     pub reset: Option<u32>,
-    /// This side wants no more.
+    /// The application has stopped reading.
     pub stopped: bool,
-    /// Bytes handed on or thrown away.
+    /// The bytes that were read or discarded.
     pub taken: u64,
-    /// Bytes allowed altogether, as the sender was told.
+    /// The last flow-control limit sent to the sender, in total bytes.
     pub announced: u64,
     pub readers: Wakers,
 }
 
 impl Receiving {
-    /// A stream on which the sender was allowed so many bytes at first.
+    /// Creates the receiving half with the sender's initial credit.
     pub fn new(announced: u64) -> Self {
         Self {
             announced,
@@ -85,7 +81,7 @@ impl Receiving {
         }
     }
 
-    /// Takes a piece. One that came before is ignored. Tells whether the stream is whole by it.
+    /// Inserts a piece, and ignores duplicates. Returns whether it completes the stream.
     pub fn arrive(&mut self, number: u64, piece: Piece) -> bool {
         let of_use = number >= self.next && !self.finished && self.reset.is_none();
         if !of_use {
@@ -102,7 +98,7 @@ impl Receiving {
         self.finished
     }
 
-    /// The next bytes, at most `max`.
+    /// Reads up to `max` bytes.
     pub fn take(&mut self, max: usize) -> Option<Bytes> {
         let mut first = self.ready.pop_front()?;
         if first.len() > max {
@@ -112,14 +108,14 @@ impl Receiving {
         Some(first)
     }
 
-    /// Throws away what is there.
+    /// Discards the readable bytes, and returns their number.
     pub fn discard(&mut self) -> u64 {
         let ready: usize = self.ready.drain(..).map(|bytes| bytes.len()).sum();
         self.taken += ready as u64;
         ready as u64
     }
 
-    /// Whether nothing is left to take and nothing comes.
+    /// Whether no more data can be read, now or later.
     pub fn is_over(&self) -> bool {
         self.stopped || self.reset.is_some() || (self.finished && self.ready.is_empty())
     }

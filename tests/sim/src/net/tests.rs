@@ -1,4 +1,4 @@
-//! The network by itself: two hosts, a link, and what must hold of it whatever happens to packets.
+//! Tests of the simulated network alone, with two hosts and one link.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ const NAME: &str = "server";
 struct Pair {
     net: Network,
     hosts: [Host; 2],
-    /// Where links come from and arrive; they live as long as their carriers.
+    /// Keeps the carriers alive, because dropping one closes its links.
     carriers: Vec<Arc<SimCarrier>>,
     now: Us,
 }
@@ -39,7 +39,7 @@ impl Pair {
         }
     }
 
-    /// Spawns a task on a host; what it returns is found in the cell.
+    /// Spawns a task on a host. The returned cell receives its result.
     fn spawn<T: Send + 'static>(
         &self,
         host: usize,
@@ -74,7 +74,7 @@ impl Pair {
         Arc::new(SimCarrier::bind(&self.net, self.hosts[0].id, None, role, Vec::new()).unwrap())
     }
 
-    /// Both ends of a link.
+    /// Connects the hosts, and returns both ends of the link.
     fn link(&mut self, role: (Role, Role)) -> (Arc<dyn Link>, Arc<dyn Link>) {
         let (dialler, listener) = (self.dial(role.0), self.listen(role.1));
         let to = Network::address(self.hosts[1].id, PORT);

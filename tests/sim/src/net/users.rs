@@ -1,7 +1,6 @@
-//! What the tasks of a host do on the network: bind places, connect, let in, open, write, read, close.
+//! The socket-like API for a host's tasks: bind, connect, accept, open, write, read and close.
 //!
-//! Handles of a host that has crashed find nothing and change nothing, so that dropping a runtime
-//! says no word to anybody.
+//! The handles of a crashed host are inert, so dropping its runtime sends no packets.
 
 use std::future::poll_fn;
 use std::net::SocketAddr;
@@ -17,12 +16,12 @@ use super::side::{Phase, Side};
 use super::stream::Piece;
 use super::{Flow, HostId, Network, Port, State};
 
-/// Bytes of a piece at most: a burst of packets that share their fate.
+/// The maximum size of a piece, which models a burst of packets that are lost or delayed together.
 const PIECE_BYTES_MAX: usize = 16 * 1024;
-/// The alert of TLS for a certificate that is for another name.
+/// The TLS alert for a certificate with the wrong name.
 const BAD_CERTIFICATE: u8 = 42;
 
-/// A port of a host, as the process there holds it.
+/// A bound port. Dropping it closes its links.
 #[derive(Debug)]
 pub struct HeldPort {
     net: Network,
@@ -31,15 +30,14 @@ pub struct HeldPort {
     port: Mutex<u16>,
 }
 
-/// Somebody who knocks.
+/// An incoming connection that has not been accepted yet.
 #[derive(Debug)]
 pub struct Knock {
-    /// Where from.
     pub from: SocketAddr,
     link: LinkHandle,
 }
 
-/// An end of a link, held by a host. Dropping it closes the link.
+/// A handle to one end of a link. Dropping it closes the link.
 #[derive(Debug)]
 pub struct LinkHandle {
     net: Network,
@@ -81,8 +79,7 @@ impl State {
 }
 
 impl HeldPort {
-    /// Takes a port of a host that is up; a free one for `None`. One that does not listen only
-    /// connects.
+    /// Binds a port of a running host. With `None` it binds an ephemeral port, which does not listen.
     pub fn bind(
         net: &Network,
         host: HostId,
@@ -114,12 +111,11 @@ impl HeldPort {
         })
     }
 
-    /// Where it is.
     pub fn address(&self) -> SocketAddr {
         Network::address(self.host, *self.port.lock())
     }
 
-    /// Moves to another port of the host, and all links with it.
+    /// Migrates to a new ephemeral port, with all its links.
     pub fn move_on(&self) -> SocketAddr {
         let mut port = self.port.lock();
         let before = self.address_of(*port);
@@ -189,7 +185,7 @@ impl HeldPort {
         }
     }
 
-    /// The next who knocks; `None` when the place is closed.
+    /// The next incoming connection; `None` once the port is closed.
     pub(crate) async fn accept(&self) -> Option<Knock> {
         poll_fn(|context| self.poll_accept(context)).await
     }
@@ -209,7 +205,7 @@ impl HeldPort {
                     port.waiting.add(context);
                     return Poll::Pending;
                 };
-                // One that has gone in the meantime is passed over.
+                // Skip connections that have ended in the backlog.
                 if let Some(side) = state.side(id, End::Far).filter(|side| side.ended().is_none()) {
                     let from = side.remote;
                     let link = self.handle(id, End::Far);
@@ -219,7 +215,7 @@ impl HeldPort {
         })
     }
 
-    /// Links of this place that have not ended.
+    /// The number of this port's links that have not ended.
     pub(crate) fn open_links(&self) -> usize {
         let local = self.address();
         self.net.with(|state| {
@@ -230,7 +226,7 @@ impl HeldPort {
         })
     }
 
-    /// Closes all links, and lets nobody in any more.
+    /// Closes all links, and stops accepting new ones.
     pub(crate) fn close(&self, code: u32, reason: &str) {
         let local = self.address();
         self.net.with(|state| {
@@ -266,7 +262,7 @@ impl Drop for HeldPort {
 }
 
 impl Knock {
-    /// Lets it in.
+    /// Accepts the connection, and waits for the handshake to complete.
     pub(crate) async fn welcome(self) -> Result<Opened, LinkClosed> {
         let Self { link, .. } = self;
         link.change(|state| {
@@ -282,7 +278,6 @@ impl Knock {
         Ok((Arc::new(link), names))
     }
 
-    /// Sends it away.
     pub(crate) fn refuse(self) {
         let link = &self.link;
         link.change(|state| {
@@ -306,7 +301,7 @@ impl LinkHandle {
         })
     }
 
-    /// Looks for something at this end; waits for the link while it is not there.
+    /// Polls this end with a closure: pending while it returns `None`, and an error once the link has ended.
     fn look<T>(
         &self,
         context: &Context<'_>,
@@ -384,7 +379,7 @@ impl LinkHandle {
         });
     }
 
-    /// Writes what the windows allow of `chunks`, taking it off them; waits if that is nothing.
+    /// Writes and consumes as much of `chunks` as flow control allows. Pending until all of it is written.
     pub(crate) fn poll_write(
         &self,
         context: &Context<'_>,
@@ -457,7 +452,7 @@ impl LinkHandle {
         });
     }
 
-    /// Waits until the stream was stopped, or is there as a whole.
+    /// Ready once the stream is stopped, reset or completely received, or the link has ended.
     pub(crate) fn poll_stopped(
         &self,
         context: &Context<'_>,

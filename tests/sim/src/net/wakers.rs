@@ -1,21 +1,21 @@
-//! Who waits for something, woken only when no lock is held: a woken task may be dropped at once and
-//! come back into the network.
+//! Deferred wake-ups. Wakers are called only after the network's lock is released, because a woken task may be dropped at once and re-enter
+//! the network.
 
 use std::task::{Context, Waker};
 
-/// Who waits for something.
+/// The tasks that wait for one condition.
 #[derive(Debug, Default)]
 pub(super) struct Wakers(Vec<Waker>);
 
 impl Wakers {
-    /// The task of `context` waits as well.
+    /// Registers the task of `context`, unless it is already waiting.
     pub fn add(&mut self, context: &Context<'_>) {
         if !self.0.iter().any(|waker| waker.will_wake(context.waker())) {
             self.0.push(context.waker().clone());
         }
     }
 
-    /// Moves all to those that are woken next.
+    /// Moves all wakers to `due`, which is woken after the lock is released.
     pub fn wake(&mut self, due: &mut Vec<Waker>) {
         due.append(&mut self.0);
     }

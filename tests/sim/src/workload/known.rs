@@ -1,5 +1,5 @@
-//! What the clients of a run know together. No client of a real system knows what others learnt,
-//! but tests of a system may: a position that one edge told is asked for at another.
+//! Knowledge that all clients of a run share. Real clients have none, but it lets the workload use a position from one edge in a request to
+//! another.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -11,21 +11,20 @@ use crate::history::{Answer, Ask, Channel, Event, Group, Host, Op, Seen, User, W
 use crate::places::{KEPT, PUBLIC, Placing};
 use crate::world;
 
-/// Entries and keys remembered, the newest.
+/// The number of recent entries kept per channel, and of recent keys per user.
 const REMEMBERED: usize = 32;
 
-/// What was learnt so far.
 #[derive(Debug)]
 pub(super) struct Known {
     asked: BTreeMap<Op, (User, Ask)>,
-    /// The newest entries anybody was shown.
+    /// Recent messages from acks and pages.
     entries: BTreeMap<Channel, VecDeque<(Epoch, Seen)>>,
-    /// The newest keys each user's devices have sent.
+    /// Recent idempotency keys of each user's devices.
     keys: BTreeMap<User, VecDeque<(Channel, ClientMessageId)>>,
     heads: BTreeMap<Channel, Seq>,
     now_ms: u64,
     acked: u64,
-    /// What is left to be decided when all is to come to an end: channels that may be closed to somebody are opened.
+    /// The operations that the back end must still perform when the run settles, mostly to reopen channels.
     closed: BTreeSet<(Channel, Placing)>,
 }
 
@@ -62,14 +61,14 @@ impl Known {
         }
     }
 
-    /// Somebody was told that there is no such channel, as who does not get in is.
+    /// A user without access gets `ChannelUnknown`, so the private channel may need to be made public.
     fn refused(&mut self, code: u16) {
         if code == Code::ChannelUnknown.number() {
             self.closed.insert((world::PRIVATE, PUBLIC));
         }
     }
 
-    /// Whom an event tells to be out of a group, which every shard knows.
+    /// The group and the user, if the event is the answer to a kick that has reached all shards.
     pub fn kicked(&self, event: &Event) -> Option<(Group, User)> {
         let What::Answered(op, Answer::Fenced { pending, more: 0, .. }) = &event.what else {
             return None;
@@ -113,7 +112,7 @@ impl Known {
             (Ask::Place { channel, placing }, Answer::Fenced { .. }) => {
                 self.closed.remove(&(channel, placing));
             }
-            // What nobody got an answer to may have been carried out since.
+            // An archive request with an unknown outcome may have taken effect since.
             (Ask::Send { channel, .. } | Ask::Change { channel, .. }, Answer::Refused { code, .. })
                 if *code == Code::ChannelArchived.number() =>
             {
@@ -132,7 +131,7 @@ impl Known {
         }
     }
 
-    /// Entries of a channel that somebody was shown.
+    /// Recent messages of a channel.
     pub fn entries(&self, channel: Channel) -> Vec<(Epoch, Seen)> {
         self.entries
             .get(&channel)
@@ -142,22 +141,22 @@ impl Known {
             .collect()
     }
 
-    /// Keys under which a user has sent.
+    /// Recent idempotency keys of a user.
     pub fn keys(&self, user: User) -> Vec<(Channel, ClientMessageId)> {
         self.keys.get(&user).into_iter().flatten().copied().collect()
     }
 
-    /// The last entry of a channel that was acked.
+    /// The highest acked seq of a channel.
     pub fn head(&self, channel: Channel) -> Seq {
         self.heads.get(&channel).copied().unwrap_or_default()
     }
 
-    /// A channel that may be closed to somebody, and what opens it.
+    /// The next operation that the back end must perform before the run can settle.
     pub fn closed(&self) -> Option<(Channel, Placing)> {
         self.closed.first().copied()
     }
 
-    /// The newest time of any log.
+    /// The highest acked timestamp in any channel.
     pub fn now_ms(&self) -> u64 {
         self.now_ms
     }

@@ -1,5 +1,5 @@
-//! What the creator's client does as the back end of the app: channels are archived and opened again, deleted and made
-//! anew, and others get into a private one and out of it.
+//! The back-end operations of the creator's client: it archives and unarchives channels, deletes and recreates one, sets retention, and
+//! changes the access to the private one.
 
 use rand::Rng;
 use rand::seq::IndexedRandom;
@@ -11,23 +11,23 @@ use crate::history::{Ask, Channel, Op};
 use crate::places::{PUBLIC, Placing};
 use crate::world;
 
-/// How long a channel is archived, before it is asked to be opened again.
+/// The time from archiving a channel to the request that unarchives it.
 const ARCHIVED_US: std::ops::RangeInclusive<u64> = 100_000..=800_000;
-/// How long there is no channel of a name, before it is asked to be made anew.
+/// The time from deleting a channel to the request that recreates it.
 const DELETED_US: std::ops::RangeInclusive<u64> = 10_000..=400_000;
-/// How many entries are kept.
+/// Retention by count.
 const KEPT_ENTRIES: std::ops::RangeInclusive<u64> = 2..=12;
-/// For how long; clocks may be wrong by two seconds.
+/// Retention by age. It exceeds the two seconds by which a clock may be wrong.
 const KEPT_MS: std::ops::RangeInclusive<u64> = 2_500..=5_000;
-/// How long somebody is off the access list at most.
+/// The time from removing a member from the access list to the request that adds them again.
 const OUT_US: std::ops::RangeInclusive<u64> = 100_000..=900_000;
-/// When the first things are decided; by then others have joined.
+/// The time of the first operations, by which the other users have joined.
 const FIRST_US: std::ops::RangeInclusive<u64> = 1_600_000..=2_600_000;
-/// When the secret channel is made: late enough for others to keep lists by then, as they do on the second level alone.
+/// When the secret channel is created: late enough for other clients to have live lists, which need the upgraded cluster version.
 const SECRET_US: std::ops::RangeInclusive<u64> = 6_000_000..=13_000_000;
-/// How long the private channel is open to all members, before it is asked to be private again.
+/// The time from making the private channel public to the request that makes it private again.
 const PUBLIC_US: std::ops::RangeInclusive<u64> = 100_000..=900_000;
-/// Before it is asked once more, when that was in vain.
+/// The retry interval while the run settles.
 const AGAIN_US: u64 = 200_000;
 
 impl Player {
@@ -40,14 +40,14 @@ impl Player {
         self.decide(channel, Placing::Archive(true), numbers)
     }
 
-    /// Deletes the channel that comes and goes, and makes it anew.
+    /// Deletes [`world::FLEETING`], and schedules its recreation.
     pub(super) fn make_anew(&mut self, now_us: u64, numbers: &mut Numbers<'_>) -> Step {
         let until_us = now_us + self.rng.random_range(DELETED_US);
         self.later(until_us, world::FLEETING, Placing::Create);
         self.decide(world::FLEETING, Placing::Delete, numbers)
     }
 
-    /// Says how much the channel keeps that does not keep everything.
+    /// Sets a random retention for [`world::RETAINED`].
     pub(super) fn retain(&mut self, numbers: &mut Numbers<'_>) -> Step {
         let (entries, age_ms) = (
             self.rng.random_range(KEPT_ENTRIES),
@@ -65,7 +65,7 @@ impl Player {
         self.decide(world::RETAINED, placing, numbers)
     }
 
-    /// Plans what is decided first, when all have begun.
+    /// Schedules the initial operations: access to the private channel, retention, and the creation of the secret channel.
     pub(super) fn plan(&mut self) {
         for user in world::users().filter(|user| *user != world::CREATOR) {
             let due_us = self.rng.random_range(FIRST_US);
@@ -80,7 +80,7 @@ impl Player {
         self.later(due_us, world::SECRET, Placing::Create);
     }
 
-    /// Gets into the secret channel once it is there, and then writes something.
+    /// Continues after an operation on the secret channel: the creator joins its access list, and then sends a message.
     pub(super) fn write_secretly(&mut self, now_us: u64, done: Placing) {
         match done {
             Placing::Create => self.later(now_us, world::SECRET, Placing::LetIn(world::CREATOR)),
@@ -88,7 +88,7 @@ impl Player {
         }
     }
 
-    /// Lets somebody into the private channel or out of it, or changes what it is open to.
+    /// Grants or revokes a member's access to the private channel, or changes its access list.
     pub(super) fn admit(&mut self, now_us: u64, numbers: &mut Numbers<'_>) -> Step {
         let channel = world::PRIVATE;
         let user = self.member();
@@ -125,12 +125,12 @@ impl Player {
     }
 
     fn later(&mut self, due_us: u64, channel: Channel, placing: Placing) {
-        // The number is given when it is due.
+        // The real id is allocated when the step is due.
         let step = Step::Ask(Op(0), Ask::Place { channel, placing });
         self.again.push_back((due_us, step));
     }
 
-    /// Opens what may still be closed to somebody, when all is to come to an end.
+    /// Performs the next operation that the run needs in order to settle, such as reopening a channel.
     pub(super) fn open(&mut self, now_us: u64, known: &Known, numbers: &mut Numbers<'_>) -> Option<Step> {
         let (channel, placing) = known.closed()?;
         if now_us < self.due_us {

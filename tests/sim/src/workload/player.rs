@@ -1,4 +1,4 @@
-//! One client: what it does, and how it takes answers.
+//! The generator of one client's operations, and its reactions to their answers.
 
 mod qualities;
 
@@ -20,28 +20,28 @@ use crate::places::Placing;
 use crate::rng;
 use crate::world;
 
-/// Requests of a client without an answer: a burst of a lively person, and room for retries.
+/// The most requests in flight per client: an active user's burst, plus room for retries.
 const IN_FLIGHT_MAX: usize = 6;
-/// Steps of a burst.
+/// The number of steps in a burst.
 const BURST: std::ops::RangeInclusive<u32> = 3..=9;
-/// Between two steps of a burst.
+/// The pause between two steps of a burst.
 const STEP_US: std::ops::RangeInclusive<u64> = 4_000..=40_000;
-/// Between two bursts.
+/// The pause between two bursts.
 const PAUSE_US: std::ops::RangeInclusive<u64> = 200_000..=500_000;
-/// Before something refused for now is tried again.
+/// The delay before a failed request is retried.
 const RETRY_US: std::ops::RangeInclusive<u64> = 30_000..=300_000;
-/// How long somebody who was removed stays away, trying in vain now and then.
+/// The time until a removed user rejoins. Meanwhile the client keeps making requests, which are refused.
 const AWAY_US: std::ops::RangeInclusive<u64> = 200_000..=1_500_000;
 /// How long a mute lasts.
 const MUTE_MS: std::ops::RangeInclusive<u64> = 300..=2_500;
-/// How long a client stands still.
+/// How long a client stops reading.
 const FREEZE_MS: std::ops::RangeInclusive<u64> = 50..=1_500;
 
-/// What a client knows of one of its subscriptions.
+/// A client's view of one of its subscriptions.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Following {
     pub channel: Channel,
-    /// Everything up to here came; `None` before it began.
+    /// The position that it has reached; `None` until it has started.
     pub reached: Option<Position>,
 }
 
@@ -54,21 +54,21 @@ pub(super) struct Player {
     burst: u32,
     pub in_flight: BTreeMap<Op, Ask>,
     pub following: BTreeMap<Sub, Following>,
-    /// What is to be tried again, and when.
+    /// Deferred steps and retries, with their due times.
     pub again: VecDeque<(u64, Step)>,
-    /// Groups the client knows or believes itself to be out of, and when it wants to come back.
+    /// The groups that the client believes it is not a member of, with the time at which it will rejoin.
     pub out: BTreeMap<Group, u64>,
-    /// The newest place it held in each channel.
+    /// The last position that it reached in each channel.
     held: BTreeMap<Channel, Position>,
-    /// Channels to be followed from what the local store holds, after a restart.
+    /// The channels to resume from the local store after a restart.
     restarted: Vec<Channel>,
     pub spoken: Vec<Channel>,
-    /// When it last asked for deliveries in vain.
+    /// The time of its last refused subscription.
     pub refused_us: u64,
-    /// Everything has been said, and this was asked for since.
+    /// Whether the final queries have begun. `looked_back` holds the completed ones.
     pub looks_back: bool,
     looked_back: Vec<Ask>,
-    /// A question for mentions whose last answer left none of the older ones.
+    /// The mentions query whose last answer had no more pages.
     caught_up: Option<Ask>,
 }
 
@@ -99,7 +99,7 @@ impl Player {
         player
     }
 
-    /// What was put off and is due.
+    /// Takes a deferred step that is due.
     pub fn due_again(&mut self, now_us: u64, numbers: &mut Numbers<'_>) -> Option<Step> {
         let place = self.again.iter().position(|(due_us, _)| *due_us <= now_us)?;
         let (_, step) = self.again.remove(place)?;
@@ -153,7 +153,7 @@ impl Player {
             .find(|(_, at_us)| **at_us <= now_us)
             .map(|(group, _)| *group);
         if let Some(group) = back {
-            // Not again before its answer; the answer takes the group off the list.
+            // Do not join again until the answer, which removes or reschedules this entry.
             self.out.insert(group, u64::MAX);
             return self.ask(numbers, Ask::Join { group });
         }
@@ -205,7 +205,7 @@ impl Player {
         users.choose(&mut self.rng).copied().unwrap_or(User(1))
     }
 
-    /// The first channel is the busiest: a log that grows fast is snapshotted and purged.
+    /// A random permanent channel. The first one is the busiest, so that its shard takes snapshots and purges its log.
     fn channel(&mut self) -> Channel {
         let channels: Vec<Channel> = world::all_channels().collect();
         if self.rng.random_bool(0.4) {
@@ -214,7 +214,7 @@ impl Player {
         channels.choose(&mut self.rng).copied().unwrap_or(Channel(0))
     }
 
-    /// The same, or now and then the one that may not be there.
+    /// The same, or sometimes [`world::FLEETING`], which may not exist.
     fn any_channel(&mut self) -> Channel {
         match self.rng.random_bool(0.06) {
             true => world::FLEETING,
@@ -227,16 +227,16 @@ impl Player {
         self.send_as(numbers, channel, key, 0)
     }
 
-    /// Sends as soon as the client is asked what it does.
+    /// Schedules a send as one of the client's next steps.
     pub fn send_soon(&mut self, now_us: u64, channel: Channel) {
         let key = ClientMessageId(self.rng.random());
         let hash = BodyHash::of(&body(key, 0));
-        // The number is given when it is due.
+        // The real id is allocated when the step is due.
         let step = Step::Ask(Op(0), Ask::Send { channel, key, hash });
         self.again.push_back((now_us, step));
     }
 
-    /// Says something in a group that the user was kicked from.
+    /// Schedules a send in a group from which the user was just kicked.
     pub fn object(&mut self, now_us: u64, group: Group) {
         let channels: Vec<Channel> = group.channels().collect();
         if let Some(channel) = channels.choose(&mut self.rng) {
@@ -260,8 +260,7 @@ impl Player {
         self.ask(numbers, Ask::Send { channel, key, hash })
     }
 
-    /// A key that this device or the user's other one has sent, once more; now and then with another
-    /// body.
+    /// Sends with a key that one of the user's devices has used before, sometimes with a different body.
     fn repeat(&mut self, known: &Known, numbers: &mut Numbers<'_>) -> Step {
         let keys = known.keys(self.client.user());
         let Some((channel, key)) = keys.choose(&mut self.rng).copied() else {
@@ -271,7 +270,7 @@ impl Player {
         self.send_as(numbers, channel, key, variant)
     }
 
-    /// A message that somebody was shown is changed; now and then by one who may not.
+    /// Changes a recent message, whether or not the user is permitted to.
     fn change(&mut self, known: &Known, numbers: &mut Numbers<'_>) -> Step {
         let channel = self.channel();
         self.change_in(channel, known, numbers)
@@ -319,7 +318,7 @@ impl Player {
         )
     }
 
-    /// A role is given or taken, or changed for all who have it.
+    /// Assigns or removes the moderator role, or changes its permissions.
     fn govern(&mut self, numbers: &mut Numbers<'_>) -> Step {
         let user = self.member();
         let group = self.channel().group();
@@ -342,7 +341,7 @@ impl Player {
         let free: Vec<Channel> = world::first_channels()
             .filter(|channel| !followed.contains(channel))
             .collect();
-        // Who gets into the private channel changes most often: deliveries are to be under way then.
+        // Prefer the private channel, so that its frequent access changes race with deliveries.
         let private = free.iter().find(|channel| **channel == world::PRIVATE);
         let private = private.filter(|_| self.rng.random_bool(0.4));
         let Some(channel) = private.or_else(|| free.choose(&mut self.rng)).copied() else {
@@ -357,7 +356,7 @@ impl Player {
         self.ask(numbers, Ask::Subscribe { sub, channel, from })
     }
 
-    /// Where to follow a channel from.
+    /// Chooses the start of a subscription.
     fn place(&mut self, known: &Known, channel: Channel) -> From {
         if let Some(restarted) = self.restarted.iter().position(|stored| *stored == channel) {
             self.restarted.remove(restarted);
@@ -374,7 +373,7 @@ impl Player {
         }
     }
 
-    /// A time stamp at, just before or just after one that there is.
+    /// A timestamp within one tick of `ts`.
     fn beside(&mut self, ts: Ts) -> Ts {
         Ts(ts.0.saturating_add(self.rng.random_range(0..3)).saturating_sub(1))
     }
@@ -430,7 +429,7 @@ impl Player {
     pub fn observe(&mut self, at_us: u64, what: &What, known: &Known) {
         match what {
             What::Asked(op, ask) => {
-                // What a restarted client does by itself is not known yet.
+                // Sends that the SDK restored after a restart are not tracked yet.
                 self.in_flight.entry(*op).or_insert(*ask);
             }
             What::Answered(op, answer) => {
@@ -520,13 +519,13 @@ impl Player {
         }
     }
 
-    /// The same once more; if nobody answered, at another edge.
+    /// Schedules a retry. After an unknown outcome, half of the retries first drop the connection to change edges.
     fn retry(&mut self, at_us: u64, ask: Ask, answer: &Answer) {
         let due_us = at_us + self.rng.random_range(RETRY_US);
         if matches!(answer, Answer::Refused { unknown: true, .. }) && self.rng.random_bool(0.5) {
             self.again.push_back((due_us, Step::DropConnection));
         }
-        // The number is given when it is due.
+        // The real id is allocated when the step is due.
         self.again.push_back((due_us, Step::Ask(Op(0), ask)));
     }
 }

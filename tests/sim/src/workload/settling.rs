@@ -1,4 +1,4 @@
-//! The end of a run: everyone comes back, finishes what is open, and says a last word everywhere.
+//! The end of a run: each client rejoins, completes its pending operations, and sends a final message to each channel.
 
 use super::known::Known;
 use super::player::Player;
@@ -6,12 +6,12 @@ use super::{Numbers, Step};
 use crate::history::{Ask, Channel, From};
 use crate::world;
 
-/// Between two looks of a client that waits for something only others can bring about.
+/// The polling interval of a client that waits for others.
 const LOOK_US: u64 = 50_000;
 
 impl Player {
-    /// What a client does once there are no faults any more. It asks for one thing at a time, so that
-    /// a slow start is no flood.
+    /// A client's next step after the faults. It waits for each request other than a send or a change, so that a slowly recovering cluster
+    /// is not flooded.
     pub(super) fn settle(&mut self, now_us: u64, known: &Known, numbers: &mut Numbers<'_>) -> Step {
         if let Some(step) = self.due_again(now_us, numbers) {
             return step;
@@ -53,7 +53,7 @@ impl Player {
             .any(|following| following.channel == channel)
     }
 
-    /// Whether the client has everything there is.
+    /// Checks that the client has no pending work, and has received all acked entries.
     pub(super) fn settled(&self, known: &Known) -> Result<(), String> {
         let client = self.client;
         if let Some((op, ask)) = self.in_flight.first_key_value() {

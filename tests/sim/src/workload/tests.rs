@@ -6,7 +6,7 @@ use super::*;
 use crate::changes::Shown;
 use crate::history::{Channel, History, Seen, Start};
 
-/// Runs a workload against a log that answers everything at once.
+/// Runs a workload against an ideal server that responds immediately.
 struct Perfect {
     workload: Workload,
     history: History,
@@ -176,7 +176,7 @@ fn asks(history: &History, wanted: fn(&Ask) -> bool) -> usize {
     asks.count()
 }
 
-/// What is answered of what a user has hidden and read.
+/// The answer to a request about hidden messages, read positions or lists.
 fn of_reading(ask: Ask) -> Answer {
     match ask {
         Ask::MarkRead { upto, .. } | Ask::MarkUnread { upto, .. } => Answer::ReadUpTo(upto),
@@ -234,7 +234,7 @@ fn everyone_settles_once_the_faults_are_over() {
 
 #[test]
 fn the_final_queries_for_mentions_wait_until_all_mentions_are_due() {
-    // When the last message is sent, and the first final query.
+    // Returns the times of the last send and of the first final query for mentions.
     let times_us = |elected_ms: u64| {
         let mut run = Perfect::new(1);
         run.run(0, 2_000);

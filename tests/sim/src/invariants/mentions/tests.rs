@@ -9,13 +9,13 @@ const ROLE: u8 = 2;
 const CREW: u8 = 4;
 const NAMED: u8 = 8;
 
-/// A key under which the creator says something that is as wanted.
+/// A key for which the creator's message has options that satisfy `is`.
 fn said(is: impl Fn(&SimQualities) -> bool) -> u64 {
     let key = (1..).find(|key| is(&qualities::of(C0, (world::CREATOR, ClientMessageId(*key)))));
     key.expect("some message is so")
 }
 
-/// The creator says something under a key, as entry 1.
+/// The creator sends a message with `key`, which is stored as entry 1.
 fn says(story: &mut Story, key: u64, gone: bool) {
     let op = story.send(D0, key);
     story.acked(D0, op, 1, false);

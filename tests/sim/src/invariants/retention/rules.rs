@@ -1,4 +1,4 @@
-//! What was to be kept of the channel that does not keep everything, and when.
+//! The retention settings of a run, and the periods in which each may have been in force.
 
 use std::collections::BTreeMap;
 
@@ -12,22 +12,21 @@ use crate::places::Placing;
 use crate::run::{Asked, Key, Run};
 use crate::world::RETAINED;
 
-/// By how much the clock of a leader may be ahead, which judges the age of entries: as far as clocks jump in a run,
-/// and a little that it is fast.
+/// The most that a leader's clock, which determines the age of entries, may be ahead: the largest jump plus some drift.
 const AHEAD_MS: u64 = 2_050;
 
-/// How much was to be kept, as long as that may have been in force.
+/// A retention setting, and the period in which it may have been in force.
 pub(super) struct Rule {
     from_us: u64,
     until_us: u64,
-    /// The log had at most this entry by then.
+    /// An upper bound on the log's head at `until_us`.
     head: Seq,
     entries: u64,
     age_ms: u64,
 }
 
 impl Rule {
-    /// Everything that was decided. A decision is over when a later one was answered as done.
+    /// All settings that may have taken effect. Each ends when a later one has completed.
     pub fn all(run: &Run) -> Vec<Self> {
         let decided = run.ops.values().filter_map(|asked| match asked.ask {
             Ask::Place {
@@ -37,7 +36,7 @@ impl Rule {
             _ => None,
         });
         let decided: Vec<(&Asked, u64, u64)> = decided.collect();
-        // Of several attempts under a key the first may have been stored, whichever was answered.
+        // The first attempt with a key may be the stored one, whichever attempt got the ack.
         let mut first_us: BTreeMap<Key, u64> = BTreeMap::new();
         for (key, _, asked) in run.all_sends() {
             let first = first_us.entry(key).or_insert(asked.at_us);
@@ -65,18 +64,18 @@ impl Rule {
         decided.iter().map(rule).collect()
     }
 
-    /// Whether it lets go of an entry, of which the time is known or not, until a moment at which the log ends so.
+    /// Whether this setting permits removing entry `gone` by `at_us`, when the log ends at `head`. Its timestamp may be unknown.
     fn lets_go(&self, (gone, ts): (u64, Option<Ts>), head: Seq, at_us: u64) -> bool {
         let now_ms = EPOCH_MS + self.until_us.min(at_us) / 1_000 + AHEAD_MS;
         let old = |ts: Ts| ts.millis().saturating_add(self.age_ms) <= now_ms;
         let by_number = self.entries > 0 && gone.saturating_add(self.entries) <= self.head.min(head).0;
-        // Of an entry that nobody was told of the age is not known.
+        // An entry that no client observed has an unknown age, so it may have expired.
         let by_age = self.age_ms > 0 && ts.is_none_or(old);
         self.from_us <= at_us && (by_number || by_age)
     }
 }
 
-/// Whether something that was decided until a moment lets the entry go that went last.
+/// Checks that some setting permitted removing the entry before `oldest` by `at_us`.
 pub(super) fn not_too_early(
     rules: &[Rule],
     entries: &BTreeMap<Seq, Identity>,

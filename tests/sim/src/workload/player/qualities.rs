@@ -1,5 +1,4 @@
-//! What a client does with what messages are beside their bodies: it says something for some members, meddles with what
-//! is for others, reads in ways that follow no log, and asks where its user was mentioned.
+//! A client's operations on targeted messages, mentions, hidden messages, read positions, channel lists and signals, and its final queries.
 
 use rand::Rng;
 use rand::seq::IndexedRandom;
@@ -12,20 +11,20 @@ use crate::workload::known::Known;
 use crate::workload::{Numbers, Step};
 use crate::world::{self, PRIVATE};
 
-/// How much of what a client does is of this kind.
+/// The share of a client's operations that come from this module.
 pub(super) const SHARE: f64 = 0.08;
 
 /// The channels in which messages are hidden.
 const HIDES: [Channel; 2] = [Channel(0), FOR_SOME];
 
-/// The channels that are looked up in the list of all: one is not in it all the time, and in one nobody says what was read, so that it
-/// changes by its messages alone.
+/// The channels that are looked up in the channel list. `PRIVATE` is not always listed, and channel 1 is never marked as read, so only its
+/// messages change its row.
 const LISTED: [Channel; 4] = [Channel(0), FOR_SOME, PRIVATE, Channel(1)];
 
-/// Up to where a user goes back at most who wants to read something again: nearly all that devices report lies after it.
+/// The highest position of a mark as unread. It is low, so that nearly all reported read positions lie after it.
 const AGAIN_MAX: Seq = Seq(4);
 
-/// Up to where each device has read them when everything has been said.
+/// The read positions that each device reports in its final queries, in this order.
 const READS: [Seq; 2] = [Seq(5), Seq(3)];
 
 impl Player {
@@ -64,8 +63,7 @@ impl Player {
         }
     }
 
-    /// Hides some messages that somebody was told of, or one after them that may not be there; or has read up to there; or now and then
-    /// wants to read them later.
+    /// Hides a recent message and up to two following ones, which may not exist. Sometimes it marks the channel as read or unread instead.
     fn hide(&mut self, known: &Known, numbers: &mut Numbers<'_>) -> Step {
         let channel = HIDES[self.rng.random_range(0..HIDES.len())];
         let Some((_, seen)) = known.entries(channel).choose(&mut self.rng).copied() else {
@@ -96,7 +94,7 @@ impl Player {
         self.ask(numbers, ask)
     }
 
-    /// Asks what a device has asked for once at a time: it goes on where the answer before ended.
+    /// Starts a request unless an equal one is in flight, because each continues from the previous one's cursor. Otherwise sends a message.
     fn ask_alone(&mut self, ask: Ask, numbers: &mut Numbers<'_>) -> Step {
         let asks = self.in_flight.values().any(|other| *other == ask);
         match asks {
@@ -105,7 +103,7 @@ impl Player {
         }
     }
 
-    /// A member is put into the user group, which ends with the membership alone.
+    /// Adds a member to the user group `crew`. Only the end of the membership removes them again.
     fn enlist(&mut self, numbers: &mut Numbers<'_>) -> Step {
         let user = self.member();
         let group = self.channel().group();
@@ -132,7 +130,7 @@ impl Player {
         asks.find(|ask| !self.looked_back.contains(ask))
     }
 
-    /// What a list that is kept current must come to by itself.
+    /// The rows that a live list must reach without a request.
     fn lives(&self, known: &Known) -> Vec<Ask> {
         if !world::keeps_list(self.client) {
             return Vec::new();
@@ -140,14 +138,14 @@ impl Player {
         let live = |channel: &Channel| {
             let head = known.head(*channel);
             let read = match *channel {
-                // There, what is to be read again holds.
+                // A mark as unread may have pinned the read position in this channel.
                 FOR_SOME => Seq(0),
                 _ => READS[0].min(head),
             };
             let channel = *channel;
             Ask::Live { channel, head, read }
         };
-        // There, nothing must be to wait for.
+        // Only the creator's list may have this row, so do not wait for it.
         let (head, read) = (Seq(0), Seq(0));
         let secret = Ask::Live {
             channel: world::SECRET,
@@ -169,10 +167,7 @@ impl Player {
         Some(self.ask(numbers, ask))
     }
 
-    /// Whether the client has asked for all of that.
-    ///
-    /// # Errors
-    /// What it has yet to ask for, for people.
+    /// Checks that the client has completed its final queries. The error names the next one.
     pub fn looked_back(&self, known: &Known) -> Result<(), String> {
         let left = self.looks_back(known);
         left.map_or(Ok(()), |ask| {
@@ -180,12 +175,12 @@ impl Player {
         })
     }
 
-    /// Takes notice of an answer to it.
+    /// Records the answer to a final query.
     pub(super) fn has_looked(&mut self, ask: Ask, answer: &Answer, known: &Known) {
         if self.looks_back {
             let of_reading = matches!(ask, Ask::Unread { .. } | Ask::MarkRead { .. });
             if of_reading && matches!(answer, Answer::Refused { .. }) {
-                // On the first level nobody knows what was read, nor keeps lists, and each question waits until its deadline.
+                // Cluster version 1 has no read positions or lists. Skip these queries, since each would wait for its deadline.
                 let reads = HIDES.iter().flat_map(|channel| reads(*channel));
                 let listed = LISTED.map(|channel| Ask::Listed { channel });
                 let lives = self.lives(known);
@@ -193,13 +188,13 @@ impl Player {
             }
             let done = match (ask, answer) {
                 (Ask::Mentions { whole, .. }, Answer::Mentioned { found, more }) => {
-                    // News come after what was left of the older ones: it takes an answer more to know that there
-                    // are none.
+                    // New mentions follow only after the older ones are exhausted, so it takes one more empty answer to prove that none is
+                    // left.
                     let before = self.caught_up.take();
                     self.caught_up = (!more).then_some(ask);
                     !more && (whole || (before == Some(ask) && found.is_empty()))
                 }
-                // On the first level nobody knows.
+                // Any answer counts, because cluster version 1 refuses these requests.
                 (Ask::Unread { .. } | Ask::Listed { .. } | Ask::Live { .. } | Ask::MarkRead { .. }, _) => {
                     true
                 }
@@ -209,7 +204,7 @@ impl Player {
         }
     }
 
-    /// Messages that somebody was told of are read by their places, or because they may have changed.
+    /// Reads a range that starts at or shortly before a recent message, by a random [`Way`].
     fn read(&mut self, channel: Channel, known: &Known, numbers: &mut Numbers<'_>) -> Step {
         let told = known.entries(channel);
         let told = told.choose(&mut self.rng).map_or(1, |(_, seen)| seen.seq.0);
@@ -223,7 +218,7 @@ impl Player {
     }
 }
 
-/// Up to where a device has read a channel, and what is unread then. The second place comes late, and changes nothing.
+/// The final queries of a channel: two read positions, and the unread count. The second position is lower, and must change nothing.
 fn reads(channel: Channel) -> impl Iterator<Item = Ask> {
     let marks = READS.map(|upto| Ask::MarkRead { channel, upto });
     marks.into_iter().chain([Ask::Unread { channel }])
