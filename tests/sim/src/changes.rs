@@ -287,7 +287,7 @@ mod tests {
     use crate::workload::body;
 
     #[test]
-    fn a_message_is_told_from_its_first_body_whatever_became_of_it() {
+    fn an_edited_message_keeps_the_identity_of_its_original_body() {
         let key = ClientMessageId(0x0102_0304_0506_0708);
         let plain = body(key, 0);
         let hash = BodyHash::of(&plain);
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_shown_follows_the_changes_and_nothing_is_shown_of_what_is_gone() {
+    fn the_model_applies_changes_and_a_recall_clears_the_content() {
         let mut message = Message::new(b"first".to_vec());
         let sent = message.shown();
         message.make(Seq(5), ClientMessageId(1), Deed::Set(2));

@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn everything_that_is_random_draws_from_the_stream() {
+    fn all_sources_of_randomness_draw_from_the_seeded_stream() {
         seed(1);
         let before = drawn();
         OsRng.try_next_u64().unwrap();

@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_hold_every_mistake_once() {
+    fn the_parts_cover_every_injected_bug_once() {
         let parts = ["1/4", "2/4", "3/4", "4/4"].map(|part| part.parse::<Part>().unwrap());
         let mut all: Vec<&str> = parts
             .iter()
@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn the_lowest_seed_that_breaks_the_intended_invariant_is_named() {
+    fn the_lowest_seed_that_violates_the_intended_invariant_is_reported() {
         let found = hunt(&[
             report(4, &["once"]),
             report(3, &["no_hole", "once"]),
@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn what_only_others_notice_and_what_nobody_notices_is_told_apart() {
+    fn detection_by_another_invariant_is_distinguished_from_no_detection() {
         let others = hunt(&[report(2, &["no_hole"])]);
         assert!(others.found_anything() && !others.found_as_intended());
         assert!(

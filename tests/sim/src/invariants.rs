@@ -191,7 +191,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_invariant_has_a_name_of_its_own_and_a_clause() {
+    fn every_invariant_has_a_unique_name_and_a_clause() {
         let mut names: Vec<&str> = ALL.iter().map(|invariant| invariant.name).collect();
         names.sort_unstable();
         names.dedup();
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_in_which_all_went_well_breaks_none() {
+    fn a_correct_run_violates_no_invariant() {
         let run = story::good().run();
         assert_eq!(
             broken(&run)

@@ -196,7 +196,7 @@ mod tests {
     use crate::{invariants, scenario};
 
     #[test]
-    fn every_mistake_is_found_by_an_invariant_there_is() {
+    fn every_injected_bug_names_an_existing_detector_and_drill() {
         for mistake in MISTAKES {
             let known = invariants::ALL
                 .iter()
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn a_normal_build_holds_no_mistake_and_says_so() {
+    fn a_normal_build_refuses_to_enable_an_injected_bug() {
         if !holds_mistakes() {
             assert!(choose("ack_before_sync").is_err());
         }

@@ -233,7 +233,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_one_channel_has_messages_for_some_and_all_that_keep_them_for_everybody_have_mentions() {
+    fn one_channel_has_targeted_messages_and_all_complete_logs_have_mentions() {
         for channel in world::channels() {
             let said: Vec<SimQualities> = (0..2_000)
                 .map(|key| of(channel, (User(1), ClientMessageId(key))))
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_sent_is_what_must_be_shown_and_little_is_left_of_what_is_gone() {
+    fn expected_options_match_the_draft_and_removal_keeps_only_targets_and_uncounted() {
         let mut left = 0;
         for key in (0..500).map(ClientMessageId) {
             let (channel, sender) = (FOR_SOME, User(2));

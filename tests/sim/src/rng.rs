@@ -22,7 +22,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_part_draws_the_same_from_the_same_seed_and_nothing_alike_from_another() {
+    fn a_stream_is_determined_by_its_seed_and_its_name() {
         let draw = |seed, part| stream(seed, part).random::<u64>();
         assert_eq!(draw(7, "net"), draw(7, "net"));
         assert_ne!(draw(7, "net"), draw(8, "net"));

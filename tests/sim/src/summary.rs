@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_seed_is_counted_as_it_was() {
+    fn the_counters_match_the_history() {
         let counts = Counts::of(&lively());
         assert_eq!((counts.operations, counts.acked, counts.crashes), (3, 1, 1));
         assert_eq!(
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn too_little_of_anything_fails() {
+    fn any_counter_below_its_minimum_is_reported() {
         let enough = Counts {
             acked: 2 * ACKED_MEAN_MIN,
             crashes: 4,
@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn sums_are_those_of_the_seeds() {
+    fn the_counters_of_seeds_add_up() {
         let one = Counts::of(&lively());
         let mut two = one;
         two.add(&one);

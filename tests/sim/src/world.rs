@@ -204,7 +204,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_read_back_and_foreign_ones_are_not() {
+    fn names_round_trip_and_unknown_ones_are_rejected() {
         for channel in first_channels() {
             assert_eq!(Channel::named(&channel.id()), Some(channel));
         }

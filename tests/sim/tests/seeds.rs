@@ -126,7 +126,7 @@ fn the_invariants_hold_in_every_drill() {
 }
 
 #[test]
-fn arguments_that_make_no_sense_are_a_usage_error() {
+fn invalid_arguments_are_a_usage_error() {
     assert_eq!(sim(&["--seeds", "many"]).status.code(), Some(2));
     assert_eq!(sim(&["--scenario", "unknown"]).status.code(), Some(2));
     assert_eq!(sim(&["--one", "1", "--seeds", "2"]).status.code(), Some(2));

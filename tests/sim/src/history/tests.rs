@@ -10,7 +10,7 @@ fn history(second: What) -> History {
 }
 
 #[test]
-fn the_trace_of_equal_histories_is_equal_and_tells_any_change() {
+fn equal_histories_have_equal_traces_and_any_difference_changes_the_trace() {
     let sub = Sub(1);
     let trace = history(What::Dropped { sub }).trace_hash();
     assert_eq!(history(What::Dropped { sub }).trace_hash(), trace);
@@ -23,7 +23,7 @@ fn the_trace_of_equal_histories_is_equal_and_tells_any_change() {
 }
 
 #[test]
-fn the_hash_of_a_body_is_the_same_in_every_build() {
+fn the_body_hash_depends_only_on_the_bytes() {
     assert_eq!(BodyHash::of(b"hello"), BodyHash::of(b"hello"));
     assert_ne!(BodyHash::of(b"hello"), BodyHash::of(b"hellp"));
     assert_ne!(BodyHash::of(b""), BodyHash::of(b"\0"));

@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn only_who_gets_in_writes() {
+    fn only_a_user_with_access_may_write() {
         let cases: [(&[Placing], bool); 9] = [
             (&[], false),
             (&[PUBLIC], true),
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_place_on_the_list_and_a_role_end_with_the_membership() {
+    fn a_kick_removes_the_access_list_entry_and_the_role() {
         let has = Ask::Assign {
             group: PRIVATE.group(),
             user: USER,
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_said_behind_a_loss_and_a_page_are_found() {
+    fn a_delivery_or_a_page_without_access_is_a_violation() {
         // Whether the user loses access before the send, and regains it before the delivery.
         for (out, again, fine) in [(false, false, true), (true, false, false), (true, true, true)] {
             let mut story = story(&[Placing::LetIn(USER)]);
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn only_who_gets_in_finds_it_in_the_list() {
+    fn only_a_user_with_access_may_see_the_channel_in_a_list() {
         let (channel, read, head, count) = (PRIVATE, Seq(0), Seq(0), 0);
         let asks = [Ask::Listed { channel }, Ask::Live { channel, head, read }];
         let cases = [(&[Placing::LetIn(USER)][..], true), (&[], false)];
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn only_who_was_out_of_the_group_begins_behind_a_fence() {
+    fn starting_after_a_fence_requires_a_departure_from_the_group() {
         for (left, fine) in [(true, true), (false, false)] {
             let mut story = Story::new();
             if left {

@@ -43,7 +43,7 @@ mod tests {
     }
 
     #[test]
-    fn an_acked_message_that_is_gone_or_replaced_is_found() {
+    fn an_acked_message_that_is_gone_or_replaced_is_a_violation() {
         let mut gone = Story::new();
         gone.sent(D1, 1);
         assert!(gone.judged(check).is_err());

@@ -36,7 +36,7 @@ mod tests {
     }
 
     #[test]
-    fn no_answer_two_answers_and_deliveries_to_nobody_are_found() {
+    fn a_missing_or_second_answer_and_a_stray_delivery_are_violations() {
         let mut none = Story::new();
         none.send(D1, 1);
         assert!(none.judged(check).is_err());

@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_behind_an_archive_is_found_until_it_is_opened_again() {
+    fn a_new_message_in_an_archived_channel_is_a_violation() {
         let mut story = Story::new();
         story.sent(D1, 1);
         archive(&mut story, true);
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_needs_an_archive_that_is_not_over() {
+    fn a_refusal_as_archived_requires_an_archived_channel() {
         for (steps, fine) in [(&[][..], false), (&[true], true), (&[true, false], false)] {
             let mut story = Story::new();
             steps.iter().for_each(|step| archive(&mut story, *step));
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn what_overlaps_an_archive_or_is_unknown_proves_nothing() {
+    fn a_concurrent_or_unconfirmed_archiving_permits_either_outcome() {
         let mut overlaps = Story::new();
         let op = overlaps.send(D1, 1);
         archive(&mut overlaps, true);

@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_a_time_stamp_that_stands_still_and_a_wrong_end_are_found() {
+    fn a_gap_a_repeated_timestamp_and_a_wrong_head_are_violations() {
         let mut gap = Story::new();
         gap.logged(&[seen(User(1), 1), seen(User(1), 3)]);
         assert!(gap.judged(check).is_err());

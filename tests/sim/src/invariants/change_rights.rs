@@ -36,7 +36,7 @@ mod tests {
     use crate::world;
 
     #[test]
-    fn what_belongs_to_others_is_found_and_what_may_be_done_is_not() {
+    fn only_changes_without_permission_are_violations() {
         let own = D1.user();
         let other = world::users()
             .find(|user| *user != own && *user != world::CREATOR)

@@ -45,7 +45,7 @@ mod tests {
     use crate::history::User;
 
     #[test]
-    fn a_page_asked_for_after_a_change_shows_it() {
+    fn a_page_requested_after_a_change_must_include_it() {
         for (version, fine) in [(5, true), (6, true), (0, false)] {
             let mut story = Story::new();
             story.changed(D1, 5, (User(1), 1), Deed::Modify);
@@ -57,7 +57,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_that_was_read_before_proves_nothing() {
+    fn a_page_read_before_a_change_need_not_include_it() {
         let mut story = Story::new();
         story.paged(D1, &[spoken(User(1), 1)]);
         story.changed(D1, 5, (User(1), 1), Deed::Modify);

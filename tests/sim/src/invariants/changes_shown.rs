@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_may_be_shown_with_any_of_its_versions_and_as_that_one() {
+    fn the_content_of_a_message_must_match_its_reported_version() {
         assert_eq!(judged(|_| {}), Ok(()));
         assert!(judged(|shown| shown.content = BodyHash(9)).is_err());
         assert!(

@@ -72,12 +72,12 @@ mod tests {
     use crate::history::{Host, Sub, User, What};
 
     #[test]
-    fn everybody_at_the_end_is_fine() {
+    fn a_run_passes_if_all_clients_have_reached_the_head() {
         assert_eq!(good().judged(check), Ok(()));
     }
 
     #[test]
-    fn a_client_that_lags_or_has_no_deliveries_is_found() {
+    fn a_client_that_lags_or_has_no_deliveries_is_a_violation() {
         let mut lags = good();
         lags.logged(&[seen(User(1), 4)]);
         assert!(lags.judged(check).is_err());
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_lags_and_faults_that_never_stop_are_found() {
+    fn a_replica_that_lags_and_faults_that_never_stop_are_violations() {
         let mut lags = good();
         lags.logs.replicas[1].applied -= 1;
         assert!(lags.judged(check).is_err());

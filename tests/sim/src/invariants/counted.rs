@@ -49,7 +49,7 @@ mod tests {
     use crate::history::User;
 
     #[test]
-    fn a_count_that_is_not_that_of_the_log_is_found() {
+    fn a_count_that_differs_from_the_log_is_a_violation() {
         let entries: Vec<_> = (1..=30).map(|seq| seen(User(1), seq)).collect();
         let mut story = Story::new();
         story.logged(&entries);

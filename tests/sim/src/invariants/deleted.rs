@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_written_to_a_deleted_channel_nor_refused_by_one_that_is_there() {
+    fn a_deleted_channel_must_refuse_sends_and_an_existing_one_must_not() {
         for (steps, fine) in [
             (&[][..], true),
             (&[Placing::Delete], false),
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_channel_has_nothing_of_the_old_one() {
+    fn a_recreated_channel_must_not_return_old_entries() {
         for (key, epoch, fine) in [(2, 2, true), (1, 1, false), (1, 2, false)] {
             let mut story = story();
             sent(&mut story, 1, 1);
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_left_behind() {
+    fn leftovers_of_a_deleted_channel_are_violations() {
         let orphan = Remains {
             orphans: vec!["an entry".to_owned()],
             ..Remains::default()

@@ -31,7 +31,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_or_gone_on_with_is_a_violation() {
+    fn an_unreadable_or_inconsistent_replica_is_a_violation() {
         assert_eq!(judged(dump(1, replica(&[1, 1, 2]))), Ok(()));
         let mut damaged = dump(1, replica(&[1]));
         damaged.found = Err("record 00 of table log is damaged".to_owned());

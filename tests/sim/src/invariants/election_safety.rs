@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_term_never_falls() {
+    fn a_durable_term_never_decreases() {
         assert_eq!(
             judged(&[(1, Some((3, 1, true))), (1, Some((4, 1, false)))]),
             Ok(())
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn an_emptied_disk_has_promised_nothing() {
+    fn an_emptied_disk_may_restart_at_a_lower_term() {
         let of = |term| {
             let mut replica = replica(&[]);
             replica.vote = Some(Voted {

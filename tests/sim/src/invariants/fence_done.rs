@@ -55,7 +55,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fence_that_one_replica_lacks_is_found() {
+    fn a_fence_that_one_replica_lacks_is_a_violation() {
         let mut story = Story::new();
         story.kicked(User(1), 4);
         story.fence(User(1), FenceKind::Kick, 4, 0);

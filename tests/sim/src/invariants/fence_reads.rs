@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_up_to_the_fence_may_come_late_and_others_go_on() {
+    fn entries_before_the_fence_may_arrive_late_and_other_users_continue() {
         assert_eq!(kicked().judged(check), Ok(()));
         let mut other = kicked();
         page(&mut other, D0);
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn a_delivery_and_a_page_behind_the_fence_are_found() {
+    fn a_delivery_or_a_page_after_the_fence_is_a_violation() {
         let mut delivered = kicked();
         delivered.delivered(D1, 2, 1, seen(User(0), 2));
         assert!(delivered.judged(check).is_err());
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn who_came_back_reads_pages_and_begins_behind_the_fence() {
+    fn a_rejoined_user_may_read_pages_and_subscribe_after_the_fence() {
         let mut story = kicked();
         story.join(D2);
         page(&mut story, D1);
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn who_was_put_out_of_the_channel_too_asks_again_over_the_same_connection() {
+    fn an_access_fence_permits_resubscribing_on_the_same_connection() {
         let put_out = |user| {
             let mut story = kicked();
             story.fence(user, FenceKind::Access, 3, 1);
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn deliveries_across_the_fence_are_found_also_after_a_return() {
+    fn deliveries_across_the_fence_are_violations_even_after_a_rejoin() {
         let mut story = kicked();
         story.join(D2);
         story.delivered(D1, 2, 1, seen(User(0), 2));

@@ -71,19 +71,19 @@ mod tests {
     }
 
     #[test]
-    fn others_and_those_who_came_back_may_send() {
+    fn other_users_and_rejoined_users_may_send() {
         assert_eq!(kicked(D0, false).judged(check), Ok(()));
         assert_eq!(kicked(D1, true).judged(check), Ok(()));
     }
 
     #[test]
-    fn a_message_of_a_kicked_user_is_found_from_any_device() {
+    fn a_message_of_a_kicked_user_is_a_violation_from_any_device() {
         assert!(kicked(D1, false).judged(check).is_err());
         assert!(kicked(D2, false).judged(check).is_err());
     }
 
     #[test]
-    fn a_message_that_was_on_its_way_is_judged_by_its_place() {
+    fn a_send_in_flight_must_precede_the_fence_in_the_log() {
         for (place, fine) in [(1, true), (0, false)] {
             let mut story = Story::new();
             let on_its_way = story.send(D1, 1);
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn a_repeat_of_what_was_acked_before_and_a_refusal_are_fine() {
+    fn a_kicked_user_may_get_a_repeated_ack_or_a_refusal() {
         let mut story = kicked(D0, false);
         let again = story.send(D1, 1);
         story.acked(D1, again, 1, true);
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn who_left_is_out_as_well() {
+    fn a_leave_blocks_sends_like_a_kick() {
         for (rejoined, fine) in [(false, false), (true, true)] {
             let mut story = Story::new();
             story.leave(D1);

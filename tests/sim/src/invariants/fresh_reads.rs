@@ -56,7 +56,7 @@ mod tests {
     use crate::history::{Anchor, Direction};
 
     #[test]
-    fn a_page_asked_for_after_an_ack_shows_it() {
+    fn a_page_requested_after_an_ack_must_cover_its_entry() {
         for (head, fine) in [(1, true), (2, true), (0, false)] {
             let mut story = Story::new();
             story.sent(D1, 1);
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn an_ack_while_the_page_is_on_its_way_proves_nothing() {
+    fn a_page_need_not_cover_a_concurrent_send() {
         let mut story = Story::new();
         let page = ask(&mut story);
         story.sent(D1, 1);
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_that_shows_less_than_an_older_one_is_found() {
+    fn a_head_below_that_of_an_earlier_page_is_a_violation() {
         let mut story = Story::new();
         for head in [3, 2] {
             let page = ask(&mut story);

@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn who_asks_later_is_shown_nothing_of_it() {
+    fn a_page_after_a_recall_must_have_no_content_of_the_message() {
         for (hole, fine) in [(1, true), (0, false)] {
             let (mut story, message) = recalled();
             story.paged(D2, &[(message, Shown { hole, ..MESSAGE })]);
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn deliveries_count_from_when_they_were_asked_for_last() {
+    fn a_delivery_is_dated_by_its_subscription_or_its_last_reconnect() {
         let follow = |story: &mut Story| story.subscribed(D2, 1, From::Start, (Start::Resumed, 0));
         for (wait_us, fine) in [(HEARD_US, false), (0, true)] {
             let (mut later, message) = recalled();

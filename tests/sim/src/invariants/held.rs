@@ -38,7 +38,7 @@ mod tests {
     use crate::history::{Host, Sub, User, What};
 
     #[test]
-    fn going_on_behind_or_before_what_was_had_is_fine_and_beyond_it_is_found() {
+    fn resuming_beyond_the_last_delivered_entry_is_a_violation() {
         for (at, fine) in [(0, true), (1, true), (2, false)] {
             let mut story = Story::new();
             story.subscribed(D1, 1, From::Start, (Start::Resumed, 0));

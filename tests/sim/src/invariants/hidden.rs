@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_hidden_is_hidden_on_both_devices_and_for_nobody_else() {
+    fn messages_are_hidden_on_both_devices_and_for_no_other_user() {
         let story = || {
             let mut story = Story::new();
             hide(&mut story, D1, Answer::Done);
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_knows_may_be_hidden_and_what_was_refused_is_not() {
+    fn a_hide_with_an_unknown_outcome_may_apply_and_a_refused_one_must_not() {
         for (unknown, told, fine) in [
             (true, vec![4, 5], true),
             (true, vec![], true),
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_there_can_be_hidden() {
+    fn hiding_an_existing_message_must_not_fail_with_target_unknown() {
         for (there, fine) in [(4, true), (5, false)] {
             let mut story = Story::new();
             story.sent(D0, there);

@@ -51,7 +51,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_with_entries_of_a_later_term_holds_all_that_was_committed() {
+    fn a_log_with_a_later_term_must_have_all_committed_entries() {
         assert_eq!(judged(&[1, 1, 2, 3], 0), Ok(()));
         assert_eq!(judged(&[1, 1, 2, 3], 3), Ok(()));
         assert!(judged(&[1, 1, 3, 3], 0).is_err(), "entry 3 is another");
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_without_entries_of_a_later_term_may_lack_what_was_committed() {
+    fn a_log_without_a_later_term_may_lack_committed_entries() {
         assert_eq!(judged(&[], 0), Ok(()));
         assert_eq!(judged(&[1], 0), Ok(()));
         assert_eq!(judged(&[1, 1, 1], 0), Ok(()));

@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_behind_an_ack_shows_it() {
+    fn a_read_after_an_ack_must_include_its_entry() {
         for (head, fine) in [(1, true), (0, false)] {
             let mut story = Story::new();
             story.logged(&[seen(D1.user(), 1)]);
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_ack_and_a_message_that_nobody_sent_have_no_order() {
+    fn a_lost_acked_message_and_an_invented_one_are_not_linearizable() {
         let mut story = Story::new();
         story.sent(D1, 1);
         assert!(story.judged(check).is_err());
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn a_send_acked_behind_a_kick_that_was_done_has_no_order() {
+    fn a_send_acked_after_a_completed_kick_is_not_linearizable() {
         for (pending, fine) in [(vec![], false), (vec![C0], true)] {
             let mut story = Story::new();
             story.logged(&[seen(D1.user(), 1)]);
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_who_is_refused_has_no_order() {
+    fn refusing_a_member_as_not_member_is_not_linearizable() {
         let mut story = Story::new();
         story.join(D1);
         let op = story.send(D1, 1);

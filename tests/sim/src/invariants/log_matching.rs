@@ -47,7 +47,7 @@ mod tests {
     }
 
     #[test]
-    fn logs_may_part_but_not_meet_again() {
+    fn logs_that_have_diverged_share_no_later_entry() {
         assert_eq!(judged(&[1, 1, 2, 3], |_| ()), Ok(()));
         assert_eq!(judged(&[1, 1, 1, 4], |_| ()), Ok(()));
         assert!(
@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn an_index_and_a_term_stand_for_one_payload() {
+    fn an_index_and_a_term_determine_the_payload() {
         let other = judged(&[1, 1, 2], |other| {
             other.log[1].payload = bytes::Bytes::from_static(b"x")
         });

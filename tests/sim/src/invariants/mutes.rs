@@ -51,7 +51,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_before_the_end_of_the_mute_is_found_from_any_device() {
+    fn a_message_before_the_end_of_the_mute_is_a_violation_from_any_device() {
         let mut story = muted(seen(User(1), 2).ts.millis() + 1);
         story.join(D2);
         story.sent(D2, 2);
@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn after_an_unmute_may_be_sent() {
+    fn an_unmuted_user_may_send() {
         let mut story = muted(9_000);
         story.muted(User(1), 0, 5);
         story.sent(D1, 2);
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mute_ends_sooner_by_what_an_edge_is_ahead() {
+    fn a_mute_may_end_earlier_by_the_clock_offset_of_an_edge() {
         let end_ms = seen(User(1), 2).ts.millis() + 1_400;
         for (jump_ms, fits) in [(0, false), (1_300, true)] {
             let mut story = muted(end_ms);

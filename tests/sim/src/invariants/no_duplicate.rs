@@ -31,7 +31,7 @@ mod tests {
     use crate::history::{From, Start, User};
 
     #[test]
-    fn ascending_deliveries_are_fine_and_a_second_one_is_found() {
+    fn ascending_deliveries_are_fine_and_a_second_one_is_a_violation() {
         for (again, fine) in [(3, true), (2, false), (1, false)] {
             let mut story = Story::new();
             story.subscribed(D1, 1, From::Start, (Start::Resumed, 0));
@@ -43,7 +43,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_at_the_position_a_subscription_began_behind_is_found() {
+    fn delivering_the_entry_at_the_starting_position_is_a_violation() {
         let mut story = Story::new();
         story.subscribed(D1, 1, From::Head, (Start::Head, 4));
         story.delivered(D1, 1, 3, seen(User(1), 4));

@@ -46,20 +46,20 @@ mod tests {
     }
 
     #[test]
-    fn every_entry_behind_the_start_is_fine() {
+    fn consecutive_deliveries_from_the_start_pass() {
         assert_eq!(delivered(&[(0, 1), (1, 2), (2, 3)]), Ok(()));
         assert_eq!(delivered(&[(0, 1)]), Ok(()));
     }
 
     #[test]
-    fn a_missing_entry_is_found_whatever_prev_says() {
+    fn a_missing_entry_is_a_violation_regardless_of_prev() {
         assert!(delivered(&[(0, 1), (1, 3)]).is_err());
         assert!(delivered(&[(0, 1), (2, 3)]).is_err());
         assert!(delivered(&[(1, 2)]).is_err());
     }
 
     #[test]
-    fn a_wrong_prev_and_an_entry_beyond_the_log_are_found() {
+    fn a_wrong_prev_and_an_entry_beyond_the_log_are_violations() {
         assert!(delivered(&[(0, 1), (0, 2)]).is_err());
         assert!(delivered(&[(0, 1), (1, 2), (2, 3), (3, 4)]).is_err());
     }

@@ -39,7 +39,7 @@ mod tests {
     use crate::history::User;
 
     #[test]
-    fn a_message_its_sender_asked_for_is_fine_also_without_an_answer() {
+    fn a_requested_message_may_be_stored_without_an_ack() {
         let mut story = Story::new();
         story.send(D1, 7);
         story.logged(&[keyed(User(1), 1, 7)]);
@@ -47,7 +47,7 @@ mod tests {
     }
 
     #[test]
-    fn another_key_another_sender_and_another_body_are_found() {
+    fn another_key_another_sender_and_another_body_are_violations() {
         for (user, key) in [(User(1), 8), (User(2), 7)] {
             let mut story = Story::new();
             story.send(D1, 7);

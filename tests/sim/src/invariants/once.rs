@@ -46,7 +46,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_entry_of_a_key_is_found_within_the_window_only() {
+    fn a_second_entry_of_a_key_is_a_violation_within_the_window_only() {
         let mut story = Story::new();
         story.logged(&[keyed(User(1), 1, 7), keyed(User(2), 2, 9), keyed(User(1), 3, 7)]);
         assert!(story.judged(check).is_err());

@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_in_the_log_may_be_shown() {
+    fn deliveries_and_pages_that_match_the_log_pass() {
         let mut story = logged();
         story.subscribed(D1, 1, From::Start, (Start::Resumed, 0));
         story.delivered(D1, 1, 0, seen(User(1), 1));
@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn a_delivery_and_a_page_that_show_something_else_are_found() {
+    fn a_delivery_or_a_page_that_differs_from_the_log_is_a_violation() {
         let mut delivered = logged();
         delivered.subscribed(D1, 1, From::Start, (Start::Resumed, 0));
         delivered.delivered(D1, 1, 0, keyed(User(1), 1, 9));

@@ -43,7 +43,7 @@ mod tests {
     use crate::history::{Answer, User};
 
     #[test]
-    fn a_message_that_is_there_is_found_and_no_other() {
+    fn a_read_by_position_must_return_exactly_that_message_unless_removed() {
         for (given, ended, fine) in [
             (&[1][..], false, true),
             (&[], false, false),

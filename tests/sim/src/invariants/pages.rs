@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_beside_their_anchor_are_fine() {
+    fn pages_adjacent_to_their_anchor_pass() {
         assert!(read(2, Direction::After, (2, 5, &[3, 4])));
         assert!(read(5, Direction::After, (5, 5, &[])));
         assert!(read(4, Direction::Before, (1, 5, &[2, 3])));
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_that_skips_doubles_or_holds_its_anchor_is_found() {
+    fn a_page_with_a_gap_a_duplicate_or_its_anchor_is_a_violation() {
         assert!(!read(2, Direction::After, (3, 5, &[4, 5])));
         assert!(!read(2, Direction::After, (2, 5, &[3, 5])));
         assert!(!read(2, Direction::After, (1, 5, &[2, 3])));
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_page_before_the_end_a_wrong_prev_and_a_wrong_head_are_found() {
+    fn an_empty_page_before_the_end_a_wrong_prev_and_a_wrong_head_are_violations() {
         assert!(!read(2, Direction::After, (2, 5, &[])));
         assert!(!read(2, Direction::After, (0, 5, &[3])));
         assert!(!read(2, Direction::After, (2, 6, &[3])));

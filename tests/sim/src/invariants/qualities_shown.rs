@@ -37,7 +37,7 @@ mod tests {
     use crate::history::{BodyHash, User};
 
     #[test]
-    fn other_qualities_and_what_outlives_its_message_are_found() {
+    fn wrong_options_and_options_that_survive_a_recall_are_violations() {
         let with_something = (1..).find(|seq| {
             let message = seen(User(1), *seq);
             let beside = |gone| qualities::shown(C0, (message.sender, message.key), gone, None);

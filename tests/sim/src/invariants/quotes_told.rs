@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_change_of_what_is_quoted_is_told_and_nothing_else() {
+    fn a_missing_or_spurious_notice_about_a_quoted_message_is_a_violation() {
         assert_eq!(judged(&[2]), Ok(()));
         assert!(judged(&[]).is_err(), "it is not told");
         assert!(judged(&[2, 3]).is_err(), "there is no such change");

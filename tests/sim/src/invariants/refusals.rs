@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn what_exists_is_never_unknown_and_nothing_is_too_old() {
+    fn refusals_that_the_workload_cannot_cause_are_violations() {
         for code in [300, 301, 303, 308, 105, 402] {
             let mut story = Story::new();
             refused(&mut story, code);
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn a_channel_may_be_unknown_until_its_log_has_heard_whom_it_lets_in() {
+    fn a_channel_may_be_unknown_while_its_access_list_change_is_pending() {
         for pending in [vec![world::SECRET], Vec::new()] {
             let may_be_unknown = !pending.is_empty();
             let mut story = Story::new();

@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn records_may_differ_while_one_replica_is_behind_only() {
+    fn records_may_differ_only_at_different_applied_indexes() {
         assert_eq!(Story::new().judged(check), Ok(()));
         let mut behind = Story::new();
         behind.logs.replicas[2].records += 1;

@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_stamp_stands_for_the_last_entry_up_to_it() {
+    fn a_timestamp_resolves_to_the_last_entry_up_to_it() {
         let second = seen(User(1), 2).ts;
         assert!(began(From::Ts(second), Start::Resumed, 2));
         assert!(began(From::Ts(Ts(second.0 + 1)), Start::Resumed, 2));
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn the_head_is_for_those_who_hold_nothing_or_too_much() {
+    fn starting_at_the_head_requires_no_position_or_one_beyond_it() {
         assert!(began(From::Head, Start::Head, 3));
         assert!(!began(From::Head, Start::Resumed, 2));
         assert!(began(From::Position(position(3)), Start::FullAhead, 2));

@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_to_be_kept_is_there_and_nothing_else_in_the_end() {
+    fn removing_too_many_or_too_few_entries_is_a_violation() {
         assert_eq!(story(&[], 1).judged(check), Ok(()));
         assert_eq!(story(&[number(3)], 4).judged(check), Ok(()));
         assert!(story(&[], 2).judged(check).is_err(), "nobody let it go");
@@ -336,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_of_what_is_gone_stays_used() {
+    fn the_key_of_a_removed_entry_must_still_deduplicate() {
         for (seq, fine) in [(1, true), (6, false)] {
             let mut story = story(&[number(3)], 4);
             sent(&mut story, 1, seq);
@@ -345,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_begins_with_the_oldest_entry_and_shows_nothing_of_what_is_gone() {
+    fn a_page_must_start_at_the_oldest_entry_and_have_no_removed_content() {
         let hole = Shown {
             kind: 2,
             target: Seq(1),
@@ -379,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn deliveries_leave_out_only_what_is_gone() {
+    fn deliveries_may_skip_only_removed_entries() {
         for (start, at, first, fine) in [
             (Start::FullRetention, 3, 4, true),
             (Start::FullRetention, 4, 5, false),

@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn a_role_lets_do_from_when_it_is_asked_for_until_its_loss_is_answered() {
+    fn a_role_permits_changes_from_its_request_until_its_loss_is_complete() {
         assert!(is_found(Story::new()));
         assert!(!is_found(given()));
         let taken = || {
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_unknown_or_pending_takes_nothing_for_certain() {
+    fn a_role_change_with_an_unknown_outcome_leaves_the_role_possible() {
         let mut unknown = Story::new();
         assign(&mut unknown, true);
         let op = unknown.ask(D0, assignment(false));
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn who_certainly_has_it_is_not_refused() {
+    fn a_permission_is_certain_only_with_the_role_and_the_membership() {
         type Step = fn(&mut Story);
         let steps: [(Step, bool); 5] = [
             (|_| (), false),

@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn another_place_and_a_repeat_taken_for_a_first_are_found() {
+    fn a_retry_with_another_seq_or_without_the_repeat_flag_is_a_violation() {
         for (place, repeat) in [(2, true), (2, false), (1, false)] {
             let mut story = Story::new();
             let first = story.send(D1, 7);
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn two_firsts_at_once_and_an_ack_for_another_body_are_found() {
+    fn two_first_acks_and_an_ack_for_another_body_are_violations() {
         let mut firsts = Story::new();
         let (one, two) = (firsts.send(D1, 7), firsts.send(D2, 7));
         firsts.acked(D1, one, 1, false);

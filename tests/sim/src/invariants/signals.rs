@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn a_signal_is_heard_once_in_each_session_by_whom_it_is_for() {
+    fn a_signal_may_reach_only_its_recipients_and_once_per_session() {
         assert!(is_fine(None, |story, op| hears(story, D1, Some(op), 1)));
         assert!(is_fine(Some(D1.user()), |story, op| hears(
             story,
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_sent_and_what_one_sent_or_does_not_follow_are_found() {
+    fn invented_echoed_and_unsubscribed_signals_are_violations() {
         assert!(!is_fine(None, |story, _| hears(story, D1, None, 1)));
         assert!(!is_fine(None, |story, _| hears(story, D1, Some(Op(99)), 1)));
         assert!(!is_fine(None, |story, op| hears(story, D2, Some(op), 1)));
@@ -317,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_who_is_named_hears_without_following_anything_and_nobody_else_does() {
+    fn a_signal_to_one_user_needs_membership_but_no_subscription() {
         for (joins, kicked, fine) in [(true, false, true), (false, false, false), (true, true, false)] {
             let mut story = Story::new();
             if joins {
@@ -346,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn who_was_removed_before_hears_and_sends_nothing() {
+    fn a_kicked_user_must_neither_receive_nor_send_signals() {
         for (back, fine) in [(false, false), (true, true)] {
             let mut story = Story::new();
             story.join(D1);
@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn a_signal_that_is_stored_is_found() {
+    fn a_signal_that_is_stored_is_a_violation() {
         let (mut story, op) = sent(None);
         let mut entry = keyed(world::CREATOR, 1, 0);
         entry.hash = BodyHash::of(&qualities::signal_body(op));

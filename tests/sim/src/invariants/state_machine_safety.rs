@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn the_state_after_an_entry_is_one() {
+    fn the_state_at_an_applied_index_is_the_same_on_all_replicas() {
         assert_eq!(
             judged(applied(&[1, 1], 2, b"a"), applied(&[1, 1], 2, b"a")),
             Ok(())
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn other_entries_may_stand_only_where_nothing_is_committed() {
+    fn logs_may_differ_only_in_uncommitted_entries() {
         let behind = |committed| {
             let mut replica = replica(&[1, 2]);
             replica.committed = committed;
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_that_an_installed_snapshot_has_overtaken_says_nothing() {
+    fn a_log_that_an_installed_snapshot_has_overtaken_is_ignored() {
         let mut stale = replica(&[1, 2]);
         stale.applied = Some(at(3, 9));
         stale.generation = 1;

@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn who_it_is_for_sees_all_of_it_and_others_that_there_is_something() {
+    fn recipients_must_see_the_message_and_other_users_a_placeholder() {
         let nothing = |_| qualities::withheld(0);
         for client in 0..2 {
             assert_eq!(judged(client, |whole| whole), Ok(()));
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_is_told_to_whom_its_message_is_for_and_to_nobody_else() {
+    fn a_change_must_be_reported_to_exactly_the_readers_of_its_message() {
         let change = message().0.seq.next();
         let changed = |whole| Shown {
             version: change,
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn who_it_is_not_for_changes_nothing() {
+    fn only_readers_of_a_targeted_message_may_change_it() {
         let (seen, _, clients) = message();
         for (client, fine) in clients.into_iter().zip([true, true, false]) {
             let mut story = Story::new();

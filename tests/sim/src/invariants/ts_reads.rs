@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn the_entries_beside_the_stamp_are_fine() {
+    fn pages_adjacent_to_the_timestamp_pass() {
         let second = seen(User(1), 2).ts;
         assert!(read(second, Direction::After, &[3, 4]));
         assert!(read(second, Direction::Before, &[1]));
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn the_entry_at_the_stamp_one_too_few_and_a_gap_are_found() {
+    fn a_page_with_the_anchor_entry_a_gap_or_a_duplicate_is_a_violation() {
         let second = seen(User(1), 2).ts;
         assert!(!read(second, Direction::After, &[2, 3]));
         assert!(!read(second, Direction::After, &[4]));

@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_to_be_read_again_no_older_report_marks_as_read() {
+    fn an_outdated_read_position_must_not_undo_a_mark_as_unread() {
         for (read, fine) in [(3, true), (7, false), (0, false)] {
             let (mut story, _) = written();
             marked(&mut story, D2, 7);
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn a_count_that_is_not_that_of_the_log_is_found() {
+    fn a_count_that_differs_from_the_log_is_a_violation() {
         let (_, all) = written();
         assert!(all > 5 && all < 20, "some count and some do not: {all}");
         for (count, fine) in [(all, true), (all - 1, false), (all + 1, false), (0, false)] {
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn what_one_device_has_read_the_other_one_has() {
+    fn the_devices_of_a_user_share_the_highest_read_position() {
         for (read, fine) in [(7, true), (4, false), (0, false), (9, false)] {
             let (mut story, _) = written();
             marked(&mut story, D1, 7);
@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_that_is_kept_current_may_be_old_and_counts_what_it_knows() {
+    fn a_live_list_may_lag_but_must_be_correct_up_to_its_head() {
         let (_, all) = written();
         for (head, count, fine) in [(20, all, true), (0, 0, true), (20, all - 1, false), (0, 1, false)] {
             let (mut story, _) = written();
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn a_count_knows_of_what_was_acked_before() {
+    fn a_count_must_cover_all_entries_acked_before_its_request() {
         for (head, fine) in [(20, true), (19, false)] {
             let mut story = Story::new();
             story.logged(&[spoken(User(1), 20).0]);

@@ -144,7 +144,7 @@ mod tests {
     use crate::rng;
 
     #[test]
-    fn a_far_region_is_far_from_others_and_near_to_itself() {
+    fn only_links_into_or_out_of_the_far_region_are_slow_and_lossy() {
         let [home, away, near] = [HostId(0), HostId(1), HostId(2)];
         let mut conditions = Conditions::calm(5_000);
         let before = conditions.resend_after(0, home, away);

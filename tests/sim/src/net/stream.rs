@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn pieces_come_out_in_order_and_once_however_they_arrive() {
+    fn reordered_and_duplicated_pieces_are_reassembled() {
         let mut stream = Receiving::new(100);
         assert!(!stream.arrive(2, piece("c", true)));
         assert_eq!(stream.take(9), None);

@@ -103,7 +103,7 @@ async fn read_all(mut half: Box<dyn RecvHalf>) -> Vec<u8> {
 }
 
 #[test]
-fn a_stream_arrives_whole_and_in_order_over_the_worst_network() {
+fn a_stream_survives_heavy_loss_duplication_and_reordering() {
     for seed in 0..20 {
         let mut pair = Pair::new(seed);
         let (near, far) = pair.link((Role::Cluster, Role::Cluster));
@@ -132,7 +132,7 @@ fn a_stream_arrives_whole_and_in_order_over_the_worst_network() {
 }
 
 #[test]
-fn a_writer_waits_for_a_reader_that_does_not_read() {
+fn flow_control_blocks_the_writer_until_the_reader_reads() {
     let mut pair = Pair::new(1);
     let (near, far) = pair.link((Role::Client, Role::Server));
     let written = Arc::new(Mutex::new(0_usize));
@@ -160,7 +160,7 @@ fn a_writer_waits_for_a_reader_that_does_not_read() {
 }
 
 #[test]
-fn an_end_that_hears_nothing_gives_up_though_it_is_heard() {
+fn a_one_way_cut_times_out_first_at_the_end_that_receives_nothing() {
     let mut pair = Pair::new(1);
     let (near, far) = pair.link((Role::Cluster, Role::Cluster));
     let [from, to] = [pair.hosts[0].id, pair.hosts[1].id];
@@ -177,7 +177,7 @@ fn an_end_that_hears_nothing_gives_up_though_it_is_heard() {
 }
 
 #[test]
-fn a_crash_says_nothing_and_a_restart_resets_what_it_does_not_know() {
+fn a_crash_is_silent_and_a_restarted_host_resets_unknown_links() {
     let mut pair = Pair::new(1);
     let (near, far) = pair.link((Role::Cluster, Role::Cluster));
     let closed = pair.spawn(0, async move { (near.closed().await, near) });
@@ -195,7 +195,7 @@ fn a_crash_says_nothing_and_a_restart_resets_what_it_does_not_know() {
 }
 
 #[test]
-fn a_close_is_told_with_its_code() {
+fn the_peer_receives_the_close_code_and_reason() {
     let mut pair = Pair::new(1);
     let (near, far) = pair.link((Role::Client, Role::Server));
     pair.spawn(0, async move { near.close(7, "bye") });
@@ -209,7 +209,7 @@ fn a_close_is_told_with_its_code() {
 }
 
 #[test]
-fn nobody_is_connected_to_whose_certificate_is_for_another_name() {
+fn a_certificate_for_another_name_is_rejected() {
     let mut pair = Pair::new(1);
     let (dialler, listener) = (pair.dial(Role::Cluster), pair.listen(Role::Cluster));
     let to = Network::address(pair.hosts[1].id, PORT);
@@ -227,7 +227,7 @@ fn nobody_is_connected_to_whose_certificate_is_for_another_name() {
 }
 
 #[test]
-fn packets_take_their_time_and_hosts_of_fast_clocks_see_more_of_it() {
+fn a_timer_fires_earlier_on_a_host_with_a_fast_clock() {
     let mut pair = Pair::new(1);
     pair.hosts[1].fast_ppm = 100_000;
     let passed = [0, 1].map(|host| {

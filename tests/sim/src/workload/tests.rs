@@ -190,7 +190,7 @@ fn of_reading(ask: Ask) -> Answer {
 }
 
 #[test]
-fn a_seed_is_one_run_and_another_seed_another() {
+fn the_seed_determines_the_workload() {
     let trace = |seed| {
         let mut run = Perfect::new(seed);
         run.run(0, 2_000);
@@ -201,7 +201,7 @@ fn a_seed_is_one_run_and_another_seed_another() {
 }
 
 #[test]
-fn a_run_of_twelve_seconds_has_enough_of_everything() {
+fn twelve_seconds_generate_enough_of_the_main_operations() {
     let (mut sends, mut kicks, mut mutes, mut pages, mut subscribes) = (0, 0, 0, 0, 0);
     for seed in 0..8 {
         let mut run = Perfect::new(seed);
@@ -221,7 +221,7 @@ fn a_run_of_twelve_seconds_has_enough_of_everything() {
 }
 
 #[test]
-fn everyone_settles_once_the_faults_are_over() {
+fn all_clients_settle_after_the_faults() {
     for seed in 0..4 {
         let mut run = Perfect::new(seed);
         run.run(0, 14_000);
@@ -260,7 +260,7 @@ fn the_final_queries_for_mentions_wait_until_all_mentions_are_due() {
 }
 
 #[test]
-fn a_send_that_timed_out_is_tried_again_under_its_key() {
+fn a_send_that_timed_out_is_retried_with_the_same_key() {
     let mut workload = Workload::new(3);
     let client = Client(0);
     let mut history = History::default();

@@ -43,7 +43,7 @@ fn is_fine(mut story: Story, told: &[(u64, u8)]) -> bool {
 }
 
 #[test]
-fn a_member_is_told_of_what_is_for_everybody_by_name_and_of_nothing_else() {
+fn a_member_gets_exactly_the_mentions_of_everyone_and_of_their_name() {
     let named = |said: &SimQualities| said.users == [D1.user()];
     let other = |said: &SimQualities| !said.all && !said.users.is_empty() && !said.users.contains(&D1.user());
     let story = |key| {
@@ -67,7 +67,7 @@ fn a_member_is_told_of_what_is_for_everybody_by_name_and_of_nothing_else() {
 }
 
 #[test]
-fn who_came_later_and_who_was_away_in_between_are_not_meant() {
+fn a_mention_does_not_apply_to_a_user_who_joined_or_rejoined_later() {
     let key = said(|said| said.all);
     let mut later = Story::new();
     says(&mut later, key, false);
@@ -84,7 +84,7 @@ fn who_came_later_and_who_was_away_in_between_are_not_meant() {
 }
 
 #[test]
-fn a_role_and_a_user_group_mean_whoever_had_them_before_and_has_them_still() {
+fn a_role_or_user_group_must_be_held_from_the_send_until_the_query() {
     let user = D1.user();
     let give = Ask::Assign {
         group: GROUP,
@@ -121,7 +121,7 @@ fn a_role_and_a_user_group_mean_whoever_had_them_before_and_has_them_still() {
 }
 
 #[test]
-fn what_was_recalled_mentions_nobody() {
+fn a_recalled_message_has_no_mentions() {
     for told in [vec![], vec![(1, ALL)]] {
         let mut story = Story::new();
         story.join(D1);
@@ -131,7 +131,7 @@ fn what_was_recalled_mentions_nobody() {
 }
 
 #[test]
-fn news_come_once_and_in_the_end_all_of_them() {
+fn incremental_reads_must_return_each_mention_exactly_once() {
     let story = |pages: &[&[(u64, u8)]]| {
         let mut story = Story::new();
         story.join(D1);
@@ -150,7 +150,7 @@ fn news_come_once_and_in_the_end_all_of_them() {
 }
 
 #[test]
-fn a_modification_says_whom_a_message_mentions_from_then_on() {
+fn an_edit_replaces_the_mentions() {
     let bob = 1 << D1.user().0;
     for (bits, told, fine) in [
         (bob, vec![(1, NAMED)], true),
