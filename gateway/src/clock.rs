@@ -36,7 +36,7 @@ impl Clock {
     }
 
     /// A new clock from a fresh reading of the source, which includes any steps since this one started.
-    pub fn again(&self) -> Self {
+    pub fn resampled(&self) -> Self {
         match self.source {
             TimeSource::Clock(_) => Self::start(self.source),
             TimeSource::From(_) => *self,
@@ -45,14 +45,14 @@ impl Clock {
 
     /// Converts a time of this clock to a clock that is `ahead_ms` ahead of the source. An offset of up to [`FOLLOWED_MS`] between
     /// the two clocks is ignored.
-    pub fn by_other(&self, ahead_ms: i64, unix_ms: u64) -> u64 {
-        let (said, is) = (
+    pub fn convert_time(&self, ahead_ms: i64, unix_ms: u64) -> u64 {
+        let (own_ms, other_ms) = (
             self.now_ms(),
-            self.again().now_ms().saturating_add_signed(ahead_ms),
+            self.resampled().now_ms().saturating_add_signed(ahead_ms),
         );
-        match said.abs_diff(is) <= FOLLOWED_MS {
+        match own_ms.abs_diff(other_ms) <= FOLLOWED_MS {
             true => unix_ms,
-            false => unix_ms.saturating_add(is).saturating_sub(said),
+            false => unix_ms.saturating_add(other_ms).saturating_sub(own_ms),
         }
     }
 

@@ -9,7 +9,7 @@ use throng_protocol::fair::Bounds;
 use throng_protocol::rate::Rate;
 use throng_transport::rpc::RPC_IN_FLIGHT_MAX;
 
-use distance::ByDistance;
+use distance::RttTimeout;
 
 /// The deadline of a client request at the edge, including redirects and elections. Afterwards it is refused with `unavailable`
 /// and the client retries; waiting longer would only hide the outage.
@@ -18,7 +18,7 @@ pub(crate) const REQUEST_BUDGET: Duration = Duration::from_millis(1_500);
 /// The timeout of one attempt at one node. A killed node never answers, and a live leader deduplicates the retry. A lost packet is
 /// retransmitted within two round trips and takes a third; the fourth covers jitter and processing. The rest of
 /// [`REQUEST_BUDGET`] suffices to try another node.
-pub(crate) const ATTEMPT: ByDistance = ByDistance {
+pub(crate) const ATTEMPT: RttTimeout = RttTimeout {
     least: Duration::from_millis(900),
     round_trips: 4,
     most: Duration::from_millis(1_200),
@@ -54,7 +54,7 @@ pub(crate) const ELECTION_WAIT: Duration = Duration::from_millis(50);
 
 /// The latency above which a reply is late and its node is probed: a commit on a busy disk, or two round trips if that is longer,
 /// so that jitter alone does not trigger it.
-pub(crate) const LATE: ByDistance = ByDistance {
+pub(crate) const LATE: RttTimeout = RttTimeout {
     least: Duration::from_millis(250),
     round_trips: 2,
     most: Duration::from_secs(1),
@@ -62,10 +62,10 @@ pub(crate) const LATE: ByDistance = ByDistance {
 
 /// The interval of probes to an unresponsive node. Each is a new packet, and so detects a restored link sooner than QUIC's
 /// retransmissions, which back off.
-pub(crate) const PULSE_INTERVAL: Duration = Duration::from_millis(250);
+pub(crate) const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Probes in flight to one node: as many as are sent within the timeout of one.
-pub(crate) const PULSES_MAX: usize = 10;
+pub(crate) const PROBES_MAX: usize = 10;
 
 /// From this probe on, after about a second, a new connection is tried beside the silent one. With a large backlog, QUIC sends no
 /// new packet on the old one.
@@ -90,25 +90,25 @@ pub(crate) const CORE_CLOCK_FIRST: Duration = Duration::from_secs(1);
 pub(crate) const CORE_CLOCK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The interval at which core nodes are polled for the shards that they lead.
-pub(crate) const REACH_INTERVAL: Duration = Duration::from_millis(500);
+pub(crate) const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// That interval while the edge is not ready, so that it serves as soon as it can, and while all nodes are silent. Also the
 /// interval at which the edge checks for received packets.
-pub(crate) const REACH_INTERVAL_DOUBT: Duration = Duration::from_millis(100);
+pub(crate) const LEADER_POLL_INTERVAL_FAST: Duration = Duration::from_millis(100);
 
 /// The timeout of such a poll: enough for a new intercontinental connection and a lost packet.
-pub(crate) const REACH_ANSWER: Duration = Duration::from_millis(2_500);
+pub(crate) const LEADER_POLL_TIMEOUT: Duration = Duration::from_millis(2_500);
 
 /// How long a poll's result is valid: an election with a split vote, plus two polls and an intercontinental reply.
-pub(crate) const REACH_LAST: Duration = Duration::from_secs(3);
+pub(crate) const LEADER_REPORT_TTL: Duration = Duration::from_secs(3);
 
 /// How much longer leaders may be missing before clients are notified, while core nodes answer. An election between nodes 300 ms
 /// apart takes up to 2.9 s, and other edges lack the same leaders.
-pub(crate) const ELECTION_SPARE: Duration = Duration::from_millis(1_500);
+pub(crate) const ELECTION_GRACE: Duration = Duration::from_millis(1_500);
 
 /// How long all core nodes may be silent, plus two round trips, before the edge reports that it cannot reach the core. It tolerates
 /// an interruption of 1.5 s, even between continents: up to 0.5 s may have passed before it, and 0.1 s passes until the next poll.
-pub(crate) const REACH_SILENT: Duration = Duration::from_secs(2);
+pub(crate) const CORE_SILENCE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The time over which a full edge spreads its availability notices, so that clients do not reach other edges all at once. It is
 /// too short for a person to notice.
@@ -166,7 +166,7 @@ pub(crate) const TOKEN_LEEWAY_S: u64 = 5;
 pub(crate) const APP_KEYS_POLL: Duration = Duration::from_millis(500);
 
 /// How long after its last client an app counts as in use, so that a client who returns within the hour finds the keys cached.
-pub(crate) const APP_USED_LAST: Duration = Duration::from_secs(3_600);
+pub(crate) const APP_IDLE_TTL: Duration = Duration::from_secs(3_600);
 
 /// Concurrent requests of one poll: enough for [`APPS_MAX`] apps in one round trip.
 pub(crate) const APP_KEYS_READS_MAX: usize = 64;
@@ -176,7 +176,7 @@ pub(crate) const APP_KEYS_READS_MAX: usize = 64;
 pub(crate) const EARLY_LOOK_UPS_MAX: usize = 64;
 
 /// How long the edge avoids prefetch or revalidation requests after finding the core too old for them. Upgrades take minutes.
-pub(crate) const OLDER_CORE_LAST: Duration = Duration::from_secs(60);
+pub(crate) const OLDER_CORE_TTL: Duration = Duration::from_secs(60);
 
 /// Apps whose keys are cached. Only apps with open sessions may exceed it.
 pub(crate) const APPS_MAX: usize = 1_024;
@@ -199,10 +199,10 @@ pub(crate) const ERASED_NAMES_MAX: usize = 200_000;
 
 /// How long a request waits for management if the edge has a cached grant or quoted channel to fall back on: a few round trips
 /// between regions, but less than a sender notices.
-pub(crate) const SOON: Duration = Duration::from_millis(400);
+pub(crate) const FALLBACK_WAIT: Duration = Duration::from_millis(400);
 
 /// How long cached channel metadata is used without a refresh after one has failed. An outage thus delays one quote per interval.
-pub(crate) const SILENCE_TRUSTED: Duration = Duration::from_secs(5);
+pub(crate) const CHANNEL_REFRESH_RETRY: Duration = Duration::from_secs(5);
 
 /// The capacity of the caches of channel names and of log epochs.
 pub(crate) const CHANNEL_NAMES_MAX: usize = 50_000;
@@ -240,23 +240,23 @@ pub(crate) const PAGE_FILL_QUEUE: Bounds = Bounds {
 
 /// The batching interval of revalidations per shard. A batch costs the core one quorum round whatever its size, and readers do not
 /// notice the delay.
-pub(crate) const PAGE_QUESTIONS_APART: Duration = Duration::from_millis(10);
+pub(crate) const REVALIDATION_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Revalidation batches in flight per shard: enough to serve a burst of readers within a few intercontinental round trips.
-pub(crate) const PAGE_QUESTIONS_AT_ONCE: usize = 32;
+pub(crate) const REVALIDATIONS_IN_FLIGHT_MAX: usize = 32;
 
 /// Readers waiting for revalidation per shard: one per client of a full edge. Each takes 200 bytes, or 1 KiB if its query is unique.
 pub(crate) const PAGE_READERS_WAITING_MAX: usize = 100_000;
 
 /// The queue of those readers. Capacity and reserve are as many as the concurrent requests can carry.
 pub(crate) const PAGE_READERS_QUEUE: Bounds = Bounds {
-    capacity: (PAGE_QUESTIONS_AT_ONCE - 1) * PAGE_READERS_MAX,
+    capacity: (REVALIDATIONS_IN_FLIGHT_MAX - 1) * PAGE_READERS_MAX,
     reserve: PAGE_READERS_MAX,
     backlog: PAGE_READERS_WAITING_MAX,
 };
 
 /// The capacity of the history cache's tables of blocks, such as the recently requested ones. A second reader makes a page worth caching.
-pub(crate) const PAGES_NOTED_MAX: usize = 100_000;
+pub(crate) const PAGE_BLOCKS_TRACKED_MAX: usize = 100_000;
 
 /// Channels whose last known head is cached.
 pub(crate) const PAGE_ENDS_MAX: usize = 50_000;
@@ -268,16 +268,16 @@ pub(crate) const PAGE_CORE_READ: Duration = Duration::from_millis(500);
 pub(crate) const PAGE_ROUNDS_MAX: usize = 3;
 
 /// The longest wait of a cache fill in its queue. Beyond it, a direct read on a core node is faster.
-pub(crate) const PAGE_TURN: Duration = Duration::from_millis(500);
+pub(crate) const PAGE_FILL_WAIT_MAX: Duration = Duration::from_millis(500);
 
 /// How long a block that changes too fast bypasses the cache.
-pub(crate) const PAGE_RESTLESS_LAST: Duration = Duration::from_secs(1);
+pub(crate) const PAGE_VOLATILE_TTL: Duration = Duration::from_secs(1);
 
 /// Earlier changes that are evicted with an edited or removed message, since they also contain its content.
 pub(crate) const CHAINED_CHANGES_MAX: usize = 64;
 
 /// The timeout of a disk cache read. It leaves time to read from a core node before the reader's deadline.
-pub(crate) const PAGE_DISK_ANSWER: Duration = Duration::from_millis(500);
+pub(crate) const PAGE_DISK_READ_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The timeout for opening the disk cache. The edge serves no clients until then.
 pub(crate) const PAGE_DISK_OPENING: Duration = Duration::from_secs(20);
@@ -303,7 +303,7 @@ pub(crate) const FRAMES_RATE: Rate = Rate {
 };
 
 /// A session's pings, pongs, errors and unknown frames. A well-behaved client sends one in 25 s; the burst allows for manual tests.
-pub(crate) const ATTENTION_RATE: Rate = Rate {
+pub(crate) const CONTROL_FRAMES_RATE: Rate = Rate {
     per_second: 20,
     burst: 200,
 };
@@ -342,7 +342,7 @@ pub(crate) const ONLINE_PER_FRAME_MAX: usize = 1_000;
 
 /// The idle timeout of a presence lane, after which its node is presumed dead. It tolerates two late heartbeats. On a distant link,
 /// a heartbeat that is lost twice arrives five round trips late.
-pub(crate) const PRESENCE_SILENCE: ByDistance = ByDistance {
+pub(crate) const PRESENCE_SILENCE: RttTimeout = RttTimeout {
     least: PRESENCE_BEAT.saturating_mul(3),
     round_trips: 8,
     most: PRESENCE_BEAT.saturating_mul(6),
@@ -395,7 +395,7 @@ pub(crate) const PAGE_RETRY: Duration = Duration::from_millis(200);
 
 /// The timeout for opening a feed, after which another node is tried. Connecting takes two round trips and the feed a third, and a
 /// lost first packet is retransmitted after a second.
-pub(crate) const FOLLOW_TIMEOUT: ByDistance = ByDistance {
+pub(crate) const FOLLOW_TIMEOUT: RttTimeout = RttTimeout {
     least: Duration::from_secs(2),
     round_trips: 8,
     most: Duration::from_secs(4),
@@ -434,7 +434,7 @@ pub(crate) const HEAD_READS_MAX: usize = 16;
 pub(crate) const FEED_QUEUE_MAX: usize = 1_024;
 
 /// The grace period for a connection's last frames to arrive before it is closed.
-pub(crate) const FAREWELL: Duration = Duration::from_millis(500);
+pub(crate) const CLOSE_GRACE: Duration = Duration::from_millis(500);
 
 /// Priority of the bulk stream; live lanes have 0 and the control stream 1.
 pub(crate) const BULK_PRIORITY: i32 = -1;

@@ -31,7 +31,7 @@ use tokio_util::task::TaskTracker;
 use crate::cache::history::PageStore;
 use crate::clock::{Clock, TimeSource};
 use crate::config::GatewayConfig;
-use crate::limits::FAREWELL;
+use crate::limits::CLOSE_GRACE;
 use crate::metrics::Metrics;
 use crate::session::DrainNotice;
 use crate::settings::GatewaySettings;
@@ -325,15 +325,15 @@ impl Gateway {
             let left = if all_left { 0 } else { self.clients.len() };
             if left > 0 {
                 // Sessions close themselves at the deadline, and notify their clients.
-                let _ = timeout(FAREWELL * 2, self.clients.wait()).await;
+                let _ = timeout(CLOSE_GRACE * 2, self.clients.wait()).await;
             }
             self.workers
                 .close(u32::from(Code::Draining.number()), "the edge has stopped");
-            let _ = timeout(FAREWELL, self.workers.wait_idle()).await;
+            let _ = timeout(CLOSE_GRACE, self.workers.wait_idle()).await;
             // Close the cluster connections explicitly, or core nodes would count this edge as connected for seconds.
             self.stop.cancel();
             self.process.endpoint.close(0, "the edge has stopped");
-            let _ = timeout(FAREWELL, self.process.endpoint.wait_idle()).await;
+            let _ = timeout(CLOSE_GRACE, self.process.endpoint.wait_idle()).await;
             if let Some(store) = &self.process.store {
                 store.close().await;
             }

@@ -42,13 +42,13 @@ use crate::cache::Caches;
 use crate::cache::directory::{Directory, Granted, KnownChannel};
 use crate::cache::history::HistoryCache;
 use crate::clock::Clock;
-use crate::limits::{ATTEMPT_AHEAD_MS, ELECTION_WAIT, SOON};
+use crate::limits::{ATTEMPT_AHEAD_MS, ELECTION_WAIT, FALLBACK_WAIT};
 use crate::live::channels::Channel;
 use crate::live::member::Member;
 use crate::live::{Live, page};
 use crate::metrics::Metrics;
 use crate::refused::Refused;
-use crate::upstream::{Deadline, PageAsk, Upstream};
+use crate::upstream::{Deadline, PageQuery, Upstream};
 use read_batches::Reads;
 
 /// The dependencies of the handlers, shared by all sessions.
@@ -125,20 +125,20 @@ impl Requests {
         let taken = now_ms.saturating_sub(IDEMPOTENCY_WINDOW_MS)..=now_ms.saturating_add(ATTEMPT_AHEAD_MS);
         match taken.contains(&unix_ms) {
             true => unix_ms,
-            false => self.by_core(unix_ms),
+            false => self.to_core_clock(unix_ms),
         }
     }
 
     /// The current time on the core's clock.
     fn core_now_ms(&self) -> u64 {
         let ahead_ms = self.context.upstream.core_ahead_ms();
-        self.clock.again().now_ms().saturating_add_signed(ahead_ms)
+        self.clock.resampled().now_ms().saturating_add_signed(ahead_ms)
     }
 
     /// Converts a time from the client's clock to the core's.
-    fn by_core(&self, unix_ms: u64) -> u64 {
+    fn to_core_clock(&self, unix_ms: u64) -> u64 {
         self.clock
-            .by_other(self.context.upstream.core_ahead_ms(), unix_ms)
+            .convert_time(self.context.upstream.core_ahead_ms(), unix_ms)
     }
 
     /// Calls a channel's shard with the user's grant. Renews an outdated grant and retries.
@@ -243,12 +243,12 @@ impl Requests {
     async fn page(
         &self,
         info: &ChannelInfo,
-        ask: PageAsk,
+        ask: PageQuery,
         granted: &mut Granted,
         by: Deadline,
     ) -> Result<Page, Refused> {
         loop {
-            let ask = PageAsk {
+            let ask = PageQuery {
                 grant: Some(granted.grant.clone()),
                 ..ask.clone()
             };
@@ -264,8 +264,8 @@ impl Requests {
     }
 
     /// Checks the user's access at the channel's shard. Returns the version up to which the shard knew the group's fences.
-    async fn let_in(&self, info: &ChannelInfo, granted: &mut Granted, by: Deadline) -> Result<u64, Refused> {
-        let page = self.page(info, PageAsk::newest(), granted, by).await?;
+    async fn check_access(&self, info: &ChannelInfo, granted: &mut Granted, by: Deadline) -> Result<u64, Refused> {
+        let page = self.page(info, PageQuery::newest(), granted, by).await?;
         Ok(page.fenced)
     }
 
@@ -305,7 +305,7 @@ impl Requests {
         let (who, directory) = (&self.member.who, &self.context.directory);
         if refused.may_be_exempt() && !granted.fresh && !directory.is_down(&who.app, group) {
             let permissions = |granted: &Granted| granted.grant.read().ok().map(|claims| claims.permissions);
-            if let Ok(fresh) = directory.fresh_grant(who, group, by.at_most(SOON)).await
+            if let Ok(fresh) = directory.fresh_grant(who, group, by.at_most(FALLBACK_WAIT)).await
                 && permissions(&fresh) != permissions(granted)
             {
                 *granted = fresh;
@@ -315,10 +315,10 @@ impl Requests {
         if !refused.is_of_grant() || granted.fresh || planted!("old_grant_is_final") {
             return Err(refused);
         }
-        let judged = granted.rights.version;
+        let refused_version = granted.rights.version;
         self.renew(granted, group, by).await?;
         // The same grant would be refused again. But a coalesced renewal, which is not fresh, may predate this request.
-        let same = granted.fresh && granted.rights.version == judged && refused.code != Code::NotMember;
+        let same = granted.fresh && granted.rights.version == refused_version && refused.code != Code::NotMember;
         if same { Err(refused) } else { Ok(()) }
     }
 

@@ -43,13 +43,13 @@ use crate::config::CoreAddress;
 use crate::limits::{ATTEMPT, ELECTION_WAIT, FENCE_BUDGET, FENCE_WORK, LANE_WAIT_MAX, LATE, REQUEST_BUDGET};
 use crate::metrics::Metrics;
 use crate::refused::Refused;
-use crate::upstream::addresses::{Places, Source};
+use crate::upstream::addresses::{Addresses, Source};
 use crate::upstream::identity::Binding;
 use crate::upstream::leaders::Leaders;
 use crate::upstream::outages::Outages;
-use crate::upstream::probes::Pulses;
+use crate::upstream::probes::Probes;
 use crate::upstream::queues::{LaneQueues, cost_of};
-use crate::upstream::readiness::Reach;
+use crate::upstream::readiness::Readiness;
 
 pub(crate) use crate::upstream::identity::Choice;
 
@@ -116,14 +116,14 @@ impl Deadline {
 pub(crate) struct Upstream {
     pool: ClusterPool,
     binding: Binding,
-    places: Places,
+    places: Addresses,
     map: watch::Sender<Option<Arc<ClusterMap>>>,
     /// Notified when the map may be stale.
-    doubt: Notify,
+    map_stale: Notify,
     leaders: Leaders,
-    pulses: Pulses,
+    probes: Probes,
     queues: LaneQueues,
-    reach: Reach,
+    reach: Readiness,
     outages: Outages,
     /// The cluster version; 0 until a core node has reported it.
     level: AtomicU16,
@@ -135,7 +135,7 @@ pub(crate) struct Upstream {
 
 /// Which page of a channel's log is read, and on whose behalf.
 #[derive(Debug, Clone)]
-pub(crate) struct PageAsk {
+pub(crate) struct PageQuery {
     pub anchor: Anchor,
     pub direction: Direction,
     pub limit: u32,
@@ -143,7 +143,7 @@ pub(crate) struct PageAsk {
     pub grant: Option<Grant>,
 }
 
-impl PageAsk {
+impl PageQuery {
     /// Entries after a position, on the edge's own behalf.
     pub fn behind(seq: Seq, limit: u32) -> Self {
         Self {
@@ -166,7 +166,7 @@ impl PageAsk {
 }
 
 /// Why an attempt at one node returned no reply.
-enum Miss {
+enum AttemptError {
     /// The node refused the request, or the queue for its lane shed it.
     Refused(Refusal),
     /// The request was not sent, because the node runs an older release.
@@ -180,7 +180,7 @@ enum Miss {
     },
 }
 
-impl Miss {
+impl AttemptError {
     fn silent(text: impl Into<String>, sent: bool) -> Self {
         Self::Silent {
             text: text.into(),
@@ -194,13 +194,13 @@ impl Upstream {
         Self {
             pool,
             binding: Binding::default(),
-            places: Places::new(seeds),
+            places: Addresses::new(seeds),
             map: watch::Sender::new(None),
-            doubt: Notify::new(),
+            map_stale: Notify::new(),
             leaders: Leaders::default(),
-            pulses: Pulses::default(),
+            probes: Probes::default(),
             queues: LaneQueues::default(),
-            reach: Reach::default(),
+            reach: Readiness::default(),
             outages: Outages::default(),
             level: AtomicU16::new(0),
             grant_lifetime_s: AtomicU32::new(GRANT_LIFETIME_DEFAULT_S),
@@ -247,7 +247,7 @@ impl Upstream {
     }
 
     /// Reads a page of a channel's log from the core, bypassing the history cache.
-    pub async fn page(&self, info: &ChannelInfo, ask: PageAsk, by: Deadline) -> Result<Page, Refused> {
+    pub async fn page(&self, info: &ChannelInfo, ask: PageQuery, by: Deadline) -> Result<Page, Refused> {
         let request = ChannelRequest::Page {
             anchor: ask.anchor,
             direction: ask.direction,
@@ -283,7 +283,7 @@ impl Upstream {
         let connected = self.pool.connection(PeerId::Core(node), addr).await;
         self.check_bound()?;
         connected.map_err(|error| {
-            self.look_elsewhere(node, Some(addr), source);
+            self.try_other_address(node, Some(addr), source);
             error.to_string()
         })
     }
@@ -315,19 +315,19 @@ impl Upstream {
                     self.learn(shard, node);
                     return Ok(reply);
                 }
-                Err(Miss::Refused(refusal)) => refusal,
-                Err(Miss::Older) => {
+                Err(AttemptError::Refused(refusal)) => refusal,
+                Err(AttemptError::Older) => {
                     older += 1;
                     if older >= nodes.len() {
                         return Err(Refused::older());
                     }
                     continue;
                 }
-                Err(Miss::Silent { text, sent }) => {
+                Err(AttemptError::Silent { text, sent }) => {
                     self.metrics.upstream_failures.inc();
                     (last, open) = (text.into(), open || sent);
                     if tries >= nodes.len() {
-                        self.doubt(by).await;
+                        self.refresh_map_and_pause(by).await;
                     }
                     // A concurrent call may have found the new leader.
                     named = shard.and_then(|shard| self.leader(shard));
@@ -342,7 +342,7 @@ impl Upstream {
                     // Followers keep naming a dead leader until they detect the failure.
                     named = leader.filter(|leader| *leader != node && !self.is_silent(*leader));
                     if named.is_none() || tries > nodes.len() {
-                        self.doubt(by).await;
+                        self.refresh_map_and_pause(by).await;
                     }
                     // During a move, the map's voters may not know a leader that is none of them.
                     named = named.or_else(|| self.leader(shard?).filter(|leader| !nodes.contains(leader)));
@@ -402,8 +402,8 @@ impl Upstream {
     }
 
     /// Triggers a refresh of the map, and pauses briefly for an election.
-    async fn doubt(&self, by: Deadline) {
-        self.doubt.notify_one();
+    async fn refresh_map_and_pause(&self, by: Deadline) {
+        self.map_stale.notify_one();
         by.wait(jittered(ELECTION_WAIT)).await;
     }
 
@@ -415,26 +415,26 @@ impl Upstream {
         node: NodeId,
         request: &Request,
         by: Deadline,
-    ) -> Result<Reply, Miss> {
+    ) -> Result<Reply, AttemptError> {
         let queue = self.queues.of(node);
         let wait_max = by.remaining().min(LANE_WAIT_MAX);
         let turn = queue.enter(cost_of(request), wait_max, || request.spec().flow());
         let _turn = turn
             .await
-            .map_err(|reason| Miss::Refused(self.lane_refusal(shard, node, reason)))?;
+            .map_err(|reason| AttemptError::Refused(self.lane_refusal(shard, node, reason)))?;
         let (asked, round_trip) = (Instant::now(), self.round_trip(node));
         let until = by.at().min(asked + by.work + ATTEMPT.of(round_trip));
         let result = self.ask_within(node, request, until, LATE.of(round_trip)).await;
         // A timeout that a short deadline caused is no evidence about the node.
         let cut_short = by.passed() && asked.elapsed() < LATE.of(round_trip) * 2;
-        if matches!(result, Err(Miss::Silent { .. })) && !cut_short {
+        if matches!(result, Err(AttemptError::Silent { .. })) && !cut_short {
             self.missed(shard, node, asked);
         }
         result
     }
 
     /// Calls one node once, bypassing the lane's queue.
-    async fn ask(&self, node: NodeId, request: &Request, until: Instant) -> Result<Reply, Miss> {
+    async fn ask(&self, node: NodeId, request: &Request, until: Instant) -> Result<Reply, AttemptError> {
         let late = LATE.of(self.round_trip(node));
         self.ask_within(node, request, until, late).await
     }
@@ -447,30 +447,30 @@ impl Upstream {
         request: &Request,
         until: Instant,
         late: Duration,
-    ) -> Result<Reply, Miss> {
+    ) -> Result<Reply, AttemptError> {
         let (sent, tried) = (AtomicBool::new(false), OnceLock::new());
         let mut asked = pin!(async {
             let addr = self.address(node).await;
-            let (addr, source) = addr.map_err(|text| Miss::silent(text, false))?;
+            let (addr, source) = addr.map_err(|text| AttemptError::silent(text, false))?;
             let _ = tried.set((addr, source));
             let client = self.pool.rpc(PeerId::Core(node), addr, REQUEST_LANE).await;
             let client = client.map_err(|error| {
                 if matches!(error, PoolError::Connect(_)) {
-                    self.look_elsewhere(node, Some(addr), source);
+                    self.try_other_address(node, Some(addr), source);
                 }
-                Miss::silent(error.to_string(), false)
+                AttemptError::silent(error.to_string(), false)
             })?;
-            self.check_bound().map_err(|text| Miss::silent(text, false))?;
+            self.check_bound().map_err(|text| AttemptError::silent(text, false))?;
             let version = client.version();
-            let payload = request.encode(version).map_err(|_| Miss::Older)?;
+            let payload = request.encode(version).map_err(|_| AttemptError::Older)?;
             sent.store(true, Ordering::Relaxed);
             let answer = client.call_until_dropped(payload).await;
-            let answer = answer.map_err(|error| Miss::silent(format!("core node {node}: {error}"), true))?;
-            self.heard(node);
+            let answer = answer.map_err(|error| AttemptError::silent(format!("core node {node}: {error}"), true))?;
+            self.record_reply(node);
             match cluster::decode_answer(&answer, version) {
                 Ok(Ok(reply)) => Ok(reply),
-                Ok(Err(refusal)) => Err(Miss::Refused(refusal)),
-                Err(error) => Err(Miss::silent(format!("core node {node}: {error}"), true)),
+                Ok(Err(refusal)) => Err(AttemptError::Refused(refusal)),
+                Err(error) => Err(AttemptError::silent(format!("core node {node}: {error}"), true)),
             }
         });
         // Arm one timer at a time: most replies arrive before the first fires.
@@ -483,16 +483,16 @@ impl Upstream {
         answered.unwrap_or_else(|_| {
             let sent = sent.load(Ordering::Relaxed);
             if let Some((addr, source)) = tried.get().filter(|_| !sent) {
-                self.look_elsewhere(node, Some(*addr), *source);
+                self.try_other_address(node, Some(*addr), *source);
             }
             let text = format!("core node {node} did not answer in time");
-            Err(Miss::silent(text, sent))
+            Err(AttemptError::silent(text, sent))
         })
     }
 
     /// Tries a node's address from the other source, if it is unreachable at `addr`. This may outlast an attempt, so it runs in the
     /// background, and calls use the old address meanwhile.
-    fn look_elsewhere(&self, node: NodeId, addr: Option<SocketAddr>, source: Source) {
+    fn try_other_address(&self, node: NodeId, addr: Option<SocketAddr>, source: Source) {
         let trial = self
             .places
             .begin_trial(node, source, self.current_map().as_deref());
@@ -517,13 +517,13 @@ impl Upstream {
     async fn address(&self, node: NodeId) -> Result<(SocketAddr, Source), String> {
         let Some((address, source)) = self.places.of(node, self.current_map().as_deref()) else {
             // A redirect has named a node that is newer than the map.
-            self.doubt.notify_one();
+            self.map_stale.notify_one();
             return Err(format!("the address of core node {node} is not known"));
         };
         let resolved = self.pool.look_up(&address).await;
         let resolved = resolved.map_err(|error| format!("{address} cannot be resolved: {error}"));
         if resolved.is_err() {
-            self.look_elsewhere(node, None, source);
+            self.try_other_address(node, None, source);
         }
         Ok((resolved?, source))
     }

@@ -176,34 +176,34 @@ where
     V: Clone + Send + Sync + 'static,
 {
     /// Starts the request for `key`, or joins the one in flight. `None` if its task died.
-    pub async fn ask<F>(&self, key: K, question: impl FnOnce() -> F) -> Option<V>
+    pub async fn ask<F>(&self, key: K, request: impl FnOnce() -> F) -> Option<V>
     where
         F: Future<Output = V> + Send + 'static,
     {
-        self.join(key, question).await.map(|(answer, _)| answer)
+        self.join(key, request).await.map(|(answer, _)| answer)
     }
 
     /// Like [`Self::ask`], but repeats the request if this call joined one in flight and its result is `outdated`. Also returns
     /// whether the result is from a request that certainly started after this call.
-    pub async fn ask_anew<F>(
+    pub async fn call_fresh<F>(
         &self,
         key: K,
-        question: impl Fn() -> F,
+        request: impl Fn() -> F,
         outdated: impl FnOnce(&V) -> bool,
     ) -> Option<(V, bool)>
     where
         F: Future<Output = V> + Send + 'static,
     {
-        match self.join(key.clone(), &question).await? {
+        match self.join(key.clone(), &request).await? {
             // Any request in flight now started after this call.
-            (answer, false) if outdated(&answer) => Some((self.join(key, question).await?.0, true)),
+            (answer, false) if outdated(&answer) => Some((self.join(key, request).await?.0, true)),
             answered => Some(answered),
         }
     }
 
     /// Starts or joins a request, and also returns whether this call started it. The request runs in its own task, so that
     /// cancelling one caller does not cancel it for the others.
-    async fn join<F>(&self, key: K, question: impl FnOnce() -> F) -> Option<(V, bool)>
+    async fn join<F>(&self, key: K, request: impl FnOnce() -> F) -> Option<(V, bool)>
     where
         F: Future<Output = V> + Send + 'static,
     {
@@ -215,11 +215,11 @@ where
                     let (answer, answered) = oneshot::channel();
                     let flight = answered.shared();
                     flights.insert(key.clone(), flight.clone());
-                    let landing = Landing {
+                    let landing = FlightGuard {
                         flights: Arc::clone(&self.flights),
                         key,
                     };
-                    let asking = question();
+                    let asking = request();
                     tokio::spawn(async move {
                         let value = asking.await;
                         drop(landing);
@@ -235,12 +235,12 @@ where
 }
 
 /// Removes an in-flight request on drop, even if its task panics.
-struct Landing<K: Hash + Eq, V> {
+struct FlightGuard<K: Hash + Eq, V> {
     flights: Arc<Mutex<HashMap<K, Flight<V>>>>,
     key: K,
 }
 
-impl<K: Hash + Eq, V> Drop for Landing<K, V> {
+impl<K: Hash + Eq, V> Drop for FlightGuard<K, V> {
     fn drop(&mut self) {
         self.flights.lock().remove(&self.key);
     }
@@ -284,7 +284,7 @@ mod tests {
     fn counting() -> (Arc<Notify>, impl Fn() -> BoxFuture<'static, usize>) {
         let (asked, answer) = (Arc::new(AtomicUsize::new(0)), Arc::new(Notify::new()));
         let may_come = Arc::clone(&answer);
-        let question = move || {
+        let request = move || {
             let count = asked.fetch_add(1, Ordering::SeqCst) + 1;
             let may_come = Arc::clone(&may_come);
             let answered = async move {
@@ -294,29 +294,29 @@ mod tests {
             };
             answered.boxed()
         };
-        (answer, question)
+        (answer, request)
     }
 
     #[tokio::test]
     async fn concurrent_callers_with_the_same_key_share_one_request() {
         let coalesce = Coalesce::<u8, usize>::default();
-        let (answer, question) = counting();
-        let both = async { tokio::join!(coalesce.ask(1, &question), coalesce.ask(1, &question)) };
+        let (answer, request) = counting();
+        let both = async { tokio::join!(coalesce.ask(1, &request), coalesce.ask(1, &request)) };
         answer.notify_one();
         assert_eq!(both.await, (Some(1), Some(1)));
-        assert_eq!(coalesce.ask(1, &question).await, Some(2), "a result is not cached");
+        assert_eq!(coalesce.ask(1, &request).await, Some(2), "a result is not cached");
     }
 
     #[tokio::test]
     async fn a_joined_request_is_repeated_if_its_result_is_outdated() {
         let coalesce = Coalesce::<u8, usize>::default();
-        let (answer, question) = counting();
+        let (answer, request) = counting();
         let first = |count: &usize| *count == 1;
         let all = async {
             tokio::join!(
-                coalesce.ask_anew(1, &question, first),
-                coalesce.ask_anew(1, &question, first),
-                coalesce.ask_anew(1, &question, |_| false),
+                coalesce.call_fresh(1, &request, first),
+                coalesce.call_fresh(1, &request, first),
+                coalesce.call_fresh(1, &request, |_| false),
             )
         };
         answer.notify_one();

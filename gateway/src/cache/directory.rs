@@ -20,7 +20,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::{Cache, Coalesce};
 use crate::limits::{
-    CACHED_MIN, CACHED_PER_CONNECTION, CHANNEL_NAMES_MAX, EARLY_LOOK_UPS_MAX, SILENCE_TRUSTED, SOON,
+    CACHED_MIN, CACHED_PER_CONNECTION, CHANNEL_NAMES_MAX, EARLY_LOOK_UPS_MAX, CHANNEL_REFRESH_RETRY, FALLBACK_WAIT,
     USER_READS_MAX,
 };
 use crate::refused::Refused;
@@ -205,7 +205,7 @@ impl Directory {
         };
         let asked = self
             .asked_versions
-            .ask_anew((app.clone(), group.clone()), question, |_| true);
+            .call_fresh((app.clone(), group.clone()), question, |_| true);
         within(by, asked).await?.0
     }
 
@@ -271,7 +271,7 @@ impl Directory {
         outdated: impl FnOnce(&Answered<KnownChannel>) -> bool,
         by: Deadline,
     ) -> Answered<KnownChannel> {
-        let asked = self.asked_channels.ask_anew(
+        let asked = self.asked_channels.call_fresh(
             key.clone(),
             || channel(Arc::clone(&self.upstream), key.clone()),
             outdated,
@@ -285,7 +285,7 @@ impl Directory {
     }
 
     /// Refreshes a channel from management, to detect that it has become private or that its name was reused. Falls back to the
-    /// cached entry if management does not answer within [`SOON`]. Other requests use that entry meanwhile.
+    /// cached entry if management does not answer within [`FALLBACK_WAIT`]. Other requests use that entry meanwhile.
     pub async fn channel_now(
         &self,
         app: &AppId,
@@ -299,13 +299,13 @@ impl Directory {
         };
         if held
             .unanswered
-            .is_some_and(|since| since.elapsed() < SILENCE_TRUSTED)
+            .is_some_and(|since| since.elapsed() < CHANNEL_REFRESH_RETRY)
         {
             return Ok(held);
         }
-        match self.ask_channel(key.clone(), |_| true, by.at_most(SOON)).await {
+        match self.ask_channel(key.clone(), |_| true, by.at_most(FALLBACK_WAIT)).await {
             Err(refused) if refused.code.class() == Class::Retryable => {
-                // Skip further refreshes for `SILENCE_TRUSTED`.
+                // Skip further refreshes for `CHANNEL_REFRESH_RETRY`.
                 let unanswered = Some(Instant::now());
                 self.channels.update(&key, |known| known.unanswered = unanswered);
                 Ok(held)

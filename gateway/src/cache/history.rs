@@ -29,13 +29,13 @@ pub use store::PageStore;
 
 use super::{Cache, Coalesce};
 use crate::limits::{
-    CATCH_UP_QUEUE, CATCH_UP_WAIT_MAX, CHAINED_CHANGES_MAX, OLDER_CORE_LAST, PAGE_CORE_READ, PAGE_ENDS_MAX,
-    PAGE_FILL_QUEUE, PAGE_RESTLESS_LAST, PAGE_ROUNDS_MAX, PAGE_TURN, PAGES_NOTED_MAX,
+    CATCH_UP_QUEUE, CATCH_UP_WAIT_MAX, CHAINED_CHANGES_MAX, OLDER_CORE_TTL, PAGE_CORE_READ, PAGE_ENDS_MAX,
+    PAGE_FILL_QUEUE, PAGE_VOLATILE_TTL, PAGE_ROUNDS_MAX, PAGE_FILL_WAIT_MAX, PAGE_BLOCKS_TRACKED_MAX,
 };
 use crate::metrics::Metrics;
 use crate::refused::Refused;
-use crate::upstream::{Deadline, PageAsk, Upstream};
-use revalidation::{Asked, Revalidator};
+use crate::upstream::{Deadline, PageQuery, Upstream};
+use revalidation::{Query, Revalidator};
 
 /// Serves pages of logs, from the cache where possible.
 #[derive(Debug)]
@@ -47,13 +47,13 @@ pub(crate) struct HistoryCache {
     /// Cache fills in flight.
     reading: Coalesce<Unit, Result<Arc<Kept>, Refused>>,
     /// Recently requested blocks. The second request of a block caches it.
-    lately: Cache<(ChannelNumber, Block), ()>,
+    recently_read: Cache<(ChannelNumber, Block), ()>,
     /// Blocks that changed too fast to be cached, and when that was detected.
-    restless: Cache<(ChannelNumber, Block), Instant>,
+    volatile: Cache<(ChannelNumber, Block), Instant>,
     /// The epoch and head of each log, as of its last read.
     ends: Cache<ChannelNumber, (Epoch, Seq)>,
     /// The `seq` of the last edit, recall or deletion that a feed has delivered for a message in each block.
-    taken_back: Cache<(ChannelNumber, Epoch, Block), Seq>,
+    last_replaced: Cache<(ChannelNumber, Epoch, Block), Seq>,
     /// Bounds the concurrent reads from core nodes for catch-up.
     catch_up: FairGate,
     /// Bounds the concurrent cache fills.
@@ -69,16 +69,16 @@ enum Found {
     /// The unit is too large to cache; try a smaller one.
     TooLarge,
     /// Revalidate again, including these blocks.
-    Ask(Vec<Block>),
+    Revalidate(Vec<Block>),
     /// The entry could not be read.
     Nothing,
 }
 
 /// The result of assembling a page from cache entries.
-enum Made {
+enum Assembled {
     Page(Page),
     /// Revalidate again, including these blocks.
-    Ask(Vec<Block>),
+    Revalidate(Vec<Block>),
     Nothing,
 }
 
@@ -89,10 +89,10 @@ impl HistoryCache {
             upstream,
             store,
             reading: Coalesce::default(),
-            lately: Cache::new(PAGES_NOTED_MAX),
-            restless: Cache::new(PAGES_NOTED_MAX),
+            recently_read: Cache::new(PAGE_BLOCKS_TRACKED_MAX),
+            volatile: Cache::new(PAGE_BLOCKS_TRACKED_MAX),
             ends: Cache::new(PAGE_ENDS_MAX),
-            taken_back: Cache::new(PAGES_NOTED_MAX),
+            last_replaced: Cache::new(PAGE_BLOCKS_TRACKED_MAX),
             catch_up: FairGate::new(CATCH_UP_QUEUE),
             reads: FairGate::new(PAGE_FILL_QUEUE),
             older_core: Mutex::default(),
@@ -104,7 +104,7 @@ impl HistoryCache {
     pub async fn page(
         self: &Arc<Self>,
         info: &ChannelInfo,
-        ask: PageAsk,
+        ask: PageQuery,
         reader: Option<UserNumber>,
         by: Deadline,
     ) -> Result<Page, Refused> {
@@ -112,9 +112,9 @@ impl HistoryCache {
         let is_history = ask.limit > 1;
         if is_history
             && let Some(store) = &self.store
-            && self.is_asked_for_often(store, info.number, &ask)
+            && self.should_cache(store, info.number, &ask)
         {
-            match self.from_kept(store, info, &ask, reader, by).await {
+            match self.read_cached(store, info, &ask, reader, by).await {
                 Ok(Some(page)) => {
                     self.metrics.pages.served(&page);
                     return Ok(page);
@@ -143,24 +143,24 @@ impl HistoryCache {
     }
 
     /// The admission policy: whether a page is cached already, or its block was requested recently.
-    fn is_asked_for_often(&self, store: &PageStore, channel: ChannelNumber, ask: &PageAsk) -> bool {
+    fn should_cache(&self, store: &PageStore, channel: ChannelNumber, ask: &PageQuery) -> bool {
         // Reads by timestamp are not cached: two readers rarely use the same one.
         let Some(place) = place_of(channel, ask) else {
             return false;
         };
         let was_lately = |at: Instant, within| at.elapsed() < within;
         let older_core = *self.older_core.lock();
-        if older_core.is_some_and(|at| was_lately(at, OLDER_CORE_LAST))
-            || (self.restless.get(&place)).is_some_and(|at| was_lately(at, PAGE_RESTLESS_LAST))
+        if older_core.is_some_and(|at| was_lately(at, OLDER_CORE_TTL))
+            || (self.volatile.get(&place)).is_some_and(|at| was_lately(at, PAGE_VOLATILE_TTL))
         {
             return false;
         }
         let near = self.near(channel, ask);
-        near.is_some_and(|[first, _]| store.has(&first)) || !self.lately.note(place)
+        near.is_some_and(|[first, _]| store.has(&first)) || !self.recently_read.note(place)
     }
 
     /// The units with the two ends of a page, the one at the anchor first. Estimated from the log's last known head.
-    fn near(&self, channel: ChannelNumber, ask: &PageAsk) -> Option<[Unit; 2]> {
+    fn near(&self, channel: ChannelNumber, ask: &PageQuery) -> Option<[Unit; 2]> {
         let (epoch, head) = self.ends.get(&channel)?;
         let Anchor::Seq(Seq(anchor)) = ask.anchor else {
             return None;
@@ -178,15 +178,15 @@ impl HistoryCache {
 
     /// Serves a page from the cache, filling it on a miss. `None` if a core node must read the page instead: the log changes too
     /// fast, or the entries are too large or too slow to fetch.
-    async fn from_kept(
+    async fn read_cached(
         self: &Arc<Self>,
         store: &PageStore,
         info: &ChannelInfo,
-        ask: &PageAsk,
+        ask: &PageQuery,
         reader: Option<UserNumber>,
         by: Deadline,
     ) -> Result<Option<Page>, Refused> {
-        let mut asked = Asked {
+        let mut asked = Query {
             channel: info.number,
             anchor: ask.anchor,
             direction: ask.direction,
@@ -194,7 +194,7 @@ impl HistoryCache {
             beside: Vec::new(),
         };
         for unit in self.near(info.number, ask).into_iter().flatten() {
-            asked.add(store.at_hand(&unit).iter().flat_map(|kept| kept.depends_on()));
+            asked.add(store.get_in_memory(&unit).iter().flat_map(|kept| kept.depends_on()));
         }
         let until = by.at() - PAGE_CORE_READ;
         for round in 0..PAGE_ROUNDS_MAX {
@@ -204,28 +204,28 @@ impl HistoryCache {
             let grant = ask.grant.as_ref();
             let place = self.revalidator.place(info, &asked, grant, by).await?;
             self.ends.insert(info.number, (place.epoch, place.head));
-            let page = self.make(store, info, ask.direction, &place, reader, round > 0);
+            let page = self.assemble(store, info, ask.direction, &place, reader, round > 0);
             match timeout_at(until, page).await {
-                Ok(Made::Page(page)) => return Ok(Some(page)),
-                Ok(Made::Ask(beside)) => {
+                Ok(Assembled::Page(page)) => return Ok(Some(page)),
+                Ok(Assembled::Revalidate(beside)) => {
                     asked.add(beside);
                     for end in [place.from, Seq(place.to.0.saturating_sub(1))] {
                         let unit = Unit::of_block(info.number, place.epoch, end);
-                        asked.add(store.look(&unit).await.iter().flat_map(|kept| kept.depends_on()));
+                        asked.add(store.load(&unit).await.iter().flat_map(|kept| kept.depends_on()));
                     }
                 }
                 // Fills in flight continue, and their results are cached.
-                Ok(Made::Nothing) | Err(_) => return Ok(None),
+                Ok(Assembled::Nothing) | Err(_) => return Ok(None),
             }
         }
         if let Some(place) = place_of(info.number, ask) {
-            self.restless.insert(place, Instant::now());
+            self.volatile.insert(place, Instant::now());
         }
         Ok(None)
     }
 
     /// Assembles a page for a revalidated range.
-    async fn make(
+    async fn assemble(
         self: &Arc<Self>,
         store: &PageStore,
         info: &ChannelInfo,
@@ -233,7 +233,7 @@ impl HistoryCache {
         place: &Arc<PagePlace>,
         reader: Option<UserNumber>,
         asked_again: bool,
-    ) -> Made {
+    ) -> Assembled {
         let mut cut = Cut::new(place, direction, reader);
         while let Some(seq) = cut.next() {
             let whole = Unit::of_block(info.number, place.epoch, seq);
@@ -244,12 +244,12 @@ impl HistoryCache {
             }
             match found {
                 Found::Kept(kept) if cut.take(kept.entries()) => {}
-                Found::Kept(_) => return Made::Ask(Vec::new()),
-                Found::Ask(beside) => return Made::Ask(beside),
-                Found::TooLarge | Found::Nothing => return Made::Nothing,
+                Found::Kept(_) => return Assembled::Revalidate(Vec::new()),
+                Found::Revalidate(beside) => return Assembled::Revalidate(beside),
+                Found::TooLarge | Found::Nothing => return Assembled::Nothing,
             }
         }
-        Made::Page(cut.page())
+        Assembled::Page(cut.page())
     }
 
     /// Finds or fetches the cache entry of `unit` that is valid for the revalidated `place`.
@@ -262,12 +262,12 @@ impl HistoryCache {
         asked_again: bool,
     ) -> Found {
         let mut shorter = None;
-        if let Some(kept) = store.look(&unit).await {
+        if let Some(kept) = store.load(&unit).await {
             match kept.worth(unit, place) {
                 Worth::Holds => return Found::Kept(kept),
                 Worth::TooLarge => return Found::TooLarge,
-                Worth::Ask(beside) => return Found::Ask(beside),
-                Worth::Later if !asked_again => return Found::Ask(Vec::new()),
+                Worth::Ask(beside) => return Found::Revalidate(beside),
+                Worth::Later if !asked_again => return Found::Revalidate(Vec::new()),
                 Worth::Later | Worth::Changed => store.remove(&unit),
                 Worth::Short => shorter = Some(kept),
             }
@@ -282,17 +282,17 @@ impl HistoryCache {
             let worth = read.as_ref().map(|kept| kept.worth(unit, place));
             matches!(worth, Ok(Worth::Changed | Worth::Short))
         };
-        let read = self.reading.ask_anew(unit, read, is_outdated).await;
+        let read = self.reading.call_fresh(unit, read, is_outdated).await;
         match read.map(|(read, _)| read) {
             Some(Ok(kept)) => match kept.worth(unit, place) {
                 Worth::Holds => Found::Kept(kept),
                 Worth::TooLarge => Found::TooLarge,
-                Worth::Ask(beside) => Found::Ask(beside),
+                Worth::Ask(beside) => Found::Revalidate(beside),
                 // The log has changed since the revalidation.
-                Worth::Later | Worth::Changed | Worth::Short => Found::Ask(Vec::new()),
+                Worth::Later | Worth::Changed | Worth::Short => Found::Revalidate(Vec::new()),
             },
             // The log was rebuilt meanwhile.
-            Some(Err(refused)) if refused.code == Code::TargetUnknown => Found::Ask(Vec::new()),
+            Some(Err(refused)) if refused.code == Code::TargetUnknown => Found::Revalidate(Vec::new()),
             Some(Err(_)) | None => Found::Nothing,
         }
     }
@@ -306,7 +306,7 @@ impl HistoryCache {
         place: &PagePlace,
     ) -> Result<Arc<Kept>, Refused> {
         // After a long wait, a direct read on a core node is faster.
-        let turn = self.reads.enter(1, PAGE_TURN, || flow_of(info)).await;
+        let turn = self.reads.enter(1, PAGE_FILL_WAIT_MAX, || flow_of(info)).await;
         let _turn = turn.map_err(|reason| self.metrics.shed("cache_fill", reason))?;
         if let Some(shorter) = shorter {
             let rest = self.stretch(info, unit.epoch, shorter.rest(unit)).await?;
@@ -366,7 +366,7 @@ impl HistoryCache {
             let key = |block| (unit.channel, unit.epoch, block);
             let mut blocks = kept.blocks().iter();
             if blocks.any(|was| {
-                self.taken_back
+                self.last_replaced
                     .get(&key(was.block))
                     .is_some_and(|at| at > was.version)
             }) {
@@ -390,7 +390,7 @@ impl HistoryCache {
         };
         for entry in entries.iter().filter(takes) {
             let block = (channel, epoch, Block::of(entry.target));
-            self.taken_back.insert(block, entry.seq);
+            self.last_replaced.insert(block, entry.seq);
             let (pages, target, before) = (Arc::clone(self), entry.target, entry.version);
             tokio::spawn(async move { pages.forget(channel, epoch, target, before).await });
         }
@@ -405,7 +405,7 @@ impl HistoryCache {
             }
             let mut before = Seq(0);
             for unit in Unit::all_with(channel, epoch, change) {
-                if let Some(kept) = store.look(&unit).await {
+                if let Some(kept) = store.load(&unit).await {
                     before = before.max(kept.entry(change).map_or(Seq(0), |entry| entry.version));
                     store.remove(&unit);
                 }
@@ -426,7 +426,7 @@ fn flow_of(info: &ChannelInfo) -> Option<Flow> {
 }
 
 /// The block of a page's anchor, under which its requests are tracked; `None` for a timestamp anchor.
-fn place_of(channel: ChannelNumber, ask: &PageAsk) -> Option<(ChannelNumber, Block)> {
+fn place_of(channel: ChannelNumber, ask: &PageQuery) -> Option<(ChannelNumber, Block)> {
     match ask.anchor {
         Anchor::Seq(seq) => Some((channel, Block::of(seq))),
         Anchor::Ts(_) => None,

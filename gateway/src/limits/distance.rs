@@ -7,7 +7,7 @@ const FAR: Duration = Duration::from_millis(250);
 
 /// A timeout of some round trips, clamped to a range.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct ByDistance {
+pub(crate) struct RttTimeout {
     /// The lower bound, which covers processing and the pauses of busy machines.
     pub least: Duration,
     pub round_trips: u32,
@@ -15,7 +15,7 @@ pub(crate) struct ByDistance {
     pub most: Duration,
 }
 
-impl ByDistance {
+impl RttTimeout {
     /// The timeout for a node with this round-trip time, if one was measured.
     pub fn of(self, round_trip: Option<Duration>) -> Duration {
         let travel = round_trip.unwrap_or(FAR).saturating_mul(self.round_trips);

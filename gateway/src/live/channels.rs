@@ -128,18 +128,18 @@ impl Channels {
         let (mut bytes, mut subscribers, mut unacked) = (0, 0, 0);
         let mut busy = Vec::new();
         for channel in &channels {
-            let figures = channel.figures();
-            if figures.rate > 0 && figures.subscribers > 0 {
+            let stats = channel.stats();
+            if stats.rate > 0 && stats.subscribers > 0 {
                 busy.push(BusyChannel {
                     info: channel.info(),
-                    rate: figures.rate,
-                    subscribers: figures.subscribers,
-                    mode: figures.mode,
+                    rate: stats.rate,
+                    subscribers: stats.subscribers,
+                    mode: stats.mode,
                 });
             }
-            bytes += figures.ring_bytes;
-            subscribers += figures.subscribers;
-            unacked = unacked.max(figures.lag.unacked_max);
+            bytes += stats.ring_bytes;
+            subscribers += stats.subscribers;
+            unacked = unacked.max(stats.lag.unacked_max);
         }
         busy.sort_unstable_by_key(|channel| Reverse(u64::from(channel.rate) * channel.subscribers as u64));
         busy.truncate(BUSIEST_CHANNELS_MAX);

@@ -172,7 +172,7 @@ impl Member {
     }
 
     /// Registers the session with presence, so that it receives the events addressed to its user until it is dropped.
-    pub fn appear(self: &Arc<Self>) {
+    pub fn enter_presence(self: &Arc<Self>) {
         self.live.presence.enter(self);
     }
 

@@ -74,9 +74,9 @@ impl Presence {
     }
 
     /// Sends the read position that a session reports to the user's devices, before it is stored.
-    pub fn has_read(&self, who: &Identity, session: SessionId, told: DeviceRead) {
+    pub fn has_read(&self, who: &Identity, session: SessionId, device_read: DeviceRead) {
         if let Some(online) = self.of_user(who) {
-            online.has_read(told, session);
+            online.has_read(device_read, session);
         }
     }
 

@@ -17,7 +17,7 @@ use crate::session::{self, Context, Worker};
 
 /// The context of a worker's accept loops.
 #[derive(Debug, Clone)]
-pub(super) struct Place {
+pub(super) struct Acceptor {
     pub current: Current,
     pub worker: Arc<Worker>,
     pub endpoint: Arc<ServerEndpoint>,
@@ -25,7 +25,7 @@ pub(super) struct Place {
 }
 
 /// Accepts QUIC clients until the endpoint is closed.
-pub(super) async fn run(place: Place) {
+pub(super) async fn run(place: Acceptor) {
     while let Some(handshake) = place.endpoint.accept().await {
         let context = Arc::clone(&place.current.get().sessions);
         let within = context.settings.borrow().handshake_timeout();
@@ -76,7 +76,7 @@ fn count_failure(context: &Context, from: SocketAddr, error: &HandshakeError) {
 }
 
 /// Accepts WebSocket clients until dropped.
-pub(super) async fn run_web_socket(place: Place, port: Arc<WebSocketPort>) {
+pub(super) async fn run_web_socket(place: Acceptor, port: Arc<WebSocketPort>) {
     let listener = match port.listen() {
         Ok(listener) => listener,
         Err(error) => return tracing::error!(%error, "this worker cannot accept WebSocket connections"),
@@ -97,7 +97,7 @@ pub(super) async fn run_web_socket(place: Place, port: Arc<WebSocketPort>) {
 }
 
 /// Answers a health check, or starts the task of a client.
-async fn screen(place: Place, handshake: WebSocketHandshake) {
+async fn screen(place: Acceptor, handshake: WebSocketHandshake) {
     let state = place.current.get();
     let within = state.process.settings.borrow().handshake_timeout();
     let is_ready = || monitoring::missing(&state).is_none();
@@ -111,7 +111,7 @@ async fn screen(place: Place, handshake: WebSocketHandshake) {
     }
 }
 
-async fn open_web_socket(place: Place, upgrade: WebSocketUpgrade, within: Duration) -> Option<Client> {
+async fn open_web_socket(place: Acceptor, upgrade: WebSocketUpgrade, within: Duration) -> Option<Client> {
     let from = upgrade.remote_address();
     let link = timeout(within, upgrade.finish(place.endpoint.origins())).await;
     let link = link.unwrap_or(Err(HandshakeError::Timeout(within)));

@@ -65,7 +65,7 @@ pub(super) fn missing(state: &State) -> Option<String> {
     let expired = || {
         expired(
             &state.process.certificates.lifetimes(),
-            state.process.clock.again().now_ms() / 1_000,
+            state.process.clock.resampled().now_ms() / 1_000,
         )
     };
     let explained = |missing| match state.upstream.conflict() {

@@ -51,9 +51,9 @@ pub(super) fn start_for_state(
         spawn(stop, async move { task(&state).await }.boxed());
     };
     start(|s| s.upstream.keep_map().boxed());
-    start(|s| s.upstream.keep_pulse().boxed());
+    start(|s| s.upstream.run_probes().boxed());
     start(|s| s.upstream.keep_time(s.process.clock).boxed());
-    start(|s| s.upstream.keep_reach().boxed());
+    start(|s| s.upstream.poll_readiness().boxed());
     start(|s| grants::keep(&s.upstream, &s.live).boxed());
     let availability = availability::keep(Arc::clone(state), workers, edges);
     spawn(stop, availability.boxed());

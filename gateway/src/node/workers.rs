@@ -26,7 +26,7 @@ use tokio_util::task::TaskTracker;
 use super::error::GatewayError;
 use super::listener;
 use super::state::Current;
-use crate::limits::FAREWELL;
+use crate::limits::CLOSE_GRACE;
 use crate::session::Worker;
 
 /// The dependencies that all workers share.
@@ -51,7 +51,7 @@ impl Serving {
         let delivering = Arc::clone(&worker);
         let stop = self.stop.clone();
         tokio::spawn(stop.run_until_cancelled_owned(async move { delivering.rounds.run().await }));
-        let place = listener::Place {
+        let place = listener::Acceptor {
             current: self.current,
             worker,
             endpoint,
@@ -184,14 +184,14 @@ fn start(
     worker: Arc<Worker>,
     serving: Serving,
 ) -> Result<Arc<ServerEndpoint>, GatewayError> {
-    let (tell, told) = mpsc::channel();
+    let (started_tx, started_rx) = mpsc::channel();
     let name = format!("throng-worker-{}", number.0);
     std::thread::Builder::new()
         .name(name)
-        .spawn(move || run(part, worker, serving, &tell))
+        .spawn(move || run(part, worker, serving, &started_tx))
         .map_err(|error| GatewayError::Worker(error.to_string()))?;
     let ended = |_| GatewayError::Worker("it exited during startup".to_owned());
-    told.recv().map_err(ended)?
+    started_rx.recv().map_err(ended)?
 }
 
 /// The main function of a worker's thread.
@@ -199,22 +199,22 @@ fn run(
     part: PortWorker,
     worker: Arc<Worker>,
     serving: Serving,
-    tell: &mpsc::Sender<Result<Arc<ServerEndpoint>, GatewayError>>,
+    started_tx: &mpsc::Sender<Result<Arc<ServerEndpoint>, GatewayError>>,
 ) {
     let runtime = match Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
-        Err(error) => return drop(tell.send(Err(GatewayError::Worker(error.to_string())))),
+        Err(error) => return drop(started_tx.send(Err(GatewayError::Worker(error.to_string())))),
     };
     runtime.block_on(async {
         let endpoint = match part.listen() {
             Ok(endpoint) => Arc::new(endpoint),
-            Err(error) => return drop(tell.send(Err(error.into()))),
+            Err(error) => return drop(started_tx.send(Err(error.into()))),
         };
-        if tell.send(Ok(Arc::clone(&endpoint))).is_err() {
+        if started_tx.send(Ok(Arc::clone(&endpoint))).is_err() {
             return;
         }
         serving.serve(worker, Arc::clone(&endpoint)).await;
         // Give the close frames time to reach the clients.
-        let _ = timeout(FAREWELL, endpoint.wait_idle()).await;
+        let _ = timeout(CLOSE_GRACE, endpoint.wait_idle()).await;
     });
 }

@@ -88,7 +88,7 @@ impl Requests {
             };
             match list {
                 Ok(list) => return Ok(Message::from(list).into()),
-                Err(refused) => self.after(refused, by).await?,
+                Err(refused) => self.retry_if_stale(refused, by).await?,
             }
             self.readmit_list(&read, by).await?;
         }

@@ -25,8 +25,8 @@ impl Requests {
         let (directory, by) = (&self.context.directory, Deadline::start());
         // A failed prefetch does not fail the request, which management authorizes itself.
         let granted = async { Ok::<_, Refused>(directory.grant(who, &read.group, by).await) };
-        let told = self.call_group(&read.group, &request, by);
-        let (reply, _) = tokio::try_join!(told, granted)?;
+        let listing = self.call_group(&read.group, &request, by);
+        let (reply, _) = tokio::try_join!(listing, granted)?;
         match reply {
             Reply::MemberChannels {
                 channels,

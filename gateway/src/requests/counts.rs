@@ -102,7 +102,7 @@ impl Requests {
     }
 
     /// Waits briefly and returns `Ok` if the request should be retried, because a fence made its grant stale.
-    pub(super) async fn after(&self, refused: Refused, by: Deadline) -> Result<(), Refused> {
+    pub(super) async fn retry_if_stale(&self, refused: Refused, by: Deadline) -> Result<(), Refused> {
         if !refused.stale {
             return Err(refused);
         }

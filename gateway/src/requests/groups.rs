@@ -54,7 +54,7 @@ impl Requests {
         let joined = self.group_command(id, &group, &request).await;
         // A cached grant may belong to an earlier membership.
         let Identity { app, number, .. } = &self.member.who;
-        self.context.directory.doubt_grant(app, &group, *number);
+        self.context.directory.mark_grant_for_renewal(app, &group, *number);
         joined
     }
 
@@ -73,7 +73,7 @@ impl Requests {
         let (app, directory) = (&self.member.who.app, &self.context.directory);
         match result {
             Ok(_) => directory.forget_grant(app, group, user),
-            Err(_) => directory.doubt_grant(app, group, user),
+            Err(_) => directory.mark_grant_for_renewal(app, group, user),
         }
     }
 
@@ -119,7 +119,7 @@ impl Requests {
             number,
             until_ms: match until_ms {
                 0 => 0,
-                _ => self.by_core(until_ms),
+                _ => self.to_core_clock(until_ms),
             },
             by: Some(who.number),
         }
@@ -183,7 +183,7 @@ impl Requests {
             permissions: named.map(|(name, _)| (*name).to_owned()).collect(),
             roles: claims.roles.into_iter().map(|role| role.name).collect(),
             muted_until_ms: if is_muted {
-                self.by_client(claims.muted_until)
+                self.to_client_clock(claims.muted_until)
             } else {
                 0
             },
@@ -192,11 +192,11 @@ impl Requests {
     }
 
     /// Converts a time from the core's clock to the client's.
-    fn by_client(&self, unix_ms: u64) -> u64 {
-        let by_core = self.by_core(unix_ms);
-        match by_core >= unix_ms {
-            true => unix_ms.saturating_sub(by_core - unix_ms),
-            false => unix_ms.saturating_add(unix_ms - by_core),
+    fn to_client_clock(&self, unix_ms: u64) -> u64 {
+        let core_ms = self.to_core_clock(unix_ms);
+        match core_ms >= unix_ms {
+            true => unix_ms.saturating_sub(core_ms - unix_ms),
+            false => unix_ms.saturating_add(unix_ms - core_ms),
         }
     }
 }

@@ -8,7 +8,7 @@ use throng_protocol::message::{Hidden, Hide, Message, ReadHidden};
 use super::{Answer, Requests, carry_out, done};
 use crate::cache::directory::Granted;
 use crate::refused::Refused;
-use crate::upstream::{Deadline, PageAsk};
+use crate::upstream::{Deadline, PageQuery};
 
 carry_out! {
     Hide by hide,
@@ -19,7 +19,7 @@ impl Requests {
     pub(super) async fn hide(&self, hide: Hide) -> Result<Answer, Refused> {
         let by = Deadline::start();
         let (mut granted, info) = self.readable(&hide.group, &hide.channel, by).await?;
-        let end = self.page(&info, PageAsk::newest(), &mut granted, by).await?;
+        let end = self.page(&info, PageQuery::newest(), &mut granted, by).await?;
         let Page { epoch, head, .. } = end;
         if hide.epoch != epoch || hide.seqs.last().is_none_or(|last| *last > head) {
             let text = format!("the log ends at {head} of epoch {epoch}, and has no such messages");
@@ -59,7 +59,7 @@ impl Requests {
         let likely = self.context.directory.epoch(channel);
         let early = request(granted.grant.clone(), likely);
         let early = async { Ok::<_, Refused>(self.ask_own_shard(&early, by).await) };
-        let end = self.page(&info, PageAsk::newest(), &mut granted, by);
+        let end = self.page(&info, PageQuery::newest(), &mut granted, by);
         let (Page { epoch, .. }, early) = tokio::try_join!(end, early)?;
         let early = Some(early).filter(|_| epoch == likely);
         let request = |grant| request(grant, epoch);

@@ -7,7 +7,7 @@ use throng_protocol::message::{History, Sync};
 
 use super::{Answer, Requests, carry_out};
 use crate::refused::Refused;
-use crate::upstream::{Deadline, PageAsk};
+use crate::upstream::{Deadline, PageQuery};
 
 carry_out! {
     Sync by sync,
@@ -51,7 +51,7 @@ impl Requests {
         let by = Deadline::start();
         let (mut granted, info) = self.readable(group, channel, by).await?;
         let limit = if limit == 0 { PAGE_ENTRIES_DEFAULT } else { limit };
-        let ask = PageAsk {
+        let ask = PageQuery {
             anchor,
             direction,
             limit,

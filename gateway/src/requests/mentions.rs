@@ -44,7 +44,7 @@ impl Requests {
         } = cursor.merge(answers.try_collect().await?, limit);
         // A new deadline: unresponsive shards may have used up the first.
         let by = Deadline::start();
-        let mentions = self.open_ones(mentions, &read.group, by).await?;
+        let mentions = self.accessible_mentions(mentions, &read.group, by).await?;
         Ok(Message::from(Mentioned {
             request: read.request,
             mentions,
@@ -56,7 +56,7 @@ impl Requests {
     }
 
     /// Keeps the mentions in channels that still exist and are accessible. Inboxes know neither, so management is queried.
-    async fn open_ones(
+    async fn accessible_mentions(
         &self,
         mut mentions: Vec<Mention>,
         group: &GroupId,

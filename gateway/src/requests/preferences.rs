@@ -8,7 +8,7 @@ use throng_protocol::message::{KeepChannel, KeptDraft, MarkAllRead, Message, Rea
 use super::channel_list::InboxPosition;
 use super::{Answer, Requests, carry_out, done};
 use crate::refused::Refused;
-use crate::upstream::{Deadline, PageAsk};
+use crate::upstream::{Deadline, PageQuery};
 
 carry_out! {
     KeepChannel by keep_channel,
@@ -23,17 +23,17 @@ impl Requests {
         let mut change = keep.change;
         match &mut change {
             KeepChange::Hide(up_to) if up_to.seq > Seq(0) => {
-                self.is_place(&info, *up_to, &mut granted, by).await?;
+                self.check_position(&info, *up_to, &mut granted, by).await?;
             }
             // Seq 0 is the end of an empty log, and unhides any other.
             KeepChange::Hide(up_to) => {
-                let end = self.page(&info, PageAsk::newest(), &mut granted, by).await?;
+                let end = self.page(&info, PageQuery::newest(), &mut granted, by).await?;
                 if (end.epoch, end.head) != (up_to.epoch, up_to.seq) {
                     *up_to = Position::default();
                 }
             }
             // The user must have access to the channel.
-            _ => drop(self.let_in(&info, &mut granted, by).await?),
+            _ => drop(self.check_access(&info, &mut granted, by).await?),
         }
         let request = UserRequest::Keep {
             grant: granted.grant,
@@ -50,7 +50,7 @@ impl Requests {
     pub(super) async fn read_draft(&self, read: ReadDraft) -> Result<Answer, Refused> {
         let by = Deadline::start();
         let (mut granted, info) = self.readable(&read.group, &read.channel, by).await?;
-        self.let_in(&info, &mut granted, by).await?;
+        self.check_access(&info, &mut granted, by).await?;
         let request = UserRequest::Draft {
             grant: granted.grant,
             channel: info.number,

@@ -43,7 +43,7 @@ impl Queue {
     fn push(&mut self, read: UserRead, answer: oneshot::Sender<Result<ReadUpTo, Refused>>) -> bool {
         let of_place = self.waiting.entry((read.user.clone(), read.channel)).or_default();
         match of_place.last_mut() {
-            Some((last, answers)) if are_one(last, &read) => {
+            Some((last, answers)) if can_merge(last, &read) => {
                 last.read.position = last.read.position.max(read.read.position);
                 answers.push(answer);
             }
@@ -77,7 +77,7 @@ impl Queue {
 }
 
 /// Whether two reports can be merged into one with the higher position.
-fn are_one(one: &UserRead, later: &UserRead) -> bool {
+fn can_merge(one: &UserRead, later: &UserRead) -> bool {
     !one.back && !later.back && one.read.generation == later.read.generation
 }
 

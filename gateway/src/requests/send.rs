@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::{Answer, Requests, carry_out};
 use crate::cache::directory::{Granted, KnownChannel};
-use crate::limits::SOON;
+use crate::limits::FALLBACK_WAIT;
 use crate::refused::Refused;
 use crate::upstream::Deadline;
 
@@ -143,14 +143,14 @@ impl Requests {
             return Ok(info);
         }
         // A sender without access must not learn that the quoted channel exists.
-        let soon = by.at_most(SOON);
+        let soon = by.at_most(FALLBACK_WAIT);
         match directory
             .accessible(who, &send.group, vec![channel.clone()], soon)
             .await
         {
             Ok(mut found) => found.pop().map(Arc::new).ok_or_else(Refused::channel_unknown),
             Err(refused) if refused.code.class() == Class::Retryable => {
-                self.let_in(&info, granted, by).await?;
+                self.check_access(&info, granted, by).await?;
                 Ok(info)
             }
             Err(refused) => Err(refused),

@@ -21,7 +21,7 @@ use crate::limits::ELECTION_WAIT;
 use crate::live::channels::{Channel, Opening, SubscribeFailure};
 use crate::live::member::Reserved;
 use crate::refused::Refused;
-use crate::upstream::{Deadline, PageAsk};
+use crate::upstream::{Deadline, PageQuery};
 
 /// The position of a timestamp in a log.
 #[derive(Debug, Clone, Copy)]
@@ -101,7 +101,7 @@ impl Requests {
         if private {
             // Open the feed while the shard checks the user's access.
             self.context.live.channels.follow(&info);
-            judged = Some(self.let_in(&info, &mut granted, by).await?);
+            judged = Some(self.check_access(&info, &mut granted, by).await?);
         }
         loop {
             let channel = self.context.live.channels.follow(&info);
@@ -113,7 +113,7 @@ impl Requests {
             }
             // Check access before any other channel-specific error, which would reveal that the channel exists.
             if channel.is_private() && judged.is_none() {
-                judged = Some(self.let_in(&info, &mut granted, by).await?);
+                judged = Some(self.check_access(&info, &mut granted, by).await?);
             }
             refresh_policy(&channel, &place, options, by).await;
             match self.member.reserve(&channel) {
@@ -197,8 +197,8 @@ impl Requests {
         match error {
             SubscribeError::Stale => self.renew(granted, &channel.info().group, by).await,
             SubscribeError::NotTold => {
-                channel.look();
-                match channel.told(granted.rights.fenced, by.at()).await {
+                channel.poll_head();
+                match channel.wait_for_fences(granted.rights.fenced, by.at()).await {
                     true => Ok(()),
                     false => Err(Refused::unavailable(
                         "the channel's feed lags behind a change of rights",
@@ -220,7 +220,7 @@ impl Requests {
         granted: &mut Granted,
         by: Deadline,
     ) -> Result<Position, Refused> {
-        let ask = PageAsk::behind(place.position.seq, 1);
+        let ask = PageQuery::behind(place.position.seq, 1);
         let page = self.page(channel.info(), ask, granted, by).await?;
         Ok(Position {
             epoch: page.epoch,
@@ -244,7 +244,7 @@ impl Requests {
                 ahead: false,
             });
         }
-        let ask = PageAsk {
+        let ask = PageQuery {
             anchor: Anchor::Ts(Ts(ts.0.saturating_add(1))),
             direction: Direction::Before,
             limit: 1,

@@ -18,7 +18,7 @@ use crate::cache::directory::Granted;
 use crate::limits::ELECTION_WAIT;
 use crate::live::lists::{Cause, Outage};
 use crate::refused::Refused;
-use crate::upstream::{Deadline, PageAsk};
+use crate::upstream::{Deadline, PageQuery};
 
 carry_out! {
     MarkRead by mark_read,
@@ -30,7 +30,7 @@ impl Requests {
     pub(super) async fn mark_read(&self, mark: MarkRead) -> Result<Answer, Refused> {
         let by = Deadline::start();
         let (mut granted, info) = self.readable(&mark.group, &mark.channel, by).await?;
-        self.is_place(&info, mark.read.position, &mut granted, by).await?;
+        self.check_position(&info, mark.read.position, &mut granted, by).await?;
         let who = &self.member.who;
         if mark.back && !self.context.directory.is_down(&who.app, &mark.group) {
             Box::pin(self.refuse_history_mark(&mark, by)).await?;
@@ -51,7 +51,7 @@ impl Requests {
         };
         if !mark.back {
             // Best effort: the user's other devices are notified again once the position is stored.
-            let told = DeviceRead {
+            let device_read = DeviceRead {
                 user: who.number,
                 group: mark.group.clone(),
                 channel: mark.channel.clone(),
@@ -60,7 +60,7 @@ impl Requests {
             self.context
                 .live
                 .presence
-                .has_read(who, self.member.seat.session, told);
+                .has_read(who, self.member.seat.session, device_read);
         }
         let stored = self.context.reads.report(shard.id, read, by).await;
         let watch = &self.member.watch;
@@ -104,14 +104,14 @@ impl Requests {
     }
 
     /// Refuses a position that is beyond the log's head, or in another epoch.
-    pub(super) async fn is_place(
+    pub(super) async fn check_position(
         &self,
         info: &ChannelInfo,
         position: Position,
         granted: &mut Granted,
         by: Deadline,
     ) -> Result<(), Refused> {
-        let end = self.page(info, PageAsk::newest(), granted, by).await?;
+        let end = self.page(info, PageQuery::newest(), granted, by).await?;
         if position.epoch == end.epoch && position.seq <= end.head {
             return Ok(());
         }
@@ -130,7 +130,7 @@ impl Requests {
                 // Retry: by then an inaccessible or deleted channel is no longer listed, and a new channel's log exists.
                 Ok(None) if !by.passed() => by.wait(ELECTION_WAIT).await,
                 Ok(None) => return Err(Refused::unavailable("a channel of the group is being created")),
-                Err(refused) => self.after(refused, by).await?,
+                Err(refused) => self.retry_if_stale(refused, by).await?,
             }
         }
     }
@@ -142,7 +142,7 @@ impl Requests {
         let reads = self.reads(&groups, by).await?;
         let counts = self.counts(group_asks(&groups, &reads, None), by).await?;
         let places = open_channels(&groups);
-        let told = |(number, place): (usize, &ChannelPlace)| match counts.channels.get(&place.number) {
+        let to_row = |(number, place): (usize, &ChannelPlace)| match counts.channels.get(&place.number) {
             Some(Counted::Unread(unread)) => Some(UnreadChannel {
                 channel: place.channel.clone(),
                 number: place.number,
@@ -155,7 +155,7 @@ impl Requests {
             }),
             _ => None,
         };
-        let channels: Option<Vec<UnreadChannel>> = places.enumerate().map(told).collect();
+        let channels: Option<Vec<UnreadChannel>> = places.enumerate().map(to_row).collect();
         let request = read.request;
         Ok(channels.map(|channels| Unread {
             request,
@@ -188,7 +188,7 @@ impl Requests {
         loop {
             match self.totals(&read, by).await {
                 Ok(totals) => return Ok(Message::from(totals).into()),
-                Err(refused) => self.after(refused, by).await?,
+                Err(refused) => self.retry_if_stale(refused, by).await?,
             }
         }
     }

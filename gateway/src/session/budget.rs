@@ -9,18 +9,18 @@ use throng_protocol::rate::Bucket;
 use throng_protocol::session::server::ServerRequest;
 
 use crate::limits::{
-    ATTENTION_RATE, FEW_USERS, FRAMES_RATE, GROUP_SIGNALS_RATE, INBOX_READ_PLACES, PLACES_RATE,
+    CONTROL_FRAMES_RATE, FEW_USERS, FRAMES_RATE, GROUP_SIGNALS_RATE, INBOX_READ_PLACES, PLACES_RATE,
     SETTING_WRITES_RATE, SIGNALS_RATE, TYPING_RATE,
 };
 
 /// Frame types that carry no request: ping, pong, error.
-const ATTENTION: [u8; 3] = [20, 21, 23];
+const CONTROL_FRAMES: [u8; 3] = [20, 21, 23];
 
 /// A session's token buckets. `frame` and `request` return the milliseconds for which to stop reading.
 #[derive(Debug, Default)]
 pub(super) struct Budget {
     frames: Bucket,
-    attention: Bucket,
+    control_frames: Bucket,
     places: Bucket,
     /// Allocated on first use.
     writes: Option<Box<WriteBuckets>>,
@@ -39,10 +39,10 @@ impl Budget {
     pub fn frame(&mut self, now_ms: u64, kind: u8) -> u64 {
         let wait = self.frames.owe(FRAMES_RATE, now_ms, 1);
         let known = throng_protocol::message::Message::kind_name(kind).is_some();
-        if known && !ATTENTION.contains(&kind) {
+        if known && !CONTROL_FRAMES.contains(&kind) {
             return wait;
         }
-        wait.max(self.attention.owe(ATTENTION_RATE, now_ms, 1))
+        wait.max(self.control_frames.owe(CONTROL_FRAMES_RATE, now_ms, 1))
     }
 
     /// Charges a request: subscriptions and reads of members, presence, profiles, notification settings and devices share one rate, and
@@ -137,9 +137,9 @@ mod tests {
     #[test]
     fn pings_and_subscription_requests_have_separate_rates() {
         let mut budget = Budget::default();
-        let pings = (0..ATTENTION_RATE.burst).map(|_| budget.frame(0, 20)).max();
+        let pings = (0..CONTROL_FRAMES_RATE.burst).map(|_| budget.frame(0, 20)).max();
         assert_eq!(pings, Some(0));
-        assert_eq!(budget.frame(0, 20), 1_000 / u64::from(ATTENTION_RATE.per_second));
+        assert_eq!(budget.frame(0, 20), 1_000 / u64::from(CONTROL_FRAMES_RATE.per_second));
         assert!(budget.frame(0, 100) > 0, "an unknown type is charged like a ping");
         assert_eq!(budget.frame(0, 10), 0, "sends go on");
         let channel = ChannelNumber(1);

@@ -33,8 +33,8 @@ use super::{Context, Worker};
 use crate::cache::auth::{KeyWatch, check_served};
 use crate::cache::directory::Opens;
 use crate::clock::Clock;
-use crate::limits::{CONTROL_PRIORITY, FAREWELL, TURN_STEPS_MAX};
-use crate::live::lists::{Revocation, Told, Watch};
+use crate::limits::{CONTROL_PRIORITY, CLOSE_GRACE, TURN_STEPS_MAX};
+use crate::live::lists::{Revocation, Notification, Watch};
 use crate::live::member::Member;
 use crate::refused::Refused;
 use crate::requests::{Answer, Requests};
@@ -46,7 +46,7 @@ pub(crate) async fn accept(
     link: Arc<dyn Link>,
 ) -> Option<Box<Connection>> {
     // Timeouts run from the handshake, so they also cover the wait for the control stream.
-    let clock = context.clock.again();
+    let clock = context.clock.resampled();
     let opened_ms = clock.now_ms();
     let opening = link.accept_bi();
     let (send, recv) = match timeout(Duration::from_millis(AUTHENTICATE_TIMEOUT_MS), opening).await {
@@ -67,9 +67,9 @@ pub(crate) async fn accept(
         budget: Budget::default(),
         pause: None,
         drain: context.drain.subscribe(),
-        tell_drain: None,
+        drain_notice_at: None,
         service: context.service.subscribe(),
-        tell_service: None,
+        service_notice_at: None,
         link,
         reader: FrameReader::new(recv),
         writer,
@@ -78,7 +78,7 @@ pub(crate) async fn accept(
         key: None,
         unwritten: Vec::new(),
         attaching: Attaching::default(),
-        appears: false,
+        enters_presence: false,
         worker,
         clock,
         context,
@@ -114,10 +114,10 @@ pub(crate) struct Connection {
     pause: Option<Instant>,
     drain: watch::Receiver<Option<DrainNotice>>,
     /// When to send the drain notice.
-    tell_drain: Option<Instant>,
+    drain_notice_at: Option<Instant>,
     service: watch::Receiver<Service>,
     /// When to send the availability notice.
-    tell_service: Option<Instant>,
+    service_notice_at: Option<Instant>,
     /// Allocated only while a request is in flight.
     work: Option<Box<Work>>,
     /// Set once the session is open.
@@ -129,7 +129,7 @@ pub(crate) struct Connection {
     /// Channels whose deliveries start after the next flush.
     attaching: Attaching,
     /// Register with presence after the next flush, so that no event precedes the `Welcome`.
-    appears: bool,
+    enters_presence: bool,
     worker: Arc<Worker>,
 }
 
@@ -154,7 +154,7 @@ impl Connection {
             End::Finished => self.link.close(CLOSE_NORMAL, ""),
             End::Close { code, reason } => {
                 self.context.metrics.refused(code);
-                Box::pin(self.farewell()).await;
+                Box::pin(self.flush_before_close()).await;
                 close(&*self.link, code, &reason);
             }
         }
@@ -169,8 +169,8 @@ impl Connection {
         let wake = [
             due,
             self.pause,
-            self.tell_service,
-            self.tell_drain,
+            self.service_notice_at,
+            self.drain_notice_at,
             self.attaching.retry_at(),
         ]
         .into_iter()
@@ -184,18 +184,18 @@ impl Connection {
             outcome = next_outcome(&mut self.work) => self.outcomes(outcome),
             () = at(wake) => self.wake(),
             news = inbox_news(self.requests.as_ref()) => self.inbox_changed(news),
-            told = news(watch) => match told {
-                Told::Ask(channels) => self.session.rows_changed(ListChanged { channels }),
-                Told::News(frames) => self.session.list_news(frames),
-                Told::Profiles => self.profiles_changed(),
-                Told::Revoked(revocation) => self.session.close(Code::TokenInvalid, revocation.text()),
+            notification = next_notification(watch) => match notification {
+                Notification::ListChanged(channels) => self.session.rows_changed(ListChanged { channels }),
+                Notification::News(frames) => self.session.list_news(frames),
+                Notification::Profiles => self.profiles_changed(),
+                Notification::Revoked(revocation) => self.session.close(Code::TokenInvalid, revocation.text()),
             },
             Ok(()) = self.drain.changed() => self.draining(),
             // Add jitter, or all clients would react or reconnect at once.
             Ok(()) = self.service.changed() => {
                 let sessions = self.context.metrics.sessions.get();
                 let spread = spread_over(sessions).mul_f64(rand::random());
-                self.tell_service = Some(Instant::now() + spread);
+                self.service_notice_at = Some(Instant::now() + spread);
             }
             _ = self.link.closed() => return Err(End::Gone),
         }
@@ -239,11 +239,11 @@ impl Connection {
     fn wake(&mut self) {
         self.pause.take_if(|until| *until <= Instant::now());
         self.attaching.wake();
-        if self.tell_service.is_some_and(|at| at <= Instant::now()) {
-            self.tell_service();
+        if self.service_notice_at.is_some_and(|at| at <= Instant::now()) {
+            self.send_service_notice();
         }
-        if self.tell_drain.is_some_and(|at| at <= Instant::now()) {
-            self.tell_drain();
+        if self.drain_notice_at.is_some_and(|at| at <= Instant::now()) {
+            self.send_drain_notice();
         }
         self.session.handle_timeout(self.clock.now_ms());
     }
@@ -374,8 +374,8 @@ impl Connection {
         }
         if let Some(requests) = &self.requests {
             let member = &requests.member;
-            if std::mem::take(&mut self.appears) {
-                member.appear();
+            if std::mem::take(&mut self.enters_presence) {
+                member.enter_presence();
             }
             self.attaching.start(member);
         }
@@ -407,7 +407,7 @@ impl Connection {
                     }
                 },
                 Ok(()) = self.drain.changed() => self.draining(),
-                () = at(self.tell_drain) => self.tell_drain(),
+                () = at(self.drain_notice_at) => self.send_drain_notice(),
                 () = self.flood.flooded() => self.flooded(),
                 () = revoked(&mut self.key) => self.key_removed(),
                 revocation = revocation(watch) => self.session.close(Code::TokenInvalid, revocation.text()),
@@ -515,13 +515,13 @@ impl Connection {
             member,
             clock: self.clock,
         });
-        self.appears = true;
+        self.enters_presence = true;
         self.session.authenticated(now_ms, welcome);
-        self.tell_service();
+        self.send_service_notice();
     }
 
-    fn tell_service(&mut self) {
-        self.tell_service = None;
+    fn send_service_notice(&mut self) {
+        self.service_notice_at = None;
         self.session.service(&self.service.borrow_and_update());
     }
 
@@ -534,15 +534,15 @@ impl Connection {
             .map(|notice| notice.spread);
         match spread {
             Some(spread) if self.session.is_open() => {
-                self.tell_drain = Some(Instant::now() + spread.mul_f64(rand::random()));
+                self.drain_notice_at = Some(Instant::now() + spread.mul_f64(rand::random()));
             }
-            Some(_) => self.tell_drain(),
+            Some(_) => self.send_drain_notice(),
             None => {}
         }
     }
 
-    fn tell_drain(&mut self) {
-        self.tell_drain = None;
+    fn send_drain_notice(&mut self) {
+        self.drain_notice_at = None;
         let Some(notice) = self.drain.borrow_and_update().clone() else {
             return;
         };
@@ -554,7 +554,7 @@ impl Connection {
     }
 
     /// Gives the last frames time to arrive, because closing the connection discards data in flight.
-    async fn farewell(&mut self) {
+    async fn flush_before_close(&mut self) {
         let mut frames = std::mem::take(&mut self.unwritten);
         frames.extend(std::iter::from_fn(|| self.session.poll_transmit()));
         if let Some(requests) = &self.requests {
@@ -567,7 +567,7 @@ impl Connection {
                 let _ = self.writer.stopped().await;
             }
         };
-        let _ = timeout(FAREWELL, last).await;
+        let _ = timeout(CLOSE_GRACE, last).await;
     }
 }
 
@@ -580,7 +580,7 @@ async fn next_outcome(work: &mut Option<Box<Work>>) -> Outcome {
 }
 
 /// Waits for the next notification of the session's watch; never returns before the session is open.
-async fn news(watch: Option<Arc<Watch>>) -> Told {
+async fn next_notification(watch: Option<Arc<Watch>>) -> Notification {
     match watch {
         Some(watch) => watch.next().await,
         None => std::future::pending().await,

@@ -26,7 +26,7 @@ use crate::live::channels::{Channel, Receiver};
 use crate::live::member::{Member, Sink};
 use crate::live::page;
 use crate::refused::Refused;
-use crate::upstream::{Deadline, PageAsk, jittered};
+use crate::upstream::{Deadline, PageQuery, jittered};
 use queue::Queue;
 use signals::Signals;
 
@@ -113,7 +113,7 @@ impl Egress {
                 self.write(&channel, Frames::from_iter([frame]), true);
             } else {
                 let take = channel.take(self.seat, TURN_BYTES, &mut Copies::shared());
-                self.hand(&channel, take);
+                self.write_take(&channel, take);
             }
         }
     }
@@ -182,13 +182,13 @@ impl Egress {
                     return;
                 };
                 if let Some(frame) = channel.take_audience(self.seat) {
-                    self.again(number, &channel);
+                    self.requeue(number, &channel);
                     break Frames::from_iter([frame]);
                 }
                 let take = channel.take(self.seat, TURN_BYTES, &mut Copies::shared());
                 if let Some((frames, more)) = self.frames(&channel, take) {
                     if more {
-                        self.again(number, &channel);
+                        self.requeue(number, &channel);
                     }
                     break frames;
                 }
@@ -207,7 +207,7 @@ impl Egress {
         next
     }
 
-    fn again(&self, number: usize, channel: &Arc<Channel>) {
+    fn requeue(&self, number: usize, channel: &Arc<Channel>) {
         if let Some(lane) = self.lanes.lock().get_mut(number) {
             lane.backlog.push(channel);
         }
@@ -281,7 +281,7 @@ impl Egress {
         };
         let reservation = reserved.map_err(Refused::rate_limited)?;
         let info = channel.info();
-        let ask = PageAsk::behind(from, PAGE_ENTRIES_MAX);
+        let ask = PageQuery::behind(from, PAGE_ENTRIES_MAX);
         let page = self
             .context
             .caches
@@ -307,7 +307,7 @@ impl Egress {
         match channel.advance(self.seat, from, &page) {
             Advance::Gone => Ok(None),
             Advance::NotTold => {
-                channel.look();
+                channel.poll_head();
                 Err(Refused::unavailable(
                     "the feed has not delivered all fences of the page",
                 ))
@@ -327,7 +327,7 @@ impl Egress {
 }
 
 impl Receiver for Egress {
-    fn news(&self, channel: &Arc<Channel>) {
+    fn schedule_round(&self, channel: &Arc<Channel>) {
         self.worker.rounds.begin(channel);
     }
 
@@ -342,19 +342,19 @@ impl Receiver for Egress {
         !lane.busy
     }
 
-    fn hand(&self, channel: &Arc<Channel>, take: Take) {
+    fn write_take(&self, channel: &Arc<Channel>, take: Take) {
         if let Some((frames, more)) = self.frames(channel, take).filter(|_| !self.is_stopped()) {
             self.write(channel, frames, more);
         }
     }
 
-    fn pass(&self, channel: &Arc<Channel>, signal: &Arc<Signal>) {
+    fn queue_signal(&self, channel: &Arc<Channel>, signal: &Arc<Signal>) {
         let dropped = self.worker.rounds.signal(channel, signal);
         self.context.metrics.signals_dropped.inc_by(dropped);
     }
 
-    fn hear(&self, signal: &Arc<Signal>) {
-        self.tell(signal);
+    fn send_signal(&self, signal: &Arc<Signal>) {
+        self.deliver_signal(signal);
     }
 
     fn note(&self, channel: &Arc<Channel>) {

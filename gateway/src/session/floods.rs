@@ -45,7 +45,7 @@ struct Alarm {
 }
 
 /// Connections sampled while the lock is held once: a fraction of a millisecond.
-const LOOKED_AT: usize = 256;
+const SAMPLE_BATCH: usize = 256;
 
 impl Floods {
     /// Watches a connection until the guard is dropped.
@@ -72,23 +72,23 @@ impl Floods {
     pub async fn keep_watch(&self) {
         loop {
             tokio::time::sleep(FLOOD_INTERVAL).await;
-            self.look();
+            self.sample_all();
         }
     }
 
-    fn look(&self) {
+    fn sample_all(&self) {
         let mut next = Some(0);
         while let Some(first) = next {
-            next = self.look_at_some(first);
+            next = self.sample_batch(first);
         }
     }
 
     /// Samples one batch of connections from id `first`, and returns the next id. Batches bound how long a connect or disconnect
     /// blocks its worker thread on the lock.
-    fn look_at_some(&self, first: u64) -> Option<u64> {
+    fn sample_batch(&self, first: u64) -> Option<u64> {
         let mut watched = self.watched.lock();
         let mut last = None;
-        for (id, entry) in watched.links.range_mut(first..).take(LOOKED_AT) {
+        for (id, entry) in watched.links.range_mut(first..).take(SAMPLE_BATCH) {
             last = Some(*id);
             let Some(link) = entry.link.upgrade() else {
                 continue;

@@ -23,7 +23,7 @@ use crate::limits::TURN_BYTES;
 use crate::live::channels::{Channel, Due};
 use crate::live::member::Sink;
 use lateness::Lateness;
-use signals::{Passing, Signals};
+use signals::{PendingSignal, Signals};
 
 /// Sessions served before the loop yields. Their packets are then sent in one batch, while they are still in the CPU cache.
 const STEP: usize = 32;
@@ -33,19 +33,19 @@ const STEP: usize = 32;
 struct Waiting {
     channels: VecDeque<(Arc<Channel>, Lateness)>,
     sessions: VecDeque<Arc<Egress>>,
-    signals: Signals<Hearers>,
+    signals: Signals<Recipients>,
 }
 
 /// The remaining recipients of a signal.
 #[derive(Debug)]
-enum Hearers {
+enum Recipients {
     /// The subscribers of a channel, starting at this session.
     Of(Arc<Channel>, SessionId),
     /// An explicit list of sessions.
     These(Vec<Arc<dyn Sink>>),
 }
 
-impl Hearers {
+impl Recipients {
     /// The signal's cost in the queue.
     fn room(&self) -> usize {
         match self {
@@ -111,18 +111,18 @@ impl Rounds {
 
     /// Queues a signal for a channel's subscribers. Returns how many signals were dropped to make room.
     pub(super) fn signal(&self, channel: &Arc<Channel>, signal: &Arc<Signal>) -> u64 {
-        self.pass(Hearers::Of(Arc::clone(channel), SessionId(0)), signal)
+        self.queue_signal(Recipients::Of(Arc::clone(channel), SessionId(0)), signal)
     }
 
     /// Queues a signal for some sessions. Returns how many signals were dropped to make room.
     pub(super) fn signal_to(&self, sessions: Vec<Arc<dyn Sink>>, signal: &Arc<Signal>) -> u64 {
-        self.pass(Hearers::These(sessions), signal)
+        self.queue_signal(Recipients::These(sessions), signal)
     }
 
-    fn pass(&self, to: Hearers, signal: &Arc<Signal>) -> u64 {
+    fn queue_signal(&self, to: Recipients, signal: &Arc<Signal>) -> u64 {
         let room = to.room();
         let signal = Arc::clone(signal);
-        self.add(|waiting| waiting.signals.push(Passing { to, room, signal }))
+        self.add(|waiting| waiting.signals.push(PendingSignal { to, room, signal }))
     }
 
     fn add<T>(&self, add: impl FnOnce(&mut Waiting) -> T) -> T {
@@ -155,7 +155,7 @@ impl Rounds {
             for egress in sessions.drain(..sessions.len().min(STEP)) {
                 egress.deliver();
             }
-            if let Some(left) = signal.and_then(|signal| step.tell(self.worker, signal)) {
+            if let Some(left) = signal.and_then(|signal| step.deliver_signal(self.worker, signal)) {
                 self.waiting.lock().signals.put_back(left);
             }
             yield_now().await;
@@ -167,7 +167,7 @@ impl Rounds {
         &self,
         rounds: &mut VecDeque<Round>,
         sessions: &mut VecDeque<Arc<Egress>>,
-    ) -> Option<Passing<Hearers>> {
+    ) -> Option<PendingSignal<Recipients>> {
         let mut waiting = self.waiting.lock();
         rounds.extend(waiting.channels.drain(..).map(|(channel, lateness)| Round {
             channel,
@@ -205,31 +205,31 @@ impl Step {
         let (takes, stamps) = (&mut self.takes, &mut self.stamps);
         channel.take_all(worker, &self.due, TURN_BYTES, copies, takes, stamps);
         for (due, take) in self.due.drain(..).zip(self.takes.drain(..)) {
-            due.receiver.hand(channel, take);
+            due.receiver.write_take(channel, take);
         }
         channel.written(&mut self.stamps);
         goes_on
     }
 
     /// Sends a signal to its next recipients. Returns it if any remain.
-    fn tell(&mut self, worker: WorkerNumber, passing: Passing<Hearers>) -> Option<Passing<Hearers>> {
-        let Passing { to, signal, .. } = passing;
+    fn deliver_signal(&mut self, worker: WorkerNumber, passing: PendingSignal<Recipients>) -> Option<PendingSignal<Recipients>> {
+        let PendingSignal { to, signal, .. } = passing;
         let left = match to {
-            Hearers::Of(channel, from) => {
-                let next = channel.hearers(worker, &signal, from, STEP, &mut self.due);
+            Recipients::Of(channel, from) => {
+                let next = channel.signal_recipients(worker, &signal, from, STEP, &mut self.due);
                 for due in self.due.drain(..) {
-                    due.receiver.hear(&signal);
+                    due.receiver.send_signal(&signal);
                 }
-                next.map(|from| Hearers::Of(channel, from))
+                next.map(|from| Recipients::Of(channel, from))
             }
-            Hearers::These(mut sessions) => {
+            Recipients::These(mut sessions) => {
                 for session in sessions.drain(..sessions.len().min(STEP)) {
-                    session.hear(&signal);
+                    session.send_signal(&signal);
                 }
-                (!sessions.is_empty()).then_some(Hearers::These(sessions))
+                (!sessions.is_empty()).then_some(Recipients::These(sessions))
             }
         };
-        left.map(|to| Passing {
+        left.map(|to| PendingSignal {
             room: to.room(),
             to,
             signal,

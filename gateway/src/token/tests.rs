@@ -78,7 +78,7 @@ fn checked(token: &str) -> Result<Verified, Refused> {
 
 /// Asserts that a token is refused as invalid, with all `words` in the message.
 #[track_caller]
-fn assert_told(token: &str, words: &[&str]) {
+fn assert_explained(token: &str, words: &[&str]) {
     let refused = checked(token).expect_err("the token is invalid");
     assert_eq!(refused.code, Code::TokenInvalid, "{}", refused.text);
     for word in words {
@@ -205,7 +205,7 @@ fn times_may_have_a_fraction_or_be_written_with_an_exponent() {
         assert!(checked(&claiming(&whole_day)).is_ok(), "{whole_day}");
     }
     let more = json!({ "exp": now + TOKEN_LIFETIME_MAX_S as f64 + 0.5 });
-    assert_told(&claiming(&more), &["86400 s", "1700086400.5"]);
+    assert_explained(&claiming(&more), &["86400 s", "1700086400.5"]);
 }
 
 #[test]
@@ -228,9 +228,9 @@ fn unused_claims_and_header_members_are_ignored() {
     }
 }
 
-fn assert_all_told(cases: &[(String, &[&str])]) {
+fn assert_all_explained(cases: &[(String, &[&str])]) {
     for (token, words) in cases {
-        assert_told(token, words);
+        assert_explained(token, words);
     }
 }
 
@@ -244,7 +244,7 @@ fn headed(header: &str) -> String {
 fn errors_explain_a_malformed_token_string() {
     let good = token(&GOOD);
     let (signed, signature) = good.rsplit_once('.').unwrap();
-    assert_all_told(&[
+    assert_all_explained(&[
         (String::new(), &["not a JWT", "has 0"]),
         ("nonsense".to_owned(), &["not a JWT", "has 1"]),
         (format!("{good}\n"), &["line end"]),
@@ -264,7 +264,7 @@ fn errors_explain_a_malformed_token_string() {
 
 #[test]
 fn errors_explain_an_invalid_header() {
-    assert_all_told(&[
+    assert_all_explained(&[
         (headed("[\"HS256\",\"1\"]"), &["header", "not a JSON object"]),
         (headed(r#"{"alg":"HS256"}"#), &["no kid", "header"]),
         (headed(r#"{"alg":"HS256","kid":1}"#), &["kid", "number", "\"1\""]),
@@ -296,7 +296,7 @@ fn errors_explain_an_invalid_header() {
 
 #[test]
 fn errors_explain_invalid_claims() {
-    assert_all_told(&[
+    assert_all_explained(&[
         (
             written(HEADER, r#"["app","ann",1700000000,1700000060]"#),
             &["claims", "not a JSON object"],

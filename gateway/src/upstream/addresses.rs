@@ -22,7 +22,7 @@ type NodeAddress = (String, Source);
 
 /// The addresses of core nodes. Clones share their state.
 #[derive(Debug, Clone)]
-pub(super) struct Places {
+pub(super) struct Addresses {
     configured: Arc<RwLock<Vec<CoreAddress>>>,
     found: Arc<Mutex<Found>>,
 }
@@ -35,7 +35,7 @@ struct Found {
     tried: HashSet<NodeId>,
 }
 
-impl Places {
+impl Addresses {
     pub fn new(configured: Vec<CoreAddress>) -> Self {
         Self {
             configured: Arc::new(RwLock::new(configured)),
@@ -61,20 +61,20 @@ impl Places {
 
     /// A node's address: the configured one, unless there is none or the node was found at the map's.
     pub fn of(&self, node: NodeId, map: Option<&ClusterMap>) -> Option<NodeAddress> {
-        let (configured, told) = self.both(node, map);
+        let (configured, mapped) = self.both(node, map);
         match self.found.lock().moved.contains(&node) {
-            true => told.or(configured),
-            false => configured.or(told),
+            true => mapped.or(configured),
+            false => configured.or(mapped),
         }
     }
 
     fn both(&self, node: NodeId, map: Option<&ClusterMap>) -> (Option<NodeAddress>, Option<NodeAddress>) {
         let configured = self.configured.read();
         let configured = configured.iter().find(|core| core.id == node);
-        let told = map.and_then(|map| map.node(node));
+        let mapped = map.and_then(|map| map.node(node));
         (
             configured.map(|core| (core.address.clone(), Source::Configuration)),
-            told.map(|info| (info.address.clone(), Source::Map)),
+            mapped.map(|info| (info.address.clone(), Source::Map)),
         )
     }
 
@@ -90,13 +90,13 @@ impl Places {
     /// Starts a trial of a node's other address after the one from `missed` has failed. `None` if there is no different address, or
     /// a trial is running. Otherwise the caller must call [`Self::end_trial`].
     pub fn begin_trial(&self, node: NodeId, missed: Source, map: Option<&ClusterMap>) -> Option<NodeAddress> {
-        let (configured, told) = self.both(node, map);
-        let (configured, told) = configured.zip(told)?;
+        let (configured, mapped) = self.both(node, map);
+        let (configured, mapped) = configured.zip(mapped)?;
         let other = match missed {
-            Source::Configuration => &told,
+            Source::Configuration => &mapped,
             Source::Map => &configured,
         };
-        let differ = configured.0 != told.0;
+        let differ = configured.0 != mapped.0;
         (differ && self.found.lock().tried.insert(node)).then(|| other.clone())
     }
 
@@ -117,7 +117,7 @@ mod tests {
             id: NodeId(id),
             address: address.to_owned(),
         };
-        let places = Places::new(vec![CoreAddress {
+        let places = Addresses::new(vec![CoreAddress {
             id: NodeId(1),
             address: "configured:1".to_owned(),
         }]);
@@ -131,8 +131,8 @@ mod tests {
         assert_eq!(of(2, None), None);
         // One trial at a time, and none for a node with only one address.
         let begin = |node, missed| places.begin_trial(NodeId(node), missed, Some(&map));
-        let told = Some(("told:1".to_owned(), Source::Map));
-        assert_eq!(begin(1, Source::Configuration), told);
+        let mapped = Some(("told:1".to_owned(), Source::Map));
+        assert_eq!(begin(1, Source::Configuration), mapped);
         assert_eq!(begin(1, Source::Configuration), None);
         assert_eq!(begin(2, Source::Map), None);
         assert_eq!(

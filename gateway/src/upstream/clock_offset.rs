@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use super::Upstream;
 use crate::clock::Clock;
-use crate::limits::{CORE_CLOCK_FIRST, CORE_CLOCK_INTERVAL, REACH_ANSWER};
+use crate::limits::{CORE_CLOCK_FIRST, CORE_CLOCK_INTERVAL, LEADER_POLL_TIMEOUT};
 
 impl Upstream {
     /// Measures the clock offset periodically, until dropped.
@@ -39,9 +39,9 @@ impl Upstream {
 
     /// Milliseconds by which one node's clock is ahead; `None` if the query fails.
     async fn ahead_of(&self, clock: Clock, node: NodeId) -> Option<i64> {
-        let (asked_ms, asked) = (clock.again().now_ms(), Instant::now());
+        let (asked_ms, asked) = (clock.resampled().now_ms(), Instant::now());
         let Ok(Reply::Clock(theirs_ms)) = self
-            .ask(node, &Request::Node(NodeRequest::Clock), asked + REACH_ANSWER)
+            .ask(node, &Request::Node(NodeRequest::Clock), asked + LEADER_POLL_TIMEOUT)
             .await
         else {
             return None;

@@ -73,7 +73,7 @@ impl Upstream {
 
     /// Records that a node has accepted a lane as a shard's leader.
     pub fn leads(&self, shard: ShardId, node: NodeId) {
-        self.heard(node);
+        self.record_reply(node);
         self.learn(Some(shard), node);
     }
 
@@ -84,7 +84,7 @@ impl Upstream {
 
     /// Applies a node's report of all shards that it leads.
     pub(super) fn leads_these(&self, node: NodeId, shards: &[ShardId]) {
-        let late = self.pulses.late();
+        let late = self.probes.late();
         self.leaders.take(node, shards, &late);
         // List polls and group signals go by the map, so no request of theirs would discover an added shard.
         if let Some(map) = self.current_map() {
@@ -144,8 +144,8 @@ impl Upstream {
     }
 
     /// Records that a node is responsive.
-    pub(super) fn heard(&self, node: NodeId) {
-        if self.leaders.silences.lock().heard(node, Instant::now()) {
+    pub(super) fn record_reply(&self, node: NodeId) {
+        if self.leaders.silences.lock().record_reply(node, Instant::now()) {
             self.leaders.changed();
         }
     }
@@ -213,7 +213,7 @@ pub(super) mod tests {
         for node in nodes {
             upstream.missed(None, node, later);
         }
-        upstream.heard(nodes[1]);
+        upstream.record_reply(nodes[1]);
         let asked = |tries| upstream.next(Some(shard), &nodes, tries);
         assert_eq!(
             [0, 1].map(asked),
@@ -232,7 +232,7 @@ pub(super) mod tests {
         let (node, shard) = (NodeId(1), ShardId(7));
         upstream.learn(Some(shard), node);
         let asked = Instant::now();
-        upstream.heard(node);
+        upstream.record_reply(node);
         upstream.missed(Some(shard), node, asked);
         assert_eq!(upstream.leader(shard), Some(node));
         // The node has sent nothing since this request.

@@ -40,7 +40,7 @@ impl Upstream {
     pub(super) fn refresh_for(&self, map: &ClusterMap, shards: &[ShardId]) -> bool {
         let is_stale = shards.iter().any(|shard| map.may_gain(*shard));
         if is_stale {
-            self.doubt.notify_one();
+            self.map_stale.notify_one();
         }
         is_stale
     }
@@ -91,7 +91,7 @@ impl Upstream {
             sleep(MAP_INTERVAL_MIN).await;
             if self.current_map().is_some() {
                 // Refresh after the interval, or sooner if the map may be stale.
-                let _ = timeout(MAP_INTERVAL, self.doubt.notified()).await;
+                let _ = timeout(MAP_INTERVAL, self.map_stale.notified()).await;
             }
         }
     }
@@ -189,7 +189,7 @@ mod tests {
     async fn an_unknown_message_shard_is_tried_at_all_nodes_and_refreshes_the_map() {
         let upstream = test_upstream();
         upstream.take_map(map(1));
-        let refreshes = || upstream.doubt.notified().now_or_never().is_some();
+        let refreshes = || upstream.map_stale.notified().now_or_never().is_some();
         for (shard, expected) in [(101, (3, false)), (102, (5, true)), (201, (0, false))] {
             assert_eq!((upstream.candidates(ShardId(shard)).len(), refreshes()), expected);
         }
@@ -202,7 +202,7 @@ mod tests {
         let upstream = test_upstream();
         upstream.take_map(map(1));
         let refresh = async {
-            upstream.doubt.notified().await;
+            upstream.map_stale.notified().await;
             upstream.take_map(map(2));
         };
         let by = Deadline::start();

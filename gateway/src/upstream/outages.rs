@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use tokio::time::{Duration, Instant};
 
 use super::Upstream;
-use crate::limits::{ELECTION_SPARE, REACH_LAST};
+use crate::limits::{ELECTION_GRACE, LEADER_REPORT_TTL};
 
 #[derive(Debug, Default)]
 pub(super) struct Outages {
@@ -21,12 +21,12 @@ pub(super) struct Outages {
 }
 
 impl Outages {
-    /// Records the shards that have had no reachable leader for [`REACH_LAST`].
+    /// Records the shards that have had no reachable leader for [`LEADER_REPORT_TTL`].
     pub fn update(&self, leaderless: &[ShardId], now: Instant) {
         let mut since = self.since.lock();
         let began = |shard: &ShardId| (*shard, since.get(shard).copied().unwrap_or(now));
         *since = leaderless.iter().map(began).collect();
-        let lasting = since.iter().filter(|(_, since)| now - **since > ELECTION_SPARE);
+        let lasting = since.iter().filter(|(_, since)| now - **since > ELECTION_GRACE);
         let down: BTreeSet<ShardId> = lasting.map(|(shard, _)| *shard).collect();
         self.down
             .send_if_modified(|known| std::mem::replace(known, down) != *known);
@@ -35,7 +35,7 @@ impl Outages {
     /// How long a shard has had no leader; zero if it has one.
     pub fn duration(&self, shard: ShardId) -> Duration {
         let since = self.since.lock().get(&shard).copied();
-        since.map_or(Duration::ZERO, |since| since.elapsed() + REACH_LAST)
+        since.map_or(Duration::ZERO, |since| since.elapsed() + LEADER_REPORT_TTL)
     }
 }
 

@@ -15,16 +15,16 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::Upstream;
-use crate::limits::{PULSE_INTERVAL, PULSES_MAX, REACH_ANSWER, RENEW_FROM};
+use crate::limits::{PROBE_INTERVAL, PROBES_MAX, LEADER_POLL_TIMEOUT, RENEW_FROM};
 
 /// The nodes that are being probed, because a reply was late.
 #[derive(Debug, Default)]
-pub(super) struct Pulses {
+pub(super) struct Probes {
     late: Mutex<BTreeSet<NodeId>>,
     grown: Notify,
 }
 
-impl Pulses {
+impl Probes {
     pub(super) fn late(&self) -> BTreeSet<NodeId> {
         self.late.lock().clone()
     }
@@ -33,32 +33,32 @@ impl Pulses {
 impl Upstream {
     /// Starts probing a node whose reply is late.
     pub(super) fn note_late(&self, node: NodeId) {
-        if self.pulses.late.lock().insert(node) {
-            self.pulses.grown.notify_one();
+        if self.probes.late.lock().insert(node) {
+            self.probes.grown.notify_one();
         }
     }
 
     /// Probes the nodes with late replies, until dropped.
-    pub async fn keep_pulse(&self) {
+    pub async fn run_probes(&self) {
         let (mut asking, mut asked) = (FuturesUnordered::new(), BTreeSet::new());
         loop {
-            for node in self.pulses.late.lock().iter() {
+            for node in self.probes.late.lock().iter() {
                 if asked.insert(*node) {
-                    asking.push(self.ask_until_heard(*node));
+                    asking.push(self.probe_until_answered(*node));
                 }
             }
             tokio::select! {
-                () = self.pulses.grown.notified() => {}
+                () = self.probes.grown.notified() => {}
                 Some(node) = asking.next() => {
                     asked.remove(&node);
-                    self.pulses.late.lock().remove(&node);
+                    self.probes.late.lock().remove(&node);
                 }
             }
         }
     }
 
     /// Probes a node until it answers or has left the cluster.
-    async fn ask_until_heard(&self, node: NodeId) -> NodeId {
+    async fn probe_until_answered(&self, node: NodeId) -> NodeId {
         let mut asked = FuturesUnordered::new();
         let (mut next, mut count) = (Instant::now(), 0u32);
         loop {
@@ -71,27 +71,27 @@ impl Upstream {
                         return node;
                     }
                 }
-                () = sleep_until(next), if asked.len() < PULSES_MAX => {
+                () = sleep_until(next), if asked.len() < PROBES_MAX => {
                     if !self.all_nodes().contains(&node) {
                         return node;
                     }
                     count += 1;
                     // Every second probe still uses the old connection.
                     let renew = count >= RENEW_FROM && count.is_multiple_of(2);
-                    asked.push(self.ask_pulse(node, renew));
-                    next = Instant::now() + PULSE_INTERVAL;
+                    asked.push(self.probe(node, renew));
+                    next = Instant::now() + PROBE_INTERVAL;
                 }
             }
         }
     }
 
-    async fn ask_pulse(&self, node: NodeId, renew: bool) -> Option<Answer> {
+    async fn probe(&self, node: NodeId, renew: bool) -> Option<Answer> {
         if renew {
             let (addr, _) = self.address(node).await.ok()?;
-            let renewed = timeout(REACH_ANSWER, self.pool.renew(PeerId::Core(node), addr)).await;
+            let renewed = timeout(LEADER_POLL_TIMEOUT, self.pool.renew(PeerId::Core(node), addr)).await;
             renewed.ok()?.ok()?;
             // The handshake proves that the node is alive, so waiting tasks need not wait for the probe's reply.
-            self.heard(node);
+            self.record_reply(node);
         }
         self.leads_of(node).await
     }

@@ -4,9 +4,9 @@
 //! rest: other edges most likely lack the same shards, and only this one has its clients' grants.
 //!
 //! Core nodes are polled twice a second, since an idle edge sends no other requests. A response stays valid
-//! for [`REACH_LAST`], which is longer than an election or an intercontinental round trip.
+//! for [`LEADER_REPORT_TTL`], which is longer than an election or an intercontinental round trip.
 //!
-//! Silence from all nodes cannot be caused by an election, so it counts sooner: after [`REACH_SILENT`] plus
+//! Silence from all nodes cannot be caused by an election, so it counts sooner: after [`CORE_SILENCE_TIMEOUT`] plus
 //! two round trips. Any packet is a sign of life, even a bare acknowledgement, which after a partition
 //! arrives a round trip or two before the responses that wait for retransmissions. During silence the nodes
 //! are polled more often, because QUIC's own retransmissions back off.
@@ -22,9 +22,9 @@ use throng_transport::PathStats;
 use tokio::sync::watch;
 use tokio::time::{Duration, Instant, sleep};
 
-use super::{Miss, Upstream};
+use super::{AttemptError, Upstream};
 use crate::limits::{
-    ELECTION_SPARE, REACH_ANSWER, REACH_INTERVAL, REACH_INTERVAL_DOUBT, REACH_LAST, REACH_SILENT,
+    ELECTION_GRACE, LEADER_POLL_TIMEOUT, LEADER_POLL_INTERVAL, LEADER_POLL_INTERVAL_FAST, LEADER_REPORT_TTL, CORE_SILENCE_TIMEOUT,
 };
 
 /// Nodes and shards named in one line; the rest are counted.
@@ -35,8 +35,8 @@ const AWAITED: [Plane; 2] = [Plane::Management, Plane::Message];
 
 /// The reports of the core nodes, and the readiness derived from them.
 #[derive(Debug, Default)]
-pub(super) struct Reach {
-    told: Mutex<NodeReports>,
+pub(super) struct Readiness {
+    reports: Mutex<NodeReports>,
     ready: watch::Sender<bool>,
     /// Set while the edge can serve no clients.
     cut_off: watch::Sender<bool>,
@@ -44,7 +44,7 @@ pub(super) struct Reach {
 
 /// A node's last sign of life.
 #[derive(Debug, Clone, Copy)]
-struct Heard {
+struct LastSeen {
     at: Instant,
     /// The bytes received from it by then.
     bytes: u64,
@@ -55,11 +55,11 @@ struct Heard {
 struct NodeReports {
     /// When each node answered last.
     nodes: BTreeMap<NodeId, Instant>,
-    heard: BTreeMap<NodeId, Heard>,
+    last_seen: BTreeMap<NodeId, LastSeen>,
     /// When a node last reported leading each shard.
     led: BTreeMap<ShardId, Instant>,
     /// When a node last answered without reporting its shards, as nodes of an older release do.
-    untold: Option<Instant>,
+    unreported: Option<Instant>,
     /// Whether all nodes were silent at the last check.
     silent: bool,
     /// When that silence ended.
@@ -72,7 +72,7 @@ struct NodeReports {
 
 /// The parts of the core that an edge cannot reach.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Lack {
+pub(crate) struct Unreachable {
     /// Whether the edge can still serve clients, though not every request.
     pub serves: bool,
     /// The number of shards without a reachable leader; 0 if there is no map or no node answers.
@@ -81,7 +81,7 @@ pub(crate) struct Lack {
     pub text: String,
 }
 
-impl Lack {
+impl Unreachable {
     fn of_all(text: String) -> Self {
         Self {
             serves: false,
@@ -104,17 +104,17 @@ impl NodeReports {
         self.nodes.insert(node, now);
         match answer {
             Ok(Reply::Leads(shards)) => self.led.extend(shards.iter().map(|shard| (*shard, now))),
-            _ => self.untold = Some(now),
+            _ => self.unreported = Some(now),
         }
         // Without path statistics, replies are the only signs of life.
-        self.heard(node, now).at = now;
+        self.last_seen(node, now).at = now;
     }
 
     /// Samples a node's path statistics. Any change in the bytes received is a sign of life.
-    fn look(&mut self, node: NodeId, path: PathStats, now: Instant) {
-        let heard = self.heard(node, now);
-        if heard.bytes != path.bytes_received {
-            *heard = Heard {
+    fn sample(&mut self, node: NodeId, path: PathStats, now: Instant) {
+        let last_seen = self.last_seen(node, now);
+        if last_seen.bytes != path.bytes_received {
+            *last_seen = LastSeen {
                 at: now,
                 bytes: path.bytes_received,
                 round_trip: path.round_trip.unwrap_or_default(),
@@ -122,8 +122,8 @@ impl NodeReports {
         }
     }
 
-    fn heard(&mut self, node: NodeId, now: Instant) -> &mut Heard {
-        self.heard.entry(node).or_insert(Heard {
+    fn last_seen(&mut self, node: NodeId, now: Instant) -> &mut LastSeen {
+        self.last_seen.entry(node).or_insert(LastSeen {
             at: now,
             bytes: 0,
             round_trip: Duration::ZERO,
@@ -133,38 +133,38 @@ impl NodeReports {
     /// Whether all `nodes` have been silent for longer than `wait` plus two round trips.
     fn all_silent(&self, nodes: &[NodeId], wait: Duration, now: Instant) -> bool {
         let is_silent = |node: &NodeId| {
-            let heard = self.heard.get(node);
-            heard.is_none_or(|heard| now.duration_since(heard.at) > wait + heard.round_trip * 2)
+            let last_seen = self.last_seen.get(node);
+            last_seen.is_none_or(|last_seen| now.duration_since(last_seen.at) > wait + last_seen.round_trip * 2)
         };
         nodes.iter().all(is_silent)
     }
 
     /// Whether the core has just recovered from silence. Reports of leaders are then imminent, and client requests can wait for them.
     fn is_returning(&mut self, nodes: &[NodeId], now: Instant) -> bool {
-        let silent = self.all_silent(nodes, REACH_SILENT, now);
+        let silent = self.all_silent(nodes, CORE_SILENCE_TIMEOUT, now);
         if std::mem::replace(&mut self.silent, silent) != silent {
             self.back = (!silent).then_some(now);
         }
         self.back(now).is_some()
     }
 
-    /// When the silence ended, if that was within [`REACH_LAST`].
+    /// When the silence ended, if that was within [`LEADER_REPORT_TTL`].
     fn back(&self, now: Instant) -> Option<Instant> {
-        self.back.filter(|back| now.duration_since(*back) <= REACH_LAST)
+        self.back.filter(|back| now.duration_since(*back) <= LEADER_REPORT_TTL)
     }
 
     /// Whether the core is lost, as opposed to lacking leaders that an election may still replace.
     fn is_lost(&self, map: Option<&ClusterMap>, seeds: &[NodeId], now: Instant) -> bool {
         let serves = |at| self.lack(map, seeds, at).is_none_or(|lack| lack.serves);
-        let nodes: Vec<NodeId> = self.heard.keys().copied().collect();
-        let earlier = now.checked_sub(ELECTION_SPARE).unwrap_or(now);
-        !serves(now) && (self.all_silent(&nodes, REACH_SILENT, now) || !serves(earlier))
+        let nodes: Vec<NodeId> = self.last_seen.keys().copied().collect();
+        let earlier = now.checked_sub(ELECTION_GRACE).unwrap_or(now);
+        !serves(now) && (self.all_silent(&nodes, CORE_SILENCE_TIMEOUT, now) || !serves(earlier))
     }
 
     /// The shards that no node has recently reported leading.
     fn leaderless(&self, map: &ClusterMap, now: Instant) -> Vec<ShardId> {
-        let fresh = |at: Option<&Instant>| at.is_some_and(|at| now.duration_since(*at) <= REACH_LAST);
-        if fresh(self.untold.as_ref()) {
+        let fresh = |at: Option<&Instant>| at.is_some_and(|at| now.duration_since(*at) <= LEADER_REPORT_TTL);
+        if fresh(self.unreported.as_ref()) {
             return Vec::new();
         }
         let shards = map.shards.iter().map(|shard| shard.id);
@@ -181,12 +181,12 @@ impl NodeReports {
 
     fn is_steady(&self, now: Instant) -> bool {
         self.connected
-            .is_some_and(|since| now.duration_since(since) > REACH_LAST)
+            .is_some_and(|since| now.duration_since(since) > LEADER_REPORT_TTL)
     }
 
     /// The unreachable parts of the core; `None` if there are none.
-    fn lack(&self, map: Option<&ClusterMap>, seeds: &[NodeId], now: Instant) -> Option<Lack> {
-        let fresh = |at: Option<&Instant>| at.is_some_and(|at| now.duration_since(*at) <= REACH_LAST);
+    fn lack(&self, map: Option<&ClusterMap>, seeds: &[NodeId], now: Instant) -> Option<Unreachable> {
+        let fresh = |at: Option<&Instant>| at.is_some_and(|at| now.duration_since(*at) <= LEADER_REPORT_TTL);
         let nodes = match map {
             Some(map) => map.nodes.iter().map(|node| node.id).collect(),
             None => seeds.to_vec(),
@@ -196,14 +196,14 @@ impl NodeReports {
             .copied()
             .filter(|node| !fresh(self.nodes.get(node)))
             .collect();
-        if silent.len() == nodes.len() || self.all_silent(&nodes, REACH_SILENT, now) {
-            return Some(Lack::of_all(format!(
+        if silent.len() == nodes.len() || self.all_silent(&nodes, CORE_SILENCE_TIMEOUT, now) {
+            return Some(Unreachable::of_all(format!(
                 "no core node answers this edge ({}): check that they run, and the network between them and this edge",
                 list(&nodes)
             )));
         }
         let Some(map) = map else {
-            return Some(Lack::of_all(
+            return Some(Unreachable::of_all(
                 "no core node has sent the cluster map yet".to_owned(),
             ));
         };
@@ -227,7 +227,7 @@ impl NodeReports {
                 list(&silent)
             ),
         };
-        Some(Lack {
+        Some(Unreachable {
             serves: !lost(&Plane::Meta) && (self.started || !AWAITED.iter().any(lost)),
             shards: unled.len(),
             text,
@@ -250,17 +250,17 @@ impl Upstream {
     }
 
     /// The unreachable parts of the core, even if the edge still serves; `None` if there are none.
-    pub fn lack(&self) -> Option<Lack> {
+    pub fn lack(&self) -> Option<Unreachable> {
         let map = self.current_map();
         let seeds = self.places.configured();
-        let told = self.reach.told.lock();
-        told.lack(map.as_deref(), &seeds, Instant::now())
+        let reports = self.reach.reports.lock();
+        reports.lack(map.as_deref(), &seeds, Instant::now())
     }
 
     fn is_lost(&self) -> bool {
         let (map, seeds) = (self.current_map(), self.places.configured());
-        let told = self.reach.told.lock();
-        told.is_lost(map.as_deref(), &seeds, Instant::now())
+        let reports = self.reach.reports.lock();
+        reports.is_lost(map.as_deref(), &seeds, Instant::now())
     }
 
     /// Waits until all shards have reachable leaders, or the edge serves without some of them after its startup period.
@@ -276,16 +276,16 @@ impl Upstream {
     }
 
     /// Polls the core nodes for the shards that they lead and updates the readiness, until dropped.
-    pub async fn keep_reach(&self) {
+    pub async fn poll_readiness(&self) {
         let mut asked = FuturesUnordered::new();
         let mut waited_for = BTreeSet::new();
         let began = Instant::now();
-        let (mut said, mut ask_at) = (None, began);
+        let (mut logged, mut ask_at) = (None, began);
         loop {
             let (nodes, now) = (self.all_nodes(), Instant::now());
-            let overdue = self.look(&nodes);
+            let overdue = self.sample(&nodes);
             if now >= ask_at || overdue || !*self.reach.ready.borrow() {
-                ask_at = now + REACH_INTERVAL;
+                ask_at = now + LEADER_POLL_INTERVAL;
                 for node in nodes {
                     // An overdue reply may be lost, so poll again. Polls time out, which bounds the number in flight.
                     if waited_for.insert(node) || overdue {
@@ -293,7 +293,7 @@ impl Upstream {
                     }
                 }
             }
-            let pause = sleep(REACH_INTERVAL_DOUBT);
+            let pause = sleep(LEADER_POLL_INTERVAL_FAST);
             tokio::pin!(pause);
             loop {
                 tokio::select! {
@@ -301,32 +301,32 @@ impl Upstream {
                     Some((node, answer)) = asked.next() => {
                         waited_for.remove(&node);
                         if let Some(answer) = answer {
-                            self.reach.told.lock().take(node, &answer, Instant::now());
+                            self.reach.reports.lock().take(node, &answer, Instant::now());
                             // Sample now, so that the reply's bytes do not count as a later sign of life.
-                            self.look(&[node]);
+                            self.sample(&[node]);
                         }
                     }
                 }
-                self.judge(began, &mut said);
+                self.update_readiness(began, &mut logged);
             }
-            self.judge(began, &mut said);
+            self.update_readiness(began, &mut logged);
         }
     }
 
     /// Samples the path statistics of `nodes`. Returns whether replies are overdue: there were signs of life, but now all are silent.
-    fn look(&self, nodes: &[NodeId]) -> bool {
+    fn sample(&self, nodes: &[NodeId]) -> bool {
         let now = Instant::now();
-        let mut told = self.reach.told.lock();
+        let mut reports = self.reach.reports.lock();
         for node in nodes {
             if let Some(path) = self.pool.path(PeerId::Core(*node)) {
-                told.look(*node, path, now);
+                reports.sample(*node, path, now);
             }
         }
-        !told.heard.is_empty() && told.all_silent(nodes, REACH_INTERVAL, now)
+        !reports.last_seen.is_empty() && reports.all_silent(nodes, LEADER_POLL_INTERVAL, now)
     }
 
     /// Recomputes the readiness, notifies its watchers, and logs a change.
-    fn judge(&self, began: Instant, said: &mut Option<Service>) {
+    fn update_readiness(&self, began: Instant, logged: &mut Option<Service>) {
         self.update_outages();
         let lack = self.lack();
         let service = match &lack {
@@ -335,7 +335,7 @@ impl Upstream {
             Some(_) => Service::None,
         };
         // An edge that is starting has no reports yet.
-        let starting = said.is_none() && began.elapsed() < REACH_LAST;
+        let starting = logged.is_none() && began.elapsed() < LEADER_REPORT_TTL;
         let ready = match service {
             Service::Whole => true,
             Service::Part => !starting,
@@ -343,39 +343,39 @@ impl Upstream {
         };
         let returning = self
             .reach
-            .told
+            .reports
             .lock()
             .is_returning(&self.all_nodes(), Instant::now());
         let cut_off = !starting && !returning && self.is_lost();
-        for (tell, now) in [(&self.reach.ready, ready), (&self.reach.cut_off, cut_off)] {
-            tell.send_if_modified(|known| std::mem::replace(known, now) != now);
+        for (sender, now) in [(&self.reach.ready, ready), (&self.reach.cut_off, cut_off)] {
+            sender.send_if_modified(|known| std::mem::replace(known, now) != now);
         }
-        if *said == Some(service) || (!ready && starting) {
+        if *logged == Some(service) || (!ready && starting) {
             return;
         }
-        *said = Some(service);
+        *logged = Some(service);
         match lack {
             None => tracing::info!("ready: every shard has a leader that this edge reaches"),
-            Some(Lack {
+            Some(Unreachable {
                 serves: true, text, ..
             }) => tracing::warn!("ready, but degraded: {text}"),
-            Some(Lack { text, .. }) => tracing::warn!("not ready: {text}"),
+            Some(Unreachable { text, .. }) => tracing::warn!("not ready: {text}"),
         }
     }
 
     fn update_outages(&self) {
         let Some(map) = self.current_map() else { return };
         let now = Instant::now();
-        let mut told = self.reach.told.lock();
-        let mut leaderless = told.observe(&map, now);
-        if !told.started {
+        let mut reports = self.reach.reports.lock();
+        let mut leaderless = reports.observe(&map, now);
+        if !reports.started {
             return;
         }
-        drop(told);
+        drop(reports);
         // Replies to requests count too: a poll may be stuck behind them on a congested lane.
         let replies = |shard| {
             self.leader(shard)
-                .is_some_and(|node| self.led_by(shard, node, REACH_LAST))
+                .is_some_and(|node| self.led_by(shard, node, LEADER_REPORT_TTL))
         };
         leaderless.retain(|shard| !replies(*shard));
         self.outages.update(&leaderless, now);
@@ -383,18 +383,18 @@ impl Upstream {
 
     /// Whether the edge has reached the core for long enough to have reports from all leaders.
     pub(super) fn is_steady(&self) -> bool {
-        self.reach.told.lock().is_steady(Instant::now())
+        self.reach.reports.lock().is_steady(Instant::now())
     }
 
-    /// When the core recovered from total silence, if that was within [`REACH_LAST`].
+    /// When the core recovered from total silence, if that was within [`LEADER_REPORT_TTL`].
     pub(super) fn back(&self) -> Option<Instant> {
-        self.reach.told.lock().back(Instant::now())
+        self.reach.reports.lock().back(Instant::now())
     }
 
     /// Whether a node has answered lately.
     pub(super) fn is_reached(&self, node: NodeId) -> bool {
-        let told = self.reach.told.lock();
-        told.nodes.get(&node).is_some_and(|at| at.elapsed() <= REACH_LAST)
+        let reports = self.reach.reports.lock();
+        reports.nodes.get(&node).is_some_and(|at| at.elapsed() <= LEADER_REPORT_TTL)
     }
 
     /// The core nodes of the map, or those of the configuration while there is none.
@@ -406,10 +406,10 @@ impl Upstream {
     }
 
     pub(super) async fn leads_of(&self, node: NodeId) -> Option<Answer> {
-        let until = Instant::now() + REACH_ANSWER;
+        let until = Instant::now() + LEADER_POLL_TIMEOUT;
         let asked = match self.ask(node, &Request::Node(NodeRequest::Leads), until).await {
             // An older node cannot report its shards, but can show that it is alive.
-            Err(Miss::Older) => self.ask(node, &Request::Meta(MetaRequest::Map), until).await,
+            Err(AttemptError::Older) => self.ask(node, &Request::Meta(MetaRequest::Map), until).await,
             asked => asked,
         };
         match asked {
@@ -418,12 +418,12 @@ impl Upstream {
                     self.leads_these(node, shards);
                     // The probes of an unresponsive node see its recovery first.
                     let led = shards.iter().map(|shard| (*shard, Instant::now()));
-                    self.reach.told.lock().led.extend(led);
+                    self.reach.reports.lock().led.extend(led);
                 }
                 Some(Ok(reply))
             }
-            Err(Miss::Refused(refusal)) => Some(Err(refusal)),
-            Err(Miss::Silent { .. } | Miss::Older) => None,
+            Err(AttemptError::Refused(refusal)) => Some(Err(refusal)),
+            Err(AttemptError::Silent { .. } | AttemptError::Older) => None,
         }
     }
 }
@@ -432,7 +432,7 @@ impl Upstream {
 impl Upstream {
     /// Simulates that the core has just recovered from total silence.
     pub(super) fn come_back(&self) {
-        self.reach.told.lock().back = Some(Instant::now());
+        self.reach.reports.lock().back = Some(Instant::now());
     }
 }
 
@@ -471,47 +471,47 @@ mod tests {
     fn an_edge_serves_while_it_reaches_the_leader_of_every_shard() {
         let (map, start) = (map(), Instant::now());
         let at = |ms| start + Duration::from_millis(ms);
-        let limit = u64::try_from(REACH_LAST.as_millis()).unwrap();
+        let limit = u64::try_from(LEADER_REPORT_TTL.as_millis()).unwrap();
         let seeds = [1, 2, 3].map(NodeId);
-        let mut told = NodeReports::default();
-        let text = |lack: Option<Lack>| lack.unwrap().text;
-        let none = text(told.lack(None, &seeds, at(0)));
+        let mut reports = NodeReports::default();
+        let text = |lack: Option<Unreachable>| lack.unwrap().text;
+        let none = text(reports.lack(None, &seeds, at(0)));
         assert!(
             none.starts_with("no core node answers this edge (1, 2, 3)"),
             "{none}"
         );
         for (node, places) in [(1, &[0, 3][..]), (2, &[1]), (3, &[2])] {
-            told.take(NodeId(node), &leads(&map, places), at(0));
+            reports.take(NodeId(node), &leads(&map, places), at(0));
         }
-        let mapless = text(told.lack(None, &seeds, at(0)));
+        let mapless = text(reports.lack(None, &seeds, at(0)));
         assert!(mapless.contains("map"), "{mapless}");
         // Signs of life without a report of leaders.
         let signs = |bytes_received| PathStats {
             bytes_received,
             ..PathStats::default()
         };
-        told.look(NodeId(1), signs(1), at(limit));
-        assert_eq!(told.lack(Some(&map), &seeds, at(limit)), None, "an election");
+        reports.sample(NodeId(1), signs(1), at(limit));
+        assert_eq!(reports.lack(Some(&map), &seeds, at(limit)), None, "an election");
         // Node 2 is gone, and the others have not taken over its shard.
         for (node, places) in [(1, &[0, 3][..]), (3, &[2])] {
-            told.take(NodeId(node), &leads(&map, places), at(limit));
+            reports.take(NodeId(node), &leads(&map, places), at(limit));
         }
-        let gone = text(told.lack(Some(&map), &seeds, at(limit + 1)));
+        let gone = text(reports.lack(Some(&map), &seeds, at(limit + 1)));
         assert!(
             gone.starts_with("1 of 4 shards have no leader") && gone.contains("answer: 2."),
             "{gone}"
         );
-        told.take(NodeId(3), &leads(&map, &[1, 2]), at(limit + 2));
+        reports.take(NodeId(3), &leads(&map, &[1, 2]), at(limit + 2));
         assert_eq!(
-            told.lack(Some(&map), &seeds, at(limit + 3)),
+            reports.lack(Some(&map), &seeds, at(limit + 3)),
             None,
             "another leads"
         );
         // All nodes answer, but none leads a shard.
         for node in 1..=3 {
-            told.take(NodeId(node), &leads(&map, &[]), at(limit * 3));
+            reports.take(NodeId(node), &leads(&map, &[]), at(limit * 3));
         }
-        let unled = text(told.lack(Some(&map), &seeds, at(limit * 3)));
+        let unled = text(reports.lack(Some(&map), &seeds, at(limit * 3)));
         assert!(
             unled.starts_with("4 of 4 shards") && unled.contains("logs"),
             "{unled}"
@@ -522,40 +522,40 @@ mod tests {
     fn the_core_is_lost_after_two_seconds_and_two_round_trips_of_total_silence() {
         let (map, start) = (map(), Instant::now());
         let at = |ms| start + Duration::from_millis(ms);
-        let mut told = NodeReports::default();
+        let mut reports = NodeReports::default();
         let far = |bytes_received| PathStats {
             round_trip: Some(Duration::from_millis(250)),
             bytes_received,
             ..PathStats::default()
         };
         for node in 1..=3 {
-            told.take(NodeId(node), &leads(&map, &[0, 1, 2, 3]), at(0));
-            told.look(NodeId(node), far(100), at(0));
+            reports.take(NodeId(node), &leads(&map, &[0, 1, 2, 3]), at(0));
+            reports.sample(NodeId(node), far(100), at(0));
         }
-        assert_eq!(told.lack(Some(&map), &[], at(2_500)), None);
-        let lost = told.lack(Some(&map), &[], at(2_501)).unwrap();
+        assert_eq!(reports.lack(Some(&map), &[], at(2_500)), None);
+        let lost = reports.lack(Some(&map), &[], at(2_501)).unwrap();
         assert!(!lost.serves && lost.text.starts_with("no core node answers this edge (1, 2, 3)"));
         // One node acknowledges packets, but has not replied yet.
-        told.look(NodeId(1), far(100), at(2_600));
-        assert!(told.lack(Some(&map), &[], at(2_600)).is_some(), "nothing new");
-        told.look(NodeId(2), far(130), at(2_600));
-        assert_eq!(told.lack(Some(&map), &[], at(2_600)), None);
+        reports.sample(NodeId(1), far(100), at(2_600));
+        assert!(reports.lack(Some(&map), &[], at(2_600)).is_some(), "nothing new");
+        reports.sample(NodeId(2), far(130), at(2_600));
+        assert_eq!(reports.lack(Some(&map), &[], at(2_600)), None);
     }
 
     #[test]
     fn clients_are_not_redirected_during_a_slow_election() {
         let (map, start) = (map(), Instant::now());
         let at = |ms| start + Duration::from_millis(ms);
-        let mut told = NodeReports::default();
+        let mut reports = NodeReports::default();
         for node in 1..=3 {
-            told.take(NodeId(node), &leads(&map, &[0, 1, 2, 3]), at(0));
+            reports.take(NodeId(node), &leads(&map, &[0, 1, 2, 3]), at(0));
         }
         let mut after = |ms| {
             for node in 1..=3 {
-                told.take(NodeId(node), &leads(&map, &[]), at(ms));
+                reports.take(NodeId(node), &leads(&map, &[]), at(ms));
             }
-            let serves = told.lack(Some(&map), &[], at(ms)).is_none_or(|lack| lack.serves);
-            (serves, told.is_lost(Some(&map), &[], at(ms)))
+            let serves = reports.lack(Some(&map), &[], at(ms)).is_none_or(|lack| lack.serves);
+            (serves, reports.is_lost(Some(&map), &[], at(ms)))
         };
         assert_eq!(after(2_900), (true, false));
         // The election, the next poll, and an intercontinental reply.
@@ -568,9 +568,9 @@ mod tests {
         // The meta shard, one management shard and two message shards.
         let (map, now) = (map(), Instant::now());
         let lack = |places: &[usize]| {
-            let mut told = NodeReports::default();
-            told.take(NodeId(1), &leads(&map, places), now);
-            told.lack(Some(&map), &[], now)
+            let mut reports = NodeReports::default();
+            reports.take(NodeId(1), &leads(&map, places), now);
+            reports.lack(Some(&map), &[], now)
                 .map(|lack| (lack.serves, lack.shards))
         };
         assert_eq!(lack(&[0, 1, 2, 3]), None);
@@ -583,14 +583,14 @@ mod tests {
     #[test]
     fn after_its_start_an_edge_needs_only_the_meta_shard() {
         let (map, start) = (map(), Instant::now());
-        let mut told = NodeReports::default();
+        let mut reports = NodeReports::default();
         let mut after = |seconds, places: &[usize]| {
             let now = start + Duration::from_secs(seconds);
-            told.take(NodeId(1), &leads(&map, places), now);
-            told.observe(&map, now);
+            reports.take(NodeId(1), &leads(&map, places), now);
+            reports.observe(&map, now);
             (
-                told.lack(Some(&map), &[], now).unwrap().serves,
-                told.is_steady(now),
+                reports.lack(Some(&map), &[], now).unwrap().serves,
+                reports.is_steady(now),
             )
         };
         assert_eq!(after(0, &[0]), (false, false));
@@ -607,25 +607,25 @@ mod tests {
             bytes_received,
             ..PathStats::default()
         };
-        let mut told = NodeReports::default();
-        told.look(NodeId(1), path(10), at(0));
-        assert!(!told.is_returning(&nodes, at(0)), "it was never silent");
-        assert!(!told.is_returning(&nodes, at(60_000)), "it is still silent");
-        told.look(NodeId(1), path(11), at(60_000));
-        assert!(told.is_returning(&nodes, at(60_000)));
+        let mut reports = NodeReports::default();
+        reports.sample(NodeId(1), path(10), at(0));
+        assert!(!reports.is_returning(&nodes, at(0)), "it was never silent");
+        assert!(!reports.is_returning(&nodes, at(60_000)), "it is still silent");
+        reports.sample(NodeId(1), path(11), at(60_000));
+        assert!(reports.is_returning(&nodes, at(60_000)));
         for second in 61..70 {
-            told.look(NodeId(1), path(second), at(second * 1_000));
-            assert_eq!(told.is_returning(&nodes, at(second * 1_000)), second <= 63);
+            reports.sample(NodeId(1), path(second), at(second * 1_000));
+            assert_eq!(reports.is_returning(&nodes, at(second * 1_000)), second <= 63);
         }
     }
 
     #[test]
     fn shards_are_assumed_to_have_leaders_while_an_older_node_answers() {
         let (map, now) = (map(), Instant::now());
-        let mut told = NodeReports::default();
-        told.take(NodeId(1), &Err(Refusal::NoAccess), now);
-        assert_eq!(told.lack(Some(&map), &[], now), None);
-        assert!(told.lack(Some(&map), &[], now + REACH_LAST * 2).is_some());
+        let mut reports = NodeReports::default();
+        reports.take(NodeId(1), &Err(Refusal::NoAccess), now);
+        assert_eq!(reports.lack(Some(&map), &[], now), None);
+        assert!(reports.lack(Some(&map), &[], now + LEADER_REPORT_TTL * 2).is_some());
     }
 
     #[tokio::test]

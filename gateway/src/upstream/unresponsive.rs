@@ -13,22 +13,22 @@ use tokio::time::Instant;
 #[derive(Debug, Default)]
 pub(super) struct Silences {
     /// When each node last answered any request.
-    heard: HashMap<NodeId, Instant>,
+    last_reply: HashMap<NodeId, Instant>,
     /// The silent nodes, each with the time of its last missed reply.
     silent: HashMap<NodeId, Instant>,
 }
 
 impl Silences {
     /// Records a reply. Returns whether the node was silent.
-    pub fn heard(&mut self, node: NodeId, now: Instant) -> bool {
-        self.heard.insert(node, now);
+    pub fn record_reply(&mut self, node: NodeId, now: Instant) -> bool {
+        self.last_reply.insert(node, now);
         self.silent.remove(&node).is_some()
     }
 
     /// Records a missing reply that became late at `late`. Returns whether the node is silent: it is not if it has answered
     /// another request since.
     pub fn missed(&mut self, node: NodeId, late: Instant) -> bool {
-        let silent = self.heard.get(&node).is_none_or(|heard| *heard < late);
+        let silent = self.last_reply.get(&node).is_none_or(|last_reply| *last_reply < late);
         if silent {
             self.silent.insert(node, Instant::now());
         }
@@ -59,12 +59,12 @@ mod tests {
         assert!(!silences.is_silent(node));
         assert!(silences.missed(node, at(0)) && silences.is_silent(node));
         assert!(!silences.is_silent(NodeId(2)));
-        assert!(silences.heard(node, at(10)) && !silences.is_silent(node));
+        assert!(silences.record_reply(node, at(10)) && !silences.is_silent(node));
         assert!(
             !silences.missed(node, at(5)),
             "it has answered something else since"
         );
-        assert!(!silences.heard(node, at(20)));
+        assert!(!silences.record_reply(node, at(20)));
         assert!(silences.missed(node, at(21)) && silences.is_silent(node));
     }
 }

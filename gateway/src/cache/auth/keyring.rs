@@ -9,7 +9,7 @@ use throng_protocol::ids::AppId;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::limits::{APP_USED_LAST, APPS_MAX};
+use crate::limits::{APP_IDLE_TTL, APPS_MAX};
 
 /// A token key. Two keys with the same id and different secrets are unrelated.
 #[derive(Debug)]
@@ -152,7 +152,7 @@ impl Keyring {
     /// Evicts idle apps, and returns the others.
     pub fn in_use(&mut self, now: Instant) -> Vec<AppId> {
         self.0
-            .retain(|_, entry| entry.is_referenced() || now < entry.used + APP_USED_LAST);
+            .retain(|_, entry| entry.is_referenced() || now < entry.used + APP_IDLE_TTL);
         self.0.keys().cloned().collect()
     }
 }
@@ -211,10 +211,10 @@ mod tests {
         for n in 1..2 * APPS_MAX {
             ring.update(&app(n), keys(&[("1", "x")]), start);
         }
-        let polled = ring.in_use(start + APP_USED_LAST / 2);
+        let polled = ring.in_use(start + APP_IDLE_TTL / 2);
         assert!(polled.len() <= APPS_MAX && polled.contains(&app(2 * APPS_MAX - 1)));
-        assert_eq!(ring.in_use(start + APP_USED_LAST), [app(0)]);
+        assert_eq!(ring.in_use(start + APP_IDLE_TTL), [app(0)]);
         drop(session);
-        assert!(ring.in_use(start + APP_USED_LAST).is_empty());
+        assert!(ring.in_use(start + APP_IDLE_TTL).is_empty());
     }
 }

@@ -11,26 +11,26 @@ use parking_lot::Mutex;
 /// The generations of the keys that have lookups in flight.
 #[derive(Debug)]
 pub(crate) struct Generations<K: Hash + Eq> {
-    under_way: Mutex<UnderWay<K>>,
+    in_flight: Mutex<InFlight<K>>,
 }
 
 #[derive(Debug)]
-struct UnderWay<K> {
+struct InFlight<K> {
     /// The last generation issued. None is reused, because the request of an abandoned lookup may still complete.
     last: u64,
-    asked: HashMap<K, Asked>,
+    asked: HashMap<K, Pending>,
 }
 
 /// The number of in-flight lookups of a key, and its current generation.
 #[derive(Debug)]
-struct Asked {
+struct Pending {
     asking: usize,
     generation: u64,
 }
 
 /// A guard for one in-flight lookup.
 #[derive(Debug)]
-pub(crate) struct Question<'a, K: Hash + Eq> {
+pub(crate) struct Lookup<'a, K: Hash + Eq> {
     of: &'a Generations<K>,
     key: K,
     /// Equal for overlapping lookups of a key with no invalidation between their starts.
@@ -40,7 +40,7 @@ pub(crate) struct Question<'a, K: Hash + Eq> {
 impl<K: Hash + Eq> Default for Generations<K> {
     fn default() -> Self {
         Self {
-            under_way: Mutex::new(UnderWay {
+            in_flight: Mutex::new(InFlight {
                 last: 0,
                 asked: HashMap::new(),
             }),
@@ -50,19 +50,19 @@ impl<K: Hash + Eq> Default for Generations<K> {
 
 impl<K: Hash + Eq + Clone> Generations<K> {
     /// Registers a lookup of `key`.
-    pub fn ask(&self, key: K) -> Question<'_, K> {
-        let mut under_way = self.under_way.lock();
-        let UnderWay { last, asked } = &mut *under_way;
+    pub fn ask(&self, key: K) -> Lookup<'_, K> {
+        let mut in_flight = self.in_flight.lock();
+        let InFlight { last, asked } = &mut *in_flight;
         let asked = asked.entry(key.clone()).or_insert_with(|| {
             *last += 1;
-            Asked {
+            Pending {
                 asking: 0,
                 generation: *last,
             }
         });
         asked.asking += 1;
         let generation = asked.generation;
-        Question {
+        Lookup {
             of: self,
             key,
             generation,
@@ -71,8 +71,8 @@ impl<K: Hash + Eq + Clone> Generations<K> {
 
     /// Invalidates the in-flight lookups of `key`.
     pub fn changed(&self, key: &K) {
-        let mut under_way = self.under_way.lock();
-        let UnderWay { last, asked } = &mut *under_way;
+        let mut in_flight = self.in_flight.lock();
+        let InFlight { last, asked } = &mut *in_flight;
         if let Some(asked) = asked.get_mut(key) {
             *last += 1;
             asked.generation = *last;
@@ -80,22 +80,22 @@ impl<K: Hash + Eq + Clone> Generations<K> {
     }
 }
 
-impl<K: Hash + Eq> Question<'_, K> {
+impl<K: Hash + Eq> Lookup<'_, K> {
     /// Whether the key has not been invalidated since the lookup began.
-    pub fn holds(&self) -> bool {
-        let under_way = self.of.under_way.lock();
-        let asked = under_way.asked.get(&self.key);
+    pub fn is_current(&self) -> bool {
+        let in_flight = self.of.in_flight.lock();
+        let asked = in_flight.asked.get(&self.key);
         asked.is_some_and(|asked| asked.generation == self.generation)
     }
 }
 
-impl<K: Hash + Eq> Drop for Question<'_, K> {
+impl<K: Hash + Eq> Drop for Lookup<'_, K> {
     fn drop(&mut self) {
-        let mut under_way = self.of.under_way.lock();
-        if let Some(asked) = under_way.asked.get_mut(&self.key) {
+        let mut in_flight = self.of.in_flight.lock();
+        if let Some(asked) = in_flight.asked.get_mut(&self.key) {
             asked.asking -= 1;
             if asked.asking == 0 {
-                under_way.asked.remove(&self.key);
+                in_flight.asked.remove(&self.key);
             }
         }
     }
@@ -116,9 +116,9 @@ mod tests {
         assert_eq!(ann.generation, again.generation);
         generations.changed(&"ann");
         generations.changed(&"eve");
-        assert_eq!((ann.holds(), again.holds(), bob.holds()), (false, false, true));
+        assert_eq!((ann.is_current(), again.is_current(), bob.is_current()), (false, false, true));
         let later = generations.ask("ann");
-        assert!(later.holds() && later.generation != ann.generation);
+        assert!(later.is_current() && later.generation != ann.generation);
     }
 
     #[test]
@@ -127,6 +127,6 @@ mod tests {
         let first = generations.ask("ann").generation;
         generations.changed(&"ann");
         assert_ne!(generations.ask("ann").generation, first);
-        assert!(generations.under_way.lock().asked.is_empty());
+        assert!(generations.in_flight.lock().asked.is_empty());
     }
 }

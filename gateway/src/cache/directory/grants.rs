@@ -12,7 +12,7 @@ use throng_protocol::placement::PlacementKey;
 use tokio::time::{Duration, Instant};
 
 use super::{Answered, Directory, GrantKey, Granted, Identity, within};
-use crate::limits::{GRANT_RETRY, SOON};
+use crate::limits::{GRANT_RETRY, FALLBACK_WAIT};
 use crate::refused::Refused;
 use crate::upstream::{Deadline, Upstream};
 
@@ -76,7 +76,7 @@ impl Directory {
             let (directory, who, group) = (Arc::clone(self), who.clone(), group.clone());
             let renewal =
                 tokio::spawn(async move { directory.fresh_grant(&who, &group, Deadline::start()).await });
-            match within(by.at_most(SOON), async { renewal.await.ok() })
+            match within(by.at_most(FALLBACK_WAIT), async { renewal.await.ok() })
                 .await
                 .flatten()
             {
@@ -105,11 +105,11 @@ impl Directory {
     /// A grant from management. Only a final refusal evicts the cached one.
     pub async fn fresh_grant(&self, who: &Identity, group: &GroupId, by: Deadline) -> Answered<Granted> {
         let key = key_of(who, group);
-        let (question, requested) = (self.asking.ask(key.clone()), Instant::now());
+        let (lookup, requested) = (self.asking.ask(key.clone()), Instant::now());
         // A request that was already in flight may have been refused before this user joined.
         let outdated = |answer: &Answered<_>| answer.as_ref().is_err_and(Refused::is_of_grant);
-        let asked = self.asked_grants.ask_anew(
-            (key.clone(), question.generation),
+        let asked = self.asked_grants.call_fresh(
+            (key.clone(), lookup.generation),
             || fetch(Arc::clone(&self.upstream), who.clone(), group.clone()),
             outdated,
         );
@@ -119,7 +119,7 @@ impl Directory {
             Ok(Granted { grant, rights, fresh })
         });
         match &granted {
-            Ok(Granted { grant, rights, .. }) if question.holds() => {
+            Ok(Granted { grant, rights, .. }) if lookup.is_current() => {
                 let held = self.entry(grant.clone(), *rights, requested);
                 // In place, so that a background renewal does not count as a use.
                 if !self.grants.update(&key, |old| old.clone_from(&held)) {
@@ -153,12 +153,12 @@ impl Directory {
 
     /// Evicts a user's grant, because it is revoked.
     pub fn forget_grant(&self, app: &AppId, group: &GroupId, number: UserNumber) {
-        self.doubt_grant(app, group, number);
+        self.mark_grant_for_renewal(app, group, number);
         self.grants.remove(&(app.clone(), group.clone(), number));
     }
 
     /// Marks a user's grant for renewal at its next use, because the membership may have changed.
-    pub fn doubt_grant(&self, app: &AppId, group: &GroupId, number: UserNumber) {
+    pub fn mark_grant_for_renewal(&self, app: &AppId, group: &GroupId, number: UserNumber) {
         let key = (app.clone(), group.clone(), number);
         self.asking.changed(&key);
         // Lookups of users whose numbers are not known yet may be for this one.

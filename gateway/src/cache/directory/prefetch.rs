@@ -14,7 +14,7 @@ use throng_protocol::placement::PlacementKey;
 use tokio::time::Instant;
 
 use super::{Directory, Identity, KnownChannel};
-use crate::limits::OLDER_CORE_LAST;
+use crate::limits::OLDER_CORE_TTL;
 use crate::refused::Refused;
 use crate::upstream::Deadline;
 
@@ -43,7 +43,7 @@ impl Directory {
             user: user.clone(),
             number,
         };
-        self.look_ahead(who, opens);
+        self.prefetch_in_background(who, opens);
         Ok(number)
     }
 
@@ -76,7 +76,7 @@ impl Directory {
         if self
             .older_core
             .lock()
-            .is_some_and(|at| at.elapsed() < OLDER_CORE_LAST)
+            .is_some_and(|at| at.elapsed() < OLDER_CORE_TTL)
         {
             return Ok(None);
         }
@@ -114,7 +114,7 @@ impl Directory {
             };
             let rights = Rights::from(&claims);
             let mut asked = questions.iter().filter(|(group, _)| **group == claims.group);
-            if asked.next().is_some_and(|(_, question)| question.holds()) {
+            if asked.next().is_some_and(|(_, lookup)| lookup.is_current()) {
                 let key = (claims.app, claims.group, claims.number);
                 self.grants.insert(key, self.entry(grant, rights, requested));
             }
@@ -129,7 +129,7 @@ impl Directory {
     }
 
     /// Fetches the uncached grants and channels of `opens` in the background. The client's first requests join these lookups.
-    fn look_ahead(self: &Arc<Self>, who: Identity, opens: Opens) {
+    fn prefetch_in_background(self: &Arc<Self>, who: Identity, opens: Opens) {
         let lacks = |(group, channel): &(GroupId, Option<ChannelId>)| {
             let grant = self.held_grant(&who, group);
             let channel = channel.as_ref().map(|channel| {

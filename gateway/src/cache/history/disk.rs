@@ -24,39 +24,39 @@ const IGNORE: &str = ".gitignore";
 const FILES: &str = "foyer-storage-";
 
 /// The suffix of foyer's tombstone log, its only file that is not a block.
-const REMOVED: &str = "-00000000";
+const TOMBSTONE_SUFFIX: &str = "-00000000";
 
 /// The target number of foyer blocks. Each is a file, and the unit of eviction.
-const PARTS: usize = 64;
+const BLOCKS: usize = 64;
 
 /// The bounds of the block size: a block must hold the largest entry, and offsets in it have 32 bits.
-const PART_BYTES: (usize, usize) = (2 * 1024 * 1024, 1024 * 1024 * 1024);
+const BLOCK_BYTES: (usize, usize) = (2 * 1024 * 1024, 1024 * 1024 * 1024);
 
 /// The size of a block's header: a checksum, and the number of entries in its first index.
-const PART_START: usize = 12;
+const BLOCK_HEADER_BYTES: usize = 12;
 
 /// An upper bound of that number. A higher one means that the block is corrupt.
-const PART_PIECES_MAX: u32 = 4096;
+const BLOCK_ENTRIES_MAX: u32 = 4096;
 
 /// The alignment of file sizes.
 const ALIGNED: usize = 4096;
 
 /// The directory of one edge's disk cache.
 #[derive(Debug, Clone)]
-pub(super) struct Folder {
+pub(super) struct CacheDir {
     path: PathBuf,
     bytes: usize,
     /// The file of the cluster's CA certificate, which identifies the cluster.
     ca: PathBuf,
 }
 
-impl fmt::Display for Folder {
+impl fmt::Display for CacheDir {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.path.display().fmt(f)
     }
 }
 
-impl Folder {
+impl CacheDir {
     pub fn new(path: PathBuf, bytes: u64, ca: &Path) -> Self {
         Self {
             path,
@@ -75,13 +75,13 @@ impl Folder {
 
     /// The size of a foyer block.
     pub fn block_bytes(&self) -> usize {
-        let (least, most) = PART_BYTES;
-        (self.bytes / PARTS).clamp(least, most) / ALIGNED * ALIGNED
+        let (least, most) = BLOCK_BYTES;
+        (self.bytes / BLOCKS).clamp(least, most) / ALIGNED * ALIGNED
     }
 
     /// Creates and locks the directory, and empties it if its contents are unusable. Dropping the returned file releases the lock.
     pub async fn prepare(self) -> Result<(Self, File), String> {
-        self.aside(|folder| {
+        self.blocking(|folder| {
             let lock = folder.lock()?;
             folder.check()?;
             Ok((folder, lock))
@@ -91,12 +91,12 @@ impl Folder {
 
     /// Removes all cached entries.
     pub async fn clear(&self) -> Result<(), String> {
-        self.clone().aside(|folder| folder.remove_files()).await
+        self.clone().blocking(|folder| folder.remove_files()).await
     }
 
     /// The cluster identity that [`Self::set_owner`] has recorded.
     pub async fn owner(&self) -> Result<Option<String>, String> {
-        let mark = self.clone().aside(|folder| folder.read_mark()).await?;
+        let mark = self.clone().blocking(|folder| folder.read_mark()).await?;
         Ok(mark.1)
     }
 
@@ -106,7 +106,7 @@ impl Folder {
             let mark = [&folder.read_mark()?.0, OWNER.as_bytes(), owner.as_bytes()].concat();
             fs::write(folder.path.join(MARK), mark).map_err(|error| format!("it is not writable: {error}"))
         };
-        self.clone().aside(write).await
+        self.clone().blocking(write).await
     }
 
     /// Reads the marker file. Returns its content without the owner line, and the owner.
@@ -134,11 +134,11 @@ impl Folder {
             }
             Ok(())
         };
-        self.clone().aside(reserve).await
+        self.clone().blocking(reserve).await
     }
 
     /// Runs disk IO on the blocking thread pool.
-    async fn aside<T: Send + 'static>(
+    async fn blocking<T: Send + 'static>(
         self,
         work: impl FnOnce(Self) -> Result<T, String> + Send + 'static,
     ) -> Result<T, String> {
@@ -149,7 +149,7 @@ impl Folder {
     fn lock(&self) -> Result<File, String> {
         let made = make_private(&self.path);
         made.map_err(|error| format!("cannot create it: {error}"))?;
-        self.hold_nothing_else()?;
+        self.check_no_foreign_files()?;
         let path = self.path.join(LOCK);
         let lock = OpenOptions::new()
             .create(true)
@@ -165,7 +165,7 @@ impl Folder {
     }
 
     /// Refuses a directory with foreign files, so that they are neither deleted nor mixed with the cache.
-    fn hold_nothing_else(&self) -> Result<(), String> {
+    fn check_no_foreign_files(&self) -> Result<(), String> {
         for entry in self.read()? {
             let name = entry.file_name();
             let name = name.to_string_lossy();
@@ -226,9 +226,9 @@ impl Folder {
     /// detected by the checksums of the entries.
     fn damaged(&self) -> Result<Option<String>, String> {
         let parts = self.files()?.into_iter();
-        for path in parts.filter(|path| !path.to_string_lossy().ends_with(REMOVED)) {
+        for path in parts.filter(|path| !path.to_string_lossy().ends_with(TOMBSTONE_SUFFIX)) {
             let begins = File::open(&path).and_then(|mut file| {
-                let mut start = [0; PART_START];
+                let mut start = [0; BLOCK_HEADER_BYTES];
                 let is_part = file.metadata()?.len() == self.block_bytes() as u64;
                 if is_part {
                     file.read_exact(&mut start)?;
@@ -236,7 +236,7 @@ impl Folder {
                 Ok(start)
             });
             let [.., a, b, c, d] = begins.map_err(|error| format!("{}: {error}", path.display()))?;
-            if u32::from_be_bytes([a, b, c, d]) > PART_PIECES_MAX {
+            if u32::from_be_bytes([a, b, c, d]) > BLOCK_ENTRIES_MAX {
                 return Ok(path.file_name().map(|name| name.to_string_lossy().into_owned()));
             }
         }
@@ -291,7 +291,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (path, ca) = (dir.path().join("pages"), dir.path().join("ca.pem"));
         fs::write(&ca, "a certificate").unwrap();
-        let folder = Folder::new(path.clone(), 64 * 1024 * 1024, &ca);
+        let folder = CacheDir::new(path.clone(), 64 * 1024 * 1024, &ca);
         drop(folder.clone().prepare().await.unwrap());
         let noise = vec![0xff; folder.block_bytes()];
         for (file, stay) in [("direct-fs-00000000", 1), ("direct-fs-00000001", 0)] {

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::flow_of;
 use crate::limits::{
-    ELECTION_WAIT, PAGE_QUESTIONS_APART, PAGE_QUESTIONS_AT_ONCE, PAGE_READERS_QUEUE, PAGE_READERS_WAITING_MAX,
+    ELECTION_WAIT, REVALIDATION_INTERVAL, REVALIDATIONS_IN_FLIGHT_MAX, PAGE_READERS_QUEUE, PAGE_READERS_WAITING_MAX,
 };
 use crate::metrics::Metrics;
 use crate::refused::Refused;
@@ -27,7 +27,7 @@ use crate::upstream::{Deadline, Upstream, final_refusal, jittered};
 
 /// A revalidation query. All readers of the same page share it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Asked {
+pub(super) struct Query {
     pub channel: ChannelNumber,
     pub anchor: Anchor,
     pub direction: Direction,
@@ -36,7 +36,7 @@ pub(super) struct Asked {
     pub beside: Vec<Block>,
 }
 
-impl Asked {
+impl Query {
     /// Adds blocks to `beside`.
     pub fn add(&mut self, blocks: impl IntoIterator<Item = Block>) {
         self.beside.extend(blocks);
@@ -46,21 +46,21 @@ impl Asked {
 }
 
 /// The page's current range, and the refusal if the reader may not read it.
-type Told = Result<(Arc<PagePlace>, Option<Refusal>), Refused>;
+type Revalidated = Result<(Arc<PagePlace>, Option<Refusal>), Refused>;
 
 /// A reader that waits for a revalidation.
 #[derive(Debug)]
 struct Reader {
     grant: Option<Grant>,
-    answer: oneshot::Sender<Told>,
+    answer: oneshot::Sender<Revalidated>,
 }
 
 /// The pending revalidations of one shard.
 #[derive(Debug)]
 struct Queue {
-    waiting: BTreeMap<Asked, Vec<Reader>>,
+    waiting: BTreeMap<Query, Vec<Reader>>,
     /// The keys of `waiting`, in arrival order.
-    order: VecDeque<Asked>,
+    order: VecDeque<Query>,
     /// The total number of readers in `waiting`.
     readers: usize,
     /// Whether a task is about to send the next batch.
@@ -81,14 +81,14 @@ impl Default for Queue {
             readers: 0,
             is_gathering: false,
             asked: None,
-            turns: Arc::new(Semaphore::new(PAGE_QUESTIONS_AT_ONCE)),
+            turns: Arc::new(Semaphore::new(REVALIDATIONS_IN_FLIGHT_MAX)),
             gate: Arc::new(FairGate::new(PAGE_READERS_QUEUE)),
         }
     }
 }
 
 impl Queue {
-    fn add(&mut self, asked: Asked, reader: Reader) {
+    fn add(&mut self, asked: Query, reader: Reader) {
         self.readers += 1;
         let readers = self.waiting.entry(asked.clone()).or_default();
         if readers.is_empty() {
@@ -98,7 +98,7 @@ impl Queue {
     }
 
     /// Takes the next batch, skipping cancelled readers. A page's readers that do not fit move to the back of the queue.
-    fn next(&mut self) -> Vec<(Asked, Vec<Reader>)> {
+    fn next(&mut self) -> Vec<(Query, Vec<Reader>)> {
         let (mut taken, mut room) = (Vec::new(), PAGE_READERS_MAX);
         for _ in 0..self.order.len() {
             if room == 0 {
@@ -143,7 +143,7 @@ impl Revalidator {
     pub async fn place(
         self: &Arc<Self>,
         info: &ChannelInfo,
-        asked: &Asked,
+        asked: &Query,
         grant: Option<&Grant>,
         by: Deadline,
     ) -> Result<Arc<PagePlace>, Refused> {
@@ -165,7 +165,7 @@ impl Revalidator {
         }
     }
 
-    async fn ask(self: &Arc<Self>, shard: ShardId, asked: Asked, grant: Option<Grant>, by: Deadline) -> Told {
+    async fn ask(self: &Arc<Self>, shard: ShardId, asked: Query, grant: Option<Grant>, by: Deadline) -> Revalidated {
         let (answer, answered) = oneshot::channel();
         {
             let mut shards = self.shards.lock();
@@ -180,16 +180,16 @@ impl Revalidator {
             }
         }
         match timeout_at(by.at(), answered).await {
-            Ok(Ok(told)) => told,
+            Ok(Ok(result)) => result,
             Ok(Err(_)) => Err(Refused::unavailable("the edge is stopping")),
             Err(_) => Err(Refused::unavailable("the channel's shard does not answer")),
         }
     }
 
-    /// Sends a shard's queue in batches, starting [`PAGE_QUESTIONS_APART`] after the `last` batch.
+    /// Sends a shard's queue in batches, starting [`REVALIDATION_INTERVAL`] after the `last` batch.
     async fn gather(self: Arc<Self>, shard: ShardId, turns: Arc<Semaphore>, last: Option<Instant>) {
         match last {
-            Some(last) => sleep_until(last + PAGE_QUESTIONS_APART).await,
+            Some(last) => sleep_until(last + REVALIDATION_INTERVAL).await,
             // Let concurrent readers join the first batch.
             None => yield_now().await,
         }
@@ -218,8 +218,8 @@ impl Revalidator {
     }
 
     /// Sends one batch to a shard, and passes the results to its readers.
-    async fn send(&self, shard: ShardId, asked: Vec<(Asked, Vec<Reader>)>) {
-        let question = |(asked, readers): &(Asked, Vec<Reader>)| PageQuestion {
+    async fn send(&self, shard: ShardId, asked: Vec<(Query, Vec<Reader>)>) {
+        let question = |(asked, readers): &(Query, Vec<Reader>)| PageQuestion {
             channel: asked.channel,
             anchor: asked.anchor,
             direction: asked.direction,
@@ -232,17 +232,17 @@ impl Revalidator {
         };
         self.metrics.pages.questions.inc();
         let by = Deadline::start();
-        let told = match self.upstream.call_shard(shard, &request.to(shard), by).await {
-            Ok(Reply::Pages(told)) if told.len() == asked.len() => Ok(told),
+        let result = match self.upstream.call_shard(shard, &request.to(shard), by).await {
+            Ok(Reply::Pages(result)) if result.len() == asked.len() => Ok(result),
             Ok(other) => Err(Refused::unexpected(&other)),
             Err(refused) => Err(refused),
         };
-        match told {
-            Ok(told) => asked
+        match result {
+            Ok(result) => asked
                 .into_iter()
-                .zip(told)
-                .for_each(|((_, readers), told)| match told {
-                    Ok(page) => tell(readers, page),
+                .zip(result)
+                .for_each(|((_, readers), result)| match result {
+                    Ok(page) => reply_to_all(readers, page),
                     Err(refusal) => refuse(readers, &final_refusal(refusal, false)),
                 }),
             Err(refused) => asked
@@ -253,18 +253,18 @@ impl Revalidator {
 }
 
 impl Reader {
-    fn tell(self, told: Told) {
+    fn reply(self, result: Revalidated) {
         // The reader may have been cancelled.
-        let _ = self.answer.send(told);
+        let _ = self.answer.send(result);
     }
 }
 
 /// Sends each reader the page's range and its own access decision.
-fn tell(readers: Vec<Reader>, page: PageAnswer) {
+fn reply_to_all(readers: Vec<Reader>, page: PageAnswer) {
     let place = Arc::new(page.place);
     let mut refusals = page.refusals.into_iter();
     for reader in readers {
-        reader.tell(match refusals.next() {
+        reader.reply(match refusals.next() {
             Some(refusal) => Ok((Arc::clone(&place), refusal)),
             // Fail closed: the reader's access is unknown.
             None => Err(Refused::new(Code::Internal, "the core's reply omits a reader")),
@@ -275,7 +275,7 @@ fn tell(readers: Vec<Reader>, page: PageAnswer) {
 fn refuse(readers: Vec<Reader>, refused: &Refused) {
     readers
         .into_iter()
-        .for_each(|reader| reader.tell(Err(refused.clone())));
+        .for_each(|reader| reader.reply(Err(refused.clone())));
 }
 
 #[cfg(test)]
@@ -284,8 +284,8 @@ mod tests {
 
     use super::*;
 
-    fn wait(queue: &mut Queue, channel: u64) -> oneshot::Receiver<Told> {
-        let asked = Asked {
+    fn wait(queue: &mut Queue, channel: u64) -> oneshot::Receiver<Revalidated> {
+        let asked = Query {
             channel: ChannelNumber(channel),
             anchor: Anchor::Seq(Seq(1)),
             direction: Direction::After,

@@ -17,10 +17,10 @@ use throng_pages::{Kept, Unit};
 use throng_protocol::cluster::ClusterIdentity;
 use tokio::time::{Instant, timeout};
 
-use super::disk::Folder;
+use super::disk::CacheDir;
 use crate::cache::Coalesce;
 use crate::config::GatewayConfig;
-use crate::limits::{PAGE_DISK_ANSWER, PAGE_DISK_OPENING, PAGE_DISK_PAUSE};
+use crate::limits::{PAGE_DISK_READ_TIMEOUT, PAGE_DISK_OPENING, PAGE_DISK_PAUSE};
 use crate::metrics::{PageCounts, gauge};
 
 /// The maximum number of lock shards of the memory tier. Smaller caches have fewer, so that each holds many entries.
@@ -43,12 +43,12 @@ pub(crate) struct Value(Arc<Kept>);
 /// The storage of an edge's history cache. Clones share it.
 #[derive(Debug, Clone)]
 pub struct PageStore {
-    cache: Where,
+    cache: Tiers,
     counts: Arc<Counts>,
 }
 
 #[derive(Debug, Clone)]
-enum Where {
+enum Tiers {
     Memory(Cache<Key, Value>),
     Disk(Arc<Disk>),
 }
@@ -56,7 +56,7 @@ enum Where {
 #[derive(Debug)]
 struct Disk {
     cache: HybridCache<Key, Value>,
-    folder: Folder,
+    folder: CacheDir,
     /// Disk reads in flight.
     reading: Coalesce<Unit, Option<Arc<Kept>>>,
     /// When a read last timed out and the disk was paused.
@@ -102,7 +102,7 @@ impl PageStore {
             .with_event_listener(listener)
             .build();
         Some(Self {
-            cache: Where::Memory(cache),
+            cache: Tiers::Memory(cache),
             counts,
         })
     }
@@ -116,7 +116,7 @@ impl PageStore {
                 return Some(in_memory);
             };
             let place = path.display().to_string();
-            let folder = Folder::new(path, settings.disk_bytes, &config.cluster_tls.ca);
+            let folder = CacheDir::new(path, settings.disk_bytes, &config.cluster_tls.ca);
             let opened = timeout(PAGE_DISK_OPENING, Self::on_disk(folder, settings.memory_bytes)).await;
             match opened.unwrap_or_else(|_| Err(format!("it did not answer within {PAGE_DISK_OPENING:?}"))) {
                 Ok(store) => {
@@ -131,7 +131,7 @@ impl PageStore {
         })
     }
 
-    async fn on_disk(folder: Folder, memory_bytes: usize) -> Result<Self, String> {
+    async fn on_disk(folder: CacheDir, memory_bytes: usize) -> Result<Self, String> {
         let counts = Arc::new(Counts::default());
         let (folder, lock) = folder.prepare().await?;
         let opened = Self::build(&folder, memory_bytes, &counts).await;
@@ -151,7 +151,7 @@ impl PageStore {
             return Err(why);
         }
         Ok(Self {
-            cache: Where::Disk(Arc::new(Disk {
+            cache: Tiers::Disk(Arc::new(Disk {
                 cache,
                 folder,
                 reading: Coalesce::default(),
@@ -164,7 +164,7 @@ impl PageStore {
 
     /// Opens foyer's files. Runs in its own task, so that a panic caused by corrupt files becomes an error.
     async fn build(
-        folder: &Folder,
+        folder: &CacheDir,
         memory_bytes: usize,
         counts: &Arc<Counts>,
     ) -> Result<HybridCache<Key, Value>, String> {
@@ -202,8 +202,8 @@ impl PageStore {
     /// Drops the entries of any other cluster or incarnation, also those that an earlier process has left on disk.
     pub(crate) async fn bind(&self, identity: ClusterIdentity) {
         let disk = match &self.cache {
-            Where::Memory(cache) => return cache.clear(),
-            Where::Disk(disk) => disk,
+            Tiers::Memory(cache) => return cache.clear(),
+            Tiers::Disk(disk) => disk,
         };
         let bound = timeout(PAGE_DISK_OPENING, disk.bind(identity)).await;
         // Entries that stay are not served: their keys contain epochs, which no recovery reuses.
@@ -213,11 +213,11 @@ impl PageStore {
     }
 
     /// Looks an entry up in memory, and then on disk.
-    pub(super) async fn look(&self, unit: &Unit) -> Option<Arc<Kept>> {
-        if let Some(kept) = self.at_hand(unit) {
+    pub(super) async fn load(&self, unit: &Unit) -> Option<Arc<Kept>> {
+        if let Some(kept) = self.get_in_memory(unit) {
             return Some(kept);
         }
-        let Where::Disk(disk) = &self.cache else {
+        let Tiers::Disk(disk) = &self.cache else {
             return None;
         };
         if disk.is_silent() || !disk.cache.storage().may_contains(&Key(*unit)) {
@@ -232,7 +232,7 @@ impl PageStore {
     }
 
     async fn read(&self, disk: &Disk, key: Key) -> Option<Arc<Kept>> {
-        match timeout(PAGE_DISK_ANSWER, disk.cache.get(&key)).await {
+        match timeout(PAGE_DISK_READ_TIMEOUT, disk.cache.get(&key)).await {
             Ok(Ok(found)) => {
                 let kept = Arc::clone(&found?.value().0);
                 self.counts.disk_reads.fetch_add(1, Ordering::Relaxed);
@@ -246,33 +246,33 @@ impl PageStore {
                 None
             }
             Err(_) => {
-                disk.leave_alone();
+                disk.pause_after_timeout();
                 None
             }
         }
     }
 
     /// Looks an entry up in memory only.
-    pub(super) fn at_hand(&self, unit: &Unit) -> Option<Arc<Kept>> {
+    pub(super) fn get_in_memory(&self, unit: &Unit) -> Option<Arc<Kept>> {
         match &self.cache {
-            Where::Memory(cache) => Some(Arc::clone(&cache.get(&Key(*unit))?.value().0)),
-            Where::Disk(disk) => Some(Arc::clone(&disk.cache.memory().get(&Key(*unit))?.value().0)),
+            Tiers::Memory(cache) => Some(Arc::clone(&cache.get(&Key(*unit))?.value().0)),
+            Tiers::Disk(disk) => Some(Arc::clone(&disk.cache.memory().get(&Key(*unit))?.value().0)),
         }
     }
 
     /// Whether an entry is cached. The disk tier may give false positives.
     pub(super) fn has(&self, unit: &Unit) -> bool {
         match &self.cache {
-            Where::Memory(cache) => cache.contains(&Key(*unit)),
-            Where::Disk(disk) => disk.cache.contains(&Key(*unit)),
+            Tiers::Memory(cache) => cache.contains(&Key(*unit)),
+            Tiers::Disk(disk) => disk.cache.contains(&Key(*unit)),
         }
     }
 
     /// Inserts an entry in memory, and with `on_disk` also on disk.
     pub(super) fn insert(&self, unit: Unit, kept: Arc<Kept>, on_disk: bool) {
         match &self.cache {
-            Where::Memory(cache) => drop(cache.insert(Key(unit), Value(kept))),
-            Where::Disk(disk) => {
+            Tiers::Memory(cache) => drop(cache.insert(Key(unit), Value(kept))),
+            Tiers::Disk(disk) => {
                 let location = match on_disk {
                     true => Location::Default,
                     false => Location::InMem,
@@ -289,16 +289,16 @@ impl PageStore {
     /// Removes an entry from both tiers.
     pub(super) fn remove(&self, unit: &Unit) {
         match &self.cache {
-            Where::Memory(cache) => drop(cache.remove(&Key(*unit))),
-            Where::Disk(disk) => disk.cache.remove(&Key(*unit)),
+            Tiers::Memory(cache) => drop(cache.remove(&Key(*unit))),
+            Tiers::Disk(disk) => disk.cache.remove(&Key(*unit)),
         }
     }
 
     /// The bytes used by the memory tier.
     pub(crate) fn memory_bytes(&self) -> usize {
         match &self.cache {
-            Where::Memory(cache) => cache.usage(),
-            Where::Disk(disk) => disk.cache.memory().usage(),
+            Tiers::Memory(cache) => cache.usage(),
+            Tiers::Disk(disk) => disk.cache.memory().usage(),
         }
     }
 
@@ -316,8 +316,8 @@ impl PageStore {
 
     /// Flushes pending writes and closes the disk tier.
     pub(crate) async fn close(&self) {
-        if let Where::Disk(disk) = &self.cache
-            && let Ok(Err(error)) = timeout(PAGE_DISK_ANSWER, disk.cache.close()).await
+        if let Tiers::Disk(disk) = &self.cache
+            && let Ok(Err(error)) = timeout(PAGE_DISK_READ_TIMEOUT, disk.cache.close()).await
         {
             tracing::warn!(%error, "part of the history cache was not written to disk");
         }
@@ -344,7 +344,7 @@ impl Disk {
     }
 
     /// Bypasses the disk after a timeout. Logs once per pause, however many reads time out.
-    fn leave_alone(&self) {
+    fn pause_after_timeout(&self) {
         let mut silent = self.silent.lock();
         if silent.is_none_or(|at| at.elapsed() >= PAGE_DISK_PAUSE) {
             tracing::warn!("the history cache disk is unresponsive; bypassing it for {PAGE_DISK_PAUSE:?}");
@@ -445,7 +445,7 @@ mod tests {
     }
 
     async fn open(folder: &Path, ca: &Path) -> Result<PageStore, String> {
-        PageStore::on_disk(Folder::new(folder.to_owned(), DISK, ca), 1024 * 1024).await
+        PageStore::on_disk(CacheDir::new(folder.to_owned(), DISK, ca), 1024 * 1024).await
     }
 
     /// A temporary directory, with the paths of a cache directory and a CA file in it.
@@ -483,9 +483,9 @@ mod tests {
         let (_dir, folder, ca) = place();
         begin(&folder, &ca).await;
         let store = open(&folder, &ca).await.unwrap();
-        assert_eq!(store.look(&unit(1)).await, Some(kept(unit(1), "a secret")));
+        assert_eq!(store.load(&unit(1)).await, Some(kept(unit(1), "a secret")));
         assert_eq!(store.counts.disk_reads.load(Ordering::Relaxed), 1);
-        assert_eq!(store.look(&unit(2)).await, None);
+        assert_eq!(store.load(&unit(2)).await, None);
     }
 
     #[tokio::test]
@@ -494,11 +494,11 @@ mod tests {
         begin(&folder, &ca).await;
         std::fs::write(&ca, "another certificate").unwrap();
         let store = open(&folder, &ca).await.unwrap();
-        assert_eq!(store.look(&unit(1)).await, None);
+        assert_eq!(store.load(&unit(1)).await, None);
         store.insert(unit(1), kept(unit(1), "of this cluster"), true);
         store.close().await;
         drop(store);
-        let found = Folder::new(folder.clone(), DISK, &ca);
+        let found = CacheDir::new(folder.clone(), DISK, &ca);
         drop(found.clone().prepare().await.unwrap());
         assert!(foyer_files(&folder) > 1, "intact files are kept");
         for file in std::fs::read_dir(&folder).unwrap() {
@@ -512,9 +512,9 @@ mod tests {
         drop(found.prepare().await.unwrap());
         assert_eq!(foyer_files(&folder), 0, "corrupt files are removed");
         let store = open(&folder, &ca).await.unwrap();
-        assert_eq!(store.look(&unit(1)).await, None);
+        assert_eq!(store.load(&unit(1)).await, None);
         store.insert(unit(1), kept(unit(1), "again"), true);
-        assert!(store.look(&unit(1)).await.is_some());
+        assert!(store.load(&unit(1)).await.is_some());
     }
 
     #[tokio::test]
@@ -526,7 +526,7 @@ mod tests {
             store
                 .bind(ClusterIdentity::derive(&[1; 32], incarnation, &[2; 32]))
                 .await;
-            assert_eq!(store.look(&unit(1)).await.is_some(), stays, "{incarnation}");
+            assert_eq!(store.load(&unit(1)).await.is_some(), stays, "{incarnation}");
             store.close().await;
         }
     }

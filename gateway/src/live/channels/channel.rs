@@ -64,14 +64,14 @@ pub(super) struct Jobs {
     /// Fill a gap by reading the log after this entry.
     pub refetch: Option<Seq>,
     /// Poll the head now: a request is waiting for fences that the feed has not delivered.
-    pub look: bool,
+    pub poll_head: bool,
     /// End the feed task.
     pub unfollow: bool,
 }
 
 /// A channel's statistics, for metrics.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Figures {
+pub(super) struct ChannelStats {
     pub ring_bytes: usize,
     pub subscribers: usize,
     pub lag: Lag,
@@ -129,7 +129,7 @@ pub(crate) struct Channel {
     inner: Mutex<Inner>,
     open: watch::Sender<Opening>,
     /// The version up to which fences are known.
-    told: watch::Sender<u64>,
+    fences_known: watch::Sender<u64>,
     /// Triggers reads of the delivery policy.
     pub policy: PolicyPoll,
     /// Wakes the feed task.
@@ -177,7 +177,7 @@ impl Channel {
             timer: Notify::new(),
             inner: Mutex::new(inner),
             open: watch::Sender::new(Opening::Waits),
-            told: watch::Sender::new(0),
+            fences_known: watch::Sender::new(0),
             policy: PolicyPoll::default(),
             signal: Notify::new(),
             audience_timer: Notify::new(),
@@ -203,17 +203,17 @@ impl Channel {
     }
 
     /// Waits until the feed has delivered the fences up to `version`; `false` on timeout.
-    pub async fn told(&self, version: u64, by: Instant) -> bool {
-        let mut told = self.told.subscribe();
+    pub async fn wait_for_fences(&self, version: u64, by: Instant) -> bool {
+        let mut fences_known = self.fences_known.subscribe();
         matches!(
-            timeout_at(by, told.wait_for(|told| *told >= version)).await,
+            timeout_at(by, fences_known.wait_for(|known| *known >= version)).await,
             Ok(Ok(_))
         )
     }
 
     /// Triggers a poll of the head at the leader, which also moves the feed away from a lagging replica.
-    pub fn look(&self) {
-        self.inner.lock().jobs.look = true;
+    pub fn poll_head(&self) {
+        self.inner.lock().jobs.poll_head = true;
         self.signal.notify_one();
     }
 
@@ -536,9 +536,9 @@ impl Channel {
         self.settle(&mut inner);
     }
 
-    pub(super) fn figures(&self) -> Figures {
+    pub(super) fn stats(&self) -> ChannelStats {
         let inner = self.inner.lock();
-        Figures {
+        ChannelStats {
             ring_bytes: inner.fanout.ring_bytes(),
             subscribers: inner.fanout.subscribers(),
             lag: inner.fanout.lag(),
@@ -569,7 +569,7 @@ impl Channel {
                     // Any session of the worker can notify it.
                     let of_worker = receivers.get(&worker).and_then(BTreeMap::first_key_value);
                     if let Some((_, receiver)) = of_worker {
-                        receiver.news(self);
+                        receiver.schedule_round(self);
                     }
                 }
                 Effect::Wake { seat } => {
@@ -588,9 +588,9 @@ impl Channel {
             self.open
                 .send_if_modified(|open| std::mem::replace(open, Opening::Open) != Opening::Open);
         }
-        let told = fanout.told();
-        self.told
-            .send_if_modified(|before| std::mem::replace(before, told) != told);
+        let fences_known = fanout.told();
+        self.fences_known
+            .send_if_modified(|before| std::mem::replace(before, fences_known) != fences_known);
         // Entries that wait for a batch count at its release, so that their latency includes the wait.
         let new = match fanout.holds_back() {
             true => 0,

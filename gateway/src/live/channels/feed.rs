@@ -19,7 +19,7 @@ use super::{Channel, Channels};
 use crate::limits::{
     FOLLOW_BACKOFF_MAX, FOLLOW_BACKOFF_MIN, FOLLOW_TIMEOUT, HEAD_INTERVAL, HEAD_INTERVAL_LED, PAGE_RETRY,
 };
-use crate::upstream::{Deadline, PageAsk, jittered};
+use crate::upstream::{Deadline, PageQuery, jittered};
 
 /// The state of a channel's feed task.
 struct Feed {
@@ -94,7 +94,7 @@ async fn answered(asked: &mut Option<BoxFuture<'static, Option<Page>>>) -> Optio
 
 impl Feed {
     async fn work(&mut self, jobs: Jobs) {
-        if jobs.look {
+        if jobs.poll_head {
             self.head_at = Instant::now();
         }
         if jobs.opened {
@@ -185,7 +185,7 @@ impl Feed {
                 return None;
             }
             let by = Deadline::start();
-            let newest = upstream.page(info, PageAsk::newest(), by);
+            let newest = upstream.page(info, PageQuery::newest(), by);
             match newest.await {
                 Ok(page) => Some(page),
                 Err(error) => {
@@ -208,7 +208,7 @@ impl Feed {
     }
 
     async fn refetch(&self, from: Seq) {
-        let ask = PageAsk::behind(from, PAGE_ENTRIES_MAX);
+        let ask = PageQuery::behind(from, PAGE_ENTRIES_MAX);
         let read = self
             .channels
             .upstream
@@ -217,7 +217,7 @@ impl Feed {
             Ok(page) => {
                 // The page is unusable until the feed has delivered all fences that the page was read under.
                 let by = Instant::now() + jittered(PAGE_RETRY);
-                self.channel.told(page.fenced, by).await;
+                self.channel.wait_for_fences(page.fenced, by).await;
                 self.channel.on_page(Some(&page));
             }
             Err(error) => {

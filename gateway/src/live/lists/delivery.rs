@@ -203,7 +203,7 @@ impl Delivery<'_> {
         };
         frames
             .iter()
-            .for_each(|frame| follower.watch.hear(self.mark, frame));
+            .for_each(|frame| follower.watch.queue_update(self.mark, frame));
         round.ask_rows(self.source.group, follower, is_personal);
         Outcome::Done
     }
@@ -344,7 +344,7 @@ impl Lists {
             } else if news.all_ask || is_asked(&follower.shared_marks) {
                 watch.note(Cause::Audience);
             } else if !follower.suspended {
-                frames.iter().for_each(|frame| watch.hear(news.mark, frame));
+                frames.iter().for_each(|frame| watch.queue_update(news.mark, frame));
             }
             // This form does not report losses of private channels.
             follower.uncheck(shard);

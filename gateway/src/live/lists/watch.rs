@@ -68,19 +68,19 @@ struct State {
 
 impl State {
     /// Takes the notification that is due. Queued frames go before `ListChanged`: the `List` that it triggers must have the last word.
-    fn take_due(&mut self, now: Instant) -> Told {
+    fn take_due(&mut self, now: Instant) -> Notification {
         if self.news.is_empty()
             && let Some(notice) = self.notices.take(now)
         {
             self.prompt.notified(notice.cause);
-            return Told::Ask(if self.personal {
+            return Notification::ListChanged(if self.personal {
                 notice.channels
             } else {
                 Vec::new()
             });
         }
         (self.news_due, self.news_sent) = (None, Some(now));
-        Told::News(self.news.take())
+        Notification::News(self.news.take())
     }
 }
 
@@ -89,9 +89,9 @@ const SALT_STEP: u64 = 1 << 40;
 
 /// A notification for the client.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Told {
+pub(crate) enum Notification {
     /// Request these rows, or the list if there are none.
-    Ask(Vec<ChannelName>),
+    ListChanged(Vec<ChannelName>),
     /// Encoded list updates.
     News(VecDeque<Bytes>),
     /// Watched profiles have changed.
@@ -237,7 +237,7 @@ impl Watch {
     }
 
     /// Queues a `ListRead`, which is sent at once with all queued frames.
-    pub fn hear_at_once(&self, frame: &Bytes) {
+    pub fn queue_urgent(&self, frame: &Bytes) {
         let mut state = self.state.lock();
         if !state.wanted {
             return;
@@ -252,7 +252,7 @@ impl Watch {
     }
 
     /// Queues a `ListNews` of the group with this mark.
-    pub(super) fn hear(&self, mark: u64, frame: &Bytes) {
+    pub(super) fn queue_update(&self, mark: u64, frame: &Bytes) {
         self.queue_news(Some(mark), frame);
     }
 
@@ -280,14 +280,14 @@ impl Watch {
     }
 
     /// Waits until the next notification is due. Cancel-safe.
-    pub async fn next(&self) -> Told {
+    pub async fn next(&self) -> Notification {
         loop {
             let changed = self.changed.notified();
             let now = Instant::now();
             let due = {
                 let mut state = self.state.lock();
                 if let Some(revocation) = state.revoked {
-                    return Told::Revoked(revocation);
+                    return Notification::Revoked(revocation);
                 }
                 if state.expiry.take_if(|due| *due <= now).is_some() {
                     drop(state);
@@ -295,7 +295,7 @@ impl Watch {
                     continue;
                 }
                 if state.profiles.take_if(|due| *due <= now).is_some() {
-                    return Told::Profiles;
+                    return Notification::Profiles;
                 }
                 let notice = state.notices.poll(now, &self.turns.budget, &self.changed);
                 [notice, state.news_due, state.profiles, state.expiry]

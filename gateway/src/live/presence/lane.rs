@@ -20,14 +20,14 @@ use tokio::time::error::Elapsed;
 use tokio::time::{Duration, Instant, sleep, timeout};
 
 use super::online::Online;
-use super::users::Untold;
+use super::users::PresenceReport;
 use crate::clock::Clock;
 use crate::limits::{FOLLOW_BACKOFF_MAX, FOLLOW_BACKOFF_MIN, ONLINE_PER_FRAME_MAX, PRESENCE_SILENCE};
 use crate::upstream::{Upstream, jittered};
 
 /// Why a lane has ended.
 #[derive(Debug, thiserror::Error)]
-enum Over {
+enum LaneEnd {
     /// The node does not lead the shard, or no longer does.
     #[error("another node leads the shard")]
     LedElsewhere,
@@ -39,7 +39,7 @@ enum Over {
     Silent(String),
 }
 
-impl Over {
+impl LaneEnd {
     fn broken(error: impl ToString) -> Self {
         Self::Broken(error.to_string())
     }
@@ -105,11 +105,11 @@ impl Lane {
             let wait = jittered(doubled.min(FOLLOW_BACKOFF_MAX));
             // The backoff ends early if a better node turns up.
             match over {
-                Over::LedElsewhere | Over::Broken(_) => {
+                LaneEnd::LedElsewhere | LaneEnd::Broken(_) => {
                     self.upstream.leads_not(self.shard, node);
                     let _ = timeout(wait, self.upstream.led_elsewhere(self.shard, node)).await;
                 }
-                Over::Silent(_) => {
+                LaneEnd::Silent(_) => {
                     let since = Instant::now().checked_sub(silence).unwrap_or(began);
                     self.upstream.leader_silent(self.shard, node, began.max(since));
                     let _ = timeout(wait, self.changes.changed()).await;
@@ -119,7 +119,7 @@ impl Lane {
     }
 
     /// Runs the lane to a node until it ends, and returns the reason.
-    async fn serve(&mut self, node: NodeId, patience: Duration, silence: Duration) -> Over {
+    async fn serve(&mut self, node: NodeId, patience: Duration, silence: Duration) -> LaneEnd {
         let (writer, mut reader, version) = match self.connect(node, patience).await {
             Ok(lane) => lane,
             Err(over) => return over,
@@ -128,27 +128,27 @@ impl Lane {
         self.upstream.leads(self.shard, node);
         // Write and read concurrently, so that the two ends cannot deadlock on flow control.
         tokio::select! {
-            Err(over) = self.tell(writer, version) => over,
+            Err(over) = self.report(writer, version) => over,
             Err(over) = self.listen(&mut reader, version, silence) => over,
-            () = self.upstream.led_elsewhere(self.shard, node) => Over::LedElsewhere,
+            () = self.upstream.led_elsewhere(self.shard, node) => LaneEnd::LedElsewhere,
         }
     }
 
-    async fn connect(&self, node: NodeId, patience: Duration) -> Result<Opened, Over> {
+    async fn connect(&self, node: NodeId, patience: Duration) -> Result<Opened, LaneEnd> {
         let connected = timeout(patience, self.upstream.connection(node)).await;
-        let connection = connected.map_err(Over::silent)?.map_err(Over::Silent)?;
+        let connection = connected.map_err(LaneEnd::silent)?.map_err(LaneEnd::Silent)?;
         let opened = timeout(patience, self.open(&connection)).await;
-        opened.map_err(Over::silent)?
+        opened.map_err(LaneEnd::silent)?
     }
 
-    async fn open(&self, connection: &ClusterConnection) -> Result<Opened, Over> {
+    async fn open(&self, connection: &ClusterConnection) -> Result<Opened, LaneEnd> {
         let version = connection.version();
         let lane = connection.open_lane(PRESENCE_LANE).await;
-        let (mut writer, mut reader) = lane.map_err(Over::broken)?;
+        let (mut writer, mut reader) = lane.map_err(LaneEnd::broken)?;
         write(&mut writer, version, &PresenceRequest::Open { shard: self.shard }).await?;
         match next(&mut reader, version).await? {
             PresenceEvent::Opened => {}
-            other => return Err(Over::Broken(format!("the lane begins with {other:?}"))),
+            other => return Err(LaneEnd::Broken(format!("the lane begins with {other:?}"))),
         }
         if version >= EDGE_PLACE_SINCE {
             let place = EdgePlace::clone(&self.place);
@@ -158,16 +158,16 @@ impl Lane {
     }
 
     /// Reports the online and active users, then every change of them, and their read positions.
-    async fn tell(&self, mut writer: LaneWriter, version: u16) -> Result<Infallible, Over> {
+    async fn report(&self, mut writer: LaneWriter, version: u16) -> Result<Infallible, LaneEnd> {
         let sends_reads = version >= EDGE_PLACE_SINCE;
-        let mut untold = self.online.begin();
+        let mut report = self.online.begin();
         self.online.all_listed();
         loop {
-            let Untold {
+            let PresenceReport {
                 online,
                 offline,
                 activity,
-            } = untold;
+            } = report;
             for users in online.chunks(ONLINE_PER_FRAME_MAX).map(<[UserNumber]>::to_vec) {
                 write(&mut writer, version, &PresenceRequest::Online { users }).await?;
             }
@@ -190,7 +190,7 @@ impl Lane {
                 write(&mut writer, version, &PresenceRequest::Read(reads.to_vec())).await?;
             }
             self.online.changes().await;
-            untold = self.online.take();
+            report = self.online.take();
         }
     }
 
@@ -200,10 +200,10 @@ impl Lane {
         reader: &mut LaneReader,
         version: u16,
         silence: Duration,
-    ) -> Result<Infallible, Over> {
+    ) -> Result<Infallible, LaneEnd> {
         loop {
             let event = timeout(silence, next(reader, version)).await;
-            match event.map_err(Over::silent)?? {
+            match event.map_err(LaneEnd::silent)?? {
                 PresenceEvent::Signal { group, users, signal } => {
                     let signal = Signal::new(self.clock.now_ms(), &group, None, *signal);
                     self.online.signal(&users, &Arc::new(signal));
@@ -211,27 +211,27 @@ impl Lane {
                 PresenceEvent::Listed(users) => self.online.listed(&users),
                 PresenceEvent::Rows(rows) => rows.iter().for_each(|row| self.online.row_changed(row)),
                 PresenceEvent::SignedOut(users) => self.online.signed_out(&users),
-                PresenceEvent::Read(reads) => reads.iter().for_each(|told| self.online.tell_read(told, None)),
+                PresenceEvent::Read(reads) => reads.iter().for_each(|device_read| self.online.notify_read(device_read, None)),
                 PresenceEvent::Inbox(update) => self.online.inboxes_changed(&update),
                 PresenceEvent::Leading => {}
                 PresenceEvent::Opened => {
-                    return Err(Over::Broken("the lane was opened twice".to_owned()));
+                    return Err(LaneEnd::Broken("the lane was opened twice".to_owned()));
                 }
             }
         }
     }
 }
 
-async fn write(writer: &mut LaneWriter, version: u16, request: &PresenceRequest) -> Result<(), Over> {
+async fn write(writer: &mut LaneWriter, version: u16, request: &PresenceRequest) -> Result<(), LaneEnd> {
     writer
         .write_one(cluster::encode_at(request, version))
         .await
-        .map_err(Over::broken)
+        .map_err(LaneEnd::broken)
 }
 
-async fn next(reader: &mut LaneReader, version: u16) -> Result<PresenceEvent, Over> {
-    match reader.next().await.map_err(Over::broken)? {
-        Some(frame) => cluster::decode_at(&frame, version).map_err(Over::broken),
-        None => Err(Over::LedElsewhere),
+async fn next(reader: &mut LaneReader, version: u16) -> Result<PresenceEvent, LaneEnd> {
+    match reader.next().await.map_err(LaneEnd::broken)? {
+        Some(frame) => cluster::decode_at(&frame, version).map_err(LaneEnd::broken),
+        None => Err(LaneEnd::LedElsewhere),
     }
 }

@@ -11,7 +11,7 @@ use throng_protocol::ids::{SessionId, UserNumber};
 use throng_protocol::message::{ListRead, Message};
 use tokio::sync::Notify;
 
-use super::users::{Untold, Users};
+use super::users::{PresenceReport, Users};
 use crate::cache::Cache;
 use crate::limits::SIGN_OUTS_CACHED_MAX;
 use crate::live::inbox::InboxChange;
@@ -86,7 +86,7 @@ impl Online {
     }
 
     /// Starts tracking changes for a new lane, and returns the full state as its first report.
-    pub fn begin(&self) -> Untold {
+    pub fn begin(&self) -> PresenceReport {
         self.users.lock().begin()
     }
 
@@ -101,14 +101,14 @@ impl Online {
     }
 
     /// Takes the changes since the last report.
-    pub fn take(&self) -> Untold {
+    pub fn take(&self) -> PresenceReport {
         self.users.lock().take()
     }
 
     /// Forwards a session's read position to the user's other sessions: directly at this edge, and through the shard at others.
-    pub fn has_read(&self, told: DeviceRead, session: SessionId) {
-        self.tell_read(&told, Some(session));
-        if self.users.lock().has_lane() && self.reads.lock().push(told) {
+    pub fn has_read(&self, device_read: DeviceRead, session: SessionId) {
+        self.notify_read(&device_read, Some(session));
+        if self.users.lock().has_lane() && self.reads.lock().push(device_read) {
             self.changed.notify_one();
         }
     }
@@ -119,21 +119,21 @@ impl Online {
     }
 
     /// Sends a read position that is not stored yet to the user's sessions. The `reporter` gets it only with personal updates.
-    pub fn tell_read(&self, told: &DeviceRead, reporter: Option<SessionId>) {
-        let mut members = self.members_of(&[told.user]);
+    pub fn notify_read(&self, device_read: &DeviceRead, reporter: Option<SessionId>) {
+        let mut members = self.members_of(&[device_read.user]);
         members.retain(|member| Some(member.seat.session) != reporter || member.watch.is_personal());
         if members.is_empty() {
             return;
         }
         let read = ListRead {
-            group: told.group.clone(),
-            channel: told.channel.clone(),
-            read: told.read,
+            group: device_read.group.clone(),
+            channel: device_read.channel.clone(),
+            read: device_read.read,
             stored: false,
         };
         let frame = Message::from(read).encode();
         for member in members {
-            member.watch.hear_at_once(&frame);
+            member.watch.queue_urgent(&frame);
         }
     }
 
@@ -151,7 +151,7 @@ impl Online {
         });
         for member in self.members_of(&[change.user]) {
             match &frame {
-                Some(frame) if member.watch.is_personal() => member.watch.hear_at_once(frame),
+                Some(frame) if member.watch.is_personal() => member.watch.queue_urgent(frame),
                 _ => member.watch.note_row(Cause::User, group, channel),
             }
         }

@@ -30,7 +30,7 @@ struct Changed {
 
 /// A report to the shard, to be sent in the order of its fields.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Untold {
+pub(super) struct PresenceReport {
     pub online: Vec<UserNumber>,
     pub offline: Vec<UserNumber>,
     /// Online users, each with whether any of their sessions is active.
@@ -98,7 +98,7 @@ impl<T> Users<T> {
     }
 
     /// Starts a lane, and returns the full state as its first report.
-    pub fn begin(&mut self) -> Untold {
+    pub fn begin(&mut self) -> PresenceReport {
         self.changed = Some(Changed::default());
         let mut online: Vec<UserNumber> = self.sessions.keys().map(|(user, _)| *user).collect();
         online.dedup();
@@ -106,7 +106,7 @@ impl<T> Users<T> {
         activity.dedup();
         self.signed_out_ms
             .retain(|user, _| online.binary_search(user).is_ok());
-        Untold {
+        PresenceReport {
             online,
             offline: Vec::new(),
             activity,
@@ -122,7 +122,7 @@ impl<T> Users<T> {
     }
 
     /// The changes since the last report.
-    pub fn take(&mut self) -> Untold {
+    pub fn take(&mut self) -> PresenceReport {
         let Changed { presence, activity } = self.changed.as_mut().map(std::mem::take).unwrap_or_default();
         let (online, offline): (Vec<_>, Vec<_>) =
             presence.into_iter().partition(|user| self.is_online(*user));
@@ -130,7 +130,7 @@ impl<T> Users<T> {
             self.signed_out_ms.remove(user);
         }
         let activity = activity.into_iter().filter(|user| self.is_online(*user));
-        Untold {
+        PresenceReport {
             online,
             offline,
             activity: activity.map(|user| (user, self.is_active(user))).collect(),
@@ -168,8 +168,8 @@ mod tests {
     const ANN: UserNumber = UserNumber(1);
     const BOB: UserNumber = UserNumber(2);
 
-    fn untold(online: &[UserNumber], offline: &[UserNumber]) -> Untold {
-        Untold {
+    fn report(online: &[UserNumber], offline: &[UserNumber]) -> PresenceReport {
+        PresenceReport {
             online: online.to_vec(),
             offline: offline.to_vec(),
             activity: Vec::new(),
@@ -181,14 +181,14 @@ mod tests {
         let mut users = Users::default();
         assert!(!users.enter(ANN, SessionId(1), 1), "there is no lane");
         assert!(!users.enter(ANN, SessionId(2), 2));
-        assert_eq!(users.begin(), untold(&[ANN], &[]));
+        assert_eq!(users.begin(), report(&[ANN], &[]));
         assert!(users.enter(BOB, SessionId(3), 3));
         assert!(!users.leave(ANN, SessionId(1)), "another session remains");
-        assert_eq!(users.take(), untold(&[BOB], &[]));
+        assert_eq!(users.take(), report(&[BOB], &[]));
         assert!(users.leave(ANN, SessionId(2)));
         assert!(!users.leave(ANN, SessionId(2)), "it had left");
-        assert_eq!(users.take(), untold(&[], &[ANN]));
-        assert_eq!(users.take(), untold(&[], &[]));
+        assert_eq!(users.take(), report(&[], &[ANN]));
+        assert_eq!(users.take(), report(&[], &[]));
     }
 
     #[test]
@@ -217,7 +217,7 @@ mod tests {
         assert_eq!(users.take().activity, [(ANN, false)]);
         users.set_active(ANN, SessionId(2), true);
         users.leave(ANN, SessionId(2));
-        assert_eq!(users.take(), untold(&[], &[ANN]));
+        assert_eq!(users.take(), report(&[], &[ANN]));
     }
 
     #[test]

@@ -57,7 +57,7 @@ impl Egress {
     }
 
     /// Sends a signal to the client, unless it is late, over budget or a duplicate.
-    pub(super) fn tell(&self, signal: &Arc<Signal>) {
+    pub(super) fn deliver_signal(&self, signal: &Arc<Signal>) {
         if self.is_stopped() {
             return;
         }

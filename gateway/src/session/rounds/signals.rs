@@ -9,7 +9,7 @@ use crate::limits::SIGNALS_PASSING_MAX;
 
 /// A signal that has yet to reach some of the worker's sessions.
 #[derive(Debug)]
-pub(super) struct Passing<T> {
+pub(super) struct PendingSignal<T> {
     /// The remaining recipients.
     pub to: T,
     /// Its cost in the queue.
@@ -20,7 +20,7 @@ pub(super) struct Passing<T> {
 /// A FIFO queue, bounded by the total cost of its signals.
 #[derive(Debug)]
 pub(super) struct Signals<T> {
-    waiting: VecDeque<Passing<T>>,
+    waiting: VecDeque<PendingSignal<T>>,
     room: usize,
 }
 
@@ -39,7 +39,7 @@ impl<T> Signals<T> {
     }
 
     /// Queues a signal. Returns how many were dropped to make room: the oldest, those of low priority first.
-    pub fn push(&mut self, passing: Passing<T>) -> u64 {
+    pub fn push(&mut self, passing: PendingSignal<T>) -> u64 {
         let mut dropped = 0;
         while !self.is_empty() && self.room + passing.room > SIGNALS_PASSING_MAX {
             let low = self.waiting.iter().position(|waiting| waiting.signal.low);
@@ -52,14 +52,14 @@ impl<T> Signals<T> {
         dropped
     }
 
-    pub fn pop(&mut self) -> Option<Passing<T>> {
+    pub fn pop(&mut self) -> Option<PendingSignal<T>> {
         let next = self.waiting.pop_front()?;
         self.room -= next.room;
         Some(next)
     }
 
     /// Returns a partly delivered signal to the front of the queue.
-    pub fn put_back(&mut self, passing: Passing<T>) {
+    pub fn put_back(&mut self, passing: PendingSignal<T>) {
         self.room += passing.room;
         self.waiting.push_front(passing);
     }
@@ -71,7 +71,7 @@ mod tests {
 
     use super::*;
 
-    fn passing(id: u64, room: usize, low: bool) -> Passing<u64> {
+    fn passing(id: u64, room: usize, low: bool) -> PendingSignal<u64> {
         let signal = Signal {
             is_aggregated: false,
             id,
@@ -81,7 +81,7 @@ mod tests {
             at_ms: 0,
             frame: Bytes::new(),
         };
-        Passing {
+        PendingSignal {
             to: id,
             room,
             signal: Arc::new(signal),

@@ -38,7 +38,7 @@ impl Channel {
             return;
         }
         // Read the wall clock afresh: the core's timestamps follow wall clocks too.
-        let now_ms = self.clock.again().now_ms();
+        let now_ms = self.clock.resampled().now_ms();
         for ts in stamps.drain(..) {
             let passed = Duration::from_millis(now_ms.saturating_sub(ts.millis()));
             self.metrics.delivery.observe(passed);

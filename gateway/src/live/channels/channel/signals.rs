@@ -25,13 +25,13 @@ impl Channel {
         for of_worker in inner.receivers.values() {
             // Any session of the worker can notify it.
             if let Some((_, receiver)) = of_worker.first_key_value() {
-                receiver.pass(self, signal);
+                receiver.queue_signal(self, signal);
             }
         }
     }
 
     /// Appends about `most` of a worker's recipients of a signal to `due`, starting at `from`. Returns the session to continue at.
-    pub fn hearers(
+    pub fn signal_recipients(
         &self,
         worker: WorkerNumber,
         signal: &Signal,

@@ -8,7 +8,7 @@ use tokio::time::sleep_until;
 use super::*;
 use crate::limits::LIST_ADMISSION_WAIT;
 use crate::live::lists::watch::AllTurns;
-use crate::live::lists::{ListAttempt, Told, Watch};
+use crate::live::lists::{ListAttempt, Notification, Watch};
 
 const SECOND: Duration = Duration::from_secs(1);
 const ROUND_TRIP: Duration = Duration::from_millis(80);
@@ -186,9 +186,9 @@ async fn a_named_notice_does_not_wait_for_the_turn_of_a_general_one() {
     let last = crowd.last().unwrap();
     let (group, channel) = (GroupId::new("town").unwrap(), ChannelId::new("news").unwrap());
     last.note_row(Cause::Message, &group, &channel);
-    assert!(matches!(last.next().await, Told::Ask(named) if named.len() == 1));
+    assert!(matches!(last.next().await, Notification::ListChanged(named) if named.len() == 1));
     assert!(edge.began.elapsed() < SECOND / 10);
-    assert_eq!(last.next().await, Told::Ask(Vec::new()));
+    assert_eq!(last.next().await, Notification::ListChanged(Vec::new()));
     assert_eq!(edge.began.elapsed().as_secs(), 4, "it has kept its place");
 }
 

@@ -6,7 +6,7 @@ use crate::limits::{LIST_NEWS_INTERVAL, LIST_NEWS_WAITING_BYTES_MAX};
 
 const TOWN: u64 = 1;
 const CITY: u64 = 2;
-const GENERAL: Told = Told::Ask(Vec::new());
+const GENERAL: Notification = Notification::ListChanged(Vec::new());
 
 fn frame(number: u8) -> Bytes {
     Bytes::from(vec![number])
@@ -69,53 +69,53 @@ async fn a_revocation_does_not_wait_for_a_list() {
     let mut next = std::pin::pin!(watch.next());
     assert_eq!(next.as_mut().now_or_never(), None);
     watch.revoke(Revocation::SignedOut);
-    assert_eq!(next.now_or_never(), Some(Told::Revoked(Revocation::SignedOut)));
+    assert_eq!(next.now_or_never(), Some(Notification::Revoked(Revocation::SignedOut)));
 }
 
 #[tokio::test(start_paused = true)]
 async fn updates_are_batched_and_an_overflow_becomes_list_changed() {
     let watch = watch(&Arc::default());
-    watch.hear(TOWN, &frame(1));
-    assert_eq!(watch.next().await, Told::News([frame(1)].into()));
-    watch.hear(TOWN, &frame(2));
-    watch.hear(TOWN, &frame(3));
-    assert_eq!(watch.next().await, Told::News([frame(2), frame(3)].into()));
+    watch.queue_update(TOWN, &frame(1));
+    assert_eq!(watch.next().await, Notification::News([frame(1)].into()));
+    watch.queue_update(TOWN, &frame(2));
+    watch.queue_update(TOWN, &frame(3));
+    assert_eq!(watch.next().await, Notification::News([frame(2), frame(3)].into()));
     let half = Bytes::from(vec![0; LIST_NEWS_WAITING_BYTES_MAX / 2]);
-    watch.hear(TOWN, &half);
-    watch.hear(TOWN, &half);
+    watch.queue_update(TOWN, &half);
+    watch.queue_update(TOWN, &half);
     assert_eq!(watch.next().await, GENERAL);
 }
 
 #[tokio::test(start_paused = true)]
 async fn queued_updates_precede_list_changed() {
     let watch = watch(&Arc::default());
-    watch.hear(TOWN, &frame(1));
+    watch.queue_update(TOWN, &frame(1));
     watch.next().await;
     // This frame is due in half a second, and the `ListChanged` at once.
-    watch.hear(TOWN, &frame(2));
+    watch.queue_update(TOWN, &frame(2));
     watch.note(Cause::User);
-    assert_eq!(watch.next().await, Told::News([frame(2)].into()));
+    assert_eq!(watch.next().await, Notification::News([frame(2)].into()));
     assert_eq!(watch.next().await, GENERAL);
 }
 
 #[tokio::test(start_paused = true)]
 async fn updates_of_an_unfollowed_group_are_dropped() {
     let watch = watch(&Arc::default());
-    watch.hear(TOWN, &frame(1));
-    watch.hear(CITY, &frame(2));
+    watch.queue_update(TOWN, &frame(1));
+    watch.queue_update(CITY, &frame(2));
     assert_eq!(watch.follow([(CITY, 6)].into()), [TOWN]);
-    watch.hear(TOWN, &frame(3));
-    assert_eq!(watch.next().await, Told::News([frame(2)].into()));
+    watch.queue_update(TOWN, &frame(3));
+    assert_eq!(watch.next().await, Notification::News([frame(2)].into()));
 }
 
 #[tokio::test(start_paused = true)]
 async fn updates_do_not_overtake_a_list() {
     let watch = watch(&Arc::default());
     let list = watch.hold().await;
-    watch.hear(TOWN, &frame(1));
+    watch.queue_update(TOWN, &frame(1));
     assert_eq!(watch.next().now_or_never(), None);
     drop(list);
-    assert_eq!(watch.next().now_or_never(), Some(Told::News([frame(1)].into())));
+    assert_eq!(watch.next().now_or_never(), Some(Notification::News([frame(1)].into())));
 }
 
 #[tokio::test(start_paused = true)]
@@ -125,8 +125,8 @@ async fn updates_of_a_thousand_groups_arrive_in_one_batch_within_half_a_second()
     let update = Bytes::from(vec![0; 200]);
     let began = Instant::now();
     for batch in 0..3 {
-        (0..1_000).for_each(|mark| watch.hear(mark, &update));
-        assert_eq!(watch.next().await, Told::News(vec![update.clone(); 1_000].into()));
+        (0..1_000).for_each(|mark| watch.queue_update(mark, &update));
+        assert_eq!(watch.next().await, Notification::News(vec![update.clone(); 1_000].into()));
         assert_eq!(began.elapsed().as_millis() / 100, batch * 5);
     }
 }
@@ -134,7 +134,7 @@ async fn updates_of_a_thousand_groups_arrive_in_one_batch_within_half_a_second()
 #[tokio::test(start_paused = true)]
 async fn a_read_position_without_room_becomes_a_request() {
     let watch = watch(&Arc::default());
-    watch.hear_at_once(&Bytes::from(vec![0; LIST_NEWS_WAITING_BYTES_MAX]));
+    watch.queue_urgent(&Bytes::from(vec![0; LIST_NEWS_WAITING_BYTES_MAX]));
     assert_eq!(watch.next().now_or_never(), Some(GENERAL));
 }
 
@@ -160,7 +160,7 @@ async fn a_personal_client_gets_up_to_fifty_channels_named_once_each() {
     note_rows(&watch, Cause::Message, (0..LIST_NAMED_MAX).chain([0]));
     assert_eq!(
         watch.next().await,
-        Told::Ask((0..LIST_NAMED_MAX).map(name).collect())
+        Notification::ListChanged((0..LIST_NAMED_MAX).map(name).collect())
     );
     note_rows(&watch, Cause::Message, 0..LIST_NAMED_MAX + 2);
     assert_eq!(watch.next().await, GENERAL);
@@ -175,7 +175,7 @@ async fn notices_that_are_due_together_are_merged() {
     watch.begin(true);
     note_rows(&watch, Cause::Audience, [1]);
     note_rows(&watch, Cause::Message, [2]);
-    assert_eq!(watch.next().await, Told::Ask(vec![name(1), name(2)]));
+    assert_eq!(watch.next().await, Notification::ListChanged(vec![name(1), name(2)]));
     for (general, named) in [(Cause::Group, Cause::Message), (Cause::User, Cause::Audience)] {
         watch.note(general);
         note_rows(&watch, named, [1]);
