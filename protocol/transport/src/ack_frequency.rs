@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_knows_the_extension_is_read_as_a_slow_one() {
+    fn a_client_with_the_extension_gets_its_ack_delays_raised() {
         // A flow control window and an unknown parameter are preserved.
         let client = sent(&[
             (0x04, 70_000),
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_delay_the_client_gave_is_never_made_less() {
+    fn an_advertised_delay_is_never_lowered() {
         let client = sent(&[(MIN_ACK_DELAY, 1_000), (MAX_ACK_DELAY, 300)]);
         let read_as = client_parameters(&client, DELAY).unwrap();
         assert_eq!(
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_does_not_know_the_extension_is_read_as_it_is() {
+    fn a_client_without_the_extension_keeps_its_parameters() {
         for client in [sent(&[]), sent(&[(0x04, 70_000), (MAX_ACK_DELAY, 40)])] {
             assert_eq!(with_delay(&client, DELAY), None);
             assert_eq!(client_parameters(&client, DELAY).unwrap(), read(&client));
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_stays_wrong() {
+    fn invalid_transport_parameters_are_still_rejected() {
         let twice = sent(&[(MAX_ACK_DELAY, 30), (MIN_ACK_DELAY, 1_000), (MAX_ACK_DELAY, 30)]);
         assert_eq!(client_parameters(&twice, DELAY), Err(Error::Malformed));
         let least_above_most = sent(&[(MIN_ACK_DELAY, 30_000)]);

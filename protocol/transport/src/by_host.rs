@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_host_is_a_name_if_a_certificate_can_be_for_it() {
+    fn a_host_has_a_server_name_only_if_a_certificate_can_name_it() {
         for (host, name) in [
             ("edge-1.example", Some("edge-1.example")),
             ("edge-1.example.", Some("edge-1.example")),

@@ -357,7 +357,7 @@ mod tests {
     use throng_protocol::ids::NodeId;
 
     #[test]
-    fn a_leaf_is_kept_while_it_has_two_days_left_and_renewed_before_it_ends() {
+    fn a_leaf_is_reused_until_two_days_before_it_expires() {
         let folder = tempfile::tempdir().unwrap();
         let ca = DevCa::open(folder.path()).unwrap();
         let files = ca.server("edge", &[]).unwrap();

@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn nobody_waits_for_a_name_that_was_looked_up_before() {
+    async fn a_cached_name_is_served_without_waiting_for_its_refresh() {
         let (asked, answers) = (Arc::new(AtomicUsize::new(0)), Arc::new(Semaphore::new(1)));
         let names = {
             let (asked, answers) = (Arc::clone(&asked), Arc::clone(&answers));
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_in_use_is_kept_as_long_as_the_name_has_it_and_when_nobody_answers() {
+    fn the_address_in_use_is_kept_while_it_resolves_or_the_lookup_fails() {
         let (one, two) = (at(1), at(2));
         assert_eq!(after(Some(Ok(one)), Ok(vec![two, one])), Ok(one));
         assert_eq!(after(Some(Ok(one)), Ok(vec![two])), Ok(two));

@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn above_its_share_a_network_proves_its_addresses_and_then_is_refused() {
+    fn a_network_with_many_open_handshakes_gets_retries_and_then_refusals() {
         let mut networks = Networks::new(LIMITS);
         let first = admitted(networks.judge(0, v4(1, 1), false));
         admitted(networks.judge(0, v4(1, 2), false));
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn forged_addresses_cost_the_network_they_name_a_round_trip_and_no_more() {
+    fn spoofed_addresses_cost_their_network_only_a_retry() {
         let mut networks = Networks::new(LIMITS);
         for packet in 0..10_000u32 {
             // Each handshake ends at once, so only the rate limit applies, not that on open handshakes.
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn a_network_that_goes_on_above_its_rate_is_refused_and_then_not_answered() {
+    fn a_network_above_its_rate_is_refused_and_then_ignored() {
         let mut networks = Networks::new(LIMITS);
         let verdicts: Vec<Verdict> = (0..20)
             .map(|_| {
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_bounded_and_networks_that_left_make_room() {
+    fn the_table_is_bounded_and_idle_networks_are_evicted() {
         let mut networks = Networks::with_room(LIMITS, 3);
         let places: Vec<CountedAt> = (0..3)
             .map(|c| admitted(networks.judge(0, v4(c, 1), true)))
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn a_packet_that_is_asked_for_a_proof_takes_no_place() {
+    fn a_retry_without_a_consumed_token_leaves_no_entry() {
         let mut networks = Networks::new(NetworkLimits {
             retry_above: 0,
             ..LIMITS

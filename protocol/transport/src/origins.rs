@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pages_are_let_in_by_their_origin_and_others_always() {
+    fn browsers_need_a_listed_origin_and_other_clients_need_none() {
         let origins = Origins::default();
         let page = Some(&b"https://Chat.example"[..]);
         assert!(origins.allow(None) && !origins.allow(page));

@@ -512,7 +512,7 @@ mod tests {
     }
 
     #[test]
-    fn after_the_handshake_only_the_protocol_and_the_keys_are_left() {
+    fn only_the_alpn_protocol_and_the_keys_outlive_the_handshake() {
         let mut pair = pair();
         assert!(matches!(pair.server.phase, Phase::Over { .. }));
         assert!(!pair.server.is_handshaking());
@@ -538,7 +538,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_of_updates_are_those_of_the_peer_and_are_made_when_used() {
+    fn updated_keys_match_the_peers_and_are_derived_lazily() {
         let mut pair = pair();
         for _ in 0..3 {
             let keys = pair.server.next_1rtt_keys().unwrap();
@@ -552,7 +552,7 @@ mod tests {
     }
 
     #[test]
-    fn an_update_that_was_never_used_is_passed_over() {
+    fn an_unused_key_update_still_advances_the_secrets() {
         let mut pair = pair();
         pair.server.next_1rtt_keys().unwrap();
         pair.client_next.next_packet_keys();
@@ -561,7 +561,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_handshake_is_an_error_with_an_alert() {
+    fn an_invalid_handshake_message_is_a_tls_error() {
         let folder = tempfile::tempdir().unwrap();
         let leaf = DevCa::open(folder.path()).unwrap().server("server", &[]).unwrap();
         let identity = Identity::load(&leaf.cert, &leaf.key).unwrap();

@@ -39,7 +39,7 @@ fn a_client_of_an_edge_acknowledges_three_messages_at_once() {
 }
 
 #[test]
-fn many_datagrams_at_once_are_acknowledged_before_any_delay() {
+fn a_burst_of_datagrams_is_acknowledged_without_delay() {
     let mut world = World::new(Acks::OfThrong);
     let before = world.client.sent;
     // Seven or eight datagrams, which fit into the congestion window.
@@ -51,7 +51,7 @@ fn many_datagrams_at_once_are_acknowledged_before_any_delay() {
 }
 
 #[test]
-fn a_lost_message_comes_as_soon_as_the_next_one_shows_the_gap() {
+fn a_lost_message_is_retransmitted_as_soon_as_the_next_reveals_the_gap() {
     // Covers every phase of the ACK cycle at the time of the loss.
     for messages in 10..14 {
         let mut world = World::new(Acks::OfThrong);
@@ -70,7 +70,7 @@ fn a_lost_message_comes_as_soon_as_the_next_one_shows_the_gap() {
 }
 
 #[test]
-fn a_lost_message_that_none_follows_comes_a_delay_later() {
+fn a_tail_loss_costs_at_most_the_extra_ack_delay() {
     let lone = |acks| {
         let mut world = World::new(acks);
         world.say_all(10, TWENTY_A_SECOND);
@@ -91,7 +91,7 @@ fn a_lost_message_that_none_follows_comes_a_delay_later() {
 }
 
 #[test]
-fn the_delay_is_asked_for_whatever_the_round_trip_is() {
+fn the_ack_delay_is_independent_of_the_round_trip_time() {
     for one_way in [1, 20, 200].map(Duration::from_millis) {
         let delay = Duration::from_millis(125);
         let mut world = World::with_one_way(Acks::After(delay), one_way);
@@ -111,7 +111,7 @@ fn the_delay_is_asked_for_whatever_the_round_trip_is() {
 }
 
 #[test]
-fn what_an_edge_asks_lies_between_its_bounds() {
+fn the_requested_ack_delay_is_within_its_range() {
     for _ in 0..8 {
         let mut world = World::new(Acks::OfThrong);
         let (before, said) = (world.client.sent, world.now);

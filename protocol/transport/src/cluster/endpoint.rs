@@ -421,7 +421,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_connects_again_does_not_wait_for_the_answer_and_a_node_of_another_release_is_noticed() {
+    async fn a_reconnect_is_optimistic_and_detects_a_changed_wire_version() {
         let folder = tempfile::tempdir().unwrap();
         let ca = DevCa::open(folder.path()).unwrap();
         let tls = |id| {
@@ -496,7 +496,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_node_of_an_older_release_is_told_why_it_is_not_taken_and_what_to_do() {
+    async fn an_older_release_is_refused_with_the_reason_and_a_remedy() {
         let folder = tempfile::tempdir().unwrap();
         let ca = DevCa::open(folder.path()).unwrap();
         let bind = |id, versions: &[u16]| {

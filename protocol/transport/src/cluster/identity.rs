@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_reads_back_as_the_node_it_was_made_of() {
+    fn a_node_name_round_trips_within_its_cluster() {
         for peer in [
             PeerId::Core(NodeId(3)),
             PeerId::Edge(EdgeId(u64::MAX)),
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn other_spellings_name_nobody() {
+    fn non_canonical_node_names_are_rejected() {
         for name in [
             "core-03", "core-+3", "core-", "core", "admin-1", "Core-3", "x.core-3", "",
         ] {

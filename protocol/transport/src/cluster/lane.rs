@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_come_out_as_they_went_in_however_they_are_cut() {
+    fn lane_frames_round_trip_when_fragmented() {
         let payloads = [
             Bytes::new(),
             Bytes::from(vec![1; COPY_BYTES_MAX]),

@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cut_leaves_room_for_what_clients_send() {
+    fn the_window_keeps_its_minimum_under_persistent_congestion() {
         let start = Instant::now();
         let mut window = Arc::new(OpenWindows::default()).build(start, 1_200);
         assert_eq!(window.window(), CLUSTER_WINDOW_MIN);

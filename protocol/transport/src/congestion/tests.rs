@@ -35,7 +35,7 @@ fn burst(world: &mut World) -> f64 {
 }
 
 #[test]
-fn a_burst_after_much_chatting_loses_what_one_of_a_new_connection_loses() {
+fn a_burst_after_light_traffic_loses_no_more_than_on_a_new_connection() {
     let mut fresh = World::new(Acks::OfThrong);
     let window = fresh.server.window();
     let loses = burst(&mut fresh);
@@ -56,7 +56,7 @@ fn a_burst_after_much_chatting_loses_what_one_of_a_new_connection_loses() {
 }
 
 #[test]
-fn a_window_grows_while_it_is_filled() {
+fn the_window_grows_while_it_is_fully_used() {
     let mut world = World::new(Acks::OfThrong);
     let window = world.server.window();
     let burst = [2; 200_000];

@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_link_that_is_back_is_found_within_a_fraction_of_a_second_however_long_it_was_away() {
+    async fn a_restored_link_is_detected_promptly_after_an_outage_of_any_length() {
         for away in (0..=8_000).step_by(70).chain([60_000]).map(Duration::from_millis) {
             let back = Instant::now() + away;
             let (tell, mut told) = watch::channel(None);
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_node_that_refuses_is_asked_less_and_less_often_and_by_one_attempt_at_a_time() {
+    async fn a_refusing_node_is_redialled_with_exponential_backoff() {
         let (tell, _told) = watch::channel(None::<Result<(), _>>);
         let (began, asked) = (Instant::now(), Cell::new(0));
         let refuse = || {
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_address_is_dialled_while_somebody_waits_and_a_moment_longer() {
+    async fn an_address_is_dialled_while_a_caller_waits_or_has_recently_requested_it() {
         let (tell, told) = watch::channel(None::<Result<(), _>>);
         let mut dial = Dial::new(told);
         let waiting = dial.join();

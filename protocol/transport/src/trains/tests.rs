@@ -95,7 +95,7 @@ async fn lost(from: &dyn Link, to: &dyn Link) -> u64 {
 }
 
 #[tokio::test]
-async fn a_long_message_comes_without_a_loss_from_a_socket_that_refuses_trains() {
+async fn a_large_message_arrives_without_loss_from_a_socket_without_gso() {
     for refuses in [[true, false], [false, true]] {
         let [client, server] = link(bound(refuses[0]), bound(refuses[1])).await;
         assert_eq!(
@@ -112,7 +112,7 @@ async fn a_long_message_comes_without_a_loss_from_a_socket_that_refuses_trains()
 }
 
 #[test]
-fn a_refused_train_is_sent_datagram_by_datagram_and_no_other_is_made() {
+fn a_failed_gso_batch_is_resent_as_single_datagrams_and_disables_gso() {
     let (from, to) = (bound(true), bound(false));
     let state = UdpSocketState::new((&from).into()).unwrap();
     if state.max_gso_segments() == 1 {
@@ -142,7 +142,7 @@ fn a_refused_train_is_sent_datagram_by_datagram_and_no_other_is_made() {
 }
 
 #[test]
-fn a_train_that_was_taken_is_sent_once_and_one_that_finds_no_room_at_all_is_kept() {
+fn a_gso_batch_is_sent_once_and_blocks_only_if_nothing_was_sent() {
     let destination = ([127, 0, 0, 1], 9).into();
     let train = Transmit {
         destination,

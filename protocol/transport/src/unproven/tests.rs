@@ -25,7 +25,7 @@ fn none(_: &mut Vec<u8>) -> Option<Transmit> {
 }
 
 #[test]
-fn exactly_three_times_what_came_is_sent() {
+fn the_budget_is_exactly_three_times_the_bytes_received() {
     let mut unproven = Unproven::new(1_200);
     for _ in 0..3 {
         assert_eq!(
@@ -37,7 +37,7 @@ fn exactly_three_times_what_came_is_sent() {
 }
 
 #[test]
-fn what_is_above_the_budget_goes_first_once_more_has_come() {
+fn a_held_datagram_is_sent_first_once_the_budget_allows() {
     let mut unproven = Unproven::new(1_250);
     let sizes = [1_200, 1_200, 1_200, 900];
     let sent = sizes.map(|bytes| unproven.next(&mut Vec::new(), datagram(bytes)).is_some());
@@ -77,7 +77,7 @@ fn shakes_hands(mut world: World) -> (Duration, usize) {
 }
 
 #[test]
-fn a_certificate_of_any_length_costs_no_round_trip_too_many() {
+fn the_limit_adds_a_round_trip_only_if_the_flight_exceeds_the_budget() {
     for longer in (0..4_800).step_by(600) {
         let (_, flight) = shakes_hands(knocks(1_200, longer, true));
         for size in [1_200, 1_250, 1_357, 1_452] {
@@ -93,7 +93,7 @@ fn a_certificate_of_any_length_costs_no_round_trip_too_many() {
 }
 
 #[test]
-fn a_client_that_never_answers_gets_three_times_what_it_sent_at_most() {
+fn a_silent_client_is_sent_only_the_datagrams_that_fit_its_budget() {
     for size in [1_200, 1_250, 1_357, 1_452] {
         let mut world = knocks(size, 6_000, false);
         world.deaf = true;

@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn frames_come_out_whole_however_they_are_written() {
+    fn frames_are_reassembled_from_writes_of_any_size() {
         let frames: Vec<Bytes> = [0, 1, 200, 70_000]
             .map(|length| frame::encode(7, &vec![1; length]))
             .into();

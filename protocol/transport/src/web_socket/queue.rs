@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_comes_now_goes_before_what_catches_up() {
+    fn live_frames_overtake_catch_up_traffic() {
         let mut queue = Queue::default();
         let frame = |byte: u8| Bytes::from(vec![byte; 10_000]);
         for _ in 0..40 {

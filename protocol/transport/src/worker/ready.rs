@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_while_the_driver_is_at_work_is_told_and_a_later_one_wakes_it() {
+    fn a_notification_is_returned_to_a_busy_driver_and_wakes_an_idle_one() {
         let (ready, woken) = (Ready::default(), Arc::new(Woken::default()));
         let waker = Waker::from(Arc::clone(&woken));
         let (context, mut list) = (Context::from_waker(&waker), Vec::new());

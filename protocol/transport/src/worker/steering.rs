@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_packet_belongs_to_the_worker_that_made_its_id() {
+    fn a_packet_is_routed_to_the_worker_that_generated_its_id() {
         let seats: Vec<Seat> = Seat::all(3).collect();
         for seat in &seats {
             for _ in 0..50 {
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn packets_of_the_handshake_and_scraps_stay_where_they_came() {
+    fn long_header_and_truncated_packets_are_not_forwarded() {
         let seats: Vec<Seat> = Seat::all(2).collect();
         let mut packet = short(&seats[0].ids().generate_cid());
         assert_eq!(seats[1].other(&packet), Some(0));
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_of_one_worker_have_nothing_in_common_without_the_key() {
+    fn ids_of_one_worker_are_unlinkable_without_the_key() {
         let seat = Seat::all(2).next().unwrap();
         let strangers = Seat::all(2).next().unwrap();
         let of_stranger = (0..400)
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_handed_to_a_worker_that_is_gone() {
+    fn nothing_is_forwarded_to_a_stopped_worker() {
         let seats: Vec<Seat> = Seat::all(2).collect();
         let packet = short(&seats[1].ids().generate_cid());
         assert_eq!(seats[0].other(&packet), Some(1));
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_handed_over_is_bounded_and_taken_in_order() {
+    fn forwarded_datagrams_are_bounded_and_keep_their_order() {
         let seats: Vec<Seat> = Seat::all(2).collect();
         for number in 0..HANDED_MAX {
             assert!(seats[0].hand(1, RecvMeta::default(), &number.to_be_bytes()));

@@ -171,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wheel_does_what_a_sorted_map_would() {
+    fn the_wheel_matches_a_sorted_map_model() {
         for seed in 0..50 {
             let mut rng = StdRng::seed_from_u64(seed);
             let (mut timers, mut model) = (Timers::new(), BTreeMap::new());
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_sleeps_until_the_next_tick_reaches_every_timer() {
+    fn following_the_next_tick_reaches_a_timer_several_revolutions_away() {
         let mut timers = Timers::new();
         timers.set(3, Some(10_000));
         let (mut due, mut turns) = (Vec::new(), 0);

@@ -23,7 +23,7 @@ fn stray(bytes: usize, id: u8) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn a_client_that_never_answers_is_sent_three_times_what_it_sent_at_most() {
+async fn a_silent_client_receives_at_most_three_times_the_bytes_it_sent() {
     let server = Server::start(Limits::default(), HANDSHAKE);
     let packets = first_packets(&server.trust, 6).await;
     let [plain, twice, coalesced, junk, short, tiny] = &packets[..] else {
@@ -66,7 +66,7 @@ async fn a_client_that_never_answers_is_sent_three_times_what_it_sent_at_most() 
 }
 
 #[tokio::test]
-async fn answers_that_keep_nothing_are_smaller_than_what_they_answer() {
+async fn stateless_responses_are_smaller_than_the_initial_packet() {
     let prove = Limits {
         retry_above: 0,
         ..Limits::default()
@@ -98,7 +98,7 @@ async fn answers_that_keep_nothing_are_smaller_than_what_they_answer() {
 }
 
 #[tokio::test]
-async fn versions_are_told_to_whole_packets_alone_and_in_fewer_bytes() {
+async fn version_negotiation_is_small_and_answers_only_full_size_datagrams() {
     let server = Server::start(Limits::default(), HANDSHAKE);
     let mut attacker = Raw::at([127, 0, 66, 1], server.addr).await;
     for bytes in [7, 40, FIRST_PACKET_BYTES - 1] {
@@ -156,7 +156,7 @@ async fn resets_are_limited_in_rate() {
 }
 
 #[tokio::test]
-async fn a_flood_from_one_network_reflects_next_to_nothing() {
+async fn a_flood_from_one_network_is_not_amplified() {
     let limits = Limits {
         network: NetworkLimits {
             retry_above: 4,

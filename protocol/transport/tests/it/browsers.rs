@@ -92,7 +92,7 @@ async fn taken(pair: &Pair) -> Result<Arc<dyn Link>, HandshakeError> {
 }
 
 #[tokio::test]
-async fn a_page_speaks_the_protocol_on_the_streams_of_its_session() {
+async fn web_transport_carries_frames_lanes_datagrams_and_the_close_reason() {
     let pair = pair();
     let browser = async {
         let browser = Browser::connect(&pair, PAGE).await;
@@ -130,7 +130,7 @@ async fn a_page_speaks_the_protocol_on_the_streams_of_its_session() {
 }
 
 #[tokio::test]
-async fn a_page_that_is_not_in_the_list_is_told_what_to_do() {
+async fn an_unlisted_origin_is_refused_with_a_remedy() {
     let pair = pair();
     let (browser, refused) = tokio::join!(Browser::connect(&pair, "https://evil.example"), taken(&pair));
     assert!(matches!(refused, Err(HandshakeError::Origin(_))), "{refused:?}");
@@ -143,7 +143,7 @@ async fn a_page_that_is_not_in_the_list_is_told_what_to_do() {
 }
 
 #[tokio::test]
-async fn a_browser_that_leaves_says_why() {
+async fn a_browsers_close_capsule_becomes_the_close_reason() {
     let pair = pair();
     let browser = async {
         let mut browser = Browser::connect(&pair, PAGE).await;
@@ -225,7 +225,7 @@ async fn expect_close(socket: &mut Socket, code: Code, says: &str) {
 }
 
 #[tokio::test]
-async fn a_message_of_a_web_socket_is_a_frame() {
+async fn each_web_socket_message_is_one_frame() {
     let sockets = Sockets::new();
     let (mut socket, link) = sockets.open(PAGE).await;
     let link = link.unwrap();
@@ -253,7 +253,7 @@ async fn a_message_of_a_web_socket_is_a_frame() {
 }
 
 #[tokio::test]
-async fn a_web_socket_that_sends_anything_else_is_closed() {
+async fn an_invalid_web_socket_message_closes_the_connection() {
     let frame = frame::encode(9, b"hello");
     let two = Bytes::from([&frame[..], &frame[..]].concat());
     let wrong = [
@@ -275,7 +275,7 @@ async fn a_web_socket_that_sends_anything_else_is_closed() {
 }
 
 #[tokio::test]
-async fn a_web_socket_of_another_page_is_refused() {
+async fn a_web_socket_from_an_unlisted_origin_is_refused() {
     let sockets = Sockets::new();
     let (mut socket, refused) = sockets.open("https://evil.example").await;
     assert!(matches!(refused, Err(HandshakeError::Origin(_))), "{refused:?}");
@@ -295,7 +295,7 @@ async fn a_web_socket_without_the_protocol_is_refused() {
 }
 
 #[tokio::test]
-async fn those_who_come_by_a_proxy_are_not_one_network() {
+async fn clients_of_a_local_proxy_are_exempt_from_per_network_limits() {
     let pair = pair();
     let admitted = |from: &str| {
         let from = from.parse().unwrap();
@@ -307,7 +307,7 @@ async fn those_who_come_by_a_proxy_are_not_one_network() {
 }
 
 #[tokio::test]
-async fn connections_of_both_ports_count_together() {
+async fn tcp_and_quic_connections_share_the_connection_limit() {
     let sockets = Sockets::new();
     let server = &sockets.pair.server;
     server.set_limits(Limits {

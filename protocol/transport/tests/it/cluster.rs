@@ -27,7 +27,7 @@ async fn meet(one: &ClusterEndpoint, two: &ClusterEndpoint, expected: PeerId) ->
 }
 
 #[tokio::test]
-async fn nodes_know_each_other_by_their_certificates() {
+async fn nodes_identify_each_other_by_their_certificates() {
     let nodes = Nodes::new().await;
     assert_eq!((nodes.from_one.peer(), nodes.at_two.peer()), (CORE_2, EDGE_1));
     for connection in [&nodes.from_one, &nodes.at_two] {
@@ -190,7 +190,7 @@ async fn a_lane_carries_frames_up_to_its_limit_in_order() {
 }
 
 #[tokio::test]
-async fn a_lane_given_up_is_told_from_a_finished_one() {
+async fn a_reset_lane_is_distinguished_from_a_finished_one() {
     let nodes = Nodes::new().await;
     let ((mut writer, _opener), (_, mut reader)) = nodes.lane().await;
     writer.write_one(Bytes::from_static(b"last")).await.unwrap();
@@ -204,7 +204,7 @@ async fn a_lane_given_up_is_told_from_a_finished_one() {
 }
 
 #[test]
-fn peers_of_a_node_that_was_killed_and_came_back_hear_of_it_at_once() {
+fn peers_of_a_restarted_node_get_a_stateless_reset_before_their_timeout() {
     let folder = tempfile::tempdir().unwrap();
     let tls = node_tls(folder.path(), CORE_2, "dev");
     let runtime = || {

@@ -20,7 +20,7 @@ fn stalls(packet: &[u8]) -> bool {
 }
 
 #[tokio::test]
-async fn a_flood_from_many_networks_leaves_little_open_and_honest_clients_get_through() {
+async fn a_distributed_flood_opens_few_handshakes_and_honest_clients_connect() {
     let limits = Limits {
         retry_above: 8,
         ..Limits::default()
@@ -46,7 +46,7 @@ async fn a_flood_from_many_networks_leaves_little_open_and_honest_clients_get_th
 }
 
 #[tokio::test]
-async fn forged_addresses_of_a_network_do_not_lock_its_clients_out() {
+async fn spoofed_addresses_of_a_network_do_not_lock_its_clients_out() {
     if !throng_tools::on_linux("the whole loopback network 127.0.0.0/8") {
         return;
     }
@@ -78,7 +78,7 @@ async fn forged_addresses_of_a_network_do_not_lock_its_clients_out() {
 }
 
 #[tokio::test]
-async fn a_network_that_proves_its_addresses_holds_a_bounded_number_of_handshakes() {
+async fn validated_addresses_of_a_network_hold_a_bounded_number_of_handshakes() {
     if !throng_tools::on_linux("the whole loopback network 127.0.0.0/8") {
         return;
     }
@@ -114,7 +114,7 @@ async fn a_network_that_proves_its_addresses_holds_a_bounded_number_of_handshake
 }
 
 #[tokio::test]
-async fn a_network_that_connects_and_leaves_for_ever_is_refused_above_its_rate() {
+async fn a_network_that_keeps_reconnecting_is_refused_above_its_rate() {
     let rate = Rate {
         per_second: 2,
         burst: 5,
@@ -153,7 +153,7 @@ async fn a_network_that_connects_and_leaves_for_ever_is_refused_above_its_rate()
 }
 
 #[tokio::test]
-async fn a_retry_keeps_nothing_and_its_answer_is_not_asked_again() {
+async fn a_retry_is_stateless_and_is_not_repeated_after_validation() {
     let limits = Limits {
         retry_above: 0,
         ..Limits::default()
@@ -176,7 +176,7 @@ async fn a_retry_keeps_nothing_and_its_answer_is_not_asked_again() {
 }
 
 #[tokio::test]
-async fn a_retry_is_good_after_the_certificate_was_renewed() {
+async fn a_retry_token_survives_a_certificate_renewal() {
     let limits = Limits {
         retry_above: 0,
         ..Limits::default()
@@ -198,7 +198,7 @@ async fn a_retry_is_good_after_the_certificate_was_renewed() {
 }
 
 #[tokio::test]
-async fn a_handshake_that_stalls_is_given_up_in_time() {
+async fn a_stalled_handshake_times_out() {
     // The timeout also applies to the honest client, so it must suffice on a busy machine.
     let server = Server::start(Limits::default(), Duration::from_secs(5));
     let relay = Relay::at([127, 0, 66, 1], server.addr).await;

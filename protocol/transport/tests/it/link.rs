@@ -144,7 +144,7 @@ async fn a_server_of_another_ca_or_name_is_not_trusted() {
 }
 
 #[tokio::test]
-async fn a_stream_goes_on_when_the_client_moves_to_another_socket() {
+async fn a_stream_survives_a_connection_migration() {
     for pair in Pair::both() {
         let (client, server) = pair.link().await;
         let before = server.remote_address();
@@ -163,7 +163,7 @@ async fn a_stream_goes_on_when_the_client_moves_to_another_socket() {
 }
 
 #[tokio::test]
-async fn an_oversized_frame_and_a_cut_one_have_their_codes() {
+async fn oversized_and_truncated_frames_have_their_own_codes() {
     for pair in Pair::both() {
         let (client, server) = pair.link().await;
         let (mut writer, _) = open(&client).await;
@@ -195,7 +195,7 @@ async fn an_oversized_frame_and_a_cut_one_have_their_codes() {
 }
 
 #[tokio::test]
-async fn a_slow_reader_holds_up_its_own_stream_only_and_within_the_windows() {
+async fn a_slow_reader_blocks_only_its_own_stream_and_buffering_is_bounded() {
     for pair in Pair::both() {
         let (slow, to_slow) = pair.link().await;
         let (other, to_other) = pair.link().await;
@@ -258,7 +258,7 @@ async fn a_reader_cancelled_inside_a_frame_loses_nothing() {
 }
 
 #[tokio::test]
-async fn a_silent_handshake_does_not_stand_before_another_and_times_out() {
+async fn a_silent_handshake_blocks_no_other_and_times_out() {
     for pair in Pair::both() {
         // Forwards only the first packet of a handshake.
         let relay = tokio::net::UdpSocket::bind(local()).await.unwrap();
@@ -281,7 +281,7 @@ async fn a_silent_handshake_does_not_stand_before_another_and_times_out() {
 }
 
 #[tokio::test]
-async fn above_the_limits_clients_prove_their_address_or_are_refused() {
+async fn above_the_limits_clients_get_a_retry_or_are_refused() {
     let folder = tempfile::tempdir().unwrap();
     let files = DevCa::open(folder.path()).unwrap().server("edge", &[]).unwrap();
     let tls = ServerTls::load(&files.cert, &files.key).unwrap();
@@ -315,7 +315,7 @@ async fn above_the_limits_clients_prove_their_address_or_are_refused() {
 }
 
 #[tokio::test]
-async fn a_port_in_use_and_a_missing_file_are_named() {
+async fn bind_and_certificate_errors_name_the_address_or_file() {
     for pair in Pair::both() {
         let cert = pair.folder.path().join("edge.pem");
         let key = pair.folder.path().join("edge.key");

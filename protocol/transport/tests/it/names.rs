@@ -55,7 +55,7 @@ fn is_taken(connected: Result<std::sync::Arc<dyn throng_transport::Link>, Connec
 }
 
 #[tokio::test]
-async fn a_certificate_is_for_the_host_or_for_localhost_where_nobody_has_said_a_name() {
+async fn without_a_server_name_a_certificate_must_name_the_host_or_localhost() {
     let folder = tempfile::tempdir().unwrap();
     let ca = DevCa::open(folder.path()).unwrap();
     // Valid for one name, and not for localhost.
@@ -76,7 +76,7 @@ async fn a_certificate_is_for_the_host_or_for_localhost_where_nobody_has_said_a_
 }
 
 #[tokio::test]
-async fn a_certificate_of_another_ca_is_taken_for_no_name() {
+async fn a_certificate_of_another_ca_is_rejected_under_any_name() {
     let (one, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let mut files = DevCa::open(one.path()).unwrap().server("public", &[]).unwrap();
     files.ca = DevCa::open(other.path()).unwrap().ca_file();
@@ -84,7 +84,7 @@ async fn a_certificate_of_another_ca_is_taken_for_no_name() {
 }
 
 #[tokio::test]
-async fn https_is_reached_by_name_as_well() {
+async fn https_verifies_a_host_name_or_an_ip_address() {
     let folder = tempfile::tempdir().unwrap();
     let files = DevCa::open(folder.path()).unwrap().server("public", &[]).unwrap();
     let tls = TcpTls::load(&files.cert, &files.key).unwrap();

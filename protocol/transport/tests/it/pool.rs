@@ -55,7 +55,7 @@ async fn all_callers_share_one_connection_and_one_lane_per_kind() {
 }
 
 #[tokio::test]
-async fn a_lost_connection_is_made_anew_on_demand() {
+async fn a_lost_connection_is_reopened_on_demand() {
     let folder = tempfile::tempdir().unwrap();
     let two = node(folder.path(), CORE_2, "dev");
     let addr = two.local_addr().unwrap();
@@ -72,7 +72,7 @@ async fn a_lost_connection_is_made_anew_on_demand() {
 }
 
 #[tokio::test]
-async fn the_way_to_a_node_is_known_from_its_connections() {
+async fn path_statistics_accumulate_over_connections() {
     let folder = tempfile::tempdir().unwrap();
     let two = node(folder.path(), CORE_2, "dev");
     let addr = two.local_addr().unwrap();
@@ -136,7 +136,7 @@ async fn a_node_with_two_addresses_is_reached_at_both_over_one_connection() {
 }
 
 #[tokio::test]
-async fn a_failure_is_remembered_for_a_short_time_only() {
+async fn callers_fail_fast_after_a_timeout_until_the_node_responds() {
     let folder = tempfile::tempdir().unwrap();
     let pool = ClusterPool::new(node(folder.path(), CORE_1, "dev"));
     // A port that never responds, so that connecting times out.
@@ -172,7 +172,7 @@ async fn a_failure_is_remembered_for_a_short_time_only() {
 }
 
 #[tokio::test]
-async fn whoever_waits_for_a_node_is_told_when_the_endpoint_is_closed_and_its_port_is_free_then() {
+async fn closing_the_endpoint_fails_waiting_callers_and_frees_the_port() {
     let folder = tempfile::tempdir().unwrap();
     let one = node(folder.path(), CORE_1, "dev");
     let here = one.local_addr().unwrap();

@@ -107,7 +107,7 @@ impl Client {
 }
 
 #[tokio::test]
-async fn clients_that_move_stay_with_their_workers() {
+async fn migrating_clients_stay_with_their_workers() {
     let mut port = Port::start(4, Limits::default());
     let mut clients = Vec::new();
     for _ in 0..24 {
@@ -135,7 +135,7 @@ async fn clients_that_move_stay_with_their_workers() {
 }
 
 #[tokio::test]
-async fn the_limits_are_those_of_the_port() {
+async fn all_workers_share_the_limits_of_the_port() {
     let limits = Limits {
         connections_max: 3,
         ..Limits::default()
@@ -183,7 +183,7 @@ async fn the_limits_are_those_of_the_port() {
 }
 
 #[tokio::test]
-async fn a_port_that_pauses_takes_clients_again_and_one_that_ends_does_not() {
+async fn a_paused_port_can_resume_and_a_draining_one_cannot() {
     let port = Port::start(2, Limits::default());
     let connect = async || {
         let client = ClientEndpoint::new(&port.trust).unwrap();
@@ -206,7 +206,7 @@ async fn a_port_that_pauses_takes_clients_again_and_one_that_ends_does_not() {
 }
 
 #[tokio::test]
-async fn a_port_that_is_served_is_refused_to_others() {
+async fn a_port_in_use_cannot_be_bound_again() {
     let port = Port::start(2, Limits::default());
     for workers in 1..4 {
         let error = ServerPort::bind(port.addr, &port.tls, Limits::default(), workers).unwrap_err();
@@ -218,7 +218,7 @@ async fn a_port_that_is_served_is_refused_to_others() {
 }
 
 #[tokio::test]
-async fn clients_of_a_process_that_is_gone_are_told_by_whoever_serves_the_port_now() {
+async fn clients_of_a_killed_process_get_a_stateless_reset_from_its_successor() {
     // Simulates a killed process: its sockets close without notifying the clients.
     let killed = Runtime::new().unwrap();
     let mut port = {

@@ -47,7 +47,7 @@ async fn crosses((client, server): &(Arc<dyn Link>, Arc<dyn Link>)) {
 }
 
 #[tokio::test]
-async fn the_next_client_sees_the_new_certificate_and_open_links_go_on() {
+async fn new_clients_see_the_renewed_certificate_and_open_links_survive() {
     for pair in Pair::both() {
         let ca = DevCa::open(pair.folder.path()).unwrap();
         let name = node_name(CORE_1, "dev");
@@ -108,7 +108,7 @@ async fn connect(
 }
 
 #[tokio::test]
-async fn a_cluster_moves_to_another_ca_node_by_node_and_loses_nobody() {
+async fn a_rolling_ca_rotation_keeps_all_nodes_connected() {
     let cas = Cas::new();
     let (one, two) = (
         node(&cas.of("old"), CORE_1, "dev"),
@@ -137,7 +137,7 @@ async fn a_cluster_moves_to_another_ca_node_by_node_and_loses_nobody() {
 }
 
 #[test]
-fn a_certificate_that_the_others_would_refuse_is_not_taken_by_a_node_that_runs() {
+fn a_reload_rejects_a_certificate_that_no_trusted_ca_has_signed() {
     let cas = Cas::new();
     let new = cas.of("new").join("ca.pem");
     let unfit = cas.tls(CORE_1, "old", &new).unwrap_err();
@@ -146,7 +146,7 @@ fn a_certificate_that_the_others_would_refuse_is_not_taken_by_a_node_that_runs()
 }
 
 #[tokio::test]
-async fn https_shows_the_new_certificate_to_the_next_client() {
+async fn https_presents_the_renewed_certificate_to_new_clients() {
     let (old, new) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let tls = |folder: &Path| {
         let files = DevCa::open(folder).unwrap().server("public", &[]).unwrap();
@@ -167,7 +167,7 @@ async fn https_shows_the_new_certificate_to_the_next_client() {
 }
 
 #[tokio::test]
-async fn other_limits_hold_for_the_next_client() {
+async fn changed_limits_apply_to_new_clients() {
     let pair = Pair::new();
     let limits = |connections_max| throng_transport::Limits {
         connections_max,

@@ -19,7 +19,7 @@ fn number(value: u32) -> Bytes {
 }
 
 #[tokio::test]
-async fn a_thousand_calls_at_once_get_their_own_answers_out_of_order() {
+async fn concurrent_calls_get_their_own_responses_out_of_order() {
     let nodes = Nodes::new().await;
     let ((writer, reader), (answers, requests)) = nodes.lane().await;
     let client = RpcClient::new(writer, reader);
@@ -50,7 +50,7 @@ async fn a_thousand_calls_at_once_get_their_own_answers_out_of_order() {
 }
 
 #[tokio::test]
-async fn at_most_so_many_handlers_run_at_once() {
+async fn handler_concurrency_is_bounded() {
     let nodes = Nodes::new().await;
     let ((writer, reader), (answers, requests)) = nodes.lane().await;
     let client = RpcClient::new(writer, reader);
@@ -130,7 +130,7 @@ async fn a_call_that_times_out_or_is_dropped_leaves_the_lane_usable() {
 }
 
 #[tokio::test]
-async fn a_handler_that_panics_or_answers_too_much_fails_its_own_call_only() {
+async fn a_panic_or_an_oversized_response_fails_only_its_own_call() {
     let nodes = Nodes::new().await;
     let ((writer, reader), (answers, requests)) = nodes.lane().await;
     let client = RpcClient::new(writer, reader);

@@ -43,7 +43,7 @@ async fn offered(port: &TcpPort, ca: &DevCa, protocols: &[&str]) -> Result<Optio
 }
 
 #[tokio::test]
-async fn who_offers_http_2_alone_is_told_that_there_is_no_protocol_in_common() {
+async fn a_client_that_offers_only_http_2_gets_an_alpn_alert() {
     let folder = tempfile::tempdir().unwrap();
     let ca = DevCa::open(folder.path()).unwrap();
     let files = ca.server("public", &[]).unwrap();

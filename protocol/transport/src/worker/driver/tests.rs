@@ -76,7 +76,7 @@ impl Stage {
 }
 
 #[tokio::test]
-async fn whoever_still_uses_a_connection_that_is_gone_leaves_the_timer_of_the_next_one_alone() {
+async fn a_drained_connection_does_not_disturb_the_timer_of_its_reused_key() {
     let (mut stage, begun) = (Stage::new(), crate::worker::now());
     let gone = stage.knock(begun);
     assert!(stage.turn(begun).is_some());
