@@ -16,7 +16,7 @@ fn group_number(number: u32) -> GroupId {
 }
 
 #[test]
-fn a_retry_of_a_send_is_the_same_but_for_its_request() {
+fn a_retried_send_differs_only_in_its_request_id() {
     let mut client = Client::open(0, welcome());
     client.send(10, 77);
     let first = client.sends().remove(0);
@@ -41,7 +41,7 @@ fn a_retry_of_a_send_is_the_same_but_for_its_request() {
 }
 
 #[test]
-fn answers_are_taken_in_any_order() {
+fn responses_are_accepted_in_any_order() {
     let mut client = Client::open(0, welcome());
     let join = client.machine.join(0, group()).expect("taken");
     let leave = client.machine.leave(0, group_number(1)).expect("taken");
@@ -55,7 +55,7 @@ fn answers_are_taken_in_any_order() {
 }
 
 #[test]
-fn an_answer_to_nothing_is_ignored() {
+fn a_response_to_no_pending_request_is_ignored() {
     let mut client = Client::open(0, welcome());
     let join = client.machine.join(0, group()).expect("taken");
     let request = request_of(&client.said()[0]);
@@ -69,7 +69,7 @@ fn an_answer_to_nothing_is_ignored() {
 }
 
 #[test]
-fn a_client_sends_no_more_at_once_than_welcome_allows() {
+fn a_client_respects_the_in_flight_limit_of_welcome() {
     let mut client = Client::open(
         0,
         Welcome {
@@ -117,13 +117,13 @@ fn with_unknown_code(class: Class) -> (bool, Vec<Outcome>) {
 }
 
 #[test]
-fn a_request_refused_with_an_unknown_retryable_code_is_tried_again() {
+fn an_unknown_retryable_code_causes_a_retry() {
     let (again, answers) = with_unknown_code(Class::Retryable);
     assert!(again && answers.is_empty());
 }
 
 #[test]
-fn a_request_refused_with_an_unknown_fatal_code_is_given_up() {
+fn an_unknown_fatal_code_fails_the_request() {
     let (again, answers) = with_unknown_code(Class::Fatal);
     assert!(!again);
     assert!(matches!(&answers[..], [(_, Err(RequestError::Refused(error)))] if error.code == 999));
@@ -137,7 +137,7 @@ fn class_of(number: u8) -> Class {
 }
 
 #[test]
-fn the_class_of_an_error_is_that_of_the_frame_whatever_its_code() {
+fn an_errors_class_comes_from_the_frame_and_not_from_its_code() {
     assert_eq!(
         [0, 1, 2].map(class_of),
         [Class::Retryable, Class::Redirect, Class::Fatal]
@@ -150,7 +150,7 @@ fn an_unknown_class_is_fatal() {
 }
 
 #[test]
-fn what_is_asked_of_a_drained_client_goes_out_on_the_next_connection_only() {
+fn requests_made_after_a_drain_wait_for_the_next_connection() {
     let mut client = Client::open(0, welcome());
     client.machine.join(0, group()).expect("taken");
     let request = request_of(&client.said()[0]);
@@ -173,7 +173,7 @@ fn what_is_asked_of_a_drained_client_goes_out_on_the_next_connection_only() {
 }
 
 #[test]
-fn a_fatal_refusal_is_not_tried_again() {
+fn a_fatal_refusal_of_a_send_is_not_retried() {
     let mut client = Client::open(0, welcome());
     for code in [
         Code::NotMember,
@@ -207,7 +207,7 @@ fn a_ping_is_answered_with_its_nonce_in_every_phase() {
 }
 
 #[test]
-fn pings_go_out_at_the_interval_of_the_welcome_also_when_frames_flow() {
+fn pings_follow_the_interval_of_welcome_even_under_traffic() {
     let mut client = Client::open(
         0,
         Welcome {
@@ -231,7 +231,7 @@ fn pings_go_out_at_the_interval_of_the_welcome_also_when_frames_flow() {
 }
 
 #[test]
-fn a_pong_nobody_asked_for_changes_nothing() {
+fn an_unsolicited_pong_is_ignored() {
     let mut client = Client::open(0, welcome());
     client.machine.join(0, group()).expect("taken");
     client.said();
@@ -248,7 +248,7 @@ fn a_pong_nobody_asked_for_changes_nothing() {
 }
 
 #[test]
-fn an_unknown_frame_is_skipped_below_128_and_ends_the_connection_from_there() {
+fn an_unknown_frame_type_is_skipped_below_128_and_fatal_from_128() {
     let frame = |kind| Frame {
         kind,
         payload: b"of a later version".as_slice().into(),
@@ -273,7 +273,7 @@ fn an_unknown_frame_is_skipped_below_128_and_ends_the_connection_from_there() {
 }
 
 #[test]
-fn a_frame_that_only_clients_send_or_that_opens_again_is_out_of_order() {
+fn a_handshake_frame_in_an_open_session_is_out_of_order() {
     let again = HelloOk {
         version: 1,
         edge: String::new(),

@@ -32,7 +32,7 @@ fn resets(events: &[ClientEvent]) -> Vec<Position> {
 }
 
 #[test]
-fn entries_of_a_later_epoch_begin_anew_behind_their_prev() {
+fn entries_of_a_later_epoch_reset_the_position_to_their_prev() {
     let mut client = Client::subscribed(10);
     client.feed(1, deliver(3, 4, &[5]));
     let events = client.events();
@@ -90,7 +90,7 @@ fn an_entry_of_an_unknown_kind_is_no_gap() {
 }
 
 #[test]
-fn an_ack_never_names_what_is_not_held() {
+fn a_client_ack_never_passes_a_gap() {
     let mut client = Client::subscribed(10);
     client.feed(1, deliver(1, 10, &[11]));
     client.feed(1, deliver(1, 14, &[15, 16]));
@@ -106,7 +106,7 @@ fn an_ack_never_names_what_is_not_held() {
 }
 
 #[test]
-fn a_frame_behind_a_gap_waits_and_the_gap_is_asked_for() {
+fn a_frame_after_a_gap_is_buffered_until_a_sync_fills_the_gap() {
     let mut client = Client::subscribed(10);
     client.feed(1, deliver(1, 12, &[13]));
     assert!(client.emitted().is_empty());
@@ -128,7 +128,7 @@ fn a_frame_behind_a_gap_waits_and_the_gap_is_asked_for() {
 }
 
 #[test]
-fn short_pages_are_followed_by_another_question_until_nothing_is_missing() {
+fn short_pages_cause_further_syncs_until_the_gap_is_filled() {
     let mut client = Client::subscribed(10);
     client.feed(1, deliver(1, 13, &[14]));
     client.machine.handle_timeout(1 + GAP_WAIT_MS);
@@ -156,7 +156,7 @@ fn short_pages_are_followed_by_another_question_until_nothing_is_missing() {
 }
 
 #[test]
-fn a_page_that_brings_nothing_is_not_asked_for_again_at_once() {
+fn an_empty_page_delays_the_next_sync() {
     let mut client = Client::subscribed(10);
     client.feed(1, deliver(1, 13, &[14]));
     client.machine.handle_timeout(1 + GAP_WAIT_MS);
@@ -180,7 +180,7 @@ fn a_page_that_brings_nothing_is_not_asked_for_again_at_once() {
 }
 
 #[test]
-fn a_page_of_another_epoch_is_not_mixed_into_what_is_held() {
+fn a_page_of_a_later_epoch_discards_the_buffered_entries() {
     let mut client = Client::subscribed(10);
     client.feed(1, deliver(1, 12, &[13]));
     client.machine.handle_timeout(1 + GAP_WAIT_MS);
@@ -208,7 +208,7 @@ fn a_page_of_another_epoch_is_not_mixed_into_what_is_held() {
 }
 
 #[test]
-fn a_delivery_before_its_subscribed_is_taken_with_it() {
+fn a_delivery_that_overtakes_its_subscribed_is_buffered() {
     let mut client = Client::open(0, welcome());
     client
         .machine
@@ -222,7 +222,7 @@ fn a_delivery_before_its_subscribed_is_taken_with_it() {
 }
 
 #[test]
-fn a_delivery_of_a_channel_nobody_asked_for_is_ignored() {
+fn a_delivery_without_a_subscription_is_ignored() {
     let mut client = Client::open(0, welcome());
     client.feed(1, deliver(1, 10, &[11]));
     assert_eq!((client.said(), client.events()), (vec![], vec![]));
@@ -230,7 +230,7 @@ fn a_delivery_of_a_channel_nobody_asked_for_is_ignored() {
 }
 
 #[test]
-fn what_was_held_stays_held_in_the_same_epoch_only() {
+fn a_resubscription_keeps_the_position_only_in_the_same_epoch() {
     for (epoch, start, kept) in [(1, Start::FullAhead, true), (2, Start::FullEpoch, false)] {
         let mut client = Client::subscribed(10);
         client.machine.handle_disconnected(1);
@@ -245,7 +245,7 @@ fn what_was_held_stays_held_in_the_same_epoch_only() {
 }
 
 #[test]
-fn what_lies_before_a_full_fence_is_no_gap() {
+fn entries_before_a_full_fence_are_not_a_gap() {
     for (start, asked) in [(Start::FullFence, 0), (Start::Resumed, 1)] {
         let mut client = Client::subscribed(10);
         client.machine.handle_disconnected(1);

@@ -38,7 +38,7 @@ fn only_error(session: &mut ServerSession) -> Error {
 }
 
 #[test]
-fn the_largest_payload_is_waited_for_and_one_byte_more_is_not() {
+fn the_largest_payload_is_accepted_and_one_more_byte_fails_at_the_header() {
     let mut header = BytesMut::new();
     frame::encode_header(100, FRAME_BYTES_MAX, &mut header);
     let mut whole = header.clone();
@@ -56,7 +56,7 @@ fn the_largest_payload_is_waited_for_and_one_byte_more_is_not() {
 }
 
 #[test]
-fn a_client_ack_is_answered_with_nothing_whatever_it_says() {
+fn a_client_ack_never_gets_a_response() {
     let mut session = open_server();
     for (channel, position) in [(7, at(1, 9)), (7, at(1, 3)), (99, at(5, 1)), (0, at(0, 0))] {
         let ack = ClientAck {
@@ -71,7 +71,7 @@ fn a_client_ack_is_answered_with_nothing_whatever_it_says() {
 }
 
 #[test]
-fn a_resume_is_answered_for_each_place_and_then_done() {
+fn a_resume_gets_one_response_per_position_and_then_done() {
     let mut session = open_server();
     session.handle_frame(
         1,
@@ -91,7 +91,7 @@ fn a_resume_is_answered_for_each_place_and_then_done() {
 }
 
 #[test]
-fn a_resume_that_is_refused_as_a_whole_has_that_one_answer() {
+fn a_resume_refused_as_a_whole_gets_only_that_error() {
     let mut session = open_server();
     for (count, allowed) in [
         (0, false),
@@ -139,7 +139,7 @@ fn a_resume_that_is_refused_as_a_whole_has_that_one_answer() {
 }
 
 #[test]
-fn an_error_of_one_session_says_nothing_to_another() {
+fn an_error_in_one_session_does_not_affect_another() {
     let (mut bad, mut good) = (open_server(), open_server());
     bad.handle_frame_error(frame::FrameError::Length);
     assert!(bad.is_closed());
@@ -149,7 +149,7 @@ fn an_error_of_one_session_says_nothing_to_another() {
 }
 
 #[test]
-fn opening_frames_with_bad_fields_are_refused_and_may_be_sent_again() {
+fn invalid_handshake_frames_are_refused_and_may_be_resent() {
     let mut session = ServerSession::new(0, "edge");
     let empty = framed(1, &vec![(1, text("no versions"))]);
     let crowd = framed(1, &vec![(0, Value::Numbers((1..=17).collect()))]);
@@ -174,7 +174,7 @@ fn opening_frames_with_bad_fields_are_refused_and_may_be_sent_again() {
 }
 
 #[test]
-fn requests_are_answered_with_their_ids_in_the_order_the_edge_is_done() {
+fn responses_carry_their_request_ids_in_completion_order() {
     let mut session = open_server();
     for request in [30, 10, 20] {
         session.handle_frame(
@@ -195,7 +195,7 @@ fn requests_are_answered_with_their_ids_in_the_order_the_edge_is_done() {
 }
 
 #[test]
-fn a_body_of_any_bytes_reaches_the_shell_as_it_came() {
+fn a_binary_body_reaches_the_io_layer_unchanged() {
     let mut session = open_server();
     for body in [
         Bytes::new(),
@@ -223,7 +223,7 @@ fn a_body_of_any_bytes_reaches_the_shell_as_it_came() {
 }
 
 #[test]
-fn any_offer_that_holds_a_version_of_the_edge_is_taken() {
+fn any_hello_that_includes_a_supported_version_is_accepted() {
     for versions in [vec![1], vec![1, 900], vec![900, 1], (1..=16).collect()] {
         let mut session = ServerSession::new(0, "edge");
         session.handle_frame(
@@ -238,7 +238,7 @@ fn any_offer_that_holds_a_version_of_the_edge_is_taken() {
 }
 
 #[test]
-fn a_session_lives_as_long_as_its_token() {
+fn a_session_stays_open_until_its_token_expires() {
     let expires_ms = 30_000;
     let mut session = ServerSession::new(0, "edge");
     session.handle_frame(0, &frame_of(hello()));
@@ -265,7 +265,7 @@ fn a_session_lives_as_long_as_its_token() {
 }
 
 #[test]
-fn an_id_is_free_again_with_its_answer() {
+fn a_request_id_can_be_reused_after_its_response() {
     let mut session = open_server();
     for _ in 0..3 {
         session.handle_frame(
@@ -282,7 +282,7 @@ fn an_id_is_free_again_with_its_answer() {
 }
 
 #[test]
-fn as_many_requests_as_allowed_are_all_served() {
+fn all_requests_up_to_the_in_flight_limit_are_served() {
     let mut session = open_server();
     let most = u64::try_from(REQUESTS_IN_FLIGHT_MAX).expect("small");
     for request in 1..=most {
@@ -314,7 +314,7 @@ fn as_many_requests_as_allowed_are_all_served() {
 }
 
 #[test]
-fn a_client_that_says_anything_now_and_then_is_not_closed() {
+fn a_ping_restarts_the_idle_timeout() {
     let mut session = open_server();
     let step = u64::from(IDLE_TIMEOUT_MS) - 1;
     for turn in 1..=10 {

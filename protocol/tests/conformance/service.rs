@@ -114,7 +114,7 @@ fn service(serves: bool) -> Service {
 }
 
 #[test]
-fn an_open_session_is_told_when_its_edge_stops_to_serve_and_when_it_serves_again() {
+fn an_open_session_is_notified_once_of_each_availability_change() {
     let mut session = open_server();
     for serves in [false, true, false] {
         session.service(&service(serves));
@@ -124,7 +124,7 @@ fn an_open_session_is_told_when_its_edge_stops_to_serve_and_when_it_serves_again
 }
 
 #[test]
-fn nothing_is_said_of_service_before_welcome_or_to_a_session_that_is_served() {
+fn service_is_sent_neither_before_welcome_nor_without_a_change() {
     let mut session = ServerSession::new(0, "edge");
     session.handle_frame(0, &frame_of(hello()));
     session.handle_frame(0, &frame_of(authenticate()));
@@ -140,7 +140,7 @@ fn nothing_is_said_of_service_before_welcome_or_to_a_session_that_is_served() {
 }
 
 #[test]
-fn requests_are_taken_and_answered_at_an_edge_that_does_not_serve() {
+fn an_unavailable_edge_still_accepts_and_answers_requests() {
     let mut session = open_server();
     session.service(&service(false));
     told(&mut session);
@@ -160,7 +160,7 @@ fn requests_are_taken_and_answered_at_an_edge_that_does_not_serve() {
 }
 
 #[test]
-fn a_client_goes_on_with_what_it_has_whatever_is_said_of_service() {
+fn service_frames_leave_subscriptions_and_requests_intact() {
     let mut client = Client::subscribed(41);
     let join = client.machine.join(0, group()).expect("taken");
     let request = request_of(&client.said()[0]);
@@ -181,7 +181,7 @@ fn a_client_goes_on_with_what_it_has_whatever_is_said_of_service() {
 }
 
 #[test]
-fn a_request_without_an_answer_is_not_repeated_because_the_edge_serves_again() {
+fn a_pending_request_is_not_resent_when_the_edge_recovers() {
     let mut client = Client::open(0, welcome());
     client.machine.join(0, group()).expect("taken");
     assert_eq!(client.said().len(), 1);
@@ -192,7 +192,7 @@ fn a_request_without_an_answer_is_not_repeated_because_the_edge_serves_again() {
 }
 
 #[test]
-fn what_a_client_is_about_to_ask_for_reaches_the_edge_with_its_token() {
+fn prefetch_hints_reach_the_edge_with_the_token() {
     let mut session = ServerSession::new(0, "edge");
     session.handle_frame(0, &frame_of(hello()));
     asked_of_shell(&mut session);
@@ -207,7 +207,7 @@ fn what_a_client_is_about_to_ask_for_reaches_the_edge_with_its_token() {
 }
 
 #[test]
-fn a_client_that_names_too_much_may_authenticate_again() {
+fn a_client_with_too_many_prefetch_hints_may_authenticate_again() {
     let mut session = ServerSession::new(0, "edge");
     session.handle_frame(0, &frame_of(hello()));
     told(&mut session);

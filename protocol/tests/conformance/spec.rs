@@ -31,7 +31,7 @@ fn rows(spec: &str, heading: &str) -> Vec<Vec<String>> {
 }
 
 #[test]
-fn the_table_of_errors_is_the_codes() {
+fn the_error_table_matches_the_codes() {
     let written: Vec<Vec<String>> = rows(&spec(), "## 8.")
         .into_iter()
         .map(|row| row[..4].to_vec())
@@ -58,7 +58,7 @@ fn the_table_of_errors_is_the_codes() {
 
 #[test]
 #[expect(clippy::too_many_lines, reason = "a list: a line for each limit")]
-fn the_table_of_limits_is_the_constants() {
+fn the_limit_table_matches_the_constants() {
     let written: BTreeMap<String, u64> = rows(&spec(), "## 9.")
         .into_iter()
         .map(|row| {
@@ -190,7 +190,7 @@ fn every_limit_of_the_code_is_in_the_table() {
 }
 
 #[test]
-fn the_table_of_types_is_the_messages() {
+fn the_type_table_matches_the_messages() {
     let mut written = BTreeMap::new();
     // Unassigned type numbers have no name.
     for row in rows(&spec(), "### 2.2")
@@ -209,7 +209,7 @@ fn the_table_of_types_is_the_messages() {
 }
 
 #[test]
-fn the_worked_examples_are_what_the_code_does() {
+fn the_worked_examples_match_the_code() {
     let spec = spec();
     assert_eq!(ALPN, b"throng/1");
     let id = MessageId {

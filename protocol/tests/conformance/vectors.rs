@@ -200,7 +200,7 @@ fn text_of(vectors: &Value) -> String {
 }
 
 #[test]
-fn the_vectors_are_what_this_build_writes() {
+fn the_stored_vectors_match_the_generated_ones() {
     let write = std::env::var_os("THRONG_WRITE_VECTORS").is_some();
     for (name, vectors) in files() {
         let path = folder().join(&name);
@@ -218,7 +218,7 @@ fn the_vectors_are_what_this_build_writes() {
 }
 
 #[test]
-fn every_file_of_vectors_is_known_here() {
+fn every_stored_vector_file_has_a_generator() {
     let known = files();
     for part in [
         "messages",
@@ -275,7 +275,7 @@ fn a_positive_vector_decodes_to_its_fields_and_encodes_to_its_message() {
 }
 
 #[test]
-fn every_sample_survives_its_frame() {
+fn every_sample_round_trips_through_its_frame() {
     for (name, message) in samples::all() {
         assert_eq!(decode(&message.encode()), Ok(Some(message)), "{name}");
     }
@@ -317,7 +317,7 @@ fn a_malformed_vector_is_refused_with_its_code_and_request() {
 }
 
 #[test]
-fn a_timeline_knows_after_each_frame_what_its_vector_says() {
+fn the_timeline_matches_its_vectors_after_each_frame() {
     for vector in stored("timelines") {
         let known = timelines::replayed(&vector, decoded);
         let steps = vector["steps"].as_array().expect("steps");
@@ -332,7 +332,7 @@ fn decoded(step: &Value) -> Message {
 }
 
 #[test]
-fn a_client_makes_of_each_frame_what_its_vector_says() {
+fn the_client_matches_the_receiving_vectors_after_each_step() {
     let vectors = stored("receiving");
     assert!(!vectors.is_empty());
     vectors
@@ -341,7 +341,7 @@ fn a_client_makes_of_each_frame_what_its_vector_says() {
 }
 
 #[test]
-fn what_is_read_of_quotes_is_what_their_vectors_say() {
+fn quoted_originals_match_their_vectors_after_each_frame() {
     let vectors = stored("originals");
     assert!(!vectors.is_empty());
     vectors
@@ -350,14 +350,14 @@ fn what_is_read_of_quotes_is_what_their_vectors_say() {
 }
 
 #[test]
-fn a_list_shows_after_each_frame_what_its_vector_says() {
+fn the_channel_list_matches_its_vectors_after_each_frame() {
     let vectors = stored("lists");
     assert!(!vectors.is_empty());
     vectors.iter().for_each(|vector| lists::replay(vector, decoded));
 }
 
 #[test]
-fn a_vector_cut_anywhere_waits_for_the_rest() {
+fn a_frame_split_at_any_byte_waits_for_the_rest() {
     for vector in stored("messages") {
         let bytes = bytes_of(&vector);
         for cut in 0..bytes.len() {
@@ -387,7 +387,7 @@ fn fields_of_a_later_version_are_ignored() {
 }
 
 #[test]
-fn a_field_of_this_version_in_another_place_is_not_ignored() {
+fn a_known_field_in_the_wrong_slot_is_an_error() {
     let wrong = framed(7, &vec![(1, Raw::U64(3)), (0, text("community"))]);
     assert!(decode(&wrong).is_err());
 }
