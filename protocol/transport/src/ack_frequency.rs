@@ -88,7 +88,7 @@ pub(crate) fn put(parameters: &mut Vec<u8>, id: u64, value: u64) -> Option<()> {
 }
 
 #[cfg(test)]
-mod over_time;
+mod timing;
 
 #[cfg(test)]
 mod tests {

@@ -45,7 +45,7 @@ pub struct HandshakeCounts {
 #[derive(Debug)]
 pub(crate) enum Decision {
     Begin(OpenHandshake),
-    Prove,
+    Retry,
     Refuse,
     Ignore,
 }
@@ -61,7 +61,7 @@ pub(crate) struct Admission {
 #[derive(Debug)]
 struct State {
     open: AtomicUsize,
-    judged: Mutex<Judged>,
+    limiters: Mutex<Limiters>,
     begun: AtomicU64,
     retried: AtomicU64,
     refused: AtomicU64,
@@ -70,9 +70,9 @@ struct State {
 }
 
 #[derive(Debug)]
-struct Judged {
+struct Limiters {
     networks: Networks,
-    unproven: Bucket,
+    unvalidated: Bucket,
 }
 
 impl Admission {
@@ -82,9 +82,9 @@ impl Admission {
             started: Instant::now(),
             state: Arc::new(State {
                 open: AtomicUsize::new(0),
-                judged: Mutex::new(Judged {
+                limiters: Mutex::new(Limiters {
                     networks: Networks::new(limits.network),
-                    unproven: Bucket::default(),
+                    unvalidated: Bucket::default(),
                 }),
                 begun: AtomicU64::new(0),
                 retried: AtomicU64::new(0),
@@ -102,21 +102,21 @@ impl Admission {
     /// Replaces the limits for future decisions.
     pub fn set_limits(&self, limits: Limits) {
         *self.limits.write() = limits;
-        self.state.judged.lock().networks.set_limits(limits.network);
+        self.state.limiters.lock().networks.set_limits(limits.network);
     }
 
-    /// Decides on an Initial packet. `proven`: its address is validated. `full`: the server accepts no connections at present.
-    pub fn decide(&self, address: IpAddr, proven: bool, full: bool) -> Decision {
+    /// Decides on an Initial packet. `validated`: its address is validated. `full`: the server accepts no connections at present.
+    pub fn decide(&self, address: IpAddr, validated: bool, full: bool) -> Decision {
         let (state, limits) = (&self.state, self.limits());
         let Some(open) = self.room(&limits, full) else {
             return Decision::Refuse;
         };
         let now_ms = u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX);
-        match self.judge(&limits, now_ms, open, address, proven) {
-            Verdict::Admit(place) => Decision::Begin(self.begin(Some(place))),
-            Verdict::Prove => {
+        match self.check(&limits, now_ms, open, address, validated) {
+            Verdict::Admit(counted_at) => Decision::Begin(self.begin(Some(counted_at))),
+            Verdict::Retry => {
                 count(&state.retried);
-                Decision::Prove
+                Decision::Retry
             }
             Verdict::Refuse => {
                 count(&state.refused_network);
@@ -150,27 +150,27 @@ impl Admission {
         has_room.then_some(open)
     }
 
-    fn begin(&self, place: Option<CountedAt>) -> OpenHandshake {
+    fn begin(&self, counted_at: Option<CountedAt>) -> OpenHandshake {
         let state = Arc::clone(&self.state);
         count(&state.begun);
         state.open.fetch_add(1, Ordering::Relaxed);
-        OpenHandshake { state, place }
+        OpenHandshake { state, counted_at }
     }
 
-    fn judge(&self, limits: &Limits, now_ms: u64, open: usize, address: IpAddr, proven: bool) -> Verdict {
-        let mut judged = self.state.judged.lock();
-        if !proven {
+    fn check(&self, limits: &Limits, now_ms: u64, open: usize, address: IpAddr, validated: bool) -> Verdict {
+        let mut limiters = self.state.limiters.lock();
+        if !validated {
             let rate = Rate {
                 per_second: limits.unproven_per_second,
                 burst: limits.unproven_per_second,
             };
             // A spoofed handshake that is aborted at once costs as much CPU time but never adds to `open`,
             // so the rate is limited as well.
-            if open >= limits.retry_above || !judged.unproven.take(rate, now_ms) {
-                return Verdict::Prove;
+            if open >= limits.retry_above || !limiters.unvalidated.take(rate, now_ms) {
+                return Verdict::Retry;
             }
         }
-        judged.networks.judge(now_ms, address, proven)
+        limiters.networks.check(now_ms, address, validated)
     }
 
     pub fn counts(&self) -> HandshakeCounts {
@@ -179,7 +179,7 @@ impl Admission {
         HandshakeCounts {
             connections_max: self.limits().connections_max,
             open: state.open.load(Ordering::Relaxed),
-            networks: state.judged.lock().networks.len(),
+            networks: state.limiters.lock().networks.len(),
             begun: read(&state.begun),
             retried: read(&state.retried),
             refused: read(&state.refused),
@@ -198,14 +198,14 @@ fn count(count: &AtomicU64) {
 pub(crate) struct OpenHandshake {
     state: Arc<State>,
     /// The network entry that counts it; `None` for TCP from a loopback address.
-    place: Option<CountedAt>,
+    counted_at: Option<CountedAt>,
 }
 
 impl Drop for OpenHandshake {
     fn drop(&mut self) {
         self.state.open.fetch_sub(1, Ordering::Relaxed);
-        if let Some(place) = self.place {
-            self.state.judged.lock().networks.ended(place);
+        if let Some(counted_at) = self.counted_at {
+            self.state.limiters.lock().networks.ended(counted_at);
         }
     }
 }

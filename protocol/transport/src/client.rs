@@ -14,7 +14,7 @@ use crate::by_host;
 use crate::carrier::{Carrier, ConnectFailure};
 use crate::link::{Link, LinkClosed};
 use crate::quic::QuicCarrier;
-use crate::settings::{CLIENT_CONNECT_TIMEOUT, client_transport, streams_alone};
+use crate::settings::{CLIENT_CONNECT_TIMEOUT, client_transport, transport_without_datagrams};
 use crate::socket::{self, BindError};
 use crate::tls::{self, TlsError};
 
@@ -138,7 +138,7 @@ impl ClientEndpoint {
 
     /// Like [`Self::new`], with QUIC datagrams disabled.
     pub fn without_datagrams(trust: &Trust) -> Result<Self, BindError> {
-        Self::open(socket::bind_any()?, trust, streams_alone())
+        Self::open(socket::bind_any()?, trust, transport_without_datagrams())
     }
 
     fn open(

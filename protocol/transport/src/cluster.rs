@@ -22,4 +22,4 @@ pub use lane::{CONTROL_LANE, LaneReadError, LaneReader, LaneWriteError, LaneWrit
 
 pub(crate) use identity::dns_names;
 pub(crate) use lane::Chunks;
-pub(crate) use window::OpenWindows;
+pub(crate) use window::MinWindowCubicFactory;

@@ -15,9 +15,9 @@ use quinn_proto::congestion::{Controller, ControllerFactory, ControllerMetrics, 
 
 /// Builds the congestion controller of each new connection.
 #[derive(Debug)]
-pub(crate) struct FilledWindows(Arc<CubicConfig>);
+pub(crate) struct ValidatedCubicFactory(Arc<CubicConfig>);
 
-impl FilledWindows {
+impl ValidatedCubicFactory {
     /// Sets the initial window, in bytes.
     pub fn of(bytes: u64) -> Self {
         let mut cubic = CubicConfig::default();
@@ -26,12 +26,12 @@ impl FilledWindows {
     }
 }
 
-impl ControllerFactory for FilledWindows {
+impl ControllerFactory for ValidatedCubicFactory {
     fn build(self: Arc<Self>, now: Instant, current_mtu: u16) -> Box<dyn Controller> {
-        Box::new(FilledWindow {
+        Box::new(ValidatedCubic {
             cubic: Cubic::new(Arc::clone(&self.0), now, current_mtu),
             in_flight: 0,
-            filled: [0; 2],
+            peak_in_flight: [0; 2],
             last_sent: 0,
             round_ends: 0,
         })
@@ -39,37 +39,37 @@ impl ControllerFactory for FilledWindows {
 }
 
 #[derive(Debug, Clone)]
-struct FilledWindow {
+struct ValidatedCubic {
     cubic: Cubic,
     in_flight: u64,
     /// The peak of `in_flight` in this round trip and in the previous one, so that a burst of ACKs with no send
     /// in between does not make the window look unused.
-    filled: [u64; 2],
+    peak_in_flight: [u64; 2],
     /// The number of the last packet sent.
     last_sent: u64,
     /// The packet whose acknowledgement ends this round trip.
     round_ends: u64,
 }
 
-impl Controller for FilledWindow {
+impl Controller for ValidatedCubic {
     fn on_sent(&mut self, now: Instant, bytes: u64, last_packet_number: u64) {
         self.cubic.on_sent(now, bytes, last_packet_number);
         self.in_flight += bytes;
-        self.filled[0] = self.filled[0].max(self.in_flight);
+        self.peak_in_flight[0] = self.peak_in_flight[0].max(self.in_flight);
         self.last_sent = last_packet_number;
     }
 
     fn on_ack(&mut self, now: Instant, sent: Instant, bytes: u64, app_limited: bool, rtt: &RttEstimator) {
-        let filled = self.filled[0].max(self.filled[1]);
-        let unfilled = filled < self.cubic.window() / 2;
-        self.cubic.on_ack(now, sent, bytes, app_limited || unfilled, rtt);
+        let peak_in_flight = self.peak_in_flight[0].max(self.peak_in_flight[1]);
+        let underused = peak_in_flight < self.cubic.window() / 2;
+        self.cubic.on_ack(now, sent, bytes, app_limited || underused, rtt);
     }
 
     fn on_end_acks(&mut self, now: Instant, in_flight: u64, app_limited: bool, largest: Option<u64>) {
         self.cubic.on_end_acks(now, in_flight, app_limited, largest);
         self.in_flight = in_flight;
         if largest.is_some_and(|largest| largest >= self.round_ends) {
-            self.filled = [in_flight, self.filled[0]];
+            self.peak_in_flight = [in_flight, self.peak_in_flight[0]];
             self.round_ends = self.last_sent + 1;
         }
     }

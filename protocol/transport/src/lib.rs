@@ -46,14 +46,14 @@ mod hedge;
 mod in_use;
 pub mod link;
 #[cfg(feature = "server")]
-mod names;
+mod dns;
 #[cfg(feature = "server")]
 mod networks;
 #[cfg(feature = "server")]
 mod origins;
 #[cfg(test)]
 #[cfg(feature = "server")]
-mod over_time;
+mod simulation;
 #[cfg(feature = "server")]
 pub mod pool;
 mod quic;
@@ -68,9 +68,9 @@ pub mod tcp;
 pub mod tls;
 #[cfg(feature = "server")]
 mod tls_session;
-mod trains;
+mod gso;
 #[cfg(feature = "server")]
-mod unproven;
+mod amplification;
 #[cfg(feature = "server")]
 pub mod web_socket;
 #[cfg(feature = "server")]
@@ -111,7 +111,7 @@ pub use settings::{Limits, NetworkLimits};
 pub use socket::BindError;
 pub use tls::TlsError;
 #[cfg(feature = "server")]
-pub use unproven::AMPLIFICATION_MAX;
+pub use amplification::AMPLIFICATION_MAX;
 #[cfg(feature = "server")]
 pub use web_socket::WebSocketPort;
 #[cfg(feature = "server")]

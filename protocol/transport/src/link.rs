@@ -71,8 +71,8 @@ pub trait SendHalf: Send + fmt::Debug + 'static {
     /// Writes as much as fits without waiting, and returns whether that was everything. If not, the slice
     /// holds the remainder, which [`Self::write_all_chunks`] can write.
     fn try_write(&mut self, chunks: &mut [Bytes]) -> Result<bool, WriteError> {
-        let mut nobody = Context::from_waker(Waker::noop());
-        match self.write_all_chunks(chunks).as_mut().poll(&mut nobody) {
+        let mut context = Context::from_waker(Waker::noop());
+        match self.write_all_chunks(chunks).as_mut().poll(&mut context) {
             Poll::Ready(written) => written.map(|()| true),
             Poll::Pending => Ok(false),
         }

@@ -22,7 +22,7 @@ use crate::settings::NetworkLimits;
 /// the server-wide limits can contain.
 pub const NETWORKS_MAX: usize = 16_384;
 /// Minimum interval between eviction passes, each of which scans the whole table.
-const SWEEP_INTERVAL_MS: u64 = 1_000;
+const EVICTION_INTERVAL_MS: u64 = 1_000;
 
 /// The address prefix that shares a limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -53,7 +53,7 @@ pub(crate) enum Verdict {
     /// Start the handshake. The caller must pass the value to [`Networks::ended`] afterwards.
     Admit(CountedAt),
     /// Validate the address with a Retry.
-    Prove,
+    Retry,
     /// Refuse, so that the client tries another edge.
     Refuse,
     /// Drop the packet without a response.
@@ -70,16 +70,16 @@ pub(crate) enum CountedAt {
 #[derive(Debug, Clone, Copy, Default)]
 struct Entry {
     open: usize,
-    proven: Bucket,
-    unproven: Bucket,
+    validated: Bucket,
+    unvalidated: Bucket,
     refusals: Bucket,
 }
 
 impl Entry {
     fn is_idle(&mut self, rate: Rate, now_ms: u64) -> bool {
         self.open == 0
-            && self.proven.is_untouched(rate, now_ms)
-            && self.unproven.is_untouched(rate, now_ms)
+            && self.validated.is_untouched(rate, now_ms)
+            && self.unvalidated.is_untouched(rate, now_ms)
             && self.refusals.is_untouched(rate, now_ms)
     }
 }
@@ -88,24 +88,24 @@ impl Entry {
 #[derive(Debug)]
 pub(crate) struct Networks {
     limits: NetworkLimits,
-    held: HashMap<Network, Entry>,
+    entries: HashMap<Network, Entry>,
     shared: Entry,
-    held_max: usize,
-    swept_ms: u64,
+    entries_max: usize,
+    evicted_ms: u64,
 }
 
 impl Networks {
     pub fn new(limits: NetworkLimits) -> Self {
-        Self::with_room(limits, NETWORKS_MAX)
+        Self::with_capacity(limits, NETWORKS_MAX)
     }
 
-    fn with_room(limits: NetworkLimits, held_max: usize) -> Self {
+    fn with_capacity(limits: NetworkLimits, entries_max: usize) -> Self {
         Self {
             limits,
-            held: HashMap::new(),
+            entries: HashMap::new(),
             shared: Entry::default(),
-            held_max,
-            swept_ms: 0,
+            entries_max,
+            evicted_ms: 0,
         }
     }
 
@@ -114,17 +114,17 @@ impl Networks {
         self.limits = limits;
     }
 
-    /// Decides on an Initial packet and charges it to its network. `proven`: its source address is validated.
-    pub fn judge(&mut self, now_ms: u64, address: IpAddr, proven: bool) -> Verdict {
+    /// Decides on an Initial packet and charges it to its network. `validated`: its source address is validated.
+    pub fn check(&mut self, now_ms: u64, address: IpAddr, validated: bool) -> Verdict {
         let NetworkLimits {
             retry_above,
             handshakes_max,
             rate,
         } = self.limits;
-        let (place, entry) = self.entry(now_ms, Network::of(address));
-        let verdict = match proven {
-            false if entry.open >= retry_above || !entry.unproven.take(rate, now_ms) => Verdict::Prove,
-            true if entry.open >= handshakes_max || !entry.proven.take(rate, now_ms) => {
+        let (counted_at, entry) = self.entry(now_ms, Network::of(address));
+        let verdict = match validated {
+            false if entry.open >= retry_above || !entry.unvalidated.take(rate, now_ms) => Verdict::Retry,
+            true if entry.open >= handshakes_max || !entry.validated.take(rate, now_ms) => {
                 // A refusal costs about as much as reading the packet, so refusals are rate-limited too.
                 match entry.refusals.take(rate, now_ms) {
                     true => Verdict::Refuse,
@@ -133,17 +133,17 @@ impl Networks {
             }
             _ => {
                 entry.open += 1;
-                Verdict::Admit(place)
+                Verdict::Admit(counted_at)
             }
         };
-        self.forget_if_idle(now_ms, place);
+        self.forget_if_idle(now_ms, counted_at);
         verdict
     }
 
     /// Releases an admitted handshake, whether it succeeded or not.
-    pub fn ended(&mut self, place: CountedAt) {
-        let entry = match place {
-            CountedAt::Of(network) => self.held.get_mut(&network),
+    pub fn ended(&mut self, counted_at: CountedAt) {
+        let entry = match counted_at {
+            CountedAt::Of(network) => self.entries.get_mut(&network),
             CountedAt::Shared => Some(&mut self.shared),
         };
         if let Some(entry) = entry {
@@ -153,30 +153,30 @@ impl Networks {
 
     /// The number of tracked networks.
     pub fn len(&self) -> usize {
-        self.held.len()
+        self.entries.len()
     }
 
     fn entry(&mut self, now_ms: u64, network: Network) -> (CountedAt, &mut Entry) {
-        if !self.held.contains_key(&network) {
-            if self.held.len() >= self.held_max && now_ms >= self.swept_ms + SWEEP_INTERVAL_MS {
-                self.swept_ms = now_ms;
+        if !self.entries.contains_key(&network) {
+            if self.entries.len() >= self.entries_max && now_ms >= self.evicted_ms + EVICTION_INTERVAL_MS {
+                self.evicted_ms = now_ms;
                 let rate = self.limits.rate;
-                self.held.retain(|_, entry| !entry.is_idle(rate, now_ms));
+                self.entries.retain(|_, entry| !entry.is_idle(rate, now_ms));
             }
-            if self.held.len() >= self.held_max {
+            if self.entries.len() >= self.entries_max {
                 return (CountedAt::Shared, &mut self.shared);
             }
         }
-        (CountedAt::Of(network), self.held.entry(network).or_default())
+        (CountedAt::Of(network), self.entries.entry(network).or_default())
     }
 
     /// Removes an idle entry, so that a Retry that consumed no token leaves no state.
-    fn forget_if_idle(&mut self, now_ms: u64, place: CountedAt) {
-        if let CountedAt::Of(network) = place
-            && let Some(entry) = self.held.get_mut(&network)
+    fn forget_if_idle(&mut self, now_ms: u64, counted_at: CountedAt) {
+        if let CountedAt::Of(network) = counted_at
+            && let Some(entry) = self.entries.get_mut(&network)
             && entry.is_idle(self.limits.rate, now_ms)
         {
-            self.held.remove(&network);
+            self.entries.remove(&network);
         }
     }
 }
@@ -202,7 +202,7 @@ mod tests {
 
     fn admitted(verdict: Verdict) -> CountedAt {
         match verdict {
-            Verdict::Admit(place) => place,
+            Verdict::Admit(counted_at) => counted_at,
             other => panic!("not admitted: {other:?}"),
         }
     }
@@ -221,15 +221,15 @@ mod tests {
     #[test]
     fn a_network_with_many_open_handshakes_gets_retries_and_then_refusals() {
         let mut networks = Networks::new(LIMITS);
-        let first = admitted(networks.judge(0, v4(1, 1), false));
-        admitted(networks.judge(0, v4(1, 2), false));
-        assert_eq!(networks.judge(0, v4(1, 3), false), Verdict::Prove);
-        admitted(networks.judge(0, v4(1, 3), true));
-        admitted(networks.judge(0, v4(1, 4), true));
-        assert_eq!(networks.judge(0, v4(1, 5), true), Verdict::Refuse);
-        admitted(networks.judge(0, v4(2, 1), false));
+        let first = admitted(networks.check(0, v4(1, 1), false));
+        admitted(networks.check(0, v4(1, 2), false));
+        assert_eq!(networks.check(0, v4(1, 3), false), Verdict::Retry);
+        admitted(networks.check(0, v4(1, 3), true));
+        admitted(networks.check(0, v4(1, 4), true));
+        assert_eq!(networks.check(0, v4(1, 5), true), Verdict::Refuse);
+        admitted(networks.check(0, v4(2, 1), false));
         networks.ended(first);
-        admitted(networks.judge(0, v4(1, 5), true));
+        admitted(networks.check(0, v4(1, 5), true));
     }
 
     #[test]
@@ -237,12 +237,12 @@ mod tests {
         let mut networks = Networks::new(LIMITS);
         for packet in 0..10_000u32 {
             // Each handshake ends at once, so only the rate limit applies, not that on open handshakes.
-            if let Verdict::Admit(place) = networks.judge(0, v4(1, packet as u8), false) {
-                networks.ended(place);
+            if let Verdict::Admit(counted_at) = networks.check(0, v4(1, packet as u8), false) {
+                networks.ended(counted_at);
             }
         }
-        assert_eq!(networks.judge(0, v4(1, 1), false), Verdict::Prove);
-        admitted(networks.judge(0, v4(1, 1), true));
+        assert_eq!(networks.check(0, v4(1, 1), false), Verdict::Retry);
+        admitted(networks.check(0, v4(1, 1), true));
     }
 
     #[test]
@@ -250,40 +250,40 @@ mod tests {
         let mut networks = Networks::new(LIMITS);
         let verdicts: Vec<Verdict> = (0..20)
             .map(|_| {
-                let verdict = networks.judge(1_000, v4(1, 1), true);
-                if let Verdict::Admit(place) = verdict {
-                    networks.ended(place);
+                let verdict = networks.check(1_000, v4(1, 1), true);
+                if let Verdict::Admit(counted_at) = verdict {
+                    networks.ended(counted_at);
                 }
                 verdict
             })
             .collect();
-        let place = CountedAt::Of(Network::of(v4(1, 1)));
-        assert_eq!(verdicts[..6], [Verdict::Admit(place); 6]);
+        let counted_at = CountedAt::Of(Network::of(v4(1, 1)));
+        assert_eq!(verdicts[..6], [Verdict::Admit(counted_at); 6]);
         assert_eq!(verdicts[6..12], [Verdict::Refuse; 6]);
         assert_eq!(verdicts[12..], [Verdict::Ignore; 8]);
-        admitted(networks.judge(1_100, v4(1, 1), true));
+        admitted(networks.check(1_100, v4(1, 1), true));
     }
 
     #[test]
     fn the_table_is_bounded_and_idle_networks_are_evicted() {
-        let mut networks = Networks::with_room(LIMITS, 3);
+        let mut networks = Networks::with_capacity(LIMITS, 3);
         let places: Vec<CountedAt> = (0..3)
-            .map(|c| admitted(networks.judge(0, v4(c, 1), true)))
+            .map(|c| admitted(networks.check(0, v4(c, 1), true)))
             .collect();
         // Three networks fill the table; all others share the overflow entry.
-        let late = admitted(networks.judge(1_000, v4(10, 1), true));
+        let late = admitted(networks.check(1_000, v4(10, 1), true));
         assert_eq!((late, networks.len()), (CountedAt::Shared, 3));
         for c in 11..14 {
-            admitted(networks.judge(1_000, v4(c, 1), true));
+            admitted(networks.check(1_000, v4(c, 1), true));
         }
-        assert_eq!(networks.judge(1_000, v4(14, 1), true), Verdict::Refuse);
+        assert_eq!(networks.check(1_000, v4(14, 1), true), Verdict::Refuse);
         networks.ended(late);
-        admitted(networks.judge(1_000, v4(14, 1), true));
+        admitted(networks.check(1_000, v4(14, 1), true));
         // One handshake has ended and its bucket has refilled, so the next eviction pass frees its entry.
         networks.ended(places[1]);
-        assert_eq!(networks.judge(1_500, v4(20, 1), true), Verdict::Refuse);
-        let place = admitted(networks.judge(2_000, v4(21, 1), true));
-        assert_eq!(place, CountedAt::Of(Network::of(v4(21, 1))));
+        assert_eq!(networks.check(1_500, v4(20, 1), true), Verdict::Refuse);
+        let counted_at = admitted(networks.check(2_000, v4(21, 1), true));
+        assert_eq!(counted_at, CountedAt::Of(Network::of(v4(21, 1))));
         assert_eq!(networks.len(), 3);
     }
 
@@ -294,7 +294,7 @@ mod tests {
             ..LIMITS
         });
         for c in 0..=255 {
-            assert_eq!(networks.judge(0, v4(c, 1), false), Verdict::Prove);
+            assert_eq!(networks.check(0, v4(c, 1), false), Verdict::Retry);
         }
         assert_eq!(networks.len(), 0);
     }

@@ -16,10 +16,10 @@ use throng_protocol::cluster::PeerId;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
-use self::dial::{Dial, Dialled, dial};
+use self::dial::{Dial, DialState, dial};
 use crate::cluster::{ClusterConnectError, ClusterConnection, ClusterEndpoint, PathStats};
 use crate::link::LinkClosed;
-use crate::names::Names;
+use crate::dns::DnsCache;
 use crate::rpc::RpcClient;
 
 /// The close code of a connection that a newer one has replaced.
@@ -45,7 +45,7 @@ pub enum PoolError {
 pub struct ClusterPool {
     endpoint: Arc<ClusterEndpoint>,
     peers: Arc<Mutex<HashMap<PeerId, Arc<Peer>>>>,
-    names: Names,
+    dns: DnsCache,
     runtime: Handle,
 }
 
@@ -55,14 +55,14 @@ struct Peer {
     lanes: Mutex<HashMap<(SocketAddr, u8), RpcClient>>,
     /// Held while a lane is opened, so that concurrent callers share one.
     opening: tokio::sync::Mutex<()>,
-    way: Mutex<Way>,
+    connections: Mutex<Connections>,
     /// Dials in progress, by address. There are several only if callers know the node under several addresses.
     dials: Mutex<HashMap<SocketAddr, Dial<ClusterConnection>>>,
 }
 
 /// The current connection to a node, and the traffic of its predecessors.
 #[derive(Debug, Default)]
-struct Way {
+struct Connections {
     /// The latest connection, which may have ended.
     latest: Option<ClusterConnection>,
     /// The addresses at which the node has answered since that connection was made. They all share it.
@@ -71,7 +71,7 @@ struct Way {
     before: (u64, u64),
 }
 
-impl Way {
+impl Connections {
     /// The open connection that serves `addr`, if any.
     fn connected(&self, addr: SocketAddr) -> Option<ClusterConnection> {
         let latest = self.latest.as_ref().filter(|_| self.addrs.contains(&addr));
@@ -84,7 +84,7 @@ impl Way {
     }
 
     /// The latest connection, if it is open and the received byte count has grown beyond `received`.
-    fn heard_since(&self, received: u64) -> Option<ClusterConnection> {
+    fn active_since(&self, received: u64) -> Option<ClusterConnection> {
         let latest = self.latest.as_ref().filter(|latest| !latest.is_closed());
         latest.filter(|_| self.received() > received).cloned()
     }
@@ -115,14 +115,14 @@ impl ClusterPool {
         Self {
             endpoint,
             peers: Arc::default(),
-            names: Names::new(Handle::current()),
+            dns: DnsCache::new(Handle::current()),
             runtime: Handle::current(),
         }
     }
 
     /// Resolves a node's `HOST:PORT` through the DNS cache. Only the first lookup of a name delays the caller.
     pub async fn look_up(&self, address: &str) -> Result<SocketAddr, String> {
-        self.names.look_up(address).await
+        self.dns.look_up(address).await
     }
 
     /// An RPC client for a lane of `lane_kind`, connecting if necessary. Callers with the same node, address
@@ -153,11 +153,11 @@ impl ClusterPool {
     /// the old one, unless that has received data in the meantime. Cancel-safe.
     pub async fn renew(&self, peer: PeerId, addr: SocketAddr) -> Result<(), PoolError> {
         let entry = self.peers.lock().entry(peer).or_default().clone();
-        let mut told = {
+        let mut results = {
             let _runtime = self.runtime.enter();
             entry.join_dial(&self.endpoint, peer, addr, &mut entry.dials.lock())
         };
-        let reached = told.wait_for(|told| matches!(told, Some(Ok(_)))).await;
+        let reached = results.wait_for(|results| matches!(results, Some(Ok(_)))).await;
         reached.map(drop).map_err(|_| PoolError::ShuttingDown)
     }
 
@@ -165,14 +165,14 @@ impl ClusterPool {
     /// and the bytes of all connections to the node. `None` if there has been none.
     pub fn path(&self, peer: PeerId) -> Option<PathStats> {
         let entry = self.peers.lock().get(&peer).cloned()?;
-        entry.way.lock().path()
+        entry.connections.lock().path()
     }
 
     /// Closes the connections whose wire version is not among `versions`.
     pub fn close_other_versions(&self, versions: &[u16]) {
         let peers: Vec<Arc<Peer>> = self.peers.lock().values().cloned().collect();
         for peer in peers {
-            let latest = peer.way.lock().latest.clone();
+            let latest = peer.connections.lock().latest.clone();
             if let Some(connection) = latest.filter(|latest| !versions.contains(&latest.version())) {
                 let code = throng_protocol::code::Code::VersionUnsupported.number();
                 connection.close(code.into(), "the cluster no longer accepts this wire version");
@@ -220,15 +220,15 @@ impl Peer {
         peer: PeerId,
         addr: SocketAddr,
     ) -> Result<ClusterConnection, ClusterConnectError> {
-        let told = {
+        let results = {
             let mut dials = self.dials.lock();
             // A dial stores its connection and removes itself under this lock, so one of the two is seen.
-            if let Some(connection) = self.way.lock().connected(addr) {
+            if let Some(connection) = self.connections.lock().connected(addr) {
                 return Ok(connection);
             }
             self.join_dial(endpoint, peer, addr, &mut dials)
         };
-        outcome(told, addr).await
+        outcome(results, addr).await
     }
 
     /// Subscribes to the dial of `addr`, and starts one if there is none.
@@ -238,14 +238,14 @@ impl Peer {
         peer: PeerId,
         addr: SocketAddr,
         dials: &mut HashMap<SocketAddr, Dial<ClusterConnection>>,
-    ) -> watch::Receiver<Dialled<ClusterConnection>> {
+    ) -> watch::Receiver<DialState<ClusterConnection>> {
         if let Some(dial) = dials.get_mut(&addr) {
             return dial.join();
         }
-        let (tell, told) = watch::channel(None);
-        dials.insert(addr, Dial::new(told.clone()));
-        tokio::spawn(Arc::clone(self).dial(Arc::clone(endpoint), peer, addr, tell));
-        told
+        let (sender, results) = watch::channel(None);
+        dials.insert(addr, Dial::new(results.clone()));
+        tokio::spawn(Arc::clone(self).dial(Arc::clone(endpoint), peer, addr, sender));
+        results
     }
 
     /// Dials until it connects, no caller needs the connection, or the endpoint is closed. It must stop then, because its
@@ -255,12 +255,12 @@ impl Peer {
         endpoint: Arc<ClusterEndpoint>,
         peer: PeerId,
         addr: SocketAddr,
-        tell: watch::Sender<Dialled<ClusterConnection>>,
+        sender: watch::Sender<DialState<ClusterConnection>>,
     ) {
-        let received = self.way.lock().received();
+        let received = self.connections.lock().received();
         let is_wanted = || {
             let mut dials = self.dials.lock();
-            let wanted = dials.get(&addr).is_some_and(|dial| dial.is_wanted(&tell));
+            let wanted = dials.get(&addr).is_some_and(|dial| dial.is_wanted(&sender));
             if !wanted {
                 dials.remove(&addr);
             }
@@ -272,37 +272,37 @@ impl Peer {
                 self.dials.lock().remove(&addr);
                 None
             }
-            dialled = dial(|| endpoint.connect(addr, peer), is_wanted, &tell) => dialled,
+            dialled = dial(|| endpoint.connect(addr, peer), is_wanted, &sender) => dialled,
         };
         // Dropping the sender wakes the waiting callers.
         let Some(connection) = dialled else { return };
         let mut dials = self.dials.lock();
-        let mut way = self.way.lock();
-        let connection = match way.heard_since(received) {
+        let mut connections = self.connections.lock();
+        let connection = match connections.active_since(received) {
             // The old connection works: keep it, so that its users are not interrupted.
             Some(former) => {
-                if !way.addrs.contains(&addr) {
-                    way.addrs.push(addr);
+                if !connections.addrs.contains(&addr) {
+                    connections.addrs.push(addr);
                 }
                 former
             }
             None => {
                 tracing::debug!(%addr, "connected to a node");
-                way.take(addr, connection.clone());
+                connections.take(addr, connection.clone());
                 connection
             }
         };
         dials.remove(&addr);
-        tell.send_replace(Some(Ok(connection)));
+        sender.send_replace(Some(Ok(connection)));
     }
 }
 
 /// Waits for a dial's first result, or returns its latest one.
 async fn outcome(
-    mut told: watch::Receiver<Dialled<ClusterConnection>>,
+    mut results: watch::Receiver<DialState<ClusterConnection>>,
     addr: SocketAddr,
 ) -> Result<ClusterConnection, ClusterConnectError> {
-    let outcome = told.wait_for(Option::is_some).await;
+    let outcome = results.wait_for(Option::is_some).await;
     let outcome = outcome.ok().and_then(|outcome| outcome.clone());
     outcome.unwrap_or_else(|| {
         let reason = "shutting down".to_owned();

@@ -31,7 +31,7 @@ use crate::tls::{self, Identity, TlsError};
 use crate::tls_session::ServerCrypto;
 use crate::web_socket::Budget;
 use crate::web_transport;
-use crate::worker::{HandedCounts, Seat, WorkerCarrier};
+use crate::worker::{HandedCounts, Router, WorkerCarrier};
 
 /// A server's certificate chain and key.
 #[derive(Clone)]
@@ -178,9 +178,9 @@ impl ServerPort {
         let addr = sockets.first().map_or(Ok(addr), UdpSocket::local_addr);
         let addr = addr.map_err(|source| BindError::new(socket::unspecified(), source))?;
         let (gate, open) = (Gate::new(limits), Arc::default());
-        let workers = Seat::all(workers).zip(sockets).map(|(seat, socket)| PortWorker {
+        let workers = Router::all(workers).zip(sockets).map(|(router, socket)| PortWorker {
             socket,
-            seat,
+            router,
             tls: tls.clone(),
             gate: Arc::clone(&gate),
             open: Arc::clone(&open),
@@ -204,7 +204,7 @@ impl ServerPort {
 /// One worker's socket and its share of the port's state.
 pub struct PortWorker {
     socket: UdpSocket,
-    seat: Seat,
+    router: Router,
     tls: ServerTls,
     gate: Arc<Gate>,
     open: Arc<AtomicUsize>,
@@ -221,20 +221,20 @@ impl PortWorker {
     pub fn listen(self) -> Result<ServerEndpoint, BindError> {
         let Self {
             socket,
-            seat,
+            router,
             tls,
             gate,
             open,
         } = self;
         let config = socket::config_at(&socket, &tls.secret)?;
-        let server = tls.config(&gate.admission.limits(), &gate.retries, seat.workers());
-        let worker = WorkerCarrier::listen(socket, config, server, seat.clone(), open);
+        let server = tls.config(&gate.admission.limits(), &gate.retries, router.workers());
+        let worker = WorkerCarrier::listen(socket, config, server, router.clone(), open);
         let worker = Arc::new(worker.map_err(|source| BindError::new(socket::unspecified(), source))?);
         Ok(ServerEndpoint {
             renewal: Some(Renewal::Worker(Arc::clone(&worker))),
             carrier: worker,
             gate,
-            seat: Some(seat),
+            router: Some(router),
         })
     }
 }
@@ -247,7 +247,7 @@ pub struct ServerEndpoint {
     renewal: Option<Renewal>,
     gate: Arc<Gate>,
     /// `None` unless the endpoint is a worker of a [`ServerPort`].
-    seat: Option<Seat>,
+    router: Option<Router>,
 }
 
 impl ServerEndpoint {
@@ -256,7 +256,7 @@ impl ServerEndpoint {
     pub fn bind(addr: SocketAddr, tls: &ServerTls, limits: Limits) -> Result<Self, BindError> {
         let port = ServerPort::bind(addr, tls, limits, 1)?;
         let worker = port.into_workers().pop();
-        worker.expect("invariant: one was asked for").listen()
+        worker.expect("invariant: the port has one worker").listen()
     }
 
     /// Like [`Self::bind`] on quinn's own endpoint, the reference that the worker is tested against. Its
@@ -271,7 +271,7 @@ impl ServerEndpoint {
             renewal: Some(Renewal::Quinn(endpoint)),
             carrier,
             gate,
-            seat: None,
+            router: None,
         })
     }
 
@@ -281,7 +281,7 @@ impl ServerEndpoint {
             carrier,
             renewal: None,
             gate: Gate::new(limits),
-            seat: None,
+            router: None,
         }
     }
 
@@ -309,7 +309,7 @@ impl ServerEndpoint {
                         });
                     }
                 }
-                Decision::Prove => incoming.retry(),
+                Decision::Retry => incoming.retry(),
                 Decision::Refuse => incoming.refuse(),
                 Decision::Ignore => incoming.ignore(),
             }
@@ -355,7 +355,7 @@ impl ServerEndpoint {
     /// Uses another certificate for new connections; open ones are unaffected. Old session tickets become invalid, so
     /// every reconnecting client verifies the new certificate.
     pub fn renew(&self, tls: &ServerTls) {
-        let workers = self.seat.as_ref().map_or(1, Seat::workers);
+        let workers = self.router.as_ref().map_or(1, Router::workers);
         let config = tls.config(&self.gate.admission.limits(), &self.gate.retries, workers);
         match &self.renewal {
             Some(Renewal::Worker(worker)) => worker.set_server_config(config),
@@ -382,7 +382,7 @@ impl ServerEndpoint {
 
     /// Counts the datagrams that arrived at another worker than their connection's.
     pub fn handed(&self) -> HandedCounts {
-        self.seat.as_ref().map(Seat::counts).unwrap_or_default()
+        self.router.as_ref().map(Router::counts).unwrap_or_default()
     }
 
     /// The QUIC connections of all workers of the port, including handshakes in progress.

@@ -12,9 +12,9 @@ use throng_protocol::limits::{IDLE_TIMEOUT_MS, LIVE_LANES};
 use throng_protocol::rate::Rate;
 
 #[cfg(feature = "server")]
-use crate::cluster::OpenWindows;
+use crate::cluster::MinWindowCubicFactory;
 #[cfg(feature = "server")]
-use crate::congestion::FilledWindows;
+use crate::congestion::ValidatedCubicFactory;
 
 /// Bidirectional streams that a client may open: the control stream, and spares for future use. quinn
 /// preallocates each one, so they add to the memory of idle connections.
@@ -162,7 +162,7 @@ pub(crate) fn server_transport() -> Arc<TransportConfig> {
         .reordering_threshold(1u32.into());
     transport
         .ack_frequency_config(Some(acks))
-        .congestion_controller_factory(Arc::new(FilledWindows::of(SERVER_FIRST_WINDOW)))
+        .congestion_controller_factory(Arc::new(ValidatedCubicFactory::of(SERVER_FIRST_WINDOW)))
         .max_concurrent_bidi_streams(SERVER_BIDI_STREAMS.into())
         .max_concurrent_uni_streams(SERVER_UNI_STREAMS.into())
         .stream_receive_window(SERVER_STREAM_WINDOW.into())
@@ -174,7 +174,7 @@ pub(crate) fn server_transport() -> Arc<TransportConfig> {
 }
 
 /// A client's configuration with datagrams disabled.
-pub(crate) fn streams_alone() -> Arc<TransportConfig> {
+pub(crate) fn transport_without_datagrams() -> Arc<TransportConfig> {
     let mut transport = client_config(None);
     transport.datagram_receive_buffer_size(None);
     Arc::new(transport)
@@ -212,7 +212,7 @@ pub(crate) fn cluster_transport() -> Arc<TransportConfig> {
         .receive_window(CLUSTER_WINDOW.into())
         .send_window(CLUSTER_WINDOW.into())
         .ack_frequency_config(Some(acks))
-        .congestion_controller_factory(Arc::new(OpenWindows::default()))
+        .congestion_controller_factory(Arc::new(MinWindowCubicFactory::default()))
         .datagram_receive_buffer_size(None)
         .keep_alive_interval(Some(CLUSTER_KEEP_ALIVE));
     Arc::new(transport)

@@ -11,7 +11,7 @@ use ring::hmac;
 use socket2::{Domain, Protocol, Socket, Type};
 
 use crate::settings::RESET_INTERVAL;
-use crate::trains::TrainRuntime;
+use crate::gso::GsoRuntime;
 
 /// The kernel buffer per socket and direction, which absorbs the burst of a whole fan-out. Linux
 /// caps it at `net.core.rmem_max` and `wmem_max`.
@@ -128,7 +128,7 @@ pub(crate) fn endpoint(
     server: Option<quinn::ServerConfig>,
 ) -> Result<quinn::Endpoint, BindError> {
     let addr = local_addr(&socket)?;
-    quinn::Endpoint::new(config(secret, addr), server, socket, Arc::new(TrainRuntime))
+    quinn::Endpoint::new(config(secret, addr), server, socket, Arc::new(GsoRuntime))
         .map_err(|source| BindError::new(addr, source))
 }
 

@@ -31,7 +31,7 @@ use crate::ack_frequency::Acks;
 use crate::ack_frequency::client_parameters;
 use crate::connection_ids;
 use crate::settings::CLIENT_ACK_DELAY;
-use crate::unproven::answer;
+use crate::amplification::validation;
 
 /// Connections of other QUIC versions use quinn's own session.
 const QUIC_V1: u32 = 1;
@@ -85,7 +85,7 @@ impl ServerCrypto {
             crypto: self,
             phase: Phase::Handshake {
                 tls: Box::new(tls),
-                answers: Arc::default(),
+                validated: Arc::default(),
                 ack_delay,
             },
             has_data: false,
@@ -125,12 +125,12 @@ enum Phase {
     Handshake {
         tls: Box<ServerConnection>,
         /// Set once a Handshake packet from the client decrypts, which validates its address.
-        answers: Arc<AtomicBool>,
+        validated: Arc<AtomicBool>,
         /// The ACK delay to request from the client.
         ack_delay: Option<Duration>,
     },
     /// The handshake is complete; only the ALPN result remains.
-    Over { protocol: Option<Vec<u8>> },
+    Complete { protocol: Option<Vec<u8>> },
 }
 
 /// The session of one connection.
@@ -156,7 +156,7 @@ impl TlsSession {
     fn tls(&self) -> Option<&ServerConnection> {
         match &self.phase {
             Phase::Handshake { tls, .. } => Some(tls),
-            Phase::Over { .. } => None,
+            Phase::Complete { .. } => None,
         }
     }
 }
@@ -180,7 +180,7 @@ impl crypto::Session for TlsSession {
                 tls.server_name().map(str::to_owned),
             ),
             // The server name is never used, so it is not kept.
-            Phase::Over { protocol } => (protocol.clone(), None),
+            Phase::Complete { protocol } => (protocol.clone(), None),
         };
         Some(Box::new(HandshakeData {
             protocol,
@@ -188,11 +188,11 @@ impl crypto::Session for TlsSession {
         }))
     }
 
-    /// Clients have no certificates, so this method reports address validation instead; see [`answer`].
+    /// Clients have no certificates, so this method reports address validation instead; see [`validation`].
     fn peer_identity(&self) -> Option<Box<dyn Any>> {
         match &self.phase {
-            Phase::Handshake { answers, .. } if !answers.load(Ordering::Relaxed) => None,
-            _ => Some(Box::new(answer::Shown)),
+            Phase::Handshake { validated, .. } if !validated.load(Ordering::Relaxed) => None,
+            _ => Some(Box::new(validation::Validated)),
         }
     }
 
@@ -243,11 +243,11 @@ impl crypto::Session for TlsSession {
     }
 
     fn write_handshake(&mut self, buf: &mut Vec<u8>) -> Option<Keys> {
-        let Phase::Handshake { tls, answers, .. } = &mut self.phase else {
+        let Phase::Handshake { tls, validated, .. } = &mut self.phase else {
             return None;
         };
-        let (keys, answers) = match tls.write_hs(buf) {
-            Some(KeyChange::Handshake { keys }) => (keys, Some(Arc::clone(answers))),
+        let (keys, validated) = match tls.write_hs(buf) {
+            Some(KeyChange::Handshake { keys }) => (keys, Some(Arc::clone(validated))),
             Some(KeyChange::OneRtt { keys, next }) => {
                 self.limits = Limits::of(&keys.local.packet);
                 self.next = Next::Secrets(Box::new(next));
@@ -257,7 +257,7 @@ impl crypto::Session for TlsSession {
                 if buf.is_empty() && !tls.is_handshaking() {
                     // The session ticket was the last message to write, so the rustls connection can be dropped.
                     let protocol = tls.alpn_protocol().map(Vec::from);
-                    self.phase = Phase::Over { protocol };
+                    self.phase = Phase::Complete { protocol };
                 }
                 return None;
             }
@@ -269,7 +269,7 @@ impl crypto::Session for TlsSession {
             },
             packet: KeyPair {
                 local: Box::new(keys.local.packet),
-                remote: answer::noting(Box::new(keys.remote.packet), answers),
+                remote: validation::flag_on_decrypt(Box::new(keys.remote.packet), validated),
             },
         })
     }
@@ -321,7 +321,7 @@ impl Update {
             let mut secrets = self.secrets.lock();
             secrets
                 .as_mut()
-                .expect("invariant: they are passed on after this")
+                .expect("invariant: the keys are derived before the secrets are taken")
                 .next_packet_keys()
         })
     }
@@ -330,27 +330,27 @@ impl Update {
     fn pass_on(&self) -> Box<Secrets> {
         self.keys();
         let secrets = self.secrets.lock().take();
-        secrets.expect("invariant: a session passes an update's on once")
+        secrets.expect("invariant: a session takes an update's secrets once")
     }
 
     fn halves(self: Arc<Self>, limits: Limits) -> KeyPair<Box<dyn PacketKey>> {
-        let half = |whose| {
+        let half = |direction| {
             let update = Arc::clone(&self);
             Box::new(Half {
                 update,
-                whose,
+                direction,
                 limits,
             })
         };
         KeyPair {
-            local: half(Whose::Local),
-            remote: half(Whose::Remote),
+            local: half(Direction::Local),
+            remote: half(Direction::Remote),
         }
     }
 }
 
 #[derive(Debug, Clone, Copy)]
-enum Whose {
+enum Direction {
     Local,
     Remote,
 }
@@ -358,16 +358,16 @@ enum Whose {
 /// The packet key of one direction of an update.
 struct Half {
     update: Arc<Update>,
-    whose: Whose,
+    direction: Direction,
     limits: Limits,
 }
 
 impl Half {
     fn key(&self) -> &impl PacketKey {
         let keys = self.update.keys();
-        match self.whose {
-            Whose::Local => &keys.local,
-            Whose::Remote => &keys.remote,
+        match self.direction {
+            Direction::Local => &keys.local,
+            Direction::Remote => &keys.remote,
         }
     }
 }
@@ -453,7 +453,7 @@ mod tests {
         parameters().write(&mut ours);
         let name = "localhost".try_into().unwrap();
         let mut client = ClientConnection::new(Arc::new(config), Version::V1, name, ours).unwrap();
-        let (mut keys, mut client_keys, mut said) = (None, None, 0);
+        let (mut keys, mut client_keys, mut notifications) = (None, None, 0);
         assert!(server.is_handshaking() && server.handshake_data().is_none());
         loop {
             let mut sent = Vec::new();
@@ -462,7 +462,7 @@ mod tests {
             }
             let mut moved = !sent.is_empty();
             if moved {
-                said += usize::from(server.read_handshake(&sent).unwrap());
+                notifications += usize::from(server.read_handshake(&sent).unwrap());
             }
             let mut answer = Vec::new();
             if let Some(new) = server.write_handshake(&mut answer) {
@@ -476,7 +476,7 @@ mod tests {
                 break;
             }
         }
-        assert_eq!(said, 1, "that there is data is said once");
+        assert_eq!(notifications, 1, "handshake data is announced once");
         let (client_keys, client_next) = client_keys.unwrap();
         Pair {
             server,
@@ -487,7 +487,7 @@ mod tests {
         }
     }
 
-    fn crosses(server: &KeyPair<Box<dyn PacketKey>>, client: &PacketKeySet) {
+    fn assert_keys_match(server: &KeyPair<Box<dyn PacketKey>>, client: &PacketKeySet) {
         let (header, text) = (b"header", b"a message");
         let tag = server.local.tag_len();
         let mut packet = [&header[..], &text[..], &vec![0; tag][..]].concat();
@@ -514,7 +514,7 @@ mod tests {
     #[test]
     fn only_the_alpn_protocol_and_the_keys_outlive_the_handshake() {
         let mut pair = pair();
-        assert!(matches!(pair.server.phase, Phase::Over { .. }));
+        assert!(matches!(pair.server.phase, Phase::Complete { .. }));
         assert!(!pair.server.is_handshaking());
         let data = pair.server.handshake_data().unwrap();
         let data = data.downcast::<HandshakeData>().unwrap();
@@ -523,7 +523,7 @@ mod tests {
             local: pair.client_keys.local.packet,
             remote: pair.client_keys.remote.packet,
         };
-        crosses(&pair.keys.packet, &set);
+        assert_keys_match(&pair.keys.packet, &set);
         let mut more = Vec::new();
         assert!(pair.server.write_handshake(&mut more).is_none() && more.is_empty());
         assert!(!pair.client.is_handshaking());
@@ -546,8 +546,8 @@ mod tests {
                 panic!("an update was handed out");
             };
             assert_eq!(Limits::of(&*pair.keys.packet.local), Limits::of(&*keys.local));
-            assert!(update.keys.get().is_none(), "nobody has used them");
-            crosses(&keys, &pair.client_next.next_packet_keys());
+            assert!(update.keys.get().is_none(), "the keys are not derived before use");
+            assert_keys_match(&keys, &pair.client_next.next_packet_keys());
         }
     }
 
@@ -557,7 +557,7 @@ mod tests {
         pair.server.next_1rtt_keys().unwrap();
         pair.client_next.next_packet_keys();
         let keys = pair.server.next_1rtt_keys().unwrap();
-        crosses(&keys, &pair.client_next.next_packet_keys());
+        assert_keys_match(&keys, &pair.client_next.next_packet_keys());
     }
 
     #[test]

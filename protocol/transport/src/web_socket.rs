@@ -164,17 +164,17 @@ async fn upgrade(
     let http = |error: &dyn ToString| HandshakeError::Http(error.to_string());
     let mut origin = None;
     #[expect(clippy::result_large_err, reason = "the type is that of the library")]
-    let look = |request: &Request, response: Response| {
+    let on_request = |request: &Request, response: Response| {
         let headers = request.headers();
         origin = headers.get("origin").map(|origin| origin.as_bytes().to_vec());
-        agree(headers.get("sec-websocket-protocol"), response)
+        select_subprotocol(headers.get("sec-websocket-protocol"), response)
     };
     let config = WebSocketConfig::default()
         .read_buffer_size(BUFFER_BYTES)
         .write_buffer_size(BUFFER_BYTES)
         .max_message_size(Some(HEADER_BYTES_MAX + FRAME_BYTES_MAX))
         .max_frame_size(Some(HEADER_BYTES_MAX + FRAME_BYTES_MAX));
-    let socket = accept_hdr_async_with_config(stream, look, Some(config)).await;
+    let socket = accept_hdr_async_with_config(stream, on_request, Some(config)).await;
     let link = WebSocketLink::new(socket.map_err(|error| http(&error))?, from, admitted.link());
     if origins.allow(origin.as_deref()) {
         return Ok(Arc::new(link));
@@ -186,7 +186,7 @@ async fn upgrade(
 
 /// Selects the subprotocol, or refuses with a 400 response that names it.
 #[expect(clippy::result_large_err, reason = "the type is that of the library")]
-fn agree(offered: Option<&HeaderValue>, mut response: Response) -> Result<Response, ErrorResponse> {
+fn select_subprotocol(offered: Option<&HeaderValue>, mut response: Response) -> Result<Response, ErrorResponse> {
     let offered = offered
         .and_then(|offered| offered.to_str().ok())
         .unwrap_or_default();

@@ -61,7 +61,7 @@ struct WebTransport {
     /// The browser's first stream, until `accept_bi` takes it.
     first: Mutex<Option<BiStream>>,
     ended: watch::Sender<Option<LinkClosed>>,
-    hearing: AbortHandle,
+    capsule_reader: AbortHandle,
 }
 
 /// Accepts a browser's session. The worker has already sent the HTTP/3 settings.
@@ -72,13 +72,13 @@ pub(crate) async fn accept(link: Arc<dyn Link>, origins: &Origins) -> Result<Arc
     ConnectResponse::OK.encode(&mut answer).map_err(http)?;
     write(&mut *connect, &answer).await?;
     let ended = watch::Sender::new(None);
-    let hearing = tokio::spawn(hear(capsules, rest, ended.clone())).abort_handle();
+    let capsule_reader = tokio::spawn(read_capsules(capsules, rest, ended.clone())).abort_handle();
     let session = WebTransport {
         link,
         connect: Mutex::new(Some(connect)),
         first: Mutex::default(),
         ended,
-        hearing,
+        capsule_reader,
     };
     let origin = request.headers.get("origin").map(|origin| origin.as_bytes());
     if !origins.allow(origin) {
@@ -129,9 +129,9 @@ async fn request(stream: &mut dyn RecvHalf) -> Result<(ConnectRequest, BytesMut)
 }
 
 /// Reads capsules until the session ends, and records the reason.
-async fn hear(mut stream: Box<dyn RecvHalf>, mut bytes: BytesMut, ended: watch::Sender<Option<LinkClosed>>) {
+async fn read_capsules(mut stream: Box<dyn RecvHalf>, mut bytes: BytesMut, ended: watch::Sender<Option<LinkClosed>>) {
     let closed = loop {
-        match closing(&mut bytes) {
+        match find_close(&mut bytes) {
             Ok(Some(closed)) => break closed,
             Ok(None) if bytes.len() < CAPSULE_BYTES_MAX => {}
             _ => break LinkClosed::Lost("a capsule of the session cannot be read".to_owned()),
@@ -161,7 +161,7 @@ fn end(ended: &watch::Sender<Option<LinkClosed>>, closed: LinkClosed) {
 }
 
 /// Consumes complete frames until it finds a close capsule. Other frames are discarded.
-fn closing(bytes: &mut BytesMut) -> Result<Option<LinkClosed>, CapsuleError> {
+fn find_close(bytes: &mut BytesMut) -> Result<Option<LinkClosed>, CapsuleError> {
     while let Some((kind, mut payload)) = take_frame(bytes) {
         if kind == Frame::DATA
             && let Capsule::CloseWebTransportSession { code, reason } = Capsule::decode(&mut payload)?
@@ -202,7 +202,7 @@ impl WebTransport {
     }
 
     /// Waits until the session or its connection ends.
-    async fn over(&self) -> LinkClosed {
+    async fn wait_closed(&self) -> LinkClosed {
         let mut ended = self.ended.subscribe();
         tokio::select! {
             closed = ended.wait_for(Option::is_some) => match closed.as_deref() {
@@ -228,7 +228,7 @@ impl Link for WebTransport {
             let first = self.first.lock().take();
             match first {
                 Some(first) => Ok(first),
-                None => Err(self.over().await),
+                None => Err(self.wait_closed().await),
             }
         })
     }
@@ -242,7 +242,7 @@ impl Link for WebTransport {
     }
 
     fn accept_uni(&self) -> BoxFuture<'_, Result<Box<dyn RecvHalf>, LinkClosed>> {
-        Box::pin(async { Err(self.over().await) })
+        Box::pin(async { Err(self.wait_closed().await) })
     }
 
     fn send_datagram(&self, data: Bytes) -> Result<(), DatagramError> {
@@ -282,20 +282,20 @@ impl Link for WebTransport {
         frame.extend(capsule);
         let link = Arc::clone(&self.link);
         tokio::spawn(async move {
-            let told = async {
+            let delivered = async {
                 if write(&mut *connect, &frame).await.is_ok() {
                     connect.finish();
                     // The connection is closed whatever the result.
                     let _ = connect.stopped().await;
                 }
             };
-            let _ = timeout(CLOSE_WAIT, told).await;
+            let _ = timeout(CLOSE_WAIT, delivered).await;
             link.close(NO_ERROR, "");
         });
     }
 
     fn closed(&self) -> BoxFuture<'_, LinkClosed> {
-        Box::pin(self.over())
+        Box::pin(self.wait_closed())
     }
 
     fn ended(&self) -> Option<LinkClosed> {
@@ -317,6 +317,6 @@ impl Link for WebTransport {
 
 impl Drop for WebTransport {
     fn drop(&mut self) {
-        self.hearing.abort();
+        self.capsule_reader.abort();
     }
 }

@@ -7,7 +7,7 @@
 //! tested against quinn. It only accepts connections; clients use quinn.
 
 #[cfg(test)]
-mod alone;
+mod test_server;
 mod batch;
 mod browser;
 mod carrier;
@@ -31,13 +31,13 @@ use parking_lot::Mutex;
 use quinn_proto::{ConnectionHandle, Endpoint, Incoming, Transmit};
 
 #[cfg(test)]
-pub(crate) use alone::Alone;
+pub(crate) use test_server::TestServer;
 pub(crate) use carrier::WorkerCarrier;
 use connection::{Connection, State};
 use ready::Ready;
 use slab::Slab;
 pub use steering::HandedCounts;
-pub(crate) use steering::Seat;
+pub(crate) use steering::Router;
 
 /// Most datagrams per GSO batch, as in quinn.
 const SEGMENTS_MAX: usize = 10;
@@ -46,7 +46,7 @@ const SEGMENTS_MAX: usize = 10;
 struct Shared {
     core: Mutex<Core>,
     ready: Arc<Ready>,
-    seat: Seat,
+    router: Router,
 }
 
 /// The endpoint and its connections.
@@ -60,7 +60,7 @@ struct Core {
     port_open: Arc<AtomicUsize>,
     /// The accept queue, with the size of each attempt's first datagram; bounded by `max_incoming`.
     incoming: VecDeque<(Incoming, usize)>,
-    answers: VecDeque<(Transmit, Vec<u8>)>,
+    responses: VecDeque<(Transmit, Vec<u8>)>,
     /// The tasks that wait in `accept`; `idlers` are those in `wait_idle`.
     acceptors: Vec<Waker>,
     idlers: Vec<Waker>,
@@ -81,7 +81,7 @@ impl Core {
             open: 0,
             port_open,
             incoming: VecDeque::new(),
-            answers: VecDeque::new(),
+            responses: VecDeque::new(),
             acceptors: Vec::new(),
             idlers: Vec::new(),
             closed: None,
@@ -94,7 +94,7 @@ impl Core {
         self.connections.get(key)?.as_ref()
     }
 
-    fn knock(&mut self, incoming: Incoming, bytes: usize) {
+    fn enqueue_incoming(&mut self, incoming: Incoming, bytes: usize) {
         if self.closed.is_some() || self.abandoned {
             return self.refuse(incoming);
         }
@@ -105,7 +105,7 @@ impl Core {
     fn refuse(&mut self, incoming: Incoming) {
         let mut content = Vec::new();
         let transmit = self.endpoint.refuse(incoming, &mut content);
-        self.answers.push_back((transmit, content));
+        self.responses.push_back((transmit, content));
     }
 
     fn insert(&mut self, key: ConnectionHandle, connection: Arc<Connection>) {
@@ -129,7 +129,7 @@ impl Core {
 
     /// Whether the driver can stop: the carrier is dropped, and no connections or responses remain.
     fn is_over(&self) -> bool {
-        self.abandoned && self.open == 0 && self.answers.is_empty()
+        self.abandoned && self.open == 0 && self.responses.is_empty()
     }
 
     fn close(&mut self, now: Instant, code: u32, reason: &Bytes) {
@@ -137,11 +137,11 @@ impl Core {
         for connection in self.connections.iter().flatten() {
             connection.close(now, code, reason.clone());
         }
-        self.turn_away();
+        self.refuse_queued();
     }
 
     /// Refuses all queued connection attempts.
-    fn turn_away(&mut self) {
+    fn refuse_queued(&mut self) {
         while let Some((incoming, _)) = self.incoming.pop_front() {
             self.refuse(incoming);
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use throng_protocol::cluster::{Claim, PeerId};
 
-use crate::cluster::hello::Settled;
+use crate::cluster::hello::Negotiated;
 use crate::cluster::lane::{CONTROL_LANE, LaneReadError, LaneReader, LaneWriter};
 use crate::link::{Link, LinkClosed, LinkStats, ReadError, WriteError};
 
@@ -43,12 +43,12 @@ impl From<LinkStats> for PathStats {
 }
 
 impl ClusterConnection {
-    pub(super) fn new(link: Arc<dyn Link>, peer: PeerId, settled: Settled) -> Self {
-        let Settled {
+    pub(super) fn new(link: Arc<dyn Link>, peer: PeerId, negotiated: Negotiated) -> Self {
+        let Negotiated {
             version,
             build,
             claim,
-        } = settled;
+        } = negotiated;
         Self {
             link,
             peer,

@@ -177,16 +177,16 @@ impl ClusterEndpoint {
         let renewal = Some((Arc::clone(&carrier), listens));
         Ok(Self {
             renewal,
-            ..Self::speaking(carrier, tls.cluster.clone(), tls.me, versions)
+            ..Self::with_carrier(carrier, tls.cluster.clone(), tls.me, versions)
         })
     }
 
     /// An endpoint on a custom carrier, whose certificate must identify it as `me` in `cluster`.
     pub fn over(carrier: Arc<dyn Carrier>, cluster: &str, me: PeerId) -> Self {
-        Self::speaking(carrier, Arc::from(cluster), me, cluster::VERSIONS.to_vec())
+        Self::with_carrier(carrier, Arc::from(cluster), me, cluster::VERSIONS.to_vec())
     }
 
-    fn speaking(carrier: Arc<dyn Carrier>, cluster: Arc<str>, me: PeerId, versions: Vec<u16>) -> Self {
+    fn with_carrier(carrier: Arc<dyn Carrier>, cluster: Arc<str>, me: PeerId, versions: Vec<u16>) -> Self {
         Self {
             carrier,
             renewal: None,
@@ -239,13 +239,13 @@ impl ClusterEndpoint {
         addr: SocketAddr,
         expected: PeerId,
     ) -> Result<ClusterConnection, ClusterConnectError> {
-        match tokio::time::timeout(CLUSTER_CONNECT_TIMEOUT, self.connect_patiently(addr, expected)).await {
+        match tokio::time::timeout(CLUSTER_CONNECT_TIMEOUT, self.connect_without_timeout(addr, expected)).await {
             Ok(result) => result,
             Err(_) => Err(ClusterConnectError::Timeout { addr }),
         }
     }
 
-    async fn connect_patiently(
+    async fn connect_without_timeout(
         &self,
         addr: SocketAddr,
         expected: PeerId,
@@ -267,8 +267,8 @@ impl ClusterEndpoint {
         }
         // A packet that overtakes the last handshake packet cannot be processed yet and is dropped, which would cost a round trip.
         sleep((link.stats().rtt / FIRST_BYTES_AFTER).min(FIRST_BYTES_WAIT_MAX)).await;
-        match self.hello.say(&link, expected).await {
-            Ok(settled) => Ok(ClusterConnection::new(link, expected, settled)),
+        match self.hello.initiate(&link, expected).await {
+            Ok(negotiated) => Ok(ClusterConnection::new(link, expected, negotiated)),
             Err(AcceptError::Closed(closed)) => Err(connect_error(addr, &name, closed)),
             Err(error) => {
                 close_for(&*link, &error);
@@ -323,20 +323,20 @@ impl fmt::Debug for ClusterHandshake {
 impl ClusterHandshake {
     /// Completes the TLS handshake and the hello exchange. An error closes the connection.
     pub async fn finish(self, timeout: Duration) -> Result<ClusterConnection, AcceptError> {
-        match tokio::time::timeout(timeout, self.finish_patiently()).await {
+        match tokio::time::timeout(timeout, self.finish_without_timeout()).await {
             Ok(result) => result,
             Err(_) => Err(AcceptError::Timeout(timeout)),
         }
     }
 
-    async fn finish_patiently(self) -> Result<ClusterConnection, AcceptError> {
+    async fn finish_without_timeout(self) -> Result<ClusterConnection, AcceptError> {
         let Established { link, names, .. } = self.connecting.await?;
         let answered = async {
             let peer = peer_among(&names, &self.hello.cluster).map_err(AcceptError::Peer)?;
-            Ok((peer, self.hello.answer(&link, peer).await?))
+            Ok((peer, self.hello.respond(&link, peer).await?))
         };
         match answered.await {
-            Ok((peer, settled)) => Ok(ClusterConnection::new(link, peer, settled)),
+            Ok((peer, negotiated)) => Ok(ClusterConnection::new(link, peer, negotiated)),
             Err(error) => {
                 close_for(&*link, &error);
                 Err(error)
@@ -410,7 +410,7 @@ mod tests {
         // Stops where the task of `finish` can be preempted: the control lane is dropped, and the link is still held.
         let refuse = async {
             let established = two.accept().await.unwrap().connecting.await.unwrap();
-            two.hello.answer(&established.link, one.me()).await.unwrap_err();
+            two.hello.respond(&established.link, one.me()).await.unwrap_err();
             established
         };
         let (connected, _held) = tokio::join!(one.connect(two.local_addr().unwrap(), two.me()), refuse);
@@ -517,12 +517,12 @@ mod tests {
         assert_eq!((taken.version(), taken.build()), (cluster::FIRST_VERSION, None));
         node.speak(&[cluster::NEWEST_VERSION]);
         let Err(ClusterConnectError::Version { reason, .. }) = meet().await else {
-            panic!("it was taken");
+            panic!("the older node was accepted");
         };
         assert!(
             reason.ends_with("the cluster upgrade is final, so start core node 1 with the newer release"),
             "{reason}"
         );
-        assert!(!taken.is_closed(), "what is open goes on");
+        assert!(!taken.is_closed(), "open connections are unaffected");
     }
 }

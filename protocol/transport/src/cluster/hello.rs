@@ -36,12 +36,12 @@ pub(super) struct Hello {
     /// The versions offered to admin tools. Never restricted: scripts may keep using an older tool, which holds no cluster state.
     for_tools: Vec<u16>,
     /// The last result for each node that this endpoint has connected to; bounded by the cluster's size.
-    settled: Mutex<HashMap<PeerId, Settled>>,
+    negotiated: Mutex<HashMap<PeerId, Negotiated>>,
 }
 
 /// The result of a hello exchange.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Settled {
+pub(super) struct Negotiated {
     pub version: u16,
     /// The peer's build, if the wire version reports it.
     pub build: Option<Arc<str>>,
@@ -56,7 +56,7 @@ impl Hello {
             for_tools: versions.clone(),
             versions: RwLock::new(versions),
             claims: Claims::new(me),
-            settled: Mutex::default(),
+            negotiated: Mutex::default(),
         }
     }
 
@@ -66,62 +66,62 @@ impl Hello {
     }
 
     /// The initiator's side of the exchange, which sends its hello first.
-    pub(super) async fn say(
+    pub(super) async fn initiate(
         self: &Arc<Self>,
         link: &Arc<dyn Link>,
         peer: PeerId,
-    ) -> Result<Settled, AcceptError> {
+    ) -> Result<Negotiated, AcceptError> {
         let (send, recv) = link.open_bi().await?;
         let writer = LaneWriter::start(send, CONTROL_LANE).await;
         let mut writer = writer.map_err(|error| hello_failed(&**link, &error))?;
         let mut reader = LaneReader::new(recv);
         let own = self.claims.own();
-        if let Some(settled) = self.settled(peer, own) {
+        if let Some(negotiated) = self.negotiated(peer, own) {
             let frames = [vec![self.frame(peer)], details(NEWEST_VERSION, own)].concat();
             write(&**link, &mut writer, &frames).await?;
             writer.finish();
-            self.claims.track(link, own, settled.claim);
-            let (hello, link, before) = (Arc::clone(self), Arc::clone(link), settled.clone());
+            self.claims.track(link, own, negotiated.claim);
+            let (hello, link, before) = (Arc::clone(self), Arc::clone(link), negotiated.clone());
             tokio::spawn(async move { hello.confirm(&*link, &mut reader, peer, &before).await });
-            return Ok(settled);
+            return Ok(negotiated);
         }
         write(&**link, &mut writer, &[self.frame(peer)]).await?;
         let version = self.read(&**link, &mut reader, peer).await?;
         // Read first: an acceptor that refuses this side's claim closes the connection, which discards unread frames.
-        let settled = read_details(&**link, &mut reader, version).await?;
+        let negotiated = read_details(&**link, &mut reader, version).await?;
         if version >= BUILD_SINCE {
             write(&**link, &mut writer, &details(version, own)).await?;
         }
         writer.finish();
-        if let Err(error) = self.admit(link, peer, own, &settled) {
-            self.settled.lock().remove(&peer);
+        if let Err(error) = self.admit(link, peer, own, &negotiated) {
+            self.negotiated.lock().remove(&peer);
             // The acceptor closes once it has this side's claim, from which an old node learns of a recovery.
             link.closed().await;
             return Err(error);
         }
-        self.settled.lock().insert(peer, settled.clone());
-        Ok(settled)
+        self.negotiated.lock().insert(peer, negotiated.clone());
+        Ok(negotiated)
     }
 
     /// The cached result for `peer`, if it can be reused. It must have the newest version, because an older release may no longer be
     /// accepted and needs that error at once. It must also have this side's identity, since callers act on the peer's claim.
-    fn settled(&self, peer: PeerId, own: Claim) -> Option<Settled> {
-        let settled = self.settled.lock().get(&peer).cloned();
-        settled.filter(|settled| {
-            settled.claim.store() == own.store()
-                && own.admits(settled.claim)
-                && settled.version == NEWEST_VERSION
+    fn negotiated(&self, peer: PeerId, own: Claim) -> Option<Negotiated> {
+        let negotiated = self.negotiated.lock().get(&peer).cloned();
+        negotiated.filter(|negotiated| {
+            negotiated.claim.store() == own.store()
+                && own.admits(negotiated.claim)
+                && negotiated.version == NEWEST_VERSION
                 && self.versions.read().contains(&NEWEST_VERSION)
         })
     }
 
     /// Reads the reply to an optimistic hello, and closes the connection if its version or claim differs from the cached result.
-    async fn confirm(&self, link: &dyn Link, reader: &mut LaneReader, peer: PeerId, before: &Settled) {
+    async fn confirm(&self, link: &dyn Link, reader: &mut LaneReader, peer: PeerId, before: &Negotiated) {
         let answered = async {
             let version = self.read(link, reader, peer).await?;
             read_details(link, reader, version).await
         };
-        let answered: Result<Settled, AcceptError> = answered.await;
+        let answered: Result<Negotiated, AcceptError> = answered.await;
         match answered {
             Ok(now) => {
                 if now.version != before.version || now.claim != before.claim {
@@ -130,7 +130,7 @@ impl Hello {
                         "the node's release or cluster identity has changed since the last connection",
                     );
                 }
-                self.settled.lock().insert(peer, now);
+                self.negotiated.lock().insert(peer, now);
             }
             Err(error) => {
                 // A timeout, or a local close such as a replacement, does not invalidate the cached result.
@@ -138,7 +138,7 @@ impl Hello {
                     error,
                     AcceptError::Closed(LinkClosed::Local | LinkClosed::TimedOut)
                 ) {
-                    self.settled.lock().remove(&peer);
+                    self.negotiated.lock().remove(&peer);
                 }
                 close_for(link, &error);
             }
@@ -146,7 +146,7 @@ impl Hello {
     }
 
     /// The acceptor's side of the exchange.
-    pub(super) async fn answer(&self, shared: &Arc<dyn Link>, peer: PeerId) -> Result<Settled, AcceptError> {
+    pub(super) async fn respond(&self, shared: &Arc<dyn Link>, peer: PeerId) -> Result<Negotiated, AcceptError> {
         let link = &**shared;
         let (send, recv) = link.accept_bi().await?;
         let mut reader = LaneReader::new(recv);
@@ -161,10 +161,10 @@ impl Hello {
         let own = self.claims.own();
         let frames = [vec![self.frame(peer)], details(version, own)].concat();
         write(link, &mut writer, &frames).await?;
-        let settled = read_details(link, &mut reader, version).await?;
+        let negotiated = read_details(link, &mut reader, version).await?;
         writer.finish();
-        self.admit(shared, peer, own, &settled)?;
-        Ok(settled)
+        self.admit(shared, peer, own, &negotiated)?;
+        Ok(negotiated)
     }
 
     /// Compares the peer's claim with `own`, the one that this side has sent.
@@ -173,20 +173,20 @@ impl Hello {
         link: &Arc<dyn Link>,
         peer: PeerId,
         own: Claim,
-        settled: &Settled,
+        negotiated: &Negotiated,
     ) -> Result<(), AcceptError> {
-        if !own.admits(settled.claim) {
-            let theirs = Box::new(settled.claim);
+        if !own.admits(negotiated.claim) {
+            let theirs = Box::new(negotiated.claim);
             return Err(AcceptError::Identity { peer, theirs });
         }
-        if settled.version >= IDENTITY_SINCE {
-            self.claims.track(link, own, settled.claim);
+        if negotiated.version >= IDENTITY_SINCE {
+            self.claims.track(link, own, negotiated.claim);
         }
         Ok(())
     }
 
     /// The wire versions offered to `peer`.
-    fn spoken_with(&self, peer: PeerId) -> Vec<u16> {
+    fn versions_for(&self, peer: PeerId) -> Vec<u16> {
         match peer {
             PeerId::Admin => self.for_tools.clone(),
             PeerId::Core(_) | PeerId::Edge(_) => self.versions.read().clone(),
@@ -195,7 +195,7 @@ impl Hello {
 
     fn frame(&self, peer: PeerId) -> Bytes {
         let hello = ClusterHello {
-            versions: self.spoken_with(peer),
+            versions: self.versions_for(peer),
             cluster: self.cluster.to_string(),
         };
         cluster::encode_at(&hello, FIRST_VERSION)
@@ -208,7 +208,7 @@ impl Hello {
         if *hello.cluster != *self.cluster {
             return Err(AcceptError::OtherCluster(hello.cluster));
         }
-        let versions = self.spoken_with(peer);
+        let versions = self.versions_for(peer);
         let common = versions
             .iter()
             .filter(|version| hello.versions.contains(version))
@@ -233,7 +233,7 @@ async fn read_details(
     link: &dyn Link,
     reader: &mut LaneReader,
     version: u16,
-) -> Result<Settled, AcceptError> {
+) -> Result<Negotiated, AcceptError> {
     let (mut build, mut claim) = (None, Claim::Open);
     if version >= BUILD_SINCE {
         build = Some(read_build(link, reader).await?);
@@ -243,7 +243,7 @@ async fn read_details(
         claim = cluster::decode_at(&frame, IDENTITY_SINCE)
             .map_err(|error| AcceptError::Hello(error.to_string()))?;
     }
-    Ok(Settled {
+    Ok(Negotiated {
         version,
         build,
         claim,

@@ -15,18 +15,18 @@ use crate::settings::CLUSTER_WINDOW_MIN;
 
 /// Builds the congestion controller of each new connection.
 #[derive(Debug, Default)]
-pub(crate) struct OpenWindows(Arc<CubicConfig>);
+pub(crate) struct MinWindowCubicFactory(Arc<CubicConfig>);
 
-impl ControllerFactory for OpenWindows {
+impl ControllerFactory for MinWindowCubicFactory {
     fn build(self: Arc<Self>, now: Instant, current_mtu: u16) -> Box<dyn Controller> {
-        Box::new(OpenWindow(Cubic::new(Arc::clone(&self.0), now, current_mtu)))
+        Box::new(MinWindowCubic(Cubic::new(Arc::clone(&self.0), now, current_mtu)))
     }
 }
 
 #[derive(Debug, Clone)]
-struct OpenWindow(Cubic);
+struct MinWindowCubic(Cubic);
 
-impl Controller for OpenWindow {
+impl Controller for MinWindowCubic {
     fn on_sent(&mut self, now: Instant, bytes: u64, last_packet_number: u64) {
         self.0.on_sent(now, bytes, last_packet_number);
     }
@@ -77,7 +77,7 @@ mod tests {
     #[test]
     fn the_window_keeps_its_minimum_under_persistent_congestion() {
         let start = Instant::now();
-        let mut window = Arc::new(OpenWindows::default()).build(start, 1_200);
+        let mut window = Arc::new(MinWindowCubicFactory::default()).build(start, 1_200);
         assert_eq!(window.window(), CLUSTER_WINDOW_MIN);
         for _ in 0..100 {
             window.on_congestion_event(Instant::now(), Instant::now(), true, 100_000);

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use crate::ack_frequency::Acks;
-use crate::over_time::{Narrow, World};
+use crate::simulation::{Bottleneck, World};
 use crate::settings::SERVER_FIRST_WINDOW;
 
 /// 2 Mbit/s, with a queue of 100 ms.
-const NARROW: Narrow = Narrow {
+const BOTTLENECK: Bottleneck = Bottleneck {
     bytes_per_ms: 250,
     queue: 25_000,
 };
@@ -17,14 +17,14 @@ fn chat(world: &mut World, messages: usize) {
     for number in 0..messages {
         let message = vec![1; 100 + number % 400];
         assert_eq!(world.write(&message), message.len());
-        world.pass(Duration::from_millis(1 + number as u64 % 30));
+        world.advance(Duration::from_millis(1 + number as u64 % 30));
     }
-    world.pass(Duration::from_secs(1));
+    world.advance(Duration::from_secs(1));
 }
 
 /// Sends a burst through the bottleneck; returns the fraction of datagrams lost.
 fn burst(world: &mut World) -> f64 {
-    world.narrow = Some(NARROW);
+    world.bottleneck = Some(BOTTLENECK);
     let (sent, lost, received) = (world.sent, world.lost, world.received.len());
     let burst = [2; 200_000];
     assert_eq!(world.write(&burst), burst.len());

@@ -16,42 +16,42 @@ use crate::cluster::ClusterConnectError;
 
 /// The interval between hedged attempts, and thus the most that dialling adds to a handshake after a link recovers.
 /// An unreachable node costs seven new attempts per second.
-const BESIDE: Duration = Duration::from_millis(150);
+const HEDGE_DELAY: Duration = Duration::from_millis(150);
 /// Most concurrent attempts: as many as start within the connect timeout of the first.
 const ATTEMPTS_MAX: usize = 10;
 /// How long dialling continues after the last request for the address. Callers that retry do so more often.
-const WANTED: Duration = Duration::from_secs(1);
+const DEMAND_TIMEOUT: Duration = Duration::from_secs(1);
 /// The backoff after a node's first refusal; it doubles with each further one.
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 /// The longest backoff. A node that refuses is reachable, so this does not delay the recovery of a link.
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
 
 /// The state of a dial: no result yet, the latest failure (dialling continues), or a connection.
-pub(super) type Dialled<T> = Option<Result<T, ClusterConnectError>>;
+pub(super) type DialState<T> = Option<Result<T, ClusterConnectError>>;
 
 /// Tracks the demand for an address that is being dialled.
 #[derive(Debug)]
 pub(super) struct Dial<T> {
-    asked: Instant,
-    told: watch::Receiver<Dialled<T>>,
+    last_requested: Instant,
+    results: watch::Receiver<DialState<T>>,
 }
 
 impl<T> Dial<T> {
-    pub fn new(told: watch::Receiver<Dialled<T>>) -> Self {
-        let asked = Instant::now();
-        Self { asked, told }
+    pub fn new(results: watch::Receiver<DialState<T>>) -> Self {
+        let last_requested = Instant::now();
+        Self { last_requested, results }
     }
 
     /// Registers a request and subscribes to the results.
-    pub fn join(&mut self) -> watch::Receiver<Dialled<T>> {
-        self.asked = Instant::now();
-        self.told.clone()
+    pub fn join(&mut self) -> watch::Receiver<DialState<T>> {
+        self.last_requested = Instant::now();
+        self.results.clone()
     }
 
     /// Whether a caller is waiting, or has requested the address recently.
-    pub fn is_wanted(&self, tell: &watch::Sender<Dialled<T>>) -> bool {
+    pub fn is_wanted(&self, sender: &watch::Sender<DialState<T>>) -> bool {
         // One receiver belongs to `self`.
-        tell.receiver_count() > 1 || self.asked.elapsed() < WANTED
+        sender.receiver_count() > 1 || self.last_requested.elapsed() < DEMAND_TIMEOUT
     }
 }
 
@@ -59,7 +59,7 @@ impl<T> Dial<T> {
 pub(super) async fn dial<T, F>(
     connect: impl Fn() -> F,
     is_wanted: impl Fn() -> bool,
-    tell: &watch::Sender<Dialled<T>>,
+    sender: &watch::Sender<DialState<T>>,
 ) -> Option<T>
 where
     F: Future<Output = Result<T, ClusterConnectError>>,
@@ -81,14 +81,14 @@ where
                     next = Instant::now() + backoff.mul_f64(rand::rng().random_range(0.75..=1.0));
                     backoff = (backoff * 2).min(BACKOFF_MAX);
                 }
-                tell.send_replace(Some(Err(error)));
+                sender.send_replace(Some(Err(error)));
             }
             () = sleep_until(next), if attempts.len() < ATTEMPTS_MAX => {
                 if !is_wanted() {
                     return None;
                 }
                 attempts.push(connect());
-                next = Instant::now() + BESIDE;
+                next = Instant::now() + HEDGE_DELAY;
             }
         }
     }
@@ -133,15 +133,15 @@ mod tests {
     async fn a_restored_link_is_detected_promptly_after_an_outage_of_any_length() {
         for away in (0..=8_000).step_by(70).chain([60_000]).map(Duration::from_millis) {
             let back = Instant::now() + away;
-            let (tell, mut told) = watch::channel(None);
-            let found = dial(|| connect(back), || true, &tell).await.unwrap();
+            let (sender, mut results) = watch::channel(None);
+            let found = dial(|| connect(back), || true, &sender).await.unwrap();
             assert!(
-                found - back <= BESIDE + ROUND_TRIP * 2,
+                found - back <= HEDGE_DELAY + ROUND_TRIP * 2,
                 "{away:?}: {:?}",
                 found - back
             );
             // Waiting callers get the timeout while dialling continues, so they can fail over.
-            let failed = matches!(*told.borrow_and_update(), Some(Err(_)));
+            let failed = matches!(*results.borrow_and_update(), Some(Err(_)));
             assert_eq!(
                 failed,
                 away + ROUND_TRIP * 2 > CLUSTER_CONNECT_TIMEOUT,
@@ -152,10 +152,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_refusing_node_is_redialled_with_exponential_backoff() {
-        let (tell, _told) = watch::channel(None::<Result<(), _>>);
-        let (began, asked) = (Instant::now(), Cell::new(0));
+        let (sender, _results) = watch::channel(None::<Result<(), _>>);
+        let (began, attempts) = (Instant::now(), Cell::new(0));
         let refuse = || {
-            asked.set(asked.get() + 1);
+            attempts.set(attempts.get() + 1);
             async {
                 Err(ClusterConnectError::Start {
                     addr: ([127, 0, 0, 1], 9).into(),
@@ -164,20 +164,20 @@ mod tests {
             }
         };
         let wanted = || began.elapsed() < Duration::from_secs(10);
-        assert_eq!(dial(refuse, wanted, &tell).await, None);
-        assert!((10..=18).contains(&asked.get()), "{} times", asked.get());
+        assert_eq!(dial(refuse, wanted, &sender).await, None);
+        assert!((10..=18).contains(&attempts.get()), "{} times", attempts.get());
     }
 
     #[tokio::test(start_paused = true)]
     async fn an_address_is_dialled_while_a_caller_waits_or_has_recently_requested_it() {
-        let (tell, told) = watch::channel(None::<Result<(), _>>);
-        let mut dial = Dial::new(told);
+        let (sender, results) = watch::channel(None::<Result<(), _>>);
+        let mut dial = Dial::new(results);
         let waiting = dial.join();
-        sleep(WANTED * 2).await;
-        assert!(dial.is_wanted(&tell));
+        sleep(DEMAND_TIMEOUT * 2).await;
+        assert!(dial.is_wanted(&sender));
         drop(waiting);
-        assert!(!dial.is_wanted(&tell));
+        assert!(!dial.is_wanted(&sender));
         drop(dial.join());
-        assert!(dial.is_wanted(&tell));
+        assert!(dial.is_wanted(&sender));
     }
 }

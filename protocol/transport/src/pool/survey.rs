@@ -55,7 +55,7 @@ impl ClusterPool {
     async fn claim_of(&self, node: NodeId, address: &str) -> Option<Claim> {
         let (peer, addr) = (PeerId::Core(node), self.look_up(address).await.ok()?);
         let entry = self.peers.lock().get(&peer).cloned();
-        let open = entry.and_then(|entry| entry.way.lock().connected(addr));
+        let open = entry.and_then(|entry| entry.connections.lock().connected(addr));
         let connected = match open {
             Some(connection) => Ok(connection),
             None => self.connection(peer, addr).await,

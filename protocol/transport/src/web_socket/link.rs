@@ -18,7 +18,7 @@ use tokio_tungstenite::tungstenite::{Error, Message};
 
 use super::Stream;
 use super::frames::Frames;
-use super::queue::{Queue, Side};
+use super::queue::{Queue, Priority};
 use crate::link::{
     BiStream, DatagramError, Link, LinkClosed, LinkStats, ReadError, RecvHalf, SendHalf, WriteError,
 };
@@ -31,7 +31,7 @@ const FRAMES_READ_MAX: usize = 16;
 const CLOSE_WAIT: Duration = Duration::from_secs(1);
 
 /// The offset of protocol close codes: the start of WebSocket's private-use range.
-const CODES: u16 = 4_000;
+const CLOSE_CODE_OFFSET: u16 = 4_000;
 
 /// WebSocket's limit on a close reason.
 const REASON_BYTES_MAX: usize = 123;
@@ -75,18 +75,18 @@ impl WebSocketLink {
             ended: watch::Sender::new(None),
             _open: open,
         });
-        let (frames, come) = mpsc::channel(FRAMES_READ_MAX);
-        tokio::spawn(carry(Arc::clone(&shared), socket, frames));
-        let send = Sending::new(&shared, Some(Side::First));
+        let (frames, incoming) = mpsc::channel(FRAMES_READ_MAX);
+        tokio::spawn(run_io(Arc::clone(&shared), socket, frames));
+        let send = Sending::new(&shared, Some(Priority::High));
         let rest = Bytes::new();
-        let control: BiStream = (Box::new(send), Box::new(Receiving { come, rest }));
+        let control: BiStream = (Box::new(send), Box::new(Receiving { incoming, rest }));
         Self {
             shared,
             control: Mutex::new(Some(control)),
         }
     }
 
-    async fn over(&self) -> LinkClosed {
+    async fn wait_closed(&self) -> LinkClosed {
         let mut ended = self.shared.ended.subscribe();
         let closed = ended.wait_for(Option::is_some).await;
         closed
@@ -97,49 +97,49 @@ impl WebSocketLink {
 }
 
 /// The IO task: reads and writes frames until either side closes, and then performs the close handshake.
-async fn carry(shared: Arc<Shared>, socket: Socket, frames: mpsc::Sender<Bytes>) {
-    let (mut out, mut come) = socket.split();
+async fn run_io(shared: Arc<Shared>, socket: Socket, frames: mpsc::Sender<Bytes>) {
+    let (mut out, mut incoming) = socket.split();
     let closed = tokio::select! {
-        closed = take(&mut come, &frames) => closed,
-        closed = give(&shared, &mut out) => closed,
-        closed = until_late(&shared) => closed,
+        closed = read_frames(&mut incoming, &frames) => closed,
+        closed = write_frames(&shared, &mut out) => closed,
+        closed = close_timeout(&shared) => closed,
     };
     // A protocol violation is reported to the client with its code.
     let (code, reason) = match &closed {
         Ending::Local(code, reason) => (*code, reason.clone()),
-        Ending::Wrong(code, reason) => (u32::from(code.number()), (*reason).to_owned()),
+        Ending::Violation(code, reason) => (u32::from(code.number()), (*reason).to_owned()),
         Ending::Peer(_) => (CLOSE_NORMAL, String::new()),
     };
     drop(frames);
     shared.end(match closed {
         Ending::Local(..) => LinkClosed::Local,
-        Ending::Wrong(_, reason) => LinkClosed::Lost(reason.to_owned()),
+        Ending::Violation(_, reason) => LinkClosed::Lost(reason.to_owned()),
         Ending::Peer(closed) => closed,
     });
-    let farewell = async {
+    let close_handshake = async {
         let _ = out.send(Message::Close(Some(close_frame(code, &reason)))).await;
-        while let Some(Ok(_)) = come.next().await {}
+        while let Some(Ok(_)) = incoming.next().await {}
     };
-    let _ = timeout(CLOSE_WAIT, farewell).await;
+    let _ = timeout(CLOSE_WAIT, close_handshake).await;
 }
 
 /// Why the IO task stops.
 enum Ending {
     Local(u32, String),
     Peer(LinkClosed),
-    Wrong(Code, &'static str),
+    Violation(Code, &'static str),
 }
 
 /// Reads the client's messages, each of which must be exactly one frame.
-async fn take(
-    come: &mut (impl StreamExt<Item = Result<Message, Error>> + Unpin),
+async fn read_frames(
+    incoming: &mut (impl StreamExt<Item = Result<Message, Error>> + Unpin),
     frames: &mpsc::Sender<Bytes>,
 ) -> Ending {
     loop {
-        match come.next().await {
+        match incoming.next().await {
             Some(Ok(Message::Binary(bytes))) => {
                 if !matches!(frame::whole(&bytes), Ok(Some(length)) if length == bytes.len()) {
-                    return Ending::Wrong(Code::MalformedFrame, "a binary message is not one whole frame");
+                    return Ending::Violation(Code::MalformedFrame, "a binary message is not one whole frame");
                 }
                 if frames.send(bytes).await.is_err() {
                     // The receiving half is stopped or dropped: stop reading, and leave the close to this side.
@@ -147,7 +147,7 @@ async fn take(
                 }
             }
             Some(Ok(Message::Text(_))) => {
-                return Ending::Wrong(
+                return Ending::Violation(
                     Code::MalformedFrame,
                     "frames are binary messages, and this one is text",
                 );
@@ -155,13 +155,13 @@ async fn take(
             Some(Ok(Message::Close(frame))) => {
                 let code = frame.as_ref().map_or(0, |frame| u16::from(frame.code));
                 return Ending::Peer(LinkClosed::Peer {
-                    code: code.checked_sub(CODES).map_or(CLOSE_NORMAL, u32::from),
+                    code: code.checked_sub(CLOSE_CODE_OFFSET).map_or(CLOSE_NORMAL, u32::from),
                     reason: frame.map_or_else(String::new, |frame| frame.reason.to_string()),
                 });
             }
             Some(Ok(_)) => {}
             Some(Err(Error::Capacity(_))) => {
-                return Ending::Wrong(Code::FrameTooLarge, "a message exceeds the frame size limit");
+                return Ending::Violation(Code::FrameTooLarge, "a message exceeds the frame size limit");
             }
             Some(Err(error)) => return Ending::Peer(LinkClosed::Lost(error.to_string())),
             None => return Ending::Peer(LinkClosed::Lost("the connection has ended".to_owned())),
@@ -170,7 +170,7 @@ async fn take(
 }
 
 /// Writes queued frames until the queue is empty after a local close, or a write fails.
-async fn give(shared: &Shared, out: &mut (impl SinkExt<Message, Error = Error> + Unpin)) -> Ending {
+async fn write_frames(shared: &Shared, out: &mut (impl SinkExt<Message, Error = Error> + Unpin)) -> Ending {
     let mut closes = shared.closes.subscribe();
     loop {
         let batch = shared.queue.lock().next();
@@ -197,10 +197,10 @@ async fn give(shared: &Shared, out: &mut (impl SinkExt<Message, Error = Error> +
 }
 
 /// Completes [`CLOSE_WAIT`] after a local close, in case the client does not read the remaining frames.
-async fn until_late(shared: &Shared) -> Ending {
+async fn close_timeout(shared: &Shared) -> Ending {
     let mut closes = shared.closes.subscribe();
-    let wish = closes.wait_for(Option::is_some).await;
-    let (code, reason) = wish.ok().and_then(|wish| wish.clone()).unwrap_or_default();
+    let request = closes.wait_for(Option::is_some).await;
+    let (code, reason) = request.ok().and_then(|request| request.clone()).unwrap_or_default();
     sleep(CLOSE_WAIT).await;
     Ending::Local(code, reason)
 }
@@ -211,7 +211,7 @@ fn close_frame(code: u32, reason: &str) -> CloseFrame {
     CloseFrame {
         code: match code {
             0 => 1_000.into(),
-            code => CODES.saturating_add(code).into(),
+            code => CLOSE_CODE_OFFSET.saturating_add(code).into(),
         },
         reason: reason[..end].into(),
     }
@@ -247,7 +247,7 @@ impl Shared {
 impl Link for WebSocketLink {
     fn open_bi(&self) -> BoxFuture<'_, Result<BiStream, LinkClosed>> {
         // A server never opens a bidirectional stream.
-        Box::pin(async { Err(self.over().await) })
+        Box::pin(async { Err(self.wait_closed().await) })
     }
 
     fn accept_bi(&self) -> BoxFuture<'_, Result<BiStream, LinkClosed>> {
@@ -255,7 +255,7 @@ impl Link for WebSocketLink {
             let control = self.control.lock().take();
             match control {
                 Some(control) => Ok(control),
-                None => Err(self.over().await),
+                None => Err(self.wait_closed().await),
             }
         })
     }
@@ -271,7 +271,7 @@ impl Link for WebSocketLink {
     }
 
     fn accept_uni(&self) -> BoxFuture<'_, Result<Box<dyn RecvHalf>, LinkClosed>> {
-        Box::pin(async { Err(self.over().await) })
+        Box::pin(async { Err(self.wait_closed().await) })
     }
 
     fn send_datagram(&self, _: Bytes) -> Result<(), DatagramError> {
@@ -279,7 +279,7 @@ impl Link for WebSocketLink {
     }
 
     fn recv_datagram(&self) -> BoxFuture<'_, Result<Bytes, LinkClosed>> {
-        Box::pin(async { Err(self.over().await) })
+        Box::pin(async { Err(self.wait_closed().await) })
     }
 
     fn max_datagram_size(&self) -> Option<usize> {
@@ -288,15 +288,15 @@ impl Link for WebSocketLink {
 
     fn close(&self, code: u32, reason: &str) {
         let closes = (code, reason.to_owned());
-        self.shared.closes.send_if_modified(|wish| {
-            let is_first = wish.is_none();
-            wish.get_or_insert(closes);
+        self.shared.closes.send_if_modified(|request| {
+            let is_first = request.is_none();
+            request.get_or_insert(closes);
             is_first
         });
     }
 
     fn closed(&self) -> BoxFuture<'_, LinkClosed> {
-        Box::pin(self.over())
+        Box::pin(self.wait_closed())
     }
 
     fn ended(&self) -> Option<LinkClosed> {
@@ -323,35 +323,35 @@ impl Drop for WebSocketLink {
 struct Sending {
     shared: Arc<Shared>,
     /// The priority of its frames; `None` until a lane's first byte gives its kind.
-    side: Option<Side>,
+    priority: Option<Priority>,
     frames: Frames,
     is_over: bool,
 }
 
 impl Sending {
-    fn new(shared: &Arc<Shared>, side: Option<Side>) -> Self {
+    fn new(shared: &Arc<Shared>, priority: Option<Priority>) -> Self {
         Self {
             shared: Arc::clone(shared),
-            side,
+            priority,
             frames: Frames::default(),
             is_over: false,
         }
     }
 
     fn take(&mut self, mut bytes: Bytes) -> Result<(), WriteError> {
-        let side = match self.side {
-            Some(side) => side,
+        let priority = match self.priority {
+            Some(priority) => priority,
             None => {
                 let kind = bytes.split_to(1);
                 *self
-                    .side
-                    .insert(if kind[0] == BULK { Side::Later } else { Side::First })
+                    .priority
+                    .insert(if kind[0] == BULK { Priority::Low } else { Priority::High })
             }
         };
         // An edge writes only valid frames, so this fails only on a bug.
         let whole = self.frames.push(bytes).map_err(|_| WriteError::Finished)?;
         let mut queue = self.shared.queue.lock();
-        whole.into_iter().for_each(|frame| queue.push(side, frame));
+        whole.into_iter().for_each(|frame| queue.push(priority, frame));
         drop(queue);
         self.shared.filled.notify_one();
         Ok(())
@@ -366,8 +366,8 @@ impl SendHalf for Sending {
             }
             for chunk in chunks {
                 if !chunk.is_empty() {
-                    let side = self.side.unwrap_or(Side::First);
-                    self.shared.until(|queue| queue.has_room(side)).await?;
+                    let priority = self.priority.unwrap_or(Priority::High);
+                    self.shared.until(|queue| queue.has_room(priority)).await?;
                     self.take(std::mem::take(chunk))?;
                 }
             }
@@ -397,7 +397,7 @@ impl SendHalf for Sending {
 /// The receiving half of the control stream.
 #[derive(Debug)]
 struct Receiving {
-    come: mpsc::Receiver<Bytes>,
+    incoming: mpsc::Receiver<Bytes>,
     rest: Bytes,
 }
 
@@ -405,7 +405,7 @@ impl RecvHalf for Receiving {
     fn read_chunk(&mut self, max: usize) -> BoxFuture<'_, Result<Option<Bytes>, ReadError>> {
         Box::pin(async move {
             if self.rest.is_empty() {
-                match self.come.recv().await {
+                match self.incoming.recv().await {
                     Some(frame) => self.rest = frame,
                     None => return Ok(None),
                 }
@@ -415,6 +415,6 @@ impl RecvHalf for Receiving {
     }
 
     fn stop(&mut self, _: u32) {
-        self.come.close();
+        self.incoming.close();
     }
 }

@@ -11,11 +11,11 @@ const WAITING_BYTES_MAX: usize = 256 * 1_024;
 const BATCH_BYTES: usize = 16 * 1_024;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Side {
+pub(super) enum Priority {
     /// Replies, live messages and signals.
-    First,
+    High,
     /// Catch-up traffic.
-    Later,
+    Low,
 }
 
 #[derive(Debug, Default)]
@@ -27,48 +27,48 @@ struct Waiting {
 /// The outgoing frames of one client.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
-    first: Waiting,
-    later: Waiting,
+    high: Waiting,
+    low: Waiting,
 }
 
 impl Queue {
-    fn side(&mut self, side: Side) -> &mut Waiting {
-        match side {
-            Side::First => &mut self.first,
-            Side::Later => &mut self.later,
+    fn waiting(&mut self, priority: Priority) -> &mut Waiting {
+        match priority {
+            Priority::High => &mut self.high,
+            Priority::Low => &mut self.low,
         }
     }
 
     /// Whether the queue of this priority accepts another write.
-    pub fn has_room(&mut self, side: Side) -> bool {
-        self.side(side).bytes < WAITING_BYTES_MAX
+    pub fn has_room(&mut self, priority: Priority) -> bool {
+        self.waiting(priority).bytes < WAITING_BYTES_MAX
     }
 
-    pub fn push(&mut self, side: Side, frame: Bytes) {
-        let waiting = self.side(side);
+    pub fn push(&mut self, priority: Priority, frame: Bytes) {
+        let waiting = self.waiting(priority);
         waiting.bytes += frame.len();
         waiting.frames.push_back(frame);
     }
 
     /// Takes the next batch, all of one priority; empty if nothing is queued.
     pub fn next(&mut self) -> Vec<Bytes> {
-        let side = match self.first.frames.is_empty() {
-            true => &mut self.later,
-            false => &mut self.first,
+        let waiting = match self.high.frames.is_empty() {
+            true => &mut self.low,
+            false => &mut self.high,
         };
         let (mut batch, mut bytes) = (Vec::new(), 0);
         while bytes < BATCH_BYTES
-            && let Some(frame) = side.frames.pop_front()
+            && let Some(frame) = waiting.frames.pop_front()
         {
             bytes += frame.len();
             batch.push(frame);
         }
-        side.bytes -= bytes;
+        waiting.bytes -= bytes;
         batch
     }
 
     pub fn is_empty(&self) -> bool {
-        self.first.frames.is_empty() && self.later.frames.is_empty()
+        self.high.frames.is_empty() && self.low.frames.is_empty()
     }
 }
 
@@ -81,15 +81,15 @@ mod tests {
         let mut queue = Queue::default();
         let frame = |byte: u8| Bytes::from(vec![byte; 10_000]);
         for _ in 0..40 {
-            if queue.has_room(Side::Later) {
-                queue.push(Side::Later, frame(1));
+            if queue.has_room(Priority::Low) {
+                queue.push(Priority::Low, frame(1));
             }
         }
-        assert_eq!(queue.next(), [frame(1), frame(1)], "so much at once");
-        queue.push(Side::First, frame(2));
+        assert_eq!(queue.next(), [frame(1), frame(1)], "one batch");
+        queue.push(Priority::High, frame(2));
         assert_eq!(queue.next(), [frame(2)]);
         let left = std::iter::from_fn(|| Some(queue.next().len()).filter(|count| *count > 0));
-        assert_eq!(left.sum::<usize>(), 27 - 2, "and no more than fit wait");
+        assert_eq!(left.sum::<usize>(), 27 - 2, "the queue is bounded");
         assert!(queue.is_empty());
     }
 }

@@ -13,7 +13,7 @@ use tokio::io::Interest;
 use tokio::net::UdpSocket;
 
 use super::SEGMENTS_MAX;
-use crate::trains;
+use crate::gso;
 
 /// Most datagrams per system call; larger batches gained nothing measurable.
 pub(super) const BATCH: usize = 64;
@@ -55,7 +55,7 @@ impl Outlet {
             segment_size: slot.to.segment,
             src_ip: slot.to.source,
         };
-        trains::send(
+        gso::send(
             &transmit,
             || self.udp.max_gso_segments(),
             |transmit| {

@@ -7,7 +7,7 @@ use crate::web_transport;
 
 /// Sends the HTTP/3 settings as soon as ALPN selects `h3`. A browser requests its session only after receiving them, and
 /// the end of the handshake is a round trip away.
-pub(super) fn greet(quic: &mut Connection) {
+pub(super) fn send_http3_settings(quic: &mut Connection) {
     if !quic.side().is_server() {
         return;
     }

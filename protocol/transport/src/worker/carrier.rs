@@ -15,7 +15,7 @@ use super::batch::Outlet;
 use super::connection::{Connection, Handle};
 use super::driver::Driver;
 use super::link::WorkerLink;
-use super::{Core, Seat, Shared, now, wait};
+use super::{Core, Router, Shared, now, wait};
 use crate::carrier::{Carrier, ConnectFailure, Established, Incoming};
 use crate::link::LinkClosed;
 use crate::quic::established;
@@ -43,19 +43,19 @@ impl WorkerCarrier {
         socket: std::net::UdpSocket,
         mut config: EndpointConfig,
         server: ServerConfig,
-        seat: Seat,
+        router: Router,
         port_open: Arc<AtomicUsize>,
     ) -> io::Result<Self> {
         let addr = socket.local_addr()?;
         let outlet = Outlet::new(socket)?;
-        let ids = seat.clone();
+        let ids = router.clone();
         config.cid_generator(move || ids.ids());
         let larger_packets = !outlet.udp.may_fragment();
         let endpoint = Endpoint::new(Arc::new(config), Some(Arc::new(server)), larger_packets, None);
         let shared = Arc::new(Shared {
             core: parking_lot::Mutex::new(Core::new(endpoint, Arc::clone(&port_open))),
-            ready: seat.ready(),
-            seat,
+            ready: router.ready(),
+            router,
         });
         tokio::spawn(Driver::new(Arc::clone(&shared), outlet));
         Ok(Self {
@@ -76,9 +76,9 @@ impl Drop for WorkerCarrier {
     fn drop(&mut self) {
         let mut core = self.shared.core.lock();
         core.abandoned = true;
-        core.turn_away();
+        core.refuse_queued();
         drop(core);
-        self.shared.ready.call();
+        self.shared.ready.notify();
     }
 }
 
@@ -130,7 +130,7 @@ impl Carrier for WorkerCarrier {
     fn close(&self, code: u32, reason: &str) {
         let reason = Bytes::copy_from_slice(reason.as_bytes());
         self.shared.core.lock().close(now(), code, &reason);
-        self.shared.ready.call();
+        self.shared.ready.notify();
     }
 
     fn wait_idle(&self) -> BoxFuture<'_, ()> {
@@ -164,10 +164,10 @@ impl std::fmt::Debug for WorkerIncoming {
 
 impl WorkerIncoming {
     /// Consumes the attempt, if it is still pending, and wakes the driver to send the response.
-    fn decide(&mut self, what: impl FnOnce(&mut Core, quinn_proto::Incoming)) {
+    fn decide(&mut self, action: impl FnOnce(&mut Core, quinn_proto::Incoming)) {
         if let Some(incoming) = self.incoming.take() {
-            what(&mut self.shared.core.lock(), incoming);
-            self.shared.ready.call();
+            action(&mut self.shared.core.lock(), incoming);
+            self.shared.ready.notify();
         }
     }
 }
@@ -208,7 +208,7 @@ impl Incoming for WorkerIncoming {
         self.decide(|core, incoming| {
             let mut content = Vec::new();
             match core.endpoint.retry(incoming, &mut content) {
-                Ok(transmit) => core.answers.push_back((transmit, content)),
+                Ok(transmit) => core.responses.push_back((transmit, content)),
                 Err(error) => core.refuse(error.into_incoming()),
             }
         });
@@ -219,7 +219,7 @@ impl Shared {
     /// Starts the handshake of an attempt whose first datagram had `bytes` bytes; `None` if it fails or the driver has stopped.
     pub(super) fn accept(&self, incoming: quinn_proto::Incoming, bytes: usize) -> Option<Arc<Connection>> {
         let (now, mut content) = (now(), Vec::new());
-        let came = (!incoming.remote_address_validated()).then_some(bytes);
+        let bytes_received = (!incoming.remote_address_validated()).then_some(bytes);
         let mut core = self.core.lock();
         if core.lost {
             core.endpoint.ignore(incoming);
@@ -227,20 +227,20 @@ impl Shared {
         }
         match core.endpoint.accept(incoming, now, &mut content, None) {
             Ok((key, quic)) => {
-                let connection = Connection::new(key, quic, came, Arc::clone(&self.ready), &core.states);
+                let connection = Connection::new(key, quic, bytes_received, Arc::clone(&self.ready), &core.states);
                 core.insert(key, Arc::clone(&connection));
                 if let Some((code, reason)) = core.closed.clone() {
                     connection.close(now, code, reason);
                 }
                 drop(core);
-                connection.touch();
+                connection.schedule();
                 Some(connection)
             }
             Err(error) => {
                 if let Some(transmit) = error.response {
-                    core.answers.push_back((transmit, content));
+                    core.responses.push_back((transmit, content));
                     drop(core);
-                    self.ready.call();
+                    self.ready.notify();
                 }
                 None
             }

@@ -22,21 +22,21 @@ use super::ready::Ready;
 use super::slab::{Slab, Slot};
 use super::waits::{Wait, Waits};
 use crate::link::{LinkClosed, ReadError, WriteError};
-use crate::unproven::{Unproven, answer};
+use crate::amplification::{AmplificationLimit, validation};
 
 /// Most transmits of one connection before the next is driven.
-const TURN: usize = 4;
+const TRANSMITS_PER_TURN: usize = 4;
 
 /// A datagram up to this size had room for everything pending, so polling again would find nothing: path and
 /// MTU probes have at least 1,200 bytes, and stream data fills a packet. Application datagrams are never
 /// split, so a connection with queued ones is polled until it has nothing to send.
-const SMALL: usize = 600;
+const SMALL_DATAGRAM_BYTES: usize = 600;
 
 pub(super) struct Connection {
     pub key: ConnectionHandle,
     state: Slot<State>,
     /// Whether the connection is in the ready queue.
-    listed: AtomicBool,
+    queued: AtomicBool,
     ready: Arc<Ready>,
     /// The number of [`Handle`]s, held by links and stream halves.
     handles: AtomicUsize,
@@ -53,7 +53,7 @@ pub(super) struct State {
     /// The endpoint has released the connection, and may have reused its key.
     drained: bool,
     /// The anti-amplification limit, until the client's address is validated.
-    unproven: Option<Box<Unproven>>,
+    amplification: Option<Box<AmplificationLimit>>,
 }
 
 /// The result of [`Connection::drive`].
@@ -74,16 +74,16 @@ impl std::fmt::Debug for Connection {
 }
 
 impl Connection {
-    /// `came` is the size of the first datagram if the address is unvalidated, and otherwise `None`.
+    /// `bytes_received` is the size of the first datagram if the address is unvalidated, and otherwise `None`.
     pub fn new(
         key: ConnectionHandle,
         quic: quinn_proto::Connection,
-        came: Option<usize>,
+        bytes_received: Option<usize>,
         ready: Arc<Ready>,
         states: &Slab<State>,
     ) -> Arc<Self> {
         // Add the datagrams that were buffered before the accept, which quinn-proto has counted.
-        let came = came.map(|first| first as u64 + quic.stats().udp_rx.bytes);
+        let bytes_received = bytes_received.map(|first| first as u64 + quic.stats().udp_rx.bytes);
         Arc::new(Self {
             key,
             state: states.insert(State {
@@ -93,9 +93,9 @@ impl Connection {
                 datagram_room: None,
                 ended: None,
                 drained: false,
-                unproven: came.map(|came| Box::new(Unproven::new(came))),
+                amplification: bytes_received.map(|bytes_received| Box::new(AmplificationLimit::new(bytes_received))),
             }),
-            listed: AtomicBool::new(false),
+            queued: AtomicBool::new(false),
             ready,
             handles: AtomicUsize::new(0),
         })
@@ -106,8 +106,8 @@ impl Connection {
     }
 
     /// Adds the connection to the ready queue, unless it is queued already.
-    pub fn touch(self: &Arc<Self>) {
-        if !self.listed.swap(true, Ordering::AcqRel) {
+    pub fn schedule(self: &Arc<Self>) {
+        if !self.queued.swap(true, Ordering::AcqRel) {
             self.ready.push(Arc::clone(self));
         }
     }
@@ -115,15 +115,15 @@ impl Connection {
     /// Handles the endpoint's event for a received datagram of `bytes` bytes.
     pub fn handle(self: &Arc<Self>, event: quinn_proto::ConnectionEvent, from: SocketAddr, bytes: usize) {
         let mut state = self.state.lock();
-        let State { quic, unproven, .. } = &mut *state;
-        if let Some(unproven) = unproven
+        let State { quic, amplification, .. } = &mut *state;
+        if let Some(amplification) = amplification
             && from == quic.remote_address()
         {
-            unproven.received(bytes);
+            amplification.received(bytes);
         }
         quic.handle_event(event);
         drop(state);
-        self.touch();
+        self.schedule();
     }
 
     pub fn close(self: &Arc<Self>, now: Instant, code: u32, reason: Bytes) {
@@ -131,7 +131,7 @@ impl Connection {
         state.quic.close(now, VarInt::from_u32(code), reason);
         state.end(ConnectionError::LocallyClosed);
         drop(state);
-        self.touch();
+        self.schedule();
     }
 
     /// Ends the connection without notifying the peer, because the driver has stopped.
@@ -148,7 +148,7 @@ impl Connection {
         batch: &mut Batch,
         segments: usize,
     ) -> Option<Driven> {
-        self.listed.store(false, Ordering::Release);
+        self.queued.store(false, Ordering::Release);
         let mut state = self.state.lock();
         if state.drained {
             return None;
@@ -157,7 +157,7 @@ impl Connection {
         // Whether one small datagram holds everything pending. Not after a timeout, whose probes are separate datagrams.
         let mut all_in_one = state.connected && !state.has_datagrams();
         loop {
-            if state.tell(self.key, endpoint) {
+            if state.poll_endpoint(self.key, endpoint) {
                 state.drained = true;
                 return Some(Driven {
                     drained: true,
@@ -167,8 +167,8 @@ impl Connection {
             }
             state.events();
             let mut sent = usize::MAX;
-            while turns < TURN
-                && !(all_in_one && sent <= SMALL)
+            while turns < TRANSMITS_PER_TURN
+                && !(all_in_one && sent <= SMALL_DATAGRAM_BYTES)
                 && batch.fill(|buffer| {
                     let transmit = state.transmit(now, segments, buffer)?;
                     sent = transmit.size;
@@ -177,7 +177,7 @@ impl Connection {
             {
                 turns += 1;
             }
-            let again = turns == TURN || batch.is_full();
+            let again = turns == TRANSMITS_PER_TURN || batch.is_full();
             let timeout = state.quic.poll_timeout();
             if again || timeout.is_none_or(|at| at > now) {
                 return Some(Driven {
@@ -195,14 +195,14 @@ impl Connection {
 impl State {
     /// The next transmit: one datagram, or a GSO batch of up to `segments`.
     fn transmit(&mut self, now: Instant, segments: usize, buffer: &mut Vec<u8>) -> Option<Transmit> {
-        if let Some(mut unproven) = self.unproven.take() {
-            let proved = self.connected || answer::is_shown(self.quic.crypto_session());
-            if !proved {
-                let transmit = unproven.next(buffer, |buffer| self.quic.poll_transmit(now, 1, buffer));
-                self.unproven = Some(unproven);
+        if let Some(mut amplification) = self.amplification.take() {
+            let validated = self.connected || validation::is_validated(self.quic.crypto_session());
+            if !validated {
+                let transmit = amplification.next(buffer, |buffer| self.quic.poll_transmit(now, 1, buffer));
+                self.amplification = Some(amplification);
                 return transmit;
             }
-            if let Some((transmit, data)) = unproven.proved() {
+            if let Some((transmit, data)) = amplification.into_held() {
                 *buffer = data;
                 return Some(transmit);
             }
@@ -220,7 +220,7 @@ impl State {
     }
 
     /// Exchanges events with the endpoint; returns whether the connection has drained.
-    fn tell(&mut self, key: ConnectionHandle, endpoint: &mut Endpoint) -> bool {
+    fn poll_endpoint(&mut self, key: ConnectionHandle, endpoint: &mut Endpoint) -> bool {
         while let Some(event) = self.quic.poll_endpoint_events() {
             let drained = event.is_drained();
             if let Some(answer) = endpoint.handle_event(key, event) {
@@ -238,7 +238,7 @@ impl State {
     fn events(&mut self) {
         while let Some(event) = self.quic.poll() {
             match event {
-                Event::HandshakeDataReady => browser::greet(&mut self.quic),
+                Event::HandshakeDataReady => browser::send_http3_settings(&mut self.quic),
                 Event::DatagramsUnblocked => {}
                 Event::Connected => {
                     self.connected = true;
@@ -284,8 +284,8 @@ impl Handle {
         self.0.state()
     }
 
-    pub fn touch(&self) {
-        self.0.touch();
+    pub fn schedule(&self) {
+        self.0.schedule();
     }
 
     pub fn close(&self, code: u32, reason: Bytes) {
@@ -329,7 +329,7 @@ impl Handle {
         // Streams that arrived before the close can still be read.
         if let Some(stream) = state.quic.streams().accept(dir) {
             drop(state);
-            self.touch();
+            self.schedule();
             return Poll::Ready(Ok(stream));
         }
         match state.closed() {
@@ -392,7 +392,7 @@ impl Handle {
             }
         };
         if wrote {
-            self.touch();
+            self.schedule();
         }
         result
     }
@@ -405,7 +405,7 @@ impl Handle {
             let _ = half.reset(code);
         }
         drop(state);
-        self.touch();
+        self.schedule();
     }
 
     pub fn reset(&self, stream: StreamId, code: u32) {
@@ -415,7 +415,7 @@ impl Handle {
             .quic
             .send_stream(stream)
             .reset(VarInt::from_u32(code));
-        self.touch();
+        self.schedule();
     }
 
     pub fn set_priority(&self, stream: StreamId, priority: i32) {
@@ -465,7 +465,7 @@ impl Handle {
         };
         drop(state);
         if credit {
-            self.touch();
+            self.schedule();
         }
         read
     }
@@ -473,7 +473,7 @@ impl Handle {
     pub fn stop(&self, stream: StreamId, code: u32) {
         // Fails only for a stream that is stopped or read to its end already.
         let _ = self.state().quic.recv_stream(stream).stop(VarInt::from_u32(code));
-        self.touch();
+        self.schedule();
     }
 
     /// Removes the wakers registered for `wait`.

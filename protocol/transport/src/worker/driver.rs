@@ -82,16 +82,16 @@ impl Driver {
             let received = match received {
                 Ok(received) => received,
                 // Stale readiness, an interrupt, or an ICMP error for an earlier send: the socket is still usable.
-                Err(error) if is_passing(&error) => continue,
+                Err(error) if is_transient(&error) => continue,
                 Err(error) => return Err(error),
             };
             for (meta, buffer) in metas.iter().zip(self.inbox.chunks_exact(stride)).take(received) {
                 for datagram in buffer[..meta.len].chunks(meta.stride.max(1)) {
-                    let seat = &self.shared.seat;
-                    match seat.other(datagram) {
+                    let router = &self.shared.router;
+                    match router.forward_target(datagram) {
                         None => core.datagram(now, meta, BytesMut::from(datagram)),
                         // A full inbox drops the datagram, as a full socket buffer would.
-                        Some(owner) => drop(seat.hand(owner, *meta, datagram)),
+                        Some(owner) => drop(router.forward(owner, *meta, datagram)),
                     }
                 }
             }
@@ -100,28 +100,28 @@ impl Driver {
     }
 
     /// Processes the datagrams that other workers have forwarded to this one.
-    fn receive_handed(&self, core: &mut Core, now: Instant) {
-        if self.shared.seat.is_alone() {
+    fn receive_forwarded(&self, core: &mut Core, now: Instant) {
+        if self.shared.router.is_alone() {
             return;
         }
-        for handed in self.shared.seat.take() {
+        for handed in self.shared.router.take() {
             core.datagram(now, &handed.meta, handed.data);
         }
     }
 
     /// Drives ready connections; returns whether work may remain.
     fn turn(&mut self, context: &Context<'_>, core: &mut Core, now: Instant) -> io::Result<bool> {
-        let mut called = false;
+        let mut notified = false;
         for _ in 0..TURNS {
             if self.batch.is_full() {
                 self.batch.flush(&self.outlet)?;
             }
             if self.turns.is_empty() {
-                called |= self.shared.ready.take(&mut self.turns, context);
+                notified |= self.shared.ready.take(&mut self.turns, context);
                 self.turns.reverse();
             }
             let Some(connection) = self.turns.pop() else {
-                return Ok(called);
+                return Ok(notified);
             };
             let key = connection.key.0;
             let segments = self.outlet.segments();
@@ -136,15 +136,15 @@ impl Driver {
             let timeout = driven.timeout.map(|at| self.tick_of(at));
             self.timers.set(key, timeout);
             if driven.again {
-                connection.touch();
+                connection.schedule();
             }
         }
         Ok(true)
     }
 
     /// Adds the endpoint's stateless responses to the batch: Retries, refusals, resets and version negotiation.
-    fn answer(&mut self, core: &mut Core) -> io::Result<()> {
-        while let Some((transmit, content)) = core.answers.pop_front() {
+    fn batch_responses(&mut self, core: &mut Core) -> io::Result<()> {
+        while let Some((transmit, content)) = core.responses.pop_front() {
             if self.batch.is_full() {
                 self.batch.flush(&self.outlet)?;
             }
@@ -162,7 +162,7 @@ impl Driver {
             .expire(u64::try_from(tick).unwrap_or(u64::MAX), &mut self.due);
         for key in self.due.drain(..) {
             if let Some(connection) = core.connection(key) {
-                connection.touch();
+                connection.schedule();
             }
         }
     }
@@ -178,7 +178,7 @@ impl Driver {
     }
 
     /// Schedules a wake-up no later than the next timer; returns whether it is already due.
-    fn rest(&mut self, context: &mut Context<'_>) -> bool {
+    fn arm_timer(&mut self, context: &mut Context<'_>) -> bool {
         let Some(next) = self.timers.next() else {
             return false;
         };
@@ -198,7 +198,7 @@ impl Driver {
     fn work(&mut self, context: &mut Context<'_>, core: &mut Core) -> io::Result<bool> {
         let now = super::now();
         let mut more = self.receive(context, core, now)?;
-        self.receive_handed(core, now);
+        self.receive_forwarded(core, now);
         self.expire(core, now);
         match self.send(context, core, now) {
             Ok(left) => more |= left,
@@ -208,12 +208,12 @@ impl Driver {
             }
             Err(error) => return Err(error),
         }
-        Ok(more | self.rest(context))
+        Ok(more | self.arm_timer(context))
     }
 
     fn send(&mut self, context: &Context<'_>, core: &mut Core, now: Instant) -> io::Result<bool> {
         self.batch.flush(&self.outlet)?;
-        self.answer(core)?;
+        self.batch_responses(core)?;
         let left = self.turn(context, core, now)?;
         self.batch.flush(&self.outlet)?;
         Ok(left)
@@ -248,12 +248,12 @@ impl Future for Driver {
 impl Drop for Driver {
     fn drop(&mut self) {
         self.shared.core.lock().lose();
-        self.shared.seat.leave();
+        self.shared.router.leave();
     }
 }
 
 /// Whether a receive error is transient.
-fn is_passing(error: &io::Error) -> bool {
+fn is_transient(error: &io::Error) -> bool {
     matches!(
         error.kind(),
         io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted | io::ErrorKind::ConnectionReset
@@ -276,8 +276,8 @@ impl Core {
                     connection.handle(event, meta.addr, bytes);
                 }
             }
-            Some(DatagramEvent::NewConnection(incoming)) => self.knock(incoming, bytes),
-            Some(DatagramEvent::Response(transmit)) => self.answers.push_back((transmit, answer)),
+            Some(DatagramEvent::NewConnection(incoming)) => self.enqueue_incoming(incoming, bytes),
+            Some(DatagramEvent::Response(transmit)) => self.responses.push_back((transmit, answer)),
             None => {}
         }
     }

@@ -85,7 +85,7 @@ impl Link for WorkerLink {
             // `Blocked` cannot occur: the oldest datagrams are dropped to make room.
             SendDatagramError::TooLarge | SendDatagramError::Blocked(_) => DatagramError::TooLarge,
         })?;
-        self.0.touch();
+        self.0.schedule();
         Ok(())
     }
 

@@ -15,7 +15,7 @@ pub(super) struct Ready(Mutex<State>);
 struct State {
     connections: Vec<Arc<Connection>>,
     /// There is work that concerns no single connection, such as a response or a forwarded datagram.
-    called: bool,
+    notified: bool,
     driver: Option<Waker>,
 }
 
@@ -32,9 +32,9 @@ impl Ready {
     }
 
     /// Makes the driver run a full iteration.
-    pub fn call(&self) {
+    pub fn notify(&self) {
         let mut state = self.0.lock();
-        state.called = true;
+        state.notified = true;
         let driver = state.driver.take();
         drop(state);
         if let Some(driver) = driver {
@@ -48,11 +48,11 @@ impl Ready {
     pub fn take(&self, list: &mut Vec<Arc<Connection>>, context: &Context<'_>) -> bool {
         let mut state = self.0.lock();
         std::mem::swap(&mut state.connections, list);
-        let called = std::mem::take(&mut state.called);
-        if list.is_empty() && !called {
+        let notified = std::mem::take(&mut state.notified);
+        if list.is_empty() && !notified {
             state.driver = Some(context.waker().clone());
         }
-        called
+        notified
     }
 }
 
@@ -77,11 +77,11 @@ mod tests {
         let (ready, woken) = (Ready::default(), Arc::new(Woken::default()));
         let waker = Waker::from(Arc::clone(&woken));
         let (context, mut list) = (Context::from_waker(&waker), Vec::new());
-        ready.call();
-        assert!(ready.take(&mut list, &context), "it must look again");
+        ready.notify();
+        assert!(ready.take(&mut list, &context), "the notification is reported");
         assert!(!ready.take(&mut list, &context));
-        ready.call();
-        ready.call();
+        ready.notify();
+        ready.notify();
         assert_eq!(woken.0.load(Ordering::Relaxed), 1);
         assert!(ready.take(&mut list, &context) && !ready.take(&mut list, &context));
     }

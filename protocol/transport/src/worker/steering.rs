@@ -25,13 +25,13 @@ use crate::socket::{CID_BYTES, random_id};
 
 /// The capacity of a worker's inbox: several times the datagrams that it receives per iteration. Further
 /// ones are dropped, as by a full socket buffer.
-const HANDED_MAX: usize = 1_024;
+const INBOX_MAX: usize = 1_024;
 /// The header form bit, which is set in handshake packets.
 const LONG_HEADER: u8 = 0x80;
 
 /// A datagram forwarded from another worker's socket.
 #[derive(Debug)]
-pub(super) struct Handed {
+pub(super) struct Forwarded {
     pub meta: RecvMeta,
     pub data: BytesMut,
 }
@@ -39,7 +39,7 @@ pub(super) struct Handed {
 /// The datagrams forwarded to a worker, and its ready queue for waking it.
 #[derive(Debug, Default)]
 struct Inbox {
-    handed: Mutex<VecDeque<Handed>>,
+    handed: Mutex<VecDeque<Forwarded>>,
     ready: Arc<Ready>,
     /// The worker has stopped.
     gone: AtomicBool,
@@ -67,12 +67,12 @@ pub struct HandedCounts {
 
 /// One worker's handle to its port's routing state.
 #[derive(Debug, Clone)]
-pub(crate) struct Seat {
+pub(crate) struct Router {
     port: Arc<Port>,
     me: usize,
 }
 
-impl Seat {
+impl Router {
     /// Creates a port's routing state, and one handle per worker.
     pub fn all(workers: usize) -> impl Iterator<Item = Self> {
         let port = Arc::new(Port {
@@ -106,7 +106,7 @@ impl Seat {
     }
 
     /// The worker to forward a datagram to; `None` if this worker handles it.
-    pub(super) fn other(&self, datagram: &[u8]) -> Option<usize> {
+    pub(super) fn forward_target(&self, datagram: &[u8]) -> Option<usize> {
         let (first, rest) = datagram.split_first()?;
         if self.is_alone() || first & LONG_HEADER != 0 {
             return None;
@@ -119,22 +119,22 @@ impl Seat {
     }
 
     /// Forwards a datagram to `worker`; `false` if it is dropped.
-    pub(super) fn hand(&self, worker: usize, meta: RecvMeta, datagram: &[u8]) -> bool {
+    pub(super) fn forward(&self, worker: usize, meta: RecvMeta, datagram: &[u8]) -> bool {
         let Some(inbox) = self.port.inboxes.get(worker) else {
             return false;
         };
         let mut handed = inbox.handed.lock();
-        if handed.len() >= HANDED_MAX {
+        if handed.len() >= INBOX_MAX {
             self.port.lost.fetch_add(1, Ordering::Relaxed);
             return false;
         }
         self.port.handed.fetch_add(1, Ordering::Relaxed);
         let first = handed.is_empty();
         let data = BytesMut::from(datagram);
-        handed.push_back(Handed { meta, data });
+        handed.push_back(Forwarded { meta, data });
         drop(handed);
         if first {
-            inbox.ready.call();
+            inbox.ready.notify();
         }
         true
     }
@@ -153,7 +153,7 @@ impl Seat {
     }
 
     /// Takes the datagrams forwarded to this worker.
-    pub(super) fn take(&self) -> VecDeque<Handed> {
+    pub(super) fn take(&self) -> VecDeque<Forwarded> {
         let inbox = self.port.inboxes.get(self.me);
         inbox.map_or_else(VecDeque::new, |inbox| std::mem::take(&mut *inbox.handed.lock()))
     }
@@ -172,7 +172,7 @@ impl Seat {
     }
 }
 
-struct Ids(Seat);
+struct Ids(Router);
 
 impl ConnectionIdGenerator for Ids {
     fn generate_cid(&mut self) -> ConnectionId {
@@ -204,13 +204,13 @@ mod tests {
 
     #[test]
     fn a_packet_is_routed_to_the_worker_that_generated_its_id() {
-        let seats: Vec<Seat> = Seat::all(3).collect();
-        for seat in &seats {
+        let routers: Vec<Router> = Router::all(3).collect();
+        for router in &routers {
             for _ in 0..50 {
-                let packet = short(&seat.ids().generate_cid());
-                for other in &seats {
-                    let expected = (other.me != seat.me).then_some(seat.me);
-                    assert_eq!(other.other(&packet), expected);
+                let packet = short(&router.ids().generate_cid());
+                for other in &routers {
+                    let expected = (other.me != router.me).then_some(router.me);
+                    assert_eq!(other.forward_target(&packet), expected);
                 }
             }
         }
@@ -218,57 +218,57 @@ mod tests {
 
     #[test]
     fn long_header_and_truncated_packets_are_not_forwarded() {
-        let seats: Vec<Seat> = Seat::all(2).collect();
-        let mut packet = short(&seats[0].ids().generate_cid());
-        assert_eq!(seats[1].other(&packet), Some(0));
+        let routers: Vec<Router> = Router::all(2).collect();
+        let mut packet = short(&routers[0].ids().generate_cid());
+        assert_eq!(routers[1].forward_target(&packet), Some(0));
         packet[0] |= LONG_HEADER;
         for scrap in [&packet[..], &packet[..CID_BYTES], &[0x40], &[]] {
-            assert_eq!(seats[1].other(scrap), None);
+            assert_eq!(routers[1].forward_target(scrap), None);
         }
-        let alone = Seat::all(1).next().unwrap();
-        assert_eq!(alone.other(&short(&seats[0].ids().generate_cid())), None);
+        let alone = Router::all(1).next().unwrap();
+        assert_eq!(alone.forward_target(&short(&routers[0].ids().generate_cid())), None);
     }
 
     #[test]
     fn ids_of_one_worker_are_unlinkable_without_the_key() {
-        let seat = Seat::all(2).next().unwrap();
-        let strangers = Seat::all(2).next().unwrap();
+        let router = Router::all(2).next().unwrap();
+        let strangers = Router::all(2).next().unwrap();
         let of_stranger = (0..400)
-            .filter(|_| strangers.owner(&seat.ids().generate_cid()) == 0)
+            .filter(|_| strangers.owner(&router.ids().generate_cid()) == 0)
             .count();
         assert!((100..300).contains(&of_stranger), "{of_stranger} of 400");
     }
 
     #[test]
     fn nothing_is_forwarded_to_a_stopped_worker() {
-        let seats: Vec<Seat> = Seat::all(2).collect();
-        let packet = short(&seats[1].ids().generate_cid());
-        assert_eq!(seats[0].other(&packet), Some(1));
-        assert!(seats[0].hand(1, RecvMeta::default(), &packet));
-        seats[1].leave();
-        assert_eq!(seats[0].other(&packet), None);
-        assert!(seats[1].take().is_empty());
+        let routers: Vec<Router> = Router::all(2).collect();
+        let packet = short(&routers[1].ids().generate_cid());
+        assert_eq!(routers[0].forward_target(&packet), Some(1));
+        assert!(routers[0].forward(1, RecvMeta::default(), &packet));
+        routers[1].leave();
+        assert_eq!(routers[0].forward_target(&packet), None);
+        assert!(routers[1].take().is_empty());
     }
 
     #[test]
     fn forwarded_datagrams_are_bounded_and_keep_their_order() {
-        let seats: Vec<Seat> = Seat::all(2).collect();
-        for number in 0..HANDED_MAX {
-            assert!(seats[0].hand(1, RecvMeta::default(), &number.to_be_bytes()));
+        let routers: Vec<Router> = Router::all(2).collect();
+        for number in 0..INBOX_MAX {
+            assert!(routers[0].forward(1, RecvMeta::default(), &number.to_be_bytes()));
         }
-        assert!(!seats[0].hand(1, RecvMeta::default(), b"one too many"));
-        assert!(!seats[0].hand(2, RecvMeta::default(), b"nobody is there"));
-        let taken = seats[1].take();
+        assert!(!routers[0].forward(1, RecvMeta::default(), b"one too many"));
+        assert!(!routers[0].forward(2, RecvMeta::default(), b"nobody is there"));
+        let taken = routers[1].take();
         assert!(
-            taken.iter().map(|handed| &handed.data[..]).eq((0..HANDED_MAX)
+            taken.iter().map(|handed| &handed.data[..]).eq((0..INBOX_MAX)
                 .map(usize::to_be_bytes)
                 .collect::<Vec<_>>()
                 .iter()
                 .map(|bytes| &bytes[..]))
         );
-        assert!(seats[0].take().is_empty() && seats[1].take().is_empty());
-        let (handed, lost) = (HANDED_MAX as u64, 1);
-        assert_eq!(seats[1].counts(), HandedCounts { handed, lost });
-        assert!(seats[0].hand(1, RecvMeta::default(), b"room again"));
+        assert!(routers[0].take().is_empty() && routers[1].take().is_empty());
+        let (handed, lost) = (INBOX_MAX as u64, 1);
+        assert_eq!(routers[1].counts(), HandedCounts { handed, lost });
+        assert!(routers[0].forward(1, RecvMeta::default(), b"room again"));
     }
 }

@@ -131,7 +131,7 @@ async fn a_reset_is_smaller_than_the_packet_it_answers() {
     }
     assert!(
         answered > 20,
-        "clients of an earlier process are not told: {answered}"
+        "too few stateless resets: {answered}"
     );
     server.serves_an_honest_client().await;
 }

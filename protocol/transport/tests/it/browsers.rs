@@ -39,8 +39,8 @@ impl Browser {
         let connection = connection.await.unwrap();
 
         let mut settings = connection.accept_uni().await.unwrap();
-        let said = settings.read_chunk(1_000, true).await.unwrap().unwrap().bytes;
-        assert!(Settings::decode(&mut &said[..]).unwrap().supports_webtransport() > 0);
+        let first_chunk = settings.read_chunk(1_000, true).await.unwrap().unwrap().bytes;
+        assert!(Settings::decode(&mut &first_chunk[..]).unwrap().supports_webtransport() > 0);
         let mut own = connection.open_uni().await.unwrap();
         own.write_all(&[0, 4, 0]).await.unwrap();
 
@@ -212,16 +212,16 @@ impl Sockets {
 }
 
 /// The client's next message.
-async fn heard(socket: &mut Socket) -> Message {
+async fn next_message(socket: &mut Socket) -> Message {
     timeout(PATIENCE, socket.next()).await.unwrap().unwrap().unwrap()
 }
 
-async fn expect_close(socket: &mut Socket, code: Code, says: &str) {
-    let Message::Close(Some(closed)) = heard(socket).await else {
+async fn expect_close(socket: &mut Socket, code: Code, reason_part: &str) {
+    let Message::Close(Some(closed)) = next_message(socket).await else {
         panic!("it is not closed");
     };
     assert_eq!(u16::from(closed.code), 4_000 + code.number());
-    assert!(closed.reason.contains(says), "{closed:?}");
+    assert!(closed.reason.contains(reason_part), "{closed:?}");
 }
 
 #[tokio::test]
@@ -240,14 +240,14 @@ async fn each_web_socket_message_is_one_frame() {
             .write_one(frame::encode(frame.kind, &frame.payload))
             .await
             .unwrap();
-        assert_eq!(heard(&mut socket).await, message);
+        assert_eq!(next_message(&mut socket).await, message);
     }
     // The lane's kind byte is not sent: the client receives only the frame.
     let mut lane = link.open_uni().await.unwrap();
     let deliver = frame::encode(15, b"news");
     let mut chunks = [Bytes::from_static(&[1]), deliver.slice(..3), deliver.slice(3..)];
     lane.write_all_chunks(&mut chunks).await.unwrap();
-    assert_eq!(heard(&mut socket).await, Message::Binary(deliver));
+    assert_eq!(next_message(&mut socket).await, Message::Binary(deliver));
     link.close(Code::Draining.number().into(), "see you");
     expect_close(&mut socket, Code::Draining, "see you").await;
 }

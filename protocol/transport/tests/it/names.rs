@@ -24,11 +24,11 @@ impl Named {
     }
 
     /// Whether the client accepts the certificate with `name` as the host, and with `name` as the configured server name.
-    async fn takes(&self, name: &str) -> (bool, bool) {
+    async fn accepts(&self, name: &str) -> (bool, bool) {
         let addr = self.server.local_addr().unwrap();
         let taken = async {
-            let by_host = is_taken(self.client.connect_to_host(addr, name).await);
-            (by_host, is_taken(self.client.connect(addr, name).await))
+            let by_host = is_accepted(self.client.connect_to_host(addr, name).await);
+            (by_host, is_accepted(self.client.connect(addr, name).await))
         };
         let serving = async {
             loop {
@@ -43,7 +43,7 @@ impl Named {
     }
 }
 
-fn is_taken(connected: Result<std::sync::Arc<dyn throng_transport::Link>, ConnectError>) -> bool {
+fn is_accepted(connected: Result<std::sync::Arc<dyn throng_transport::Link>, ConnectError>) -> bool {
     match connected {
         Ok(_) => true,
         Err(ConnectError::Closed {
@@ -61,18 +61,18 @@ async fn without_a_server_name_a_certificate_must_name_the_host_or_localhost() {
     // Valid for one name, and not for localhost.
     let name = node_name(CORE_1, "dev");
     let named = Named::new(&ca.node(CORE_1, "dev").unwrap());
-    assert_eq!(named.takes(&name).await, (true, true));
-    assert_eq!(named.takes("edge.example").await, (false, false));
-    assert_eq!(named.takes("127.0.0.1").await, (false, false));
+    assert_eq!(named.accepts(&name).await, (true, true));
+    assert_eq!(named.accepts("edge.example").await, (false, false));
+    assert_eq!(named.accepts("127.0.0.1").await, (false, false));
     let local = Named::new(&ca.server("public", &[]).unwrap());
-    assert_eq!(local.takes("localhost").await, (true, true));
-    assert_eq!(local.takes("edge.example").await, (true, false));
-    assert_eq!(local.takes("203.0.113.5").await, (true, false));
+    assert_eq!(local.accepts("localhost").await, (true, true));
+    assert_eq!(local.accepts("edge.example").await, (true, false));
+    assert_eq!(local.accepts("203.0.113.5").await, (true, false));
     // No certificate can name this host, so only `localhost` is checked.
     let addr = local.server.local_addr().unwrap();
     let accept = async { local.server.accept().await.unwrap().finish(PATIENCE).await };
     let (connected, _link) = tokio::join!(local.client.connect_to_host(addr, "fe80::1%eth0"), accept);
-    assert!(is_taken(connected));
+    assert!(is_accepted(connected));
 }
 
 #[tokio::test]
@@ -80,7 +80,7 @@ async fn a_certificate_of_another_ca_is_rejected_under_any_name() {
     let (one, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let mut files = DevCa::open(one.path()).unwrap().server("public", &[]).unwrap();
     files.ca = DevCa::open(other.path()).unwrap().ca_file();
-    assert_eq!(Named::new(&files).takes("localhost").await, (false, false));
+    assert_eq!(Named::new(&files).accepts("localhost").await, (false, false));
 }
 
 #[tokio::test]

@@ -182,14 +182,14 @@ async fn closing_the_endpoint_fails_waiting_callers_and_frees_the_port() {
     let pool = ClusterPool::new(one.clone());
     let renewing = tokio::spawn(async move { pool.renew(CORE_2, addr).await });
     let mut packet = [0; 2_048];
-    let knocks = tokio::task::spawn_blocking(move || silent.recv(&mut packet).unwrap());
-    assert!(knocks.await.unwrap() > 0);
+    let received = tokio::task::spawn_blocking(move || silent.recv(&mut packet).unwrap());
+    assert!(received.await.unwrap() > 0);
 
     one.close(0, "");
     drop(one);
-    let told = tokio::time::timeout(PATIENCE, renewing).await;
+    let result = tokio::time::timeout(PATIENCE, renewing).await;
     assert_eq!(
-        told.expect("it still waits").unwrap(),
+        result.expect("it still waits").unwrap(),
         Err(PoolError::ShuttingDown)
     );
     let free = async {

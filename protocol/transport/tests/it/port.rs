@@ -32,11 +32,11 @@ impl Port {
         let files = DevCa::open(folder.path()).unwrap().server("edge", &[]).unwrap();
         let tls = ServerTls::load(&files.cert, &files.key).unwrap();
         let port = ServerPort::bind(local(), &tls, limits, workers).unwrap();
-        let (addr, (tell, taken)) = (port.local_addr(), mpsc::channel(64));
+        let (addr, (sender, taken)) = (port.local_addr(), mpsc::channel(64));
         let workers = port.into_workers().into_iter().enumerate();
         let endpoints = workers.map(|(number, worker)| {
             let endpoint = Arc::new(worker.listen().unwrap());
-            tokio::spawn(take(number, Arc::clone(&endpoint), tell.clone()));
+            tokio::spawn(take(number, Arc::clone(&endpoint), sender.clone()));
             endpoint
         });
         Self {
@@ -65,14 +65,14 @@ impl Port {
     }
 }
 
-async fn take(worker: usize, endpoint: Arc<ServerEndpoint>, tell: mpsc::Sender<(usize, Arc<dyn Link>)>) {
+async fn take(worker: usize, endpoint: Arc<ServerEndpoint>, sender: mpsc::Sender<(usize, Arc<dyn Link>)>) {
     while let Some(handshake) = endpoint.accept().await {
-        let tell = tell.clone();
+        let sender = sender.clone();
         tokio::spawn(async move {
             let Ok(link) = handshake.finish(PATIENCE).await else {
                 return;
             };
-            tell.send((worker, Arc::clone(&link))).await.unwrap();
+            sender.send((worker, Arc::clone(&link))).await.unwrap();
             let Ok((send, recv)) = link.accept_bi().await else {
                 return;
             };

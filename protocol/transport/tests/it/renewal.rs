@@ -31,14 +31,14 @@ async fn meet(pair: &Pair, name: &str) -> Option<(Arc<dyn Link>, Arc<dyn Link>)>
 }
 
 /// Echoes a frame. After this round trip the client has also received its session ticket.
-async fn crosses((client, server): &(Arc<dyn Link>, Arc<dyn Link>)) {
+async fn assert_echoes((client, server): &(Arc<dyn Link>, Arc<dyn Link>)) {
     let (send, recv) = client.open_bi().await.unwrap();
     let (mut writer, mut reader) = (FrameWriter::new(send), FrameReader::new(recv));
     writer.write_one(frame::encode(9, b"hello")).await.unwrap();
     let answered = async {
         let (send, recv) = server.accept_bi().await.unwrap();
-        let heard = FrameReader::new(recv).next().await.unwrap().unwrap();
-        let answer = frame::encode(heard.kind, &heard.payload);
+        let request = FrameReader::new(recv).next().await.unwrap().unwrap();
+        let answer = frame::encode(request.kind, &request.payload);
         FrameWriter::new(send).write_one(answer).await.unwrap();
         reader.next().await.unwrap().unwrap()
     };
@@ -52,17 +52,17 @@ async fn new_clients_see_the_renewed_certificate_and_open_links_survive() {
         let ca = DevCa::open(pair.folder.path()).unwrap();
         let name = node_name(CORE_1, "dev");
         let open = meet(&pair, "localhost").await.expect("the old certificate");
-        crosses(&open).await;
+        assert_echoes(&open).await;
         assert!(meet(&pair, &name).await.is_none());
 
         let files = ca.node(CORE_1, "dev").unwrap();
         pair.server
             .renew(&ServerTls::load(&files.cert, &files.key).unwrap());
-        crosses(&open).await;
-        crosses(&meet(&pair, &name).await.expect("the new certificate")).await;
+        assert_echoes(&open).await;
+        assert_echoes(&meet(&pair, &name).await.expect("the new certificate")).await;
         // Resuming with an old ticket would skip the verification of the new certificate.
         assert!(meet(&pair, "localhost").await.is_none());
-        crosses(&open).await;
+        assert_echoes(&open).await;
     }
 }
 
@@ -156,14 +156,14 @@ async fn https_presents_the_renewed_certificate_to_new_clients() {
     let ((old, trusts_old), (new, trusts_new)) = (tls(old.path()), tls(new.path()));
     let port = TcpPort::bind(local(), old).await.unwrap();
     let addr = port.local_addr().unwrap();
-    let takes = async |trust: &TcpTrust| {
+    let accepts = async |trust: &TcpTrust| {
         let accept = async { port.accept().await.unwrap().finish().await };
         let (connected, _accepted) = tokio::join!(trust.connect(addr), accept);
         connected.is_ok()
     };
-    assert!(takes(&trusts_old).await && !takes(&trusts_new).await);
+    assert!(accepts(&trusts_old).await && !accepts(&trusts_new).await);
     port.renewal().renew(new);
-    assert!(!takes(&trusts_old).await && takes(&trusts_new).await);
+    assert!(!accepts(&trusts_old).await && accepts(&trusts_new).await);
 }
 
 #[tokio::test]
@@ -186,5 +186,5 @@ async fn changed_limits_apply_to_new_clients() {
     );
     pair.server.set_limits(limits(2));
     assert!(meet(&pair, "localhost").await.is_some());
-    crosses(&open).await;
+    assert_echoes(&open).await;
 }

@@ -9,7 +9,7 @@ use super::*;
 use crate::client::Trust;
 use crate::dev_ca::DevCa;
 use crate::server::ServerTls;
-use crate::worker::Seat;
+use crate::worker::Router;
 use crate::{Limits, socket};
 
 /// A worker that only the test drives, and a client endpoint that connects to it.
@@ -28,11 +28,11 @@ impl Stage {
         let server = Arc::new(server.fresh_config(&Limits::default()));
         let config = Arc::new(EndpointConfig::default());
         let endpoint = Endpoint::new(Arc::clone(&config), Some(server), true, None);
-        let seat = Seat::all(1).next().unwrap();
+        let router = Router::all(1).next().unwrap();
         let shared = Arc::new(Shared {
             core: parking_lot::Mutex::new(Core::new(endpoint, Arc::default())),
-            ready: seat.ready(),
-            seat,
+            ready: router.ready(),
+            router,
         });
         let outlet = Outlet::new(socket::bind(([127, 0, 0, 1], 0).into()).unwrap()).unwrap();
         Self {
@@ -44,7 +44,7 @@ impl Stage {
     }
 
     /// Delivers a new client's first datagram and accepts the connection.
-    fn knock(&mut self, now: Instant) -> Arc<Connection> {
+    fn connect(&mut self, now: Instant) -> Arc<Connection> {
         // Nothing is sent, so no socket needs this address.
         let addr = SocketAddr::from(([127, 0, 0, 1], 9));
         let connecting = self.client.connect(now, self.config.clone(), addr, "localhost");
@@ -78,7 +78,7 @@ impl Stage {
 #[tokio::test]
 async fn a_drained_connection_does_not_disturb_the_timer_of_its_reused_key() {
     let (mut stage, begun) = (Stage::new(), crate::worker::now());
-    let gone = stage.knock(begun);
+    let gone = stage.connect(begun);
     assert!(stage.turn(begun).is_some());
     gone.close(begun, 0, bytes::Bytes::new());
     stage.turn(begun);
@@ -87,10 +87,10 @@ async fn a_drained_connection_does_not_disturb_the_timer_of_its_reused_key() {
     assert_eq!(stage.turn(later), None);
     assert_eq!(stage.shared.core.lock().open, 0);
 
-    let next = stage.knock(later);
-    assert_eq!(next.key, gone.key, "keys are given anew");
+    let next = stage.connect(later);
+    assert_eq!(next.key, gone.key, "the key is reused");
     let timer = stage.turn(later);
     assert!(timer.is_some());
-    gone.touch();
+    gone.schedule();
     assert_eq!(stage.turn(later), timer);
 }

@@ -6,7 +6,7 @@
 //! more bytes arrive or the address is validated. The state is per connection during its handshake; a limit
 //! that holds for each connection also holds for an address that they share.
 
-pub(crate) mod answer;
+pub(crate) mod validation;
 
 use quinn_proto::Transmit;
 
@@ -15,26 +15,26 @@ pub const AMPLIFICATION_MAX: u64 = 3;
 
 /// The send budget of a connection whose address is not validated yet.
 #[derive(Debug)]
-pub(crate) struct Unproven {
-    came: u64,
+pub(crate) struct AmplificationLimit {
+    bytes_received: u64,
     sent: u64,
     /// A datagram that is held back because it exceeds the budget.
-    kept: Option<(Transmit, Vec<u8>)>,
+    held: Option<(Transmit, Vec<u8>)>,
 }
 
-impl Unproven {
+impl AmplificationLimit {
     /// Starts with the number of bytes received so far.
-    pub fn new(came: u64) -> Self {
+    pub fn new(bytes_received: u64) -> Self {
         Self {
-            came,
+            bytes_received,
             sent: 0,
-            kept: None,
+            held: None,
         }
     }
 
     /// Credits bytes received from the address.
     pub fn received(&mut self, bytes: usize) {
-        self.came += bytes as u64;
+        self.bytes_received += bytes as u64;
     }
 
     /// Writes the next datagram into `buffer` if the budget allows it. `make` must produce a single datagram.
@@ -43,7 +43,7 @@ impl Unproven {
         buffer: &mut Vec<u8>,
         make: impl FnOnce(&mut Vec<u8>) -> Option<Transmit>,
     ) -> Option<Transmit> {
-        let transmit = match self.kept.take() {
+        let transmit = match self.held.take() {
             Some((transmit, data)) => {
                 *buffer = data;
                 transmit
@@ -51,8 +51,8 @@ impl Unproven {
             None => make(buffer)?,
         };
         let sent = self.sent + transmit.size as u64;
-        if sent > AMPLIFICATION_MAX * self.came {
-            self.kept = Some((transmit, std::mem::take(buffer)));
+        if sent > AMPLIFICATION_MAX * self.bytes_received {
+            self.held = Some((transmit, std::mem::take(buffer)));
             return None;
         }
         self.sent = sent;
@@ -60,8 +60,8 @@ impl Unproven {
     }
 
     /// Lifts the limit after validation. Returns the held datagram, which must be sent first.
-    pub fn proved(self) -> Option<(Transmit, Vec<u8>)> {
-        self.kept
+    pub fn into_held(self) -> Option<(Transmit, Vec<u8>)> {
+        self.held
     }
 }
 

@@ -18,7 +18,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 /// How long a result counts as fresh. A node that moves takes longer than this to restart.
-const LOOK_AGAIN: Duration = Duration::from_secs(2);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 
 /// All addresses of a name, or the resolver's error.
 type Found = Result<Vec<SocketAddr>, String>;
@@ -27,15 +27,15 @@ type LookUp = dyn Fn(String) -> BoxFuture<'static, Found> + Send + Sync;
 
 /// A caching resolver, with a few names per cluster node. Clones share the cache.
 #[derive(Clone)]
-pub(crate) struct Names {
+pub(crate) struct DnsCache {
     known: Arc<Mutex<HashMap<String, Name>>>,
     look_up: Arc<LookUp>,
     runtime: Handle,
 }
 
-impl fmt::Debug for Names {
+impl fmt::Debug for DnsCache {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Names")
+        f.debug_struct("DnsCache")
             .field("known", &self.known.lock())
             .finish_non_exhaustive()
     }
@@ -44,16 +44,16 @@ impl fmt::Debug for Names {
 #[derive(Debug)]
 struct Name {
     /// When the latest lookup started; it may still be running.
-    asked: Instant,
-    is_under_way: bool,
+    started: Instant,
+    in_progress: bool,
     /// The current address; an error only if the name has never resolved.
-    means: watch::Sender<Option<Result<SocketAddr, String>>>,
+    resolved: watch::Sender<Option<Result<SocketAddr, String>>>,
 }
 
-impl Names {
+impl DnsCache {
     /// Lookups run on `runtime`, regardless of the caller's.
     pub fn new(runtime: Handle) -> Self {
-        Self::asking(runtime, |address| {
+        Self::with_resolver(runtime, |address| {
             Box::pin(async move {
                 let found = tokio::net::lookup_host(address).await;
                 found
@@ -63,7 +63,7 @@ impl Names {
         })
     }
 
-    fn asking(
+    fn with_resolver(
         runtime: Handle,
         look_up: impl Fn(String) -> BoxFuture<'static, Found> + Send + Sync + 'static,
     ) -> Self {
@@ -79,44 +79,44 @@ impl Names {
         if let Ok(address) = address.parse() {
             return Ok(address);
         }
-        let mut means = self.ask(address);
-        let told = means.wait_for(Option::is_some).await;
-        let told = told.ok().and_then(|told| told.clone());
-        told.unwrap_or_else(|| Err("shutting down".to_owned()))
+        let mut resolved = self.watch_name(address);
+        let result = resolved.wait_for(Option::is_some).await;
+        let result = result.ok().and_then(|result| result.clone());
+        result.unwrap_or_else(|| Err("shutting down".to_owned()))
     }
 
     /// Starts a lookup if one is due, and subscribes to the name's address.
-    fn ask(&self, address: &str) -> watch::Receiver<Option<Result<SocketAddr, String>>> {
+    fn watch_name(&self, address: &str) -> watch::Receiver<Option<Result<SocketAddr, String>>> {
         let (now, mut known) = (Instant::now(), self.known.lock());
         let is_new = !known.contains_key(address);
         let name = known.entry(address.to_owned()).or_insert_with(|| Name {
-            asked: now,
-            is_under_way: false,
-            means: watch::Sender::new(None),
+            started: now,
+            in_progress: false,
+            resolved: watch::Sender::new(None),
         });
-        if is_new || (!name.is_under_way && now - name.asked >= LOOK_AGAIN) {
-            (name.asked, name.is_under_way) = (now, true);
+        if is_new || (!name.in_progress && now - name.started >= REFRESH_INTERVAL) {
+            (name.started, name.in_progress) = (now, true);
             let (names, address) = (self.clone(), address.to_owned());
             self.runtime.spawn(async move {
                 let found = (names.look_up)(address.clone()).await;
                 names.take(&address, found);
             });
         }
-        name.means.subscribe()
+        name.resolved.subscribe()
     }
 
     fn take(&self, address: &str, found: Found) {
         if let Some(name) = self.known.lock().get_mut(address) {
-            name.is_under_way = false;
-            name.means
-                .send_modify(|means| *means = Some(after(means.take(), found)));
+            name.in_progress = false;
+            name.resolved
+                .send_modify(|resolved| *resolved = Some(merge(resolved.take(), found)));
         }
     }
 }
 
 /// Merges a lookup into the cached result. The address in use is kept if the name still has it, in any position, or if the
 /// lookup fails or is empty.
-fn after(before: Option<Result<SocketAddr, String>>, found: Found) -> Result<SocketAddr, String> {
+fn merge(before: Option<Result<SocketAddr, String>>, found: Found) -> Result<SocketAddr, String> {
     match (before, found) {
         (Some(Ok(before)), Ok(found)) if found.contains(&before) => Ok(before),
         (_, Ok(found)) if !found.is_empty() => Ok(found[0]),
@@ -143,11 +143,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_cached_name_is_served_without_waiting_for_its_refresh() {
-        let (asked, answers) = (Arc::new(AtomicUsize::new(0)), Arc::new(Semaphore::new(1)));
+        let (lookups, answers) = (Arc::new(AtomicUsize::new(0)), Arc::new(Semaphore::new(1)));
         let names = {
-            let (asked, answers) = (Arc::clone(&asked), Arc::clone(&answers));
-            Names::asking(Handle::current(), move |_| {
-                let count = asked.fetch_add(1, Ordering::Relaxed);
+            let (lookups, answers) = (Arc::clone(&lookups), Arc::clone(&answers));
+            DnsCache::with_resolver(Handle::current(), move |_| {
+                let count = lookups.fetch_add(1, Ordering::Relaxed);
                 let answers = Arc::clone(&answers);
                 Box::pin(async move {
                     answers.acquire().await.expect("open").forget();
@@ -158,15 +158,15 @@ mod tests {
         for _ in 0..1_000 {
             assert_eq!(names.look_up(NODE).await, Ok(at(0)));
         }
-        assert_eq!(asked.load(Ordering::Relaxed), 1);
+        assert_eq!(lookups.load(Ordering::Relaxed), 1);
 
         // The DNS server does not respond.
-        advance(LOOK_AGAIN).await;
+        advance(REFRESH_INTERVAL).await;
         for _ in 0..1_000 {
-            let told = timeout(Duration::from_millis(1), names.look_up(NODE)).await;
-            assert_eq!(told, Ok(Ok(at(0))));
+            let result = timeout(Duration::from_millis(1), names.look_up(NODE)).await;
+            assert_eq!(result, Ok(Ok(at(0))));
         }
-        assert_eq!(asked.load(Ordering::Relaxed), 2);
+        assert_eq!(lookups.load(Ordering::Relaxed), 2);
         answers.add_permits(1);
         let moved = async {
             while names.look_up(NODE).await != Ok(at(1)) {
@@ -175,17 +175,17 @@ mod tests {
         };
         assert_eq!(timeout(Duration::from_secs(1), moved).await, Ok(()));
         assert_eq!(names.look_up("10.0.0.7:7101").await, Ok(at(7)));
-        assert_eq!(asked.load(Ordering::Relaxed), 2);
+        assert_eq!(lookups.load(Ordering::Relaxed), 2);
     }
 
     #[test]
     fn the_address_in_use_is_kept_while_it_resolves_or_the_lookup_fails() {
         let (one, two) = (at(1), at(2));
-        assert_eq!(after(Some(Ok(one)), Ok(vec![two, one])), Ok(one));
-        assert_eq!(after(Some(Ok(one)), Ok(vec![two])), Ok(two));
-        assert_eq!(after(Some(Ok(one)), Err("away".to_owned())), Ok(one));
-        assert_eq!(after(Some(Ok(one)), Ok(Vec::new())), Ok(one));
-        assert_eq!(after(Some(Err("away".to_owned())), Ok(vec![two])), Ok(two));
-        assert!(after(None, Ok(Vec::new())).is_err());
+        assert_eq!(merge(Some(Ok(one)), Ok(vec![two, one])), Ok(one));
+        assert_eq!(merge(Some(Ok(one)), Ok(vec![two])), Ok(two));
+        assert_eq!(merge(Some(Ok(one)), Err("away".to_owned())), Ok(one));
+        assert_eq!(merge(Some(Ok(one)), Ok(Vec::new())), Ok(one));
+        assert_eq!(merge(Some(Err("away".to_owned())), Ok(vec![two])), Ok(two));
+        assert!(merge(None, Ok(Vec::new())).is_err());
     }
 }

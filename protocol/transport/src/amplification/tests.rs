@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::*;
 use crate::ack_frequency::Acks;
-use crate::over_time::{Knock, ONE_WAY, STEP, World};
+use crate::simulation::{HandshakeParams, ONE_WAY, STEP, World};
 
 /// Produces a datagram of `bytes` bytes.
 fn datagram(bytes: usize) -> impl FnOnce(&mut Vec<u8>) -> Option<Transmit> {
@@ -26,34 +26,34 @@ fn none(_: &mut Vec<u8>) -> Option<Transmit> {
 
 #[test]
 fn the_budget_is_exactly_three_times_the_bytes_received() {
-    let mut unproven = Unproven::new(1_200);
+    let mut amplification = AmplificationLimit::new(1_200);
     for _ in 0..3 {
         assert_eq!(
-            unproven.next(&mut Vec::new(), datagram(1_200)).unwrap().size,
+            amplification.next(&mut Vec::new(), datagram(1_200)).unwrap().size,
             1_200
         );
     }
-    assert!(unproven.next(&mut Vec::new(), datagram(1)).is_none());
+    assert!(amplification.next(&mut Vec::new(), datagram(1)).is_none());
 }
 
 #[test]
 fn a_held_datagram_is_sent_first_once_the_budget_allows() {
-    let mut unproven = Unproven::new(1_250);
+    let mut amplification = AmplificationLimit::new(1_250);
     let sizes = [1_200, 1_200, 1_200, 900];
-    let sent = sizes.map(|bytes| unproven.next(&mut Vec::new(), datagram(bytes)).is_some());
+    let sent = sizes.map(|bytes| amplification.next(&mut Vec::new(), datagram(bytes)).is_some());
     assert_eq!(sent, [true, true, true, false]);
     // 150 bytes of budget remain, so the held datagram needs 750 more: 250 received bytes.
-    unproven.received(249);
+    amplification.received(249);
     assert!(
-        unproven.next(&mut Vec::new(), datagram(10)).is_none(),
+        amplification.next(&mut Vec::new(), datagram(10)).is_none(),
         "overtaken"
     );
-    unproven.received(1);
+    amplification.received(1);
     let mut buffer = Vec::new();
-    assert_eq!(unproven.next(&mut buffer, none).unwrap().size, 900);
+    assert_eq!(amplification.next(&mut buffer, none).unwrap().size, 900);
     assert_eq!(buffer.len(), 900);
-    assert!(unproven.next(&mut Vec::new(), datagram(1)).is_none());
-    assert_eq!(unproven.proved().unwrap().1.len(), 1);
+    assert!(amplification.next(&mut Vec::new(), datagram(1)).is_none());
+    assert_eq!(amplification.into_held().unwrap().1.len(), 1);
 }
 
 /// Names that enlarge a certificate by about `bytes`.
@@ -63,13 +63,13 @@ fn names(bytes: usize) -> Vec<String> {
 }
 
 /// A client whose first datagram has `size` bytes, and a server whose certificate is enlarged by `longer` bytes.
-fn knocks(size: u16, longer: usize, proved: bool) -> World {
+fn connecting(size: u16, longer: usize, validated: bool) -> World {
     let names = names(longer);
-    World::knocking(Acks::OfThrong, ONE_WAY, &Knock { names, size, proved })
+    World::before_handshake(Acks::OfThrong, ONE_WAY, &HandshakeParams { names, size, validated })
 }
 
 /// Completes the client's handshake; returns its duration and the bytes that the server sent.
-fn shakes_hands(mut world: World) -> (Duration, usize) {
+fn complete_handshake(mut world: World) -> (Duration, usize) {
     while world.client.quic.is_handshaking() {
         world.step();
     }
@@ -79,10 +79,10 @@ fn shakes_hands(mut world: World) -> (Duration, usize) {
 #[test]
 fn the_limit_adds_a_round_trip_only_if_the_flight_exceeds_the_budget() {
     for longer in (0..4_800).step_by(600) {
-        let (_, flight) = shakes_hands(knocks(1_200, longer, true));
+        let (_, flight) = complete_handshake(connecting(1_200, longer, true));
         for size in [1_200, 1_250, 1_357, 1_452] {
             let round_trips = if flight <= 3 * usize::from(size) { 1 } else { 2 };
-            let (took, _) = shakes_hands(knocks(size, longer, false));
+            let (took, _) = complete_handshake(connecting(size, longer, false));
             let bound = 2 * ONE_WAY * round_trips + 6 * STEP;
             assert!(
                 took <= bound,
@@ -95,12 +95,12 @@ fn the_limit_adds_a_round_trip_only_if_the_flight_exceeds_the_budget() {
 #[test]
 fn a_silent_client_is_sent_only_the_datagrams_that_fit_its_budget() {
     for size in [1_200, 1_250, 1_357, 1_452] {
-        let mut world = knocks(size, 6_000, false);
-        world.deaf = true;
-        world.pass(Duration::from_secs(5));
-        let (came, sent) = (world.bytes_up, world.bytes_down);
-        assert_eq!(came, usize::from(size), "the client has sent its first datagram");
+        let mut world = connecting(size, 6_000, false);
+        world.unresponsive = true;
+        world.advance(Duration::from_secs(5));
+        let (bytes_received, sent) = (world.bytes_up, world.bytes_down);
+        assert_eq!(bytes_received, usize::from(size), "the client has sent its first datagram");
         // As many whole datagrams as fit.
-        assert!((3 * 1_190..=3 * 1_200).contains(&sent), "{sent} bytes for {came}");
+        assert!((3 * 1_190..=3 * 1_200).contains(&sent), "{sent} bytes for {bytes_received}");
     }
 }

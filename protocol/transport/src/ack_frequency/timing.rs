@@ -3,24 +3,24 @@
 use std::time::Duration;
 
 use super::Acks;
-use crate::over_time::{ONE_WAY, STEP, World};
+use crate::simulation::{ONE_WAY, STEP, World};
 use crate::settings::CLIENT_ACK_DELAY;
 
 impl World {
     /// Sends `messages` messages at intervals of `each`; returns the number of datagrams that the client sent meanwhile.
-    fn say_all(&mut self, messages: u8, each: Duration) -> u64 {
+    fn send_messages(&mut self, messages: u8, each: Duration) -> u64 {
         let before = self.client.sent;
         for number in 0..messages {
-            self.say(number);
-            self.pass(each);
+            self.send_message(number);
+            self.advance(each);
         }
         self.client.sent - before
     }
 
     /// The latency of message `number`, given its send time.
-    fn took(&self, number: u8, said: Duration) -> Duration {
+    fn took(&self, number: u8, sent_at: Duration) -> Duration {
         let (_, at) = self.received.iter().find(|(found, _)| *found == number).unwrap();
-        *at - said
+        *at - sent_at
     }
 }
 
@@ -28,12 +28,12 @@ const TWENTY_A_SECOND: Duration = Duration::from_millis(50);
 
 #[test]
 fn a_client_of_an_edge_acknowledges_three_messages_at_once() {
-    let by_quinn = World::new(Acks::OfQuinn).say_all(100, TWENTY_A_SECOND);
+    let by_quinn = World::new(Acks::OfQuinn).send_messages(100, TWENTY_A_SECOND);
     assert!(by_quinn >= 95, "quinn's clients send {by_quinn}");
     // The shortest, a medium and the longest delay.
     for delay in [100, 125, 149] {
         let acks = Acks::After(Duration::from_millis(delay));
-        let by_us = World::new(acks).say_all(100, TWENTY_A_SECOND);
+        let by_us = World::new(acks).send_messages(100, TWENTY_A_SECOND);
         assert!((30..=40).contains(&by_us), "by {delay} ms ours send {by_us}");
     }
 }
@@ -44,7 +44,7 @@ fn a_burst_of_datagrams_is_acknowledged_without_delay() {
     let before = world.client.sent;
     // Seven or eight datagrams, which fit into the congestion window.
     assert_eq!(world.write(&[1; 8 * 1_200]), 8 * 1_200);
-    world.pass(2 * ONE_WAY);
+    world.advance(2 * ONE_WAY);
     let acknowledged = world.client.sent - before;
     assert!((1..=3).contains(&acknowledged), "{acknowledged} datagrams");
     assert_eq!(world.received.len(), 8 * 1_200);
@@ -55,16 +55,16 @@ fn a_lost_message_is_retransmitted_as_soon_as_the_next_reveals_the_gap() {
     // Covers every phase of the ACK cycle at the time of the loss.
     for messages in 10..14 {
         let mut world = World::new(Acks::OfThrong);
-        world.say_all(messages, TWENTY_A_SECOND);
-        let said = world.now - world.began;
+        world.send_messages(messages, TWENTY_A_SECOND);
+        let sent_at = world.now - world.began;
         world.losing = 1;
-        world.say(100);
-        world.pass(TWENTY_A_SECOND);
-        world.say(101);
-        world.pass(Duration::from_secs(1));
+        world.send_message(100);
+        world.advance(TWENTY_A_SECOND);
+        world.send_message(101);
+        world.advance(Duration::from_secs(1));
         // The next message, its ACK and the retransmission, plus timer granularity.
         let bound = TWENTY_A_SECOND + 3 * ONE_WAY + 10 * STEP;
-        let took = world.took(100, said);
+        let took = world.took(100, sent_at);
         assert!(took <= bound, "after {messages} messages: {took:?}");
     }
 }
@@ -73,13 +73,13 @@ fn a_lost_message_is_retransmitted_as_soon_as_the_next_reveals_the_gap() {
 fn a_tail_loss_costs_at_most_the_extra_ack_delay() {
     let lone = |acks| {
         let mut world = World::new(acks);
-        world.say_all(10, TWENTY_A_SECOND);
-        world.pass(Duration::from_secs(1));
-        let said = world.now - world.began;
+        world.send_messages(10, TWENTY_A_SECOND);
+        world.advance(Duration::from_secs(1));
+        let sent_at = world.now - world.began;
         world.losing = 1;
-        world.say(100);
-        world.pass(Duration::from_secs(2));
-        world.took(100, said)
+        world.send_message(100);
+        world.advance(Duration::from_secs(2));
+        world.took(100, sent_at)
     };
     let (by_quinn, by_us) = (lone(Acks::OfQuinn), lone(Acks::OfThrong));
     let more = by_us.saturating_sub(by_quinn);
@@ -96,12 +96,12 @@ fn the_ack_delay_is_independent_of_the_round_trip_time() {
         let delay = Duration::from_millis(125);
         let mut world = World::with_one_way(Acks::After(delay), one_way);
         assert_eq!(world.client.quic.stats().frame_rx.ack_frequency, 1);
-        let (before, said) = (world.client.sent, world.now);
-        world.say(1);
+        let (before, sent_at) = (world.client.sent, world.now);
+        world.send_message(1);
         while world.client.sent == before {
-            world.pass(STEP);
+            world.advance(STEP);
         }
-        let waited = world.now - said - one_way;
+        let waited = world.now - sent_at - one_way;
         assert!(
             (delay..delay + 5 * STEP).contains(&waited),
             "{waited:?} at {one_way:?}"
@@ -114,12 +114,12 @@ fn the_ack_delay_is_independent_of_the_round_trip_time() {
 fn the_requested_ack_delay_is_within_its_range() {
     for _ in 0..8 {
         let mut world = World::new(Acks::OfThrong);
-        let (before, said) = (world.client.sent, world.now);
-        world.say(1);
+        let (before, sent_at) = (world.client.sent, world.now);
+        world.send_message(1);
         while world.client.sent == before {
-            world.pass(STEP);
+            world.advance(STEP);
         }
-        let waited = world.now - said - ONE_WAY;
+        let waited = world.now - sent_at - ONE_WAY;
         let bounds = CLIENT_ACK_DELAY.start..CLIENT_ACK_DELAY.end + 5 * STEP;
         assert!(bounds.contains(&waited), "{waited:?}");
     }

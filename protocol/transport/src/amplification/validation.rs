@@ -8,34 +8,34 @@ use bytes::BytesMut;
 use quinn_proto::crypto::{CryptoError, PacketKey, Session};
 
 /// The marker that a session returns as the peer identity once the client's address is validated.
-pub(crate) struct Shown;
+pub(crate) struct Validated;
 
 /// Whether the address of a session's client is validated.
-pub(crate) fn is_shown(session: &dyn Session) -> bool {
-    session.peer_identity().is_some_and(|shown| shown.is::<Shown>())
+pub(crate) fn is_validated(session: &dyn Session) -> bool {
+    session.peer_identity().is_some_and(|identity| identity.is::<Validated>())
 }
 
 /// Wraps `key` so that a successful decryption sets the flag, if one is given.
-pub(crate) fn noting(key: Box<dyn PacketKey>, answers: Option<Arc<AtomicBool>>) -> Box<dyn PacketKey> {
-    match answers {
-        Some(answers) => Box::new(Noting { key, answers }),
+pub(crate) fn flag_on_decrypt(key: Box<dyn PacketKey>, validated: Option<Arc<AtomicBool>>) -> Box<dyn PacketKey> {
+    match validated {
+        Some(validated) => Box::new(FlaggingKey { key, validated }),
         None => key,
     }
 }
 
-struct Noting {
+struct FlaggingKey {
     key: Box<dyn PacketKey>,
-    answers: Arc<AtomicBool>,
+    validated: Arc<AtomicBool>,
 }
 
-impl PacketKey for Noting {
+impl PacketKey for FlaggingKey {
     fn encrypt(&self, packet: u64, buf: &mut [u8], header_len: usize) {
         self.key.encrypt(packet, buf, header_len);
     }
 
     fn decrypt(&self, packet: u64, header: &[u8], payload: &mut BytesMut) -> Result<(), CryptoError> {
         self.key.decrypt(packet, header, payload)?;
-        self.answers.store(true, Ordering::Relaxed);
+        self.validated.store(true, Ordering::Relaxed);
         Ok(())
     }
 

@@ -18,24 +18,24 @@ use std::time::Instant;
 use quinn::udp::{RecvMeta, Transmit};
 use quinn::{AsyncTimer, AsyncUdpSocket, Runtime, TokioRuntime, UdpPoller};
 
-/// Sends a transmit through `send`, datagram by datagram if GSO fails. `longest` returns the socket's
+/// Sends a transmit through `send`, datagram by datagram if GSO fails. `max_segments` returns the socket's
 /// segment limit, which drops to one after such a failure.
 pub(crate) fn send(
     transmit: &Transmit<'_>,
-    longest: impl Fn() -> usize,
+    max_segments: impl Fn() -> usize,
     send: impl Fn(&Transmit<'_>) -> io::Result<()>,
 ) -> io::Result<()> {
     let segment = transmit.segment_size.unwrap_or(transmit.contents.len());
     if segment >= transmit.contents.len() {
         return send(transmit);
     }
-    if longest() > 1 {
+    if max_segments() > 1 {
         send(transmit)?;
-        if longest() > 1 {
+        if max_segments() > 1 {
             return Ok(());
         }
     }
-    for (place, contents) in transmit.contents.chunks(segment).enumerate() {
+    for (index, contents) in transmit.contents.chunks(segment).enumerate() {
         let sent = send(&Transmit {
             contents,
             segment_size: None,
@@ -44,7 +44,7 @@ pub(crate) fn send(
         match sent {
             // Drop the rest and leave it to loss recovery. An error would make the caller resend the whole
             // batch, which would block at the same point.
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock && place > 0 => return Ok(()),
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock && index > 0 => return Ok(()),
             sent => sent?,
         }
     }
@@ -53,9 +53,9 @@ pub(crate) fn send(
 
 /// The tokio runtime for quinn's endpoints, with the GSO fallback on its sockets.
 #[derive(Debug)]
-pub(crate) struct TrainRuntime;
+pub(crate) struct GsoRuntime;
 
-impl Runtime for TrainRuntime {
+impl Runtime for GsoRuntime {
     fn new_timer(&self, at: Instant) -> Pin<Box<dyn AsyncTimer>> {
         TokioRuntime.new_timer(at)
     }
@@ -65,7 +65,7 @@ impl Runtime for TrainRuntime {
     }
 
     fn wrap_udp_socket(&self, socket: std::net::UdpSocket) -> io::Result<Arc<dyn AsyncUdpSocket>> {
-        Ok(Arc::new(TrainSocket(TokioRuntime.wrap_udp_socket(socket)?)))
+        Ok(Arc::new(GsoSocket(TokioRuntime.wrap_udp_socket(socket)?)))
     }
 
     fn now(&self) -> Instant {
@@ -73,22 +73,22 @@ impl Runtime for TrainRuntime {
     }
 }
 
-struct TrainSocket(Arc<dyn AsyncUdpSocket>);
+struct GsoSocket(Arc<dyn AsyncUdpSocket>);
 
-impl fmt::Debug for TrainSocket {
+impl fmt::Debug for GsoSocket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("TrainSocket").finish_non_exhaustive()
+        f.debug_struct("GsoSocket").finish_non_exhaustive()
     }
 }
 
-impl AsyncUdpSocket for TrainSocket {
+impl AsyncUdpSocket for GsoSocket {
     fn create_io_poller(self: Arc<Self>) -> Pin<Box<dyn UdpPoller>> {
         Arc::clone(&self.0).create_io_poller()
     }
 
     fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
-        let longest = || self.0.max_transmit_segments();
-        send(transmit, longest, |transmit| self.0.try_send(transmit))
+        let max_segments = || self.0.max_transmit_segments();
+        send(transmit, max_segments, |transmit| self.0.try_send(transmit))
     }
 
     fn poll_recv(

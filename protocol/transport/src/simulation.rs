@@ -17,7 +17,7 @@ use crate::ack_frequency::Acks;
 use crate::dev_ca::DevCa;
 use crate::server::ServerTls;
 use crate::settings::{Limits, client_transport};
-use crate::worker::Alone;
+use crate::worker::TestServer;
 
 const SERVER: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 1);
 const CLIENT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 2);
@@ -35,28 +35,28 @@ pub(crate) struct Client {
 
 /// A bandwidth limit towards the client, with a drop-tail queue.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Narrow {
+pub(crate) struct Bottleneck {
     pub bytes_per_ms: usize,
     /// Queue capacity in bytes; further datagrams are dropped.
     pub queue: usize,
 }
 
 /// The parameters of a handshake.
-pub(crate) struct Knock {
+pub(crate) struct HandshakeParams {
     /// Extra names that enlarge the server's certificate.
     pub names: Vec<String>,
     /// Size of the client's first datagram.
     pub size: u16,
     /// Whether the client's address counts as validated from the start.
-    pub proved: bool,
+    pub validated: bool,
 }
 
-impl Default for Knock {
+impl Default for HandshakeParams {
     fn default() -> Self {
         Self {
             names: Vec::new(),
             size: 1_200,
-            proved: false,
+            validated: false,
         }
     }
 }
@@ -65,15 +65,15 @@ impl Default for Knock {
 pub(crate) struct World {
     pub now: Instant,
     pub began: Instant,
-    pub server: Alone,
+    pub server: TestServer,
     pub client: Client,
     to_server: VecDeque<(Instant, Vec<u8>)>,
     to_client: VecDeque<(Instant, Vec<u8>)>,
     /// How many of the next datagrams to the client are dropped.
     pub losing: u32,
     /// The client sends only its first flight, and receives nothing.
-    pub deaf: bool,
-    pub narrow: Option<Narrow>,
+    pub unresponsive: bool,
+    pub bottleneck: Option<Bottleneck>,
     /// When the bottleneck's queue will be empty.
     free_at: Instant,
     /// Bytes sent to the server (up) and to the client (down).
@@ -124,23 +124,23 @@ impl World {
 
     /// An idle connection: the handshake and MTU discovery are complete and acknowledged.
     pub fn with_one_way(acks: Acks, one_way: Duration) -> Self {
-        let mut world = Self::knocking(acks, one_way, &Knock::default());
-        world.pass(Duration::from_secs(5));
+        let mut world = Self::before_handshake(acks, one_way, &HandshakeParams::default());
+        world.advance(Duration::from_secs(5));
         world.lane = Some(world.server.open());
         world.began = world.now;
         world
     }
 
     /// Both endpoints before the first packet.
-    pub fn knocking(acks: Acks, one_way: Duration, knock: &Knock) -> Self {
+    pub fn before_handshake(acks: Acks, one_way: Duration, params: &HandshakeParams) -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let leaf = DevCa::open(folder.path()).unwrap().server("server", &knock.names);
+        let leaf = DevCa::open(folder.path()).unwrap().server("server", &params.names);
         let leaf = leaf.unwrap();
         let tls = ServerTls::load(&leaf.cert, &leaf.key).unwrap().with_acks(acks);
         let now = Instant::now();
         let mut config = ClientConfig::new(Trust::ca_file(&leaf.ca).unwrap().crypto());
         let mut transport = Arc::into_inner(client_transport(None)).unwrap();
-        transport.initial_mtu(knock.size).min_mtu(knock.size);
+        transport.initial_mtu(params.size).min_mtu(params.size);
         config.transport_config(Arc::new(transport));
         let mut endpoint = Endpoint::new(Arc::new(EndpointConfig::default()), None, true, Some([7; 32]));
         let (key, quic) = endpoint.connect(now, config, SERVER, "localhost").unwrap();
@@ -148,7 +148,7 @@ impl World {
         Self {
             now,
             began: now,
-            server: Alone::new(tls.fresh_config(&Limits::default()), knock.proved),
+            server: TestServer::new(tls.fresh_config(&Limits::default()), params.validated),
             client: Client {
                 endpoint,
                 key,
@@ -158,8 +158,8 @@ impl World {
             to_server: VecDeque::new(),
             to_client: VecDeque::new(),
             losing: 0,
-            deaf: false,
-            narrow: None,
+            unresponsive: false,
+            bottleneck: None,
             free_at: now,
             bytes_up: 0,
             bytes_down: 0,
@@ -171,7 +171,7 @@ impl World {
         }
     }
 
-    pub fn pass(&mut self, time: Duration) {
+    pub fn advance(&mut self, time: Duration) {
         let until = self.now + time;
         while self.now < until {
             self.step();
@@ -189,18 +189,18 @@ impl World {
         for data in self.server.drive(self.now) {
             self.sent += 1;
             self.bytes_down += data.len();
-            if self.deaf {
+            if self.unresponsive {
                 continue;
             }
             if self.losing > 0 {
                 self.losing -= 1;
-            } else if let Some(at) = self.leaves(data.len()) {
+            } else if let Some(at) = self.departure(data.len()) {
                 self.to_client.push_back((at + self.one_way, data));
             } else {
                 self.lost += 1;
             }
         }
-        if self.deaf && self.bytes_up > 0 {
+        if self.unresponsive && self.bytes_up > 0 {
             return;
         }
         for data in self.client.drive(self.now) {
@@ -211,14 +211,14 @@ impl World {
     }
 
     /// When a datagram leaves the bottleneck; `None` if the queue is full.
-    fn leaves(&mut self, bytes: usize) -> Option<Instant> {
-        let Some(narrow) = self.narrow else {
+    fn departure(&mut self, bytes: usize) -> Option<Instant> {
+        let Some(bottleneck) = self.bottleneck else {
             return Some(self.now);
         };
         let takes =
-            |bytes: usize| Duration::from_millis(1).mul_f64(bytes as f64 / narrow.bytes_per_ms as f64);
+            |bytes: usize| Duration::from_millis(1).mul_f64(bytes as f64 / bottleneck.bytes_per_ms as f64);
         let begins = self.free_at.max(self.now);
-        if begins - self.now > takes(narrow.queue) {
+        if begins - self.now > takes(bottleneck.queue) {
             return None;
         }
         self.free_at = begins + takes(bytes);
@@ -253,7 +253,7 @@ impl World {
     }
 
     /// Sends a one-byte message to the client.
-    pub fn say(&mut self, number: u8) {
+    pub fn send_message(&mut self, number: u8) {
         assert_eq!(self.write(&[number]), 1);
     }
 }

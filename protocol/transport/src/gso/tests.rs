@@ -18,7 +18,7 @@ use crate::quic::QuicCarrier;
 use crate::server::ServerTls;
 use crate::settings::client_transport;
 use crate::socket;
-use crate::worker::{Seat, WorkerCarrier};
+use crate::worker::{Router, WorkerCarrier};
 use crate::{ClientEndpoint, Limits, ServerEndpoint};
 
 /// Large enough to need many GSO batches.
@@ -49,12 +49,12 @@ async fn link(server: UdpSocket, client: UdpSocket) -> [Arc<dyn Link>; 2] {
     let files = DevCa::open(folder.path()).unwrap().server("edge", &[]).unwrap();
     let config = ServerTls::load(&files.cert, &files.key).unwrap();
     let config = config.fresh_config(&Limits::default());
-    let seat = Seat::all(1).next().unwrap();
+    let router = Router::all(1).next().unwrap();
     let carrier = WorkerCarrier::listen(
         server,
         quinn::EndpointConfig::default(),
         config,
-        seat,
+        router,
         Arc::default(),
     );
     let server = ServerEndpoint::over(Arc::new(carrier.unwrap()), Limits::default());
@@ -116,11 +116,11 @@ fn a_failed_gso_batch_is_resent_as_single_datagrams_and_disables_gso() {
     let (from, to) = (bound(true), bound(false));
     let state = UdpSocketState::new((&from).into()).unwrap();
     if state.max_gso_segments() == 1 {
-        throng_tools::tell("this kernel has no trains at all");
+        throng_tools::tell("this kernel does not support GSO");
         return;
     }
     let contents: Vec<u8> = (0..=250).collect();
-    let train = Transmit {
+    let batch = Transmit {
         destination: to.local_addr().unwrap(),
         ecn: None,
         contents: &contents,
@@ -129,8 +129,8 @@ fn a_failed_gso_batch_is_resent_as_single_datagrams_and_disables_gso() {
     };
     // The second batch stands for those that were built before the first one failed.
     for _ in 0..2 {
-        let longest = || state.max_gso_segments();
-        send(&train, longest, |transmit| state.send((&from).into(), transmit)).unwrap();
+        let max_segments = || state.max_gso_segments();
+        send(&batch, max_segments, |transmit| state.send((&from).into(), transmit)).unwrap();
         assert_eq!(state.max_gso_segments(), 1);
         to.set_read_timeout(Some(PATIENCE)).unwrap();
         for datagram in contents.chunks(100) {
@@ -144,7 +144,7 @@ fn a_failed_gso_batch_is_resent_as_single_datagrams_and_disables_gso() {
 #[test]
 fn a_gso_batch_is_sent_once_and_blocks_only_if_nothing_was_sent() {
     let destination = ([127, 0, 0, 1], 9).into();
-    let train = Transmit {
+    let batch = Transmit {
         destination,
         ecn: None,
         contents: &[0; 250],
@@ -152,7 +152,7 @@ fn a_gso_batch_is_sent_once_and_blocks_only_if_nothing_was_sent() {
         src_ip: None,
     };
     // The segment limit, the sends that succeed before the socket blocks, the expected sends, and whether the result is `Ok`.
-    for (longest, room, calls, over) in [
+    for (max_segments, room, calls, over) in [
         (10, 9, 1, true),
         (1, 9, 3, true),
         (1, 2, 3, true),
@@ -160,10 +160,10 @@ fn a_gso_batch_is_sent_once_and_blocks_only_if_nothing_was_sent() {
     ] {
         let called = std::cell::Cell::new(0);
         let sent = send(
-            &train,
-            || longest,
+            &batch,
+            || max_segments,
             |transmit| {
-                assert_eq!(transmit.segment_size.is_some(), longest > 1);
+                assert_eq!(transmit.segment_size.is_some(), max_segments > 1);
                 called.set(called.get() + 1);
                 if called.get() > room {
                     return Err(io::ErrorKind::WouldBlock.into());

@@ -15,18 +15,18 @@ use super::connection::{Connection, Handle};
 use super::ready::Ready;
 
 /// A server with a single client.
-pub(crate) struct Alone {
+pub(crate) struct TestServer {
     endpoint: Endpoint,
     ready: Arc<Ready>,
     client: Option<(Arc<Connection>, Handle)>,
     batch: Batch,
     timeout: Option<Instant>,
-    proved: bool,
+    validated: bool,
 }
 
-impl Alone {
-    /// With `proved`, the client's address counts as validated from the start.
-    pub fn new(server: ServerConfig, proved: bool) -> Self {
+impl TestServer {
+    /// With `validated`, the client's address counts as validated from the start.
+    pub fn new(server: ServerConfig, validated: bool) -> Self {
         let config = Arc::new(EndpointConfig::default());
         Self {
             endpoint: Endpoint::new(config, Some(Arc::new(server)), true, Some([7; 32])),
@@ -34,7 +34,7 @@ impl Alone {
             client: None,
             batch: Batch::new(),
             timeout: None,
-            proved,
+            validated,
         }
     }
 
@@ -51,10 +51,10 @@ impl Alone {
             Some(DatagramEvent::NewConnection(incoming)) => {
                 let accepted = self.endpoint.accept(incoming, now, &mut answer, None);
                 let (key, quic) = accepted.map_err(|error| error.cause).unwrap();
-                let came = (!self.proved).then_some(data.len());
+                let bytes_received = (!self.validated).then_some(data.len());
                 let connection =
-                    Connection::new(key, quic, came, Arc::clone(&self.ready), &super::Slab::default());
-                connection.touch();
+                    Connection::new(key, quic, bytes_received, Arc::clone(&self.ready), &super::Slab::default());
+                connection.schedule();
                 let handle = Handle::new(Arc::clone(&connection));
                 self.client = Some((connection, handle));
             }
@@ -65,7 +65,7 @@ impl Alone {
     /// Drives the connection while it is ready, and returns the datagrams to send.
     pub fn drive(&mut self, now: Instant) -> Vec<Vec<u8>> {
         if self.timeout.take_if(|at| *at <= now).is_some() {
-            self.connection().touch();
+            self.connection().schedule();
         }
         let (mut out, mut turns) = (Vec::new(), Vec::new());
         loop {
@@ -78,7 +78,7 @@ impl Alone {
                 let driven = driven.expect("the connection is there");
                 self.timeout = driven.timeout;
                 if driven.again {
-                    connection.touch();
+                    connection.schedule();
                 }
             }
             out.extend(self.batch.take());
