@@ -10,7 +10,7 @@ use throng_protocol::session::server::ServerSession;
 use super::malformed::{Malformed, field};
 use super::raw::Value;
 use super::samples::{Sample, group};
-use super::support::{Client, authenticate, frame_of, hello, told, welcome};
+use super::support::{Client, authenticate, frame_of, hello, drain_frames, welcome};
 
 pub fn samples() -> Vec<Sample> {
     let listed = |requests| Capabilities { requests }.into();
@@ -45,21 +45,21 @@ pub fn malformed() -> Vec<Malformed> {
 fn opening(capabilities: bool) -> Vec<Message> {
     let mut session = ServerSession::new(0, "edge");
     session.handle_frame(0, &frame_of(hello()));
-    told(&mut session);
+    drain_frames(&mut session);
     let authenticate = Authenticate {
         capabilities,
         ..authenticate()
     };
     session.handle_frame(0, &frame_of(authenticate));
     session.authenticated(0, welcome());
-    told(&mut session)
+    drain_frames(&mut session)
 }
 
 /// Opens a session at an edge with these capabilities; `None` for an edge that does not know the frame.
 pub fn connect(client: &mut Client, capabilities: Option<Capabilities>) {
     client.machine.handle_connected(0);
     client.machine.authenticate("token".to_owned());
-    assert!(matches!(&client.said()[..], [_, Message::Authenticate(sent)] if sent.capabilities));
+    assert!(matches!(&client.transmitted()[..], [_, Message::Authenticate(sent)] if sent.capabilities));
     let hello = HelloOk {
         version: 1,
         edge: "edge".to_owned(),
@@ -102,7 +102,7 @@ fn a_listed_request_waits_for_the_session_and_is_sent() {
     let mut client = Client::new();
     count_members(&mut client);
     connect(&mut client, Some(Capabilities::all()));
-    assert!(matches!(&client.said()[..], [Message::FindMembers(_)]));
+    assert!(matches!(&client.transmitted()[..], [Message::FindMembers(_)]));
 }
 
 #[test]
@@ -117,7 +117,7 @@ fn an_unlisted_request_fails_at_once_without_being_sent() {
         };
         assert_eq!((*answered, error.known_code()), (op, Some(Code::NotSupported)));
         client.send(0, 1);
-        assert!(matches!(&client.said()[..], [Message::Send(_)]));
+        assert!(matches!(&client.transmitted()[..], [Message::Send(_)]));
     }
 }
 
@@ -128,7 +128,7 @@ fn capabilities_end_with_their_connection() {
     count_members(&mut client);
     client.machine.handle_disconnected(0);
     connect(&mut client, None);
-    assert_eq!(client.said(), []);
+    assert_eq!(client.transmitted(), []);
     let answers = client.answers();
     let [(_, Err(RequestError::RefusedLater(error)))] = &answers[..] else {
         panic!("{answers:?}");

@@ -45,7 +45,7 @@ fn responses_are_accepted_in_any_order() {
     let mut client = Client::open(0, welcome());
     let join = client.machine.join(0, group()).expect("taken");
     let leave = client.machine.leave(0, group_number(1)).expect("taken");
-    let requests: Vec<u64> = client.said().iter().map(request_of).collect();
+    let requests: Vec<u64> = client.transmitted().iter().map(request_of).collect();
     client.feed(1, Done { request: requests[1] });
     client.feed(2, Done { request: requests[0] });
     assert_eq!(
@@ -58,7 +58,7 @@ fn responses_are_accepted_in_any_order() {
 fn a_response_to_no_pending_request_is_ignored() {
     let mut client = Client::open(0, welcome());
     let join = client.machine.join(0, group()).expect("taken");
-    let request = request_of(&client.said()[0]);
+    let request = request_of(&client.transmitted()[0]);
     client.feed(1, Done { request: 4_242 });
     client.feed(1, error(4_243, Code::NotMember));
     assert!(client.answers().is_empty());
@@ -80,22 +80,22 @@ fn a_client_respects_the_in_flight_limit_of_welcome() {
     for number in 0..5 {
         client.machine.join(0, group_number(number)).expect("taken");
     }
-    let said = client.said();
-    assert_eq!(said.len(), 2, "the table of SPEC.md allows 64, this welcome 2");
+    let transmitted = client.transmitted();
+    assert_eq!(transmitted.len(), 2, "the table of SPEC.md allows 64, this welcome 2");
     client.feed(
         1,
         Done {
-            request: request_of(&said[0]),
+            request: request_of(&transmitted[0]),
         },
     );
-    assert_eq!(client.said().len(), 1);
+    assert_eq!(client.transmitted().len(), 1);
 }
 
 /// Refuses a request with an unknown code; returns whether the client retries, and the outcomes that it reports.
 fn with_unknown_code(class: Class) -> (bool, Vec<Outcome>) {
     let mut client = Client::open(0, welcome());
     client.machine.join(0, group()).expect("taken");
-    let request = request_of(&client.said()[0]);
+    let request = request_of(&client.transmitted()[0]);
     let (message, retry_after_ms) = (String::new(), 0);
     client.feed(
         1,
@@ -110,7 +110,7 @@ fn with_unknown_code(class: Class) -> (bool, Vec<Outcome>) {
     );
     client.machine.handle_timeout(10_000);
     let again = client
-        .said()
+        .transmitted()
         .iter()
         .any(|message| matches!(message, Message::Join(_)));
     (again, client.answers())
@@ -153,7 +153,7 @@ fn an_unknown_class_is_fatal() {
 fn requests_made_after_a_drain_wait_for_the_next_connection() {
     let mut client = Client::open(0, welcome());
     client.machine.join(0, group()).expect("taken");
-    let request = request_of(&client.said()[0]);
+    let request = request_of(&client.transmitted()[0]);
     let drain = Drain {
         deadline_ms: 60_000,
         reason: String::new(),
@@ -163,12 +163,12 @@ fn requests_made_after_a_drain_wait_for_the_next_connection() {
     client.machine.leave(2, group()).expect("taken");
     client.send(2, 1);
     client.feed(3, Done { request });
-    assert!(client.said().is_empty());
-    let told = client.events().pop();
-    assert_eq!(told, Some(ClientEvent::Disconnect(DisconnectReason::Drained)));
+    assert!(client.transmitted().is_empty());
+    let reported = client.events().pop();
+    assert_eq!(reported, Some(ClientEvent::Disconnect(DisconnectReason::Drained)));
     client.machine.handle_disconnected(4);
     client.connect(5, welcome());
-    let kinds: Vec<u8> = client.said().iter().map(Message::kind).collect();
+    let kinds: Vec<u8> = client.transmitted().iter().map(Message::kind).collect();
     assert!(kinds.contains(&8) && kinds.contains(&10), "{kinds:?}");
 }
 
@@ -197,13 +197,13 @@ fn a_fatal_refusal_of_a_send_is_not_retried() {
 fn a_ping_is_answered_with_its_nonce_in_every_phase() {
     let mut client = Client::new();
     client.machine.handle_connected(0);
-    client.said();
+    client.transmitted();
     client.feed(0, Ping { nonce: 8 });
-    assert!(matches!(&client.said()[..], [Message::Pong(pong)] if pong.nonce == 8));
+    assert!(matches!(&client.transmitted()[..], [Message::Pong(pong)] if pong.nonce == 8));
     client.machine.handle_disconnected(0);
     client.connect(0, welcome());
     client.feed(0, Ping { nonce: u64::MAX });
-    assert!(matches!(&client.said()[..], [Message::Pong(pong)] if pong.nonce == u64::MAX));
+    assert!(matches!(&client.transmitted()[..], [Message::Pong(pong)] if pong.nonce == u64::MAX));
 }
 
 #[test]
@@ -221,7 +221,7 @@ fn pings_follow_the_interval_of_welcome_even_under_traffic() {
         client.machine.handle_timeout(now_ms);
         pings.extend(
             client
-                .said()
+                .transmitted()
                 .iter()
                 .filter(|m| matches!(m, Message::Ping(_)))
                 .map(|_| now_ms),
@@ -234,7 +234,7 @@ fn pings_follow_the_interval_of_welcome_even_under_traffic() {
 fn an_unsolicited_pong_is_ignored() {
     let mut client = Client::open(0, welcome());
     client.machine.join(0, group()).expect("taken");
-    client.said();
+    client.transmitted();
     client.feed(
         1,
         Pong {
@@ -242,7 +242,7 @@ fn an_unsolicited_pong_is_ignored() {
             time_ms: u64::MAX,
         },
     );
-    assert_eq!((client.said(), client.events()), (vec![], vec![]));
+    assert_eq!((client.transmitted(), client.events()), (vec![], vec![]));
     assert!(client.machine.is_open());
     assert_eq!(client.machine.server_time_ms(1), welcome().server_time_ms + 1);
 }
@@ -255,20 +255,20 @@ fn an_unknown_frame_type_is_skipped_below_128_and_fatal_from_128() {
     };
     let mut client = Client::open(0, welcome());
     client.machine.handle_frame(1, &frame(127));
-    assert_eq!((client.said(), client.events()), (vec![], vec![]));
+    assert_eq!((client.transmitted(), client.events()), (vec![], vec![]));
     client.machine.handle_frame(1, &frame(128));
-    let said = client.said();
+    let transmitted = client.transmitted();
     assert!(
-        matches!(&said[..], [Message::Error(e)] if e.known_code() == Some(Code::UnknownCriticalFrame)),
-        "{said:?}"
+        matches!(&transmitted[..], [Message::Error(e)] if e.known_code() == Some(Code::UnknownCriticalFrame)),
+        "{transmitted:?}"
     );
-    let told = client.events();
+    let reported = client.events();
     assert!(
         matches!(
-            &told[..],
+            &reported[..],
             [ClientEvent::Disconnect(DisconnectReason::Protocol { .. })]
         ),
-        "{told:?}"
+        "{reported:?}"
     );
 }
 
@@ -288,10 +288,10 @@ fn a_handshake_frame_in_an_open_session_is_out_of_order() {
     for message in messages {
         let mut client = Client::open(0, welcome());
         client.feed(1, message);
-        let said = client.said();
+        let transmitted = client.transmitted();
         assert!(
-            matches!(&said[..], [Message::Error(e)] if e.known_code() == Some(Code::OutOfOrder)),
-            "{said:?}"
+            matches!(&transmitted[..], [Message::Error(e)] if e.known_code() == Some(Code::OutOfOrder)),
+            "{transmitted:?}"
         );
     }
 }

@@ -7,16 +7,16 @@ use throng_protocol::session::client::{ACK_DELAY_MS, ClientEvent, GAP_WAIT_MS, S
 use super::samples::{channel, entry, group};
 use super::support::{Client, NUMBER, at, deliver, request_of, subscribed, welcome};
 
-fn acked(said: &[Message]) -> Vec<Position> {
-    let acks = said.iter().filter_map(|message| match message {
+fn acked(transmitted: &[Message]) -> Vec<Position> {
+    let acks = transmitted.iter().filter_map(|message| match message {
         Message::ClientAck(ClientAck { position, .. }) => Some(*position),
         _ => None,
     });
     acks.collect()
 }
 
-fn syncs(said: &[Message]) -> Vec<Position> {
-    let syncs = said.iter().filter_map(|message| match message {
+fn syncs(transmitted: &[Message]) -> Vec<Position> {
+    let syncs = transmitted.iter().filter_map(|message| match message {
         Message::Sync(sync) => Some(sync.position),
         _ => None,
     });
@@ -76,7 +76,7 @@ fn a_position_moves_past_entries_of_an_unknown_kind() {
         Some(at(1, 11))
     );
     client.machine.handle_timeout(1 + ACK_DELAY_MS);
-    assert_eq!(acked(&client.said()), [at(1, 11)]);
+    assert_eq!(acked(&client.transmitted()), [at(1, 11)]);
 }
 
 #[test]
@@ -86,7 +86,7 @@ fn an_entry_of_an_unknown_kind_is_no_gap() {
     client.feed(2, deliver(1, 11, &[12]));
     assert_eq!(client.emitted(), [11, 12]);
     client.machine.handle_timeout(2 + GAP_WAIT_MS);
-    assert_eq!(syncs(&client.said()), []);
+    assert_eq!(syncs(&client.transmitted()), []);
 }
 
 #[test]
@@ -96,13 +96,13 @@ fn a_client_ack_never_passes_a_gap() {
     client.feed(1, deliver(1, 14, &[15, 16]));
     client.machine.handle_timeout(1 + ACK_DELAY_MS);
     assert_eq!(
-        acked(&client.said()),
+        acked(&client.transmitted()),
         [at(1, 11)],
         "15 and 16 wait for what lies between"
     );
     client.feed(300, deliver(1, 11, &[12, 13, 14]));
     client.machine.handle_timeout(300 + ACK_DELAY_MS);
-    assert_eq!(acked(&client.said()), [at(1, 16)]);
+    assert_eq!(acked(&client.transmitted()), [at(1, 16)]);
 }
 
 #[test]
@@ -110,13 +110,13 @@ fn a_frame_after_a_gap_is_buffered_until_a_sync_fills_the_gap() {
     let mut client = Client::subscribed(10);
     client.feed(1, deliver(1, 12, &[13]));
     assert!(client.emitted().is_empty());
-    assert_eq!(syncs(&client.said()), [], "it may still come by itself");
+    assert_eq!(syncs(&client.transmitted()), [], "it may still come by itself");
     client.machine.handle_timeout(1 + GAP_WAIT_MS);
-    let said = client.said();
-    assert_eq!(syncs(&said), [at(1, 10)]);
+    let transmitted = client.transmitted();
+    assert_eq!(syncs(&transmitted), [at(1, 10)]);
     let page = Page {
         oldest: Seq(1),
-        request: request_of(&said[0]),
+        request: request_of(&transmitted[0]),
         channel: NUMBER,
         epoch: Epoch(1),
         prev: Seq(10),
@@ -134,8 +134,8 @@ fn short_pages_cause_further_syncs_until_the_gap_is_filled() {
     client.machine.handle_timeout(1 + GAP_WAIT_MS);
     let mut emitted = Vec::new();
     let mut asked = Vec::new();
-    let mut said = client.said();
-    while let [Message::Sync(sync)] = said.as_slice() {
+    let mut transmitted = client.transmitted();
+    while let [Message::Sync(sync)] = transmitted.as_slice() {
         asked.push(sync.position);
         let seq = sync.position.seq.next();
         let page = Page {
@@ -149,7 +149,7 @@ fn short_pages_cause_further_syncs_until_the_gap_is_filled() {
         };
         client.feed(700, page);
         emitted.extend(client.emitted());
-        said = client.said();
+        transmitted = client.transmitted();
     }
     assert_eq!(asked, [at(1, 10), at(1, 11), at(1, 12)]);
     assert_eq!(emitted, [11, 12, 13, 14]);
@@ -160,7 +160,7 @@ fn an_empty_page_delays_the_next_sync() {
     let mut client = Client::subscribed(10);
     client.feed(1, deliver(1, 13, &[14]));
     client.machine.handle_timeout(1 + GAP_WAIT_MS);
-    let request = request_of(&client.said()[0]);
+    let request = request_of(&client.transmitted()[0]);
     let (epoch, prev, head) = (Epoch(1), Seq(10), Seq(10));
     client.feed(
         600,
@@ -174,9 +174,9 @@ fn an_empty_page_delays_the_next_sync() {
             entries: Vec::new(),
         },
     );
-    assert_eq!(syncs(&client.said()), []);
+    assert_eq!(syncs(&client.transmitted()), []);
     client.machine.handle_timeout(600 + GAP_WAIT_MS);
-    assert_eq!(syncs(&client.said()), [at(1, 10)], "something is still missing");
+    assert_eq!(syncs(&client.transmitted()), [at(1, 10)], "something is still missing");
 }
 
 #[test]
@@ -184,7 +184,7 @@ fn a_page_of_a_later_epoch_discards_the_buffered_entries() {
     let mut client = Client::subscribed(10);
     client.feed(1, deliver(1, 12, &[13]));
     client.machine.handle_timeout(1 + GAP_WAIT_MS);
-    let request = request_of(&client.said()[0]);
+    let request = request_of(&client.transmitted()[0]);
     let page = |epoch, prev, seqs: &[u64]| Page {
         oldest: Seq(1),
         request,
@@ -214,7 +214,7 @@ fn a_delivery_that_overtakes_its_subscribed_is_buffered() {
         .machine
         .subscribe(0, group(), channel(), SubscribeFrom::Head)
         .expect("taken");
-    let request = request_of(&client.said()[0]);
+    let request = request_of(&client.transmitted()[0]);
     client.feed(1, deliver(1, 10, &[11]));
     assert!(client.emitted().is_empty());
     client.feed(2, subscribed(request, at(1, 10), Start::Head));
@@ -225,7 +225,7 @@ fn a_delivery_that_overtakes_its_subscribed_is_buffered() {
 fn a_delivery_without_a_subscription_is_ignored() {
     let mut client = Client::open(0, welcome());
     client.feed(1, deliver(1, 10, &[11]));
-    assert_eq!((client.said(), client.events()), (vec![], vec![]));
+    assert_eq!((client.transmitted(), client.events()), (vec![], vec![]));
     assert!(client.machine.is_open());
 }
 
@@ -235,7 +235,7 @@ fn a_resubscription_keeps_the_position_only_in_the_same_epoch() {
         let mut client = Client::subscribed(10);
         client.machine.handle_disconnected(1);
         client.connect(2, welcome());
-        let request = request_of(&client.said()[0]);
+        let request = request_of(&client.transmitted()[0]);
         client.feed(3, subscribed(request, at(epoch, 8), start));
         let events = client.events();
         assert_eq!(resets(&events).is_empty(), kept);
@@ -250,10 +250,10 @@ fn entries_before_a_full_fence_are_not_a_gap() {
         let mut client = Client::subscribed(10);
         client.machine.handle_disconnected(1);
         client.connect(2, welcome());
-        let request = request_of(&client.said()[0]);
+        let request = request_of(&client.transmitted()[0]);
         client.feed(3, subscribed(request, at(1, 30), start));
         assert_eq!(resets(&client.events()).len(), 1 - asked);
         client.machine.handle_timeout(3 + GAP_WAIT_MS);
-        assert_eq!(syncs(&client.said()).len(), asked, "{start:?}");
+        assert_eq!(syncs(&client.transmitted()).len(), asked, "{start:?}");
     }
 }

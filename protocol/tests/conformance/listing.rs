@@ -101,7 +101,7 @@ fn list(groups: Vec<ListGroup>, all: Option<&[&str]>, more: bool) -> Message {
 }
 
 pub fn samples() -> Vec<Sample> {
-    [asked(), told(), kept(), titled(), leveled(), personal(), capped()].concat()
+    [requests_and_updates(), responses(), kept(), titled(), leveled(), personal(), capped()].concat()
 }
 
 fn capped() -> Vec<Sample> {
@@ -312,7 +312,7 @@ fn named(name: &str) -> GroupId {
     GroupId::new(name).expect("valid")
 }
 
-fn asked() -> Vec<Sample> {
+fn requests_and_updates() -> Vec<Sample> {
     let read = |version: &'static [u8]| ReadList {
         request: 31,
         version: Bytes::from_static(version),
@@ -422,14 +422,14 @@ fn news_rows() -> Vec<NewsRow> {
     vec![row("channel-1", items, last), row("channel-17", Vec::new(), None)]
 }
 
-fn told() -> Vec<Sample> {
-    let told = |name: &str, whole, rows| ListGroup::new(named(name), whole, rows);
-    let whole = vec![told("town", true, rows()), told("crew", true, Vec::new())];
+fn responses() -> Vec<Sample> {
+    let listed = |name: &str, whole, rows| ListGroup::new(named(name), whole, rows);
+    let whole = vec![listed("town", true, rows()), listed("crew", true, Vec::new())];
     vec![
         ("list", list(whole, None, false)),
         (
             "list_of_changes",
-            list(vec![told("town", false, rows())], None, true),
+            list(vec![listed("town", false, rows())], None, true),
         ),
         ("list_without_changes", list(Vec::new(), None, false)),
         (
@@ -490,20 +490,20 @@ pub fn fields(message: &Message) -> Option<Json> {
         }),
         Message::ListChanged(m) => json!({"channels": names(&m.channels)}),
         Message::List(m) => {
-            let told = |told: &ListGroup| {
-                let level = Some(told.level).filter(|level| *level != EffectiveLevel::default());
+            let listed = |listed: &ListGroup| {
+                let level = Some(listed.level).filter(|level| *level != EffectiveLevel::default());
                 json!({
-                    "level": level.map_or(0, |level| level.level.number()), "rule": told.level.rule.number(),
-                    "until_ms": long(told.level.until_ms),
-                    "group": told.group.as_str(), "whole": told.whole, "title": told.title,
-                    "capped": told.capped, "peer": told.peer.as_ref().map_or("", UserId::as_str),
-                    "rows": hex(&pack(&told.rows, &told.channel_titles, &told.channel_levels, m.now_s)),
+                    "level": level.map_or(0, |level| level.level.number()), "rule": listed.level.rule.number(),
+                    "until_ms": long(listed.level.until_ms),
+                    "group": listed.group.as_str(), "whole": listed.whole, "title": listed.title,
+                    "capped": listed.capped, "peer": listed.peer.as_ref().map_or("", UserId::as_str),
+                    "rows": hex(&pack(&listed.rows, &listed.channel_titles, &listed.channel_levels, m.now_s)),
                 })
             };
             json!({
                 "request": long(m.request), "version": hex(&m.version), "now_s": long(m.now_s), "others": m.others,
                 "all": m.all.iter().map(GroupId::as_str).collect::<Vec<_>>(),
-                "groups": m.groups.iter().map(told).collect::<Vec<_>>(), "more": m.more, "truncated": m.truncated,
+                "groups": m.groups.iter().map(listed).collect::<Vec<_>>(), "more": m.more, "truncated": m.truncated,
                 "partial": m.partial, "removed": m.removed, "reset": m.reset,
             })
         }
@@ -549,7 +549,7 @@ pub fn malformed() -> Vec<Malformed> {
         let group = vec![(0, text("g")), (2, text(rows))];
         vec![(0, Value::U64(8)), (5, Value::Tables(vec![group]))]
     };
-    let told = |rows: &str| vec![(0, text("g")), (4, text(rows))];
+    let listed = |rows: &str| vec![(0, text("g")), (4, text(rows))];
     let keep = |change: u8| {
         vec![
             (0, Value::U64(8)),
@@ -588,12 +588,12 @@ pub fn malformed() -> Vec<Malformed> {
             8,
             &list("\0\0\x01a\x01\x09\x01\0\0\x0b\0"),
         ),
-        field("news_within_a_row", 65, 0, &told("\0\x01a\x01\x09\x03")),
+        field("news_within_a_row", 65, 0, &listed("\0\x01a\x01\x09\x03")),
         field(
             "news_after_their_end",
             65,
             0,
-            &told("\0\x01a\x01\x09\x03\x01\x01\x04\x08\0"),
+            &listed("\0\x01a\x01\x09\x03\x01\x01\x04\x08\0"),
         ),
         field("read_in_no_epoch", 66, 0, &vec![(0, text("g")), (1, text("c"))]),
         field("keep_nothing", 60, 8, &keep(0)),

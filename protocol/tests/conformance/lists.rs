@@ -310,11 +310,11 @@ fn asks() -> Vec<Sample> {
 
 /// The response of [`list`], modified by `alter`.
 pub fn list_with(alter: impl FnOnce(&mut List)) -> Message {
-    let Message::List(mut told) = list(5, 0) else {
+    let Message::List(mut response) = list(5, 0) else {
         unreachable!("it makes a list");
     };
-    alter(&mut told);
-    told.into()
+    alter(&mut response);
+    response.into()
 }
 
 /// Sequences that must leave no stale row.
@@ -324,10 +324,10 @@ pub fn stale_samples() -> Vec<Sample> {
 
 fn unconfirmed() -> Vec<Sample> {
     let attic = || news_of("attic", 0, 1, vec![sent(1, 3)], Some(last(1, "new")));
-    let unchanged = |more| list_with(|told| (told.groups, told.more) = (Vec::new(), more));
-    let confirms = list_with(|told| {
-        told.groups[0].whole = false;
-        told.groups[0].rows[0].channel = ChannelId::new("attic").expect("valid");
+    let unchanged = |more| list_with(|response| (response.groups, response.more) = (Vec::new(), more));
+    let confirms = list_with(|response| {
+        response.groups[0].whole = false;
+        response.groups[0].rows[0].channel = ChannelId::new("attic").expect("valid");
     });
     vec![
         (
@@ -351,11 +351,11 @@ fn unconfirmed() -> Vec<Sample> {
 
 fn late() -> Vec<Sample> {
     let first = || news(0, 1, vec![sent(1, 3)], Some(last(1, "late")));
-    let left = || list_with(|told| (told.groups, told.others) = (Vec::new(), true));
-    let emptied = || list_with(|told| told.groups[0].rows.clear());
+    let left = || list_with(|response| (response.groups, response.others) = (Vec::new(), true));
+    let emptied = || list_with(|response| response.groups[0].rows.clear());
     let deleted = of_epoch(1, news(0, 0, Vec::new(), None), true);
-    let edited_twice = list_with(|told| {
-        let row = &mut told.groups[0].rows[0];
+    let edited_twice = list_with(|response| {
+        let row = &mut response.groups[0].rows[0];
         (row.head, row.last) = (Seq(22), Some(last(20, "second edit")));
     });
     vec![
@@ -433,8 +433,8 @@ fn replayed(messages: &[Message]) -> Vec<Value> {
     let step = |message: &Message| {
         let mut refresh = Refresh::default();
         match message {
-            Message::List(told) if told.version.is_empty() => list.apply_rows(told.clone()),
-            Message::List(told) => drop(list.apply(told.clone())),
+            Message::List(response) if response.version.is_empty() => list.apply_rows(response.clone()),
+            Message::List(response) => drop(list.apply(response.clone())),
             Message::ListRead(read) => list.apply_read(read, &mut refresh),
             Message::ListNews(news) => list.apply_news(news, ME, &mut refresh),
             Message::ListChanged(changed) if changed.channels.is_empty() => refresh.add_all(),

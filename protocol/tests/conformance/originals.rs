@@ -189,7 +189,7 @@ fn asked(wanted: &Wanted) -> Value {
 /// Runs a sample and records it as a vector.
 pub fn vector((name, steps): &Sample) -> Value {
     let (mut reader, mut moments) = (Reader::default(), Vec::new());
-    let mut told = Vec::new();
+    let mut recorded = Vec::new();
     for Step(message, asked_after) in steps {
         let of: Option<Wanted> = asked_after.map(|step| {
             let wanted: &Vec<Wanted> = &moments[step];
@@ -198,12 +198,12 @@ pub fn vector((name, steps): &Sample) -> Value {
         reader.take(message, of.as_ref());
         moments.push(reader.originals.wanted());
         let kind = Message::kind_name(message.kind()).expect("known");
-        told.push(json!({
+        recorded.push(json!({
             "hex": hex(&message.encode()), "type": kind, "fields": fields(message), "of": of.as_ref().map(asked),
             "wanted": reader.wanted(), "originals": reader.known(),
         }));
     }
-    json!({"name": name, "steps": told})
+    json!({"name": name, "steps": recorded})
 }
 
 /// Checks [`Originals`] against a stored vector; `decode` parses a step's frame.

@@ -253,9 +253,9 @@ fn a_profile_write_waits_for_the_response_to_the_previous_one() {
         client.machine.ask(0, set(Some(name), None, None)).expect("taken");
     }
     for name in ["first", "second"] {
-        let said = client.said();
-        let [Message::SetProfile(sent)] = &said[..] else {
-            panic!("{said:?}");
+        let transmitted = client.transmitted();
+        let [Message::SetProfile(sent)] = &transmitted[..] else {
+            panic!("{transmitted:?}");
         };
         assert_eq!(sent.display_name.as_deref(), Some(name));
         let request = sent.request;

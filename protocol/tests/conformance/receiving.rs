@@ -30,15 +30,15 @@ pub struct Sample {
 }
 
 /// The request ids of the subscription, and of the client's first and second `Sync`.
-const BEGUN: RequestId = 1;
+const SUBSCRIBE: RequestId = 1;
 const FIRST: RequestId = 2;
 const SECOND: RequestId = 3;
 
 /// A request id that the client never used.
-const NONE_OF_ITS: RequestId = u64::MAX;
+const UNKNOWN_REQUEST: RequestId = u64::MAX;
 
 fn begun(position: Position, start: Start) -> Step {
-    Step::Frame(subscribed(BEGUN, position, start).into())
+    Step::Frame(subscribed(SUBSCRIBE, position, start).into())
 }
 
 fn came(epoch: u32, prev: u64, seqs: &[u64]) -> Step {
@@ -253,8 +253,8 @@ pub fn ends() -> Vec<Sample> {
             None,
             vec![
                 begun(at(1, 10), Start::Head),
-                ended(NONE_OF_ITS, 10),
-                ended(BEGUN, 12),
+                ended(UNKNOWN_REQUEST, 10),
+                ended(SUBSCRIBE, 12),
                 came(1, 11, &[12, 13]),
                 came(1, 10, &[11]),
             ],
@@ -351,11 +351,11 @@ pub fn skip_faults() -> Vec<Sample> {
         ),
         skipping(
             "a_kick_follows_a_skip",
-            &[skip(1, 10, 15), ended(BEGUN, 16), came(1, 15, &[16])],
+            &[skip(1, 10, 15), ended(SUBSCRIBE, 16), came(1, 15, &[16])],
         ),
         skipping(
             "a_skip_does_not_pass_the_end",
-            &[ended(BEGUN, 12), skip(1, 10, 15)],
+            &[ended(SUBSCRIBE, 12), skip(1, 10, 15)],
         ),
     ]
 }
@@ -380,12 +380,12 @@ impl Receiver {
                 .machine
                 .subscribe_with(0, group(), channel(), SubscribeFrom::Head, options, false);
         subscribing.expect("taken");
-        let mut request = request_of(&client.said()[0]);
+        let mut request = request_of(&client.transmitted()[0]);
         if let Some(position) = holds {
             client.feed(0, subscribed(request, position, Start::Head));
             client.machine.handle_disconnected(1);
             client.connect(1, welcome());
-            request = request_of(&client.said()[0]);
+            request = request_of(&client.transmitted()[0]);
         }
         client.events();
         Self {
@@ -399,7 +399,7 @@ impl Receiver {
     fn take(&mut self, step: &Step) -> Map<String, Value> {
         match step {
             Step::Frame(message) => {
-                let message = self.addressed(message.clone());
+                let message = self.with_actual_ids(message.clone());
                 self.client.feed(self.now_ms, message);
             }
             Step::Wait(wait_ms) => {
@@ -411,15 +411,15 @@ impl Receiver {
             }
         }
         let mut sync = Value::Null;
-        for said in self.client.said() {
-            if let Message::Sync(asked) = said {
+        for transmitted in self.client.transmitted() {
+            if let Message::Sync(asked) = transmitted {
                 self.asked.push(asked.request);
                 sync = place(asked.position);
             }
         }
         let position = self.client.machine.positions().pop();
         let mut made = Map::new();
-        made.insert("told".to_owned(), Value::Array(self.told()));
+        made.insert("told".to_owned(), Value::Array(self.app_events()));
         made.insert(
             "position".to_owned(),
             position.map_or(Value::Null, |held| place(held.position)),
@@ -429,7 +429,7 @@ impl Receiver {
     }
 
     /// Replaces the vector's request id by the client's actual one.
-    fn addressed(&self, message: Message) -> Message {
+    fn with_actual_ids(&self, message: Message) -> Message {
         let id = |request: RequestId| {
             let place = usize::try_from(request).unwrap_or(usize::MAX);
             self.asked.get(place.wrapping_sub(1)).copied().unwrap_or(request)
@@ -452,14 +452,14 @@ impl Receiver {
     }
 
     /// The events for the application, with consecutive batches of entries merged.
-    fn told(&mut self) -> Vec<Value> {
-        let mut told: Vec<Value> = Vec::new();
+    fn app_events(&mut self) -> Vec<Value> {
+        let mut app_events: Vec<Value> = Vec::new();
         for event in self.client.events() {
             let part = match event {
                 ClientEvent::Entries(came) => {
                     let seqs = came.entries.iter().map(|entry| long(entry.seq.0));
                     if let Some(Value::Array(before)) =
-                        told.last_mut().and_then(|last| last.get_mut("entries"))
+                        app_events.last_mut().and_then(|last| last.get_mut("entries"))
                     {
                         before.extend(seqs);
                         continue;
@@ -475,9 +475,9 @@ impl Receiver {
                 ClientEvent::SubscriptionEnded { error, .. } => json!({"ended": error.code}),
                 _ => continue,
             };
-            told.push(part);
+            app_events.push(part);
         }
-        told
+        app_events
     }
 }
 

@@ -15,7 +15,7 @@ use throng_protocol::session::server::{ServerEvent, ServerSession};
 use super::raw::{Value, framed, text};
 use super::samples::{channel, group};
 use super::support::{
-    asked_of_shell, at, authenticate, frame_of, hello, open_server, subscribed, told, welcome,
+    drain_events, at, authenticate, frame_of, hello, open_server, subscribed, drain_frames, welcome,
 };
 
 fn places(count: usize) -> Vec<Place> {
@@ -31,7 +31,7 @@ fn places(count: usize) -> Vec<Place> {
 }
 
 fn only_error(session: &mut ServerSession) -> Error {
-    match told(session).as_slice() {
+    match drain_frames(session).as_slice() {
         [Message::Error(error)] => error.clone(),
         other => panic!("expected one error, not {other:?}"),
     }
@@ -64,8 +64,8 @@ fn a_client_ack_never_gets_a_response() {
             position,
         };
         session.handle_frame(1, &frame_of(ack));
-        assert_eq!(told(&mut session), vec![]);
-        assert_eq!(asked_of_shell(&mut session), vec![ServerEvent::ClientAck(ack)]);
+        assert_eq!(drain_frames(&mut session), vec![]);
+        assert_eq!(drain_events(&mut session), vec![ServerEvent::ClientAck(ack)]);
     }
     assert!(session.is_open());
 }
@@ -86,7 +86,7 @@ fn a_resume_gets_one_response_per_position_and_then_done() {
     session.respond(&Done { request: 4 }.into());
     // After `Done`, further responses to the request are dropped.
     session.respond(&subscribed(4, at(1, 1), Start::Resumed).into());
-    let names: Vec<u8> = told(&mut session).iter().map(Message::kind).collect();
+    let names: Vec<u8> = drain_frames(&mut session).iter().map(Message::kind).collect();
     assert_eq!(names, [13, 23, 9]);
 }
 
@@ -108,12 +108,12 @@ fn a_resume_refused_as_a_whole_gets_only_that_error() {
         );
         if allowed {
             session.respond(&Done { request: 4 }.into());
-            assert_eq!(told(&mut session), vec![Done { request: 4 }.into()]);
+            assert_eq!(drain_frames(&mut session), vec![Done { request: 4 }.into()]);
         } else {
             let error = only_error(&mut session);
             assert_eq!((error.request, error.known_code()), (4, Some(Code::InvalidField)));
             session.respond(&Done { request: 4 }.into());
-            assert_eq!(told(&mut session), vec![], "nothing is in flight");
+            assert_eq!(drain_frames(&mut session), vec![], "nothing is in flight");
         }
     }
     for request in 10..10 + u64::try_from(REQUESTS_IN_FLIGHT_MAX).expect("small") {
@@ -135,7 +135,7 @@ fn a_resume_refused_as_a_whole_gets_only_that_error() {
     );
     assert_eq!(only_error(&mut session).known_code(), Some(Code::TooManyRequests));
     session.respond(&Done { request: 4 }.into());
-    assert_eq!(told(&mut session), vec![], "nothing is in flight");
+    assert_eq!(drain_frames(&mut session), vec![], "nothing is in flight");
 }
 
 #[test]
@@ -145,7 +145,7 @@ fn an_error_in_one_session_does_not_affect_another() {
     assert!(bad.is_closed());
     good.handle_frame(1, &frame_of(Ping { nonce: 5 }));
     assert!(good.is_open());
-    assert!(matches!(&told(&mut good)[..], [Message::Pong(pong)] if pong.nonce == 5));
+    assert!(matches!(&drain_frames(&mut good)[..], [Message::Pong(pong)] if pong.nonce == 5));
 }
 
 #[test]
@@ -162,7 +162,7 @@ fn invalid_handshake_frames_are_refused_and_may_be_resent() {
         assert_eq!((error.request, error.known_code()), (0, Some(Code::InvalidField)));
     }
     session.handle_frame(0, &frame_of(hello()));
-    assert!(matches!(&told(&mut session)[..], [Message::HelloOk(_)]));
+    assert!(matches!(&drain_frames(&mut session)[..], [Message::HelloOk(_)]));
     let nameless = framed(3, &vec![(0, text("token"))]);
     let frame = frame::decode(&mut BytesMut::from(&nameless[..]))
         .expect("a frame")
@@ -170,7 +170,7 @@ fn invalid_handshake_frames_are_refused_and_may_be_resent() {
     session.handle_frame(0, &frame);
     assert_eq!(only_error(&mut session).known_code(), Some(Code::InvalidField));
     assert!(DeviceId::new("").is_err());
-    assert_eq!(asked_of_shell(&mut session), vec![], "no token was handed on");
+    assert_eq!(drain_events(&mut session), vec![], "no token was handed on");
 }
 
 #[test]
@@ -191,7 +191,7 @@ fn responses_carry_their_request_ids_in_completion_order() {
         session.respond(&Done { request }.into());
     }
     let answered: Vec<Message> = [20, 30, 10].map(|request| Done { request }.into()).into();
-    assert_eq!(told(&mut session), answered);
+    assert_eq!(drain_frames(&mut session), answered);
 }
 
 #[test]
@@ -209,7 +209,7 @@ fn a_binary_body_reaches_the_io_layer_unchanged() {
         };
         send.body = body.clone();
         session.handle_frame(1, &frame_of(send));
-        let events = asked_of_shell(&mut session);
+        let events = drain_events(&mut session);
         let [ServerEvent::Request(request)] = events.as_slice() else {
             panic!("{events:?}")
         };
@@ -218,7 +218,7 @@ fn a_binary_body_reaches_the_io_layer_unchanged() {
         };
         assert_eq!(send.body, body);
         session.error(1, Code::NotMember, "no", 0);
-        told(&mut session);
+        drain_frames(&mut session);
     }
 }
 
@@ -233,7 +233,7 @@ fn any_hello_that_includes_a_supported_version_is_accepted() {
                 client: String::new(),
             }),
         );
-        assert!(matches!(&told(&mut session)[..], [Message::HelloOk(ok)] if ok.version == 1));
+        assert!(matches!(&drain_frames(&mut session)[..], [Message::HelloOk(ok)] if ok.version == 1));
     }
 }
 
@@ -250,8 +250,8 @@ fn a_session_stays_open_until_its_token_expires() {
             ..welcome()
         },
     );
-    told(&mut session);
-    asked_of_shell(&mut session);
+    drain_frames(&mut session);
+    drain_events(&mut session);
     session.handle_timeout(expires_ms - 1);
     session.handle_frame(
         expires_ms - 1,
@@ -260,7 +260,7 @@ fn a_session_stays_open_until_its_token_expires() {
             group: group(),
         }),
     );
-    assert_eq!(asked_of_shell(&mut session).len(), 1);
+    assert_eq!(drain_events(&mut session).len(), 1);
     assert!(session.is_open());
 }
 
@@ -275,9 +275,9 @@ fn a_request_id_can_be_reused_after_its_response() {
                 group: group(),
             }),
         );
-        assert_eq!(asked_of_shell(&mut session).len(), 1);
+        assert_eq!(drain_events(&mut session).len(), 1);
         session.respond(&Done { request: 9 }.into());
-        assert_eq!(told(&mut session), vec![Done { request: 9 }.into()]);
+        assert_eq!(drain_frames(&mut session), vec![Done { request: 9 }.into()]);
     }
 }
 
@@ -294,7 +294,7 @@ fn all_requests_up_to_the_in_flight_limit_are_served() {
             }),
         );
     }
-    assert_eq!(asked_of_shell(&mut session).len(), REQUESTS_IN_FLIGHT_MAX);
+    assert_eq!(drain_events(&mut session).len(), REQUESTS_IN_FLIGHT_MAX);
     // A request over the limit does not affect those in flight.
     session.handle_frame(
         1,
@@ -310,7 +310,7 @@ fn all_requests_up_to_the_in_flight_limit_are_served() {
     let served = (1..=most)
         .map(|request| Done { request }.into())
         .collect::<Vec<Message>>();
-    assert_eq!(told(&mut session), served);
+    assert_eq!(drain_frames(&mut session), served);
 }
 
 #[test]
@@ -321,7 +321,7 @@ fn a_ping_restarts_the_idle_timeout() {
         session.handle_timeout(turn * step);
         assert!(session.is_open());
         session.handle_frame(turn * step, &frame_of(Ping { nonce: turn }));
-        assert!(matches!(&told(&mut session)[..], [Message::Pong(pong)] if pong.nonce == turn));
+        assert!(matches!(&drain_frames(&mut session)[..], [Message::Pong(pong)] if pong.nonce == turn));
     }
 }
 
@@ -329,7 +329,7 @@ fn a_ping_restarts_the_idle_timeout() {
 fn a_drained_connection_ends_at_its_deadline_with_draining() {
     let mut session = open_server();
     session.drain(0, 500, "restart", Vec::new());
-    told(&mut session);
+    drain_frames(&mut session);
     session.handle_timeout(499);
     assert!(session.is_open());
     session.handle_timeout(500);
@@ -342,7 +342,7 @@ fn a_drained_connection_ends_at_its_deadline_with_draining() {
             group: group(),
         }),
     );
-    let events = asked_of_shell(&mut session);
+    let events = drain_events(&mut session);
     assert!(
         matches!(
             &events[..],

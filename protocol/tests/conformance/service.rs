@@ -14,7 +14,7 @@ use super::malformed::{Malformed, field};
 use super::raw::{Table, Value, text};
 use super::samples::{Sample, channel, group};
 use super::support::{
-    Client, asked_of_shell, authenticate, deliver, error, frame_of, hello, open_server, request_of, told,
+    Client, drain_events, authenticate, deliver, error, frame_of, hello, open_server, request_of, drain_frames,
     welcome,
 };
 
@@ -119,7 +119,7 @@ fn an_open_session_is_notified_once_of_each_availability_change() {
     for serves in [false, true, false] {
         session.service(&service(serves));
         session.service(&service(serves));
-        assert_eq!(told(&mut session), [service(serves).into()], "once each");
+        assert_eq!(drain_frames(&mut session), [service(serves).into()], "once each");
     }
 }
 
@@ -128,32 +128,32 @@ fn service_is_sent_neither_before_welcome_nor_without_a_change() {
     let mut session = ServerSession::new(0, "edge");
     session.handle_frame(0, &frame_of(hello()));
     session.handle_frame(0, &frame_of(authenticate()));
-    told(&mut session);
+    drain_frames(&mut session);
     session.service(&service(false));
-    assert_eq!(told(&mut session), []);
+    assert_eq!(drain_frames(&mut session), []);
     session.authenticated(0, welcome());
     session.service(&service(false));
-    assert_eq!(told(&mut session), [welcome().into(), service(false).into()]);
+    assert_eq!(drain_frames(&mut session), [welcome().into(), service(false).into()]);
     let mut served = open_server();
     served.service(&service(true));
-    assert_eq!(told(&mut served), []);
+    assert_eq!(drain_frames(&mut served), []);
 }
 
 #[test]
 fn an_unavailable_edge_still_accepts_and_answers_requests() {
     let mut session = open_server();
     session.service(&service(false));
-    told(&mut session);
+    drain_frames(&mut session);
     for request in [1, 2] {
         let group = group();
         session.handle_frame(1, &frame_of(Join { request, group }));
     }
-    assert_eq!(asked_of_shell(&mut session).len(), 2);
+    assert_eq!(drain_events(&mut session).len(), 2);
     session.error(1, Code::Unavailable, "text", 0);
     session.respond(&Done { request: 2 }.into());
     let done = Done { request: 2 };
     assert_eq!(
-        told(&mut session),
+        drain_frames(&mut session),
         [error(1, Code::Unavailable).into(), done.into()]
     );
     assert!(session.is_open());
@@ -163,7 +163,7 @@ fn an_unavailable_edge_still_accepts_and_answers_requests() {
 fn service_frames_leave_subscriptions_and_requests_intact() {
     let mut client = Client::subscribed(41);
     let join = client.machine.join(0, group()).expect("taken");
-    let request = request_of(&client.said()[0]);
+    let request = request_of(&client.transmitted()[0]);
     for serves in [false, true] {
         client.feed(1, service(serves));
         let Service { reason, edges, .. } = service(serves);
@@ -172,7 +172,7 @@ fn service_frames_leave_subscriptions_and_requests_intact() {
             reason,
             edges,
         };
-        assert_eq!((client.said(), client.events()), (vec![], vec![expected]));
+        assert_eq!((client.transmitted(), client.events()), (vec![], vec![expected]));
     }
     client.feed(2, deliver(1, 41, &[42]));
     assert_eq!(client.emitted(), [42]);
@@ -184,25 +184,25 @@ fn service_frames_leave_subscriptions_and_requests_intact() {
 fn a_pending_request_is_not_resent_when_the_edge_recovers() {
     let mut client = Client::open(0, welcome());
     client.machine.join(0, group()).expect("taken");
-    assert_eq!(client.said().len(), 1);
+    assert_eq!(client.transmitted().len(), 1);
     client.feed(1, service(false));
     client.feed(2, service(true));
     client.machine.handle_timeout(400);
-    assert_eq!((client.said(), client.answers()), (vec![], vec![]));
+    assert_eq!((client.transmitted(), client.answers()), (vec![], vec![]));
 }
 
 #[test]
 fn prefetch_hints_reach_the_edge_with_the_token() {
     let mut session = ServerSession::new(0, "edge");
     session.handle_frame(0, &frame_of(hello()));
-    asked_of_shell(&mut session);
+    drain_events(&mut session);
     let most = vec![intent(Some(channel())); INTENTS_MAX];
     let opens = Authenticate {
         opens: most.clone(),
         ..authenticate()
     };
     session.handle_frame(0, &frame_of(opens));
-    let asked = asked_of_shell(&mut session);
+    let asked = drain_events(&mut session);
     assert!(matches!(&asked[..], [ServerEvent::Authenticate { opens, .. }] if *opens == most));
 }
 
@@ -210,16 +210,16 @@ fn prefetch_hints_reach_the_edge_with_the_token() {
 fn a_client_with_too_many_prefetch_hints_may_authenticate_again() {
     let mut session = ServerSession::new(0, "edge");
     session.handle_frame(0, &frame_of(hello()));
-    told(&mut session);
+    drain_frames(&mut session);
     let too_many = malformed().swap_remove(0);
     let frame = frame::decode(&mut BytesMut::from(&too_many.bytes[..]));
     session.handle_frame(0, &frame.expect("a frame").expect("whole"));
-    let said = told(&mut session);
+    let transmitted = drain_frames(&mut session);
     assert!(
-        matches!(&said[..], [Message::Error(e)] if e.request == 0 && e.known_code() == Some(Code::InvalidField)),
-        "{said:?}"
+        matches!(&transmitted[..], [Message::Error(e)] if e.request == 0 && e.known_code() == Some(Code::InvalidField)),
+        "{transmitted:?}"
     );
-    assert_eq!(asked_of_shell(&mut session), []);
+    assert_eq!(drain_events(&mut session), []);
     session.handle_frame(0, &frame_of(authenticate()));
-    assert_eq!(asked_of_shell(&mut session).len(), 1);
+    assert_eq!(drain_events(&mut session).len(), 1);
 }

@@ -77,18 +77,18 @@ pub fn open_server() -> ServerSession {
     session.handle_frame(0, &frame_of(hello()));
     session.handle_frame(0, &frame_of(authenticate()));
     session.authenticated(0, welcome());
-    told(&mut session);
+    drain_frames(&mut session);
     while session.poll_event().is_some() {}
     session
 }
 
-pub fn told(session: &mut ServerSession) -> Vec<Message> {
+pub fn drain_frames(session: &mut ServerSession) -> Vec<Message> {
     std::iter::from_fn(|| session.poll_transmit())
         .map(|bytes| read(&bytes))
         .collect()
 }
 
-pub fn asked_of_shell(session: &mut ServerSession) -> Vec<ServerEvent> {
+pub fn drain_events(session: &mut ServerSession) -> Vec<ServerEvent> {
     std::iter::from_fn(|| session.poll_event()).collect()
 }
 
@@ -123,7 +123,7 @@ impl Client {
             },
         );
         self.machine.authenticate("token".to_owned());
-        self.said();
+        self.transmitted();
         self.events();
         self.feed(now_ms, welcome);
         self.events();
@@ -136,7 +136,7 @@ impl Client {
             .machine
             .subscribe(0, group(), channel(), SubscribeFrom::Head)
             .expect("taken");
-        let request = request_of(&client.said()[0]);
+        let request = request_of(&client.transmitted()[0]);
         client.feed(0, subscribed(request, at(1, seq), Start::Head));
         client.events();
         client
@@ -146,7 +146,7 @@ impl Client {
         self.machine.handle_frame(now_ms, &frame_of(message));
     }
 
-    pub fn said(&mut self) -> Vec<Message> {
+    pub fn transmitted(&mut self) -> Vec<Message> {
         std::iter::from_fn(|| self.machine.poll_transmit())
             .map(|bytes| read(&bytes))
             .collect()
@@ -164,8 +164,8 @@ impl Client {
     }
 
     pub fn sends(&mut self) -> Vec<Send> {
-        let said = self.said().into_iter();
-        said.filter_map(|message| {
+        let transmitted = self.transmitted().into_iter();
+        transmitted.filter_map(|message| {
             if let Message::Send(send) = message {
                 Some(send)
             } else {

@@ -439,20 +439,20 @@ pub fn skips() -> Vec<Sample> {
 /// Applies a frame to the timeline, as a client does.
 fn take(timeline: &mut Timeline, message: &Message, of: Option<Stale>) {
     match (message, of) {
-        (Message::Deliver(came), _) => {
-            timeline.deliver(came.epoch, came.prev, &came.entries);
-            timeline.kept_from(came.epoch, came.oldest);
+        (Message::Deliver(frame), _) => {
+            timeline.deliver(frame.epoch, frame.prev, &frame.entries);
+            timeline.kept_from(frame.epoch, frame.oldest);
         }
-        (Message::Page(came), None) => {
-            timeline.page(came.epoch, came.prev, came.head, &came.entries);
-            timeline.kept_from(came.epoch, came.oldest);
+        (Message::Page(frame), None) => {
+            timeline.page(frame.epoch, frame.prev, frame.head, &frame.entries);
+            timeline.kept_from(frame.epoch, frame.oldest);
         }
-        (Message::Page(came), Some(of)) => {
-            timeline.changes(came.epoch, of, came.head, &came.entries);
-            timeline.kept_from(came.epoch, came.oldest);
+        (Message::Page(frame), Some(of)) => {
+            timeline.changes(frame.epoch, of, frame.head, &frame.entries);
+            timeline.kept_from(frame.epoch, frame.oldest);
         }
-        (Message::Versions(came), Some(of)) => timeline.versions(of, &came.found),
-        (Message::Skipped(came), _) => timeline.skip(&Skip::from(came)),
+        (Message::Versions(frame), Some(of)) => timeline.versions(of, &frame.found),
+        (Message::Skipped(frame), _) => timeline.skip(&Skip::from(frame)),
         // `Subscribed` carries no entries.
         (Message::Subscribed(_), _) => {}
         (other, _) => panic!("no timeline takes {other:?}"),
@@ -462,11 +462,11 @@ fn take(timeline: &mut Timeline, message: &Message, of: Option<Stale>) {
 /// The newest seq that a frame reports.
 fn head(message: &Message) -> Seq {
     match message {
-        Message::Deliver(came) => came.entries.last().expect("an entry").seq,
-        Message::Page(came) => came.head,
-        Message::Versions(came) => came.found.head,
-        Message::Subscribed(came) => came.head,
-        Message::Skipped(came) => came.seq,
+        Message::Deliver(frame) => frame.entries.last().expect("an entry").seq,
+        Message::Page(frame) => frame.head,
+        Message::Versions(frame) => frame.found.head,
+        Message::Subscribed(frame) => frame.head,
+        Message::Skipped(frame) => frame.seq,
         other => panic!("no timeline takes {other:?}"),
     }
 }
@@ -492,14 +492,14 @@ fn known(timeline: &Timeline, head: Seq) -> Value {
 }
 
 /// Applies the steps; returns the timeline's state after each.
-fn go_through<'a>(steps: impl Iterator<Item = (&'a Message, Option<Stale>)>) -> Vec<Value> {
+fn run_steps<'a>(steps: impl Iterator<Item = (&'a Message, Option<Stale>)>) -> Vec<Value> {
     let (mut timeline, mut end) = (Timeline::new(Epoch(1)), Seq(0));
     let after = steps.map(|(message, of)| {
         take(&mut timeline, message, of);
         end = end.max(head(message));
         let mut known = known(&timeline, end);
-        if let Message::Subscribed(came) = message {
-            known["begins_at_head"] = begins_at_head(came.position.seq, came.head).into();
+        if let Message::Subscribed(frame) = message {
+            known["begins_at_head"] = begins_at_head(frame.position.seq, frame.head).into();
         }
         known
     });
@@ -508,7 +508,7 @@ fn go_through<'a>(steps: impl Iterator<Item = (&'a Message, Option<Stale>)>) -> 
 
 /// Runs a sample and records it as a vector.
 pub fn vector((name, steps): &Sample) -> Value {
-    let known = go_through(steps.iter().map(|Step(message, of)| (message, *of)));
+    let known = run_steps(steps.iter().map(|Step(message, of)| (message, *of)));
     let step = |(Step(message, of), known): (&Step, Value)| {
         let of =
             of.map(|of| json!({"from": long(of.from.0), "to": long(of.to.0), "since": long(of.since.0)}));
@@ -523,7 +523,7 @@ pub fn vector((name, steps): &Sample) -> Value {
 pub fn replayed(vector: &Value, decode: impl Fn(&Value) -> Message) -> Vec<Value> {
     let number = |value: &Value| Seq(value.as_str().expect("a string").parse().expect("a number"));
     let steps = vector["steps"].as_array().expect("steps");
-    let came: Vec<(Message, Option<Stale>)> = steps
+    let frame: Vec<(Message, Option<Stale>)> = steps
         .iter()
         .map(|step| {
             let of = step["of"].as_object().map(|of| Stale {
@@ -534,5 +534,5 @@ pub fn replayed(vector: &Value, decode: impl Fn(&Value) -> Message) -> Vec<Value
             (decode(step), of)
         })
         .collect();
-    go_through(came.iter().map(|(message, of)| (message, *of)))
+    run_steps(frame.iter().map(|(message, of)| (message, *of)))
 }

@@ -56,7 +56,7 @@ pub fn samples() -> Vec<Sample> {
         group: group(),
         after: after.map(named),
     };
-    let told = |name: &str, unread, read| UnreadChannel {
+    let row = |name: &str, unread, read| UnreadChannel {
         channel: named(name),
         number: ChannelNumber((3 << 40) | 7),
         epoch: Epoch(1),
@@ -72,10 +72,10 @@ pub fn samples() -> Vec<Sample> {
         more,
     };
     let some = vec![
-        told("general", 1 << 32, read(1, 42, 0)),
-        told("new", 3, Read::default()),
+        row("general", 1 << 32, read(1, 42, 0)),
+        row("new", 3, Read::default()),
     ];
-    let most = (0..CHANNELS_LISTED_MAX).map(|number| told(&format!("c{number:02}"), 0, read(1, 1 << 33, 2)));
+    let most = (0..CHANNELS_LISTED_MAX).map(|number| row(&format!("c{number:02}"), 0, read(1, 1 << 33, 2)));
     vec![
         ("mark_read", mark(read(1, 42, 0), false).into()),
         ("mark_unread", mark(read(2, 0, 3), true).into()),
@@ -123,7 +123,7 @@ pub fn fields(message: &Message) -> Option<Json> {
             "after_name": m.after.as_ref().map_or("", ChannelId::as_str),
         }),
         Message::Unread(m) => {
-            let told = |m: &UnreadChannel| {
+            let row = |m: &UnreadChannel| {
                 json!({
                     "channel": m.channel.as_str(), "number": long(m.number.0), "epoch": m.epoch.0,
                     "head": long(m.head.0), "oldest": long(m.oldest.0), "unread": long(m.unread), "mentions": long(m.mentions),
@@ -132,7 +132,7 @@ pub fn fields(message: &Message) -> Option<Json> {
                 })
             };
             json!({
-                "request": long(m.request), "channels": m.channels.iter().map(told).collect::<Vec<_>>(),
+                "request": long(m.request), "channels": m.channels.iter().map(row).collect::<Vec<_>>(),
                 "more": m.more,
             })
         }
@@ -140,9 +140,9 @@ pub fn fields(message: &Message) -> Option<Json> {
             "request": long(m.request), "after_name": m.after.as_ref().map_or("", GroupId::as_str),
         }),
         Message::Totals(m) => {
-            let told = |m: &GroupTotal| json!({"group": m.group.as_str(), "unread": long(m.unread), "mentions": long(m.mentions)});
+            let row = |m: &GroupTotal| json!({"group": m.group.as_str(), "unread": long(m.unread), "mentions": long(m.mentions)});
             json!({
-                "request": long(m.request), "groups": m.groups.iter().map(told).collect::<Vec<_>>(),
+                "request": long(m.request), "groups": m.groups.iter().map(row).collect::<Vec<_>>(),
                 "more": m.more,
             })
         }
@@ -159,7 +159,7 @@ pub fn malformed() -> Vec<Malformed> {
             (3, Value::U32(epoch)),
         ]
     };
-    let told = |names: &[String]| -> Table {
+    let row = |names: &[String]| -> Table {
         let tables = names.iter().map(|name| vec![(0, text(name.clone()))]);
         vec![(0, Value::U64(8)), (1, Value::Tables(tables.collect()))]
     };
@@ -170,9 +170,9 @@ pub fn malformed() -> Vec<Malformed> {
     vec![
         field("mark_read_of_no_log", 52, 8, &place(0)),
         field("read_unread_without_a_group", 54, 8, &vec![(0, Value::U64(8))]),
-        field("unread_of_101", 55, 8, &told(&many)),
-        field("unread_backwards", 55, 8, &told(&backwards)),
-        field("totals_101", 57, 8, &told(&many)),
-        field("totals_backwards", 57, 8, &told(&backwards)),
+        field("unread_of_101", 55, 8, &row(&many)),
+        field("unread_backwards", 55, 8, &row(&backwards)),
+        field("totals_101", 57, 8, &row(&many)),
+        field("totals_backwards", 57, 8, &row(&backwards)),
     ]
 }

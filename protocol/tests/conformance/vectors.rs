@@ -232,7 +232,7 @@ fn every_stored_vector_file_has_a_generator() {
             let name = entry.expect("readable").file_name().into_string().expect("UTF-8");
             assert!(
                 known.contains_key(&format!("{part}/{name}")),
-                "{part}/{name} is nobody's"
+                "{part}/{name} has no generator"
             );
         }
     }
