@@ -1,7 +1,7 @@
-//! A region far from the core, cut off for a moment; `throng-cluster regions` does more of it, for longer.
+//! A short partition of a remote region. `throng-cluster regions` runs more and longer phases.
 //!
-//! With `THRONG_TIMED=1` it also checks how soon clients are served again. So it is a binary of its own: cargo runs one after the
-//! other, and the clusters of the other tests use no CPU time meanwhile.
+//! With `THRONG_TIMED=1` it also checks the recovery time. It is a separate test binary because cargo runs those one at a time,
+//! so the clusters of other tests use no CPU time meanwhile.
 
 use throng_cluster::process::Binary;
 use throng_cluster::regions::{self, Phase};

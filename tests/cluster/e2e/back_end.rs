@@ -1,4 +1,4 @@
-//! The back end of an app as its developers write it at first: curl and what `up` left in the folder.
+//! A minimal back end that calls the Server API with curl and the `cluster.json` of `throng up`.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -7,7 +7,6 @@ use serde_json::Value;
 
 use crate::python::present;
 
-/// A back end of the app of a running system.
 pub struct BackEnd {
     api: String,
     key: String,
@@ -15,7 +14,7 @@ pub struct BackEnd {
 }
 
 impl BackEnd {
-    /// Of the system in a folder; `None` where there is no curl.
+    /// Reads the `cluster.json` in a directory. Returns `None` if curl is not installed.
     pub fn of(folder: &Path) -> Option<Self> {
         present("curl", Command::new("curl").arg("--version").output())?;
         let file = std::fs::read(folder.join("cluster.json")).expect("cluster.json");
@@ -28,17 +27,17 @@ impl BackEnd {
         })
     }
 
-    /// Asks, with a path after that of the groups; the answer, also that of a refusal.
+    /// Calls a path below `/v1/groups/`. Returns the response, also if it is an error.
     pub fn call(&self, method: &str, path: &str, body: &Value) -> Value {
         self.ask(method, path, &[], body)
     }
 
-    /// The same under a key by which it is known when it is asked again.
+    /// The same with an idempotency key.
     pub fn call_keyed(&self, method: &str, path: &str, key: &str, body: &Value) -> Value {
         self.ask(method, path, &["-H", &format!("Idempotency-Key: {key}")], body)
     }
 
-    /// Reads what a path has that is not of a group.
+    /// Sends `GET` to a path below `/v1/`.
     pub fn read(&self, path: &str) -> Value {
         self.ask_at("GET", path, &[], &Value::Null)
     }

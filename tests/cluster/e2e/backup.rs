@@ -1,4 +1,4 @@
-//! A copy of one core node's store, made while it serves, is the whole cluster as of that moment.
+//! Online backups of one core node's store: restore, verification, and transfer to and from S3.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
@@ -42,7 +42,7 @@ fn a_cluster_goes_back_to_the_copy_of_one_node_that_all_core_nodes_get() {
     back_up().exits(2);
     post(&cluster, "after");
     assert_eq!(messages(&cluster), 2);
-    // The nodes still run.
+    // Offline verification refuses the stores of running nodes.
     verified(&dir).exits(3);
     stop(system);
     whatever_is_damaged_is_found(folder.path(), &dir, &copy);
@@ -80,7 +80,7 @@ fn a_copy_goes_to_an_s3_compatible_store_and_comes_back() {
     run(s3::SECRET, &["ctl", "fetch", place, &path("copy")]).reports(0, contents);
     verified(&folder.path().join("copy")).ok();
 
-    // Damaged in the store.
+    // Corrupt the object in the bucket.
     let object = folder.path().join("s3/copies/town/monday");
     let mut bytes = std::fs::read(&object).expect("an object");
     let middle = bytes.len() / 2;
@@ -187,14 +187,14 @@ fn whatever_is_damaged_is_found(folder: &Path, data: &Path, copy: &Path) {
         output.stdout.lines().map(parse).collect()
     };
     let whole = verified(data).exits(0);
-    // What a node has not carried out yet is in its log, and not counted.
+    // Entries that a node has logged but not applied are not counted.
     let counted = |store: &Value| store["holds"]["entries"].as_u64().expect("whole");
     let counts: Vec<u64> = found(&whole).iter().map(counted).collect();
     assert!(counts.len() == 3 && counts.iter().max() == Some(&2), "{counts:?}");
     let copied = found(&verified(copy));
     assert!(copied.len() == 1 && counted(&copied[0]) <= 1, "{copied:?}");
 
-    // One bit of the message.
+    // Flip one bit of the message's body.
     let damaged = folder.join("damaged");
     copy_folder(copy, &damaged);
     let file = damaged.join("data/data.mdb");
@@ -211,7 +211,7 @@ fn whatever_is_damaged_is_found(folder: &Path, data: &Path, copy: &Path) {
     verified(&folder.join("damaged/data")).exits(2);
 }
 
-/// Copies a folder with all that is in it.
+/// Copies a directory recursively.
 fn copy_folder(from: &Path, to: &Path) {
     std::fs::create_dir(to).expect("made");
     for entry in std::fs::read_dir(from).expect("a folder") {

@@ -13,7 +13,7 @@ use crate::{START, throng, up};
 /// How long a stop may take on a busy machine.
 const STOP: Duration = Duration::from_secs(60);
 
-/// Plays a short trace into a group, and checks that everybody got everything.
+/// Replays a short trace into a group, and checks that every message is acked and delivered.
 pub fn chat(dir: &Path, cluster: &Path, group: &str, chaos: &[&str]) {
     let (trace, cluster) = (write_trace(dir, 500, 4), cluster.display().to_string());
     let args = [&trace, "--cluster", &cluster, "--group", group, "--observers=10"];
@@ -60,7 +60,7 @@ fn three_core_nodes_and_two_edges_started_by_hand_do_the_same_wherever_they_move
         "before",
         &["--chaos", "client-drop=5"],
     );
-    // The edges run on, and hear from the third where the others are.
+    // The edges keep running, and learn the new addresses from the third node.
     for id in 1..=2 {
         nodes.move_core(id).expect("it serves at its new address");
     }
@@ -72,7 +72,7 @@ fn three_core_nodes_and_two_edges_started_by_hand_do_the_same_wherever_they_move
     chat(dir.path(), &nodes.cluster(), "after", &[]);
 }
 
-/// The example of an earlier version named the folder of `up`, and so do the files made of it.
+/// An earlier release's example configuration named the data directory of `up`, so existing configurations do too.
 #[test]
 fn a_configuration_in_the_folder_of_up_goes_on_with_its_data() {
     let dir = tempfile::tempdir().expect("a folder");
@@ -120,7 +120,7 @@ fn a_node_beside_a_running_cluster_generates_no_ca_and_the_server_api_has_its_ow
     let dir = tempfile::tempdir().expect("a folder");
     let path = |name: &str| dir.path().join(name).display().to_string();
     let ports = throng_cluster::nodes::free_ports(5).expect("ports");
-    // Not among the names that every generated certificate has. Other systems than Linux have only one loopback address.
+    // Not one of the names in every generated certificate. Systems other than Linux have only one loopback address.
     let host = if cfg!(target_os = "linux") {
         "127.0.0.2"
     } else {

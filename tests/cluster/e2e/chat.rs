@@ -1,4 +1,4 @@
-//! `throng chat` as people use it: pasted and piped lines, a terminal, and a cluster that is away for a while.
+//! `throng chat` with pasted and piped input, in a terminal, and during an outage.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use crate::observed::processes;
 use crate::support::{Cluster, Finished, PATIENCE, TempCluster, until};
 
-/// A group of a running system, of one test alone.
+/// A group that only one scenario uses, in the shared cluster.
 #[derive(Debug, Clone, Copy)]
 struct Town<'a> {
     cluster: &'a Cluster,
@@ -49,7 +49,7 @@ fn chat_command(town: Town<'_>, user: &str, channel: &str) -> Command {
     town.cluster.command(&args)
 }
 
-/// Chats with lines from a file; gives what it said.
+/// Runs chat to completion, with `lines` as its input.
 fn chat(town: Town<'_>, user: &str, channel: &str, lines: &str) -> Finished {
     with_input(chat_command(town, user, channel), lines)
 }
@@ -61,7 +61,7 @@ fn with_input(mut command: Command, lines: &str) -> Finished {
     Finished::of(command.stdin(file))
 }
 
-/// Asks the Server API.
+/// Calls the Server API at a path below the group.
 fn ask(town: Town<'_>, method: &str, path: &str, body: Value) -> Value {
     town.cluster
         .api(method, &format!("groups/{}{path}", town.group), body)
@@ -115,13 +115,13 @@ fn what_is_pasted_is_stored_and_carried_out_in_its_order(town: Town<'_>) {
     let stored: Vec<&str> = stored.filter_map(|message| message["text"].as_str()).collect();
     assert_eq!(stored, lines);
 
-    // Each depends on the one before it: bob may write between his mutes, and a message is named as soon as it is stored.
+    // Each line depends on the one before: the last unmute must win, and a command refers to the message just sent.
     let mutes = "/mute bob 600\n/mute bob 0\n".repeat(10);
     let lines = format!("{mutes}hello\n/react 1 👍\n/recall 1\n");
     let told = chat(town, "ann", "order", &lines).ok();
     let bob = ask(town, "GET", "/members/bob", Value::Null);
     assert_eq!(bob["muted_until_ms"], Value::Null);
-    // What a message is when it is delivered: it may have been taken back by then.
+    // Only the seqs are compared, because the message may already be recalled when it is delivered.
     let numbers: Vec<&str> = told
         .lines()
         .filter_map(|line| line.split_whitespace().next())
@@ -132,7 +132,7 @@ fn what_is_pasted_is_stored_and_carried_out_in_its_order(town: Town<'_>) {
     let done = chat(town, "ann", "order", "/recat 7\nstill here\n").prints(3, "did you mean /react?");
     assert!(done.stdout.ends_with("ann: still here\n"), "{done}");
 
-    // Who is muted reads until when, as people say it.
+    // A muted user sees the end of the mute as a time and a duration.
     ask(town, "PUT", "/members/bob/mute", json!({"seconds": 600}));
     let said = chat(town, "bob", "order", "may I?\n").stderr;
     assert!(said.contains(" UTC (for 9 minutes "), "{said}");
@@ -156,9 +156,9 @@ fn a_chat_begins_with_the_messages_that_there_are_to_see(town: Town<'_>) {
     for user in ["eve", &long_name] {
         chat(town, user, "hall", &"/react 1 👍\n/react 1 🎉\n".repeat(10)).ok();
     }
-    // Eve writes a key in the name of ann, who has not reacted.
+    // Eve sets the reaction key of Ann, who has not reacted.
     chat(town, "eve", "hall", "/set 1 👍/ann yes\n").ok();
-    // More than a page of what bob does not see.
+    // More than a page of entries that Bob does not see: hidden, recalled and targeted messages.
     let hides: String = (44..74).map(|seq| format!("to hide\n/hide {seq}\n")).collect();
     chat(town, "bob", "hall", &hides).ok();
     let recalls: String = (0..30)
@@ -177,7 +177,7 @@ fn a_chat_begins_with_the_messages_that_there_are_to_see(town: Town<'_>) {
     );
 }
 
-/// How many requests of a kind the one edge has carried out.
+/// The number of requests of a kind that the only edge has handled.
 fn requests(town: Town<'_>, kind: &str) -> u64 {
     let processes = processes(&town.cluster.dir);
     let edge = processes.iter().find(|process| process.name.starts_with("edge-"));
@@ -215,7 +215,7 @@ fn who_is_in_a_channel_makes_nothing_and_asks_once(town: Town<'_>) {
     assert_eq!(seen, hello + "     2  ann: to hide\n");
 }
 
-/// Chats without a word in the default channel.
+/// Opens the default channel without any input.
 fn look(town: Town<'_>, user: &str) -> Finished {
     town.cluster.run(&["chat", "--user", user, "--group", town.group])
 }
@@ -224,7 +224,7 @@ fn whoever_may_gets_in_and_nobody_else(town: Town<'_>) {
     chat(town, "ann", "hall", "hello\n").ok();
     look(town, "ann").fails("has no default channel").fails("hall");
     ask(town, "PUT", "/default-channel", json!({"channel": "hall"}));
-    // The second time he is a member.
+    // Bob joins on his first run, and is a member on his second.
     for user in ["ann", "bob", "bob"] {
         let seen = look(town, user);
         assert!(seen.stdout.ends_with("ann: hello\n"), "{user}: {seen:?}");
@@ -271,14 +271,14 @@ fn who_comes_while_others_write_sees_everything_once(town: Town<'_>) {
     };
     std::thread::scope(|scope| {
         scope.spawn(|| chat(town, "ann", "hall", &lines.join("\n")).ok());
-        // They come at different moments, as each takes its time to start.
+        // Their startup times vary, so they subscribe at different points of the log.
         for _ in 0..4 {
             scope.spawn(come);
         }
     });
 }
 
-/// What a chat says, as it says it.
+/// The output of a running chat, line by line.
 pub struct Heard(Receiver<String>);
 
 impl Heard {
@@ -291,12 +291,12 @@ impl Heard {
         Self(lines)
     }
 
-    /// Waits for a line that has a text in it.
+    /// Waits for a line that contains `part`.
     pub fn wait_for(&self, part: &str) -> String {
         self.until(part).pop().unwrap_or_default()
     }
 
-    /// All lines up to one that has a text in it.
+    /// Returns all further lines, up to the first that contains `part`.
     fn until(&self, part: &str) -> Vec<String> {
         let deadline = Instant::now() + PATIENCE;
         let mut heard = Vec::new();
@@ -329,7 +329,7 @@ fn who_waits_for_the_cluster_is_told_so_and_when_it_is_back(town: Town<'_>) {
         .expect("it runs");
     let heard = Heard::of(running.stderr.take().expect("piped"));
     heard.wait_for("/help lists the commands");
-    // The session stays open, and nobody writes: chat finds out by itself.
+    // The session stays open and idle, so chat must detect the outage without a send.
     signal("core-", Signal::STOP);
     heard.wait_for("waiting: the cluster is unavailable");
     let edge = town.cluster.file()["edges"][0]
@@ -337,7 +337,7 @@ fn who_waits_for_the_cluster_is_told_so_and_when_it_is_back(town: Town<'_>) {
         .expect("an edge")
         .to_owned();
     signal("edge-", Signal::STOP);
-    // Another one has no session at all.
+    // This chat cannot even connect.
     let mut late = chat_command(town, "bob", "hall")
         .stdin(Stdio::null())
         .stdout(Stdio::null())

@@ -1,4 +1,4 @@
-//! A machine whose clock is days wrong when the system starts on it, as after a boot with an empty battery.
+//! A cluster that starts with a wall clock that is wrong by days, as after a boot with a dead RTC battery.
 
 use std::io::{Seek, Write};
 use std::path::Path;
@@ -14,7 +14,7 @@ use crate::{SERVES, START, throng};
 
 const THREE_DAYS_S: i64 = 3 * 24 * 3_600;
 
-/// `throng up` on a folder, serving, with a clock that is ahead by so much.
+/// Starts `throng up` with a clock offset, and waits until it serves.
 fn up_at(clock: &Clock, ahead_s: i64, dir: &Path) -> Running {
     let mut command = Command::new(throng().path());
     command.arg("up").arg("--dir").arg(dir);
@@ -24,7 +24,7 @@ fn up_at(clock: &Clock, ahead_s: i64, dir: &Path) -> Running {
     up
 }
 
-/// Says something in a channel from the same machine.
+/// Sends lines with `throng chat`, under the same clock offset.
 fn chat_at(clock: &Clock, ahead_s: i64, cluster: &Path, lines: &str) -> Output {
     let mut file = tempfile::tempfile().expect("a file");
     file.write_all(lines.as_bytes()).expect("written");
@@ -58,14 +58,14 @@ fn messages_are_taken_and_retries_known_whatever_the_clock_was_when_the_system_s
         for (earlier, key) in keys.iter().enumerate() {
             let message = json!({"sender": "ann", "text": key});
             let said: Value = api.call_keyed("POST", "time/channels/hall/messages", key, &message);
-            // Each run has a message of the back end and one of a client.
+            // Each run adds one message from the back end and one from a client.
             assert_eq!(
                 (&said["seq"], &said["repeat"]),
                 (&json!(earlier * 2 + 1), &json!(earlier < run)),
                 "{key} in run {run}, {ahead_s} s ahead: {said}"
             );
         }
-        // Clients reckon by the clock of their edge.
+        // Clients take the time from their edge.
         let said = chat_at(&clock, ahead_s, &data, "by a client\n");
         assert!(said.status.success(), "run {run}, {ahead_s} s ahead: {said:?}");
         system.signal(Signal::TERM).expect("signalled");

@@ -53,7 +53,7 @@ fn valid(stdout: &str) -> Outcome {
     (Some(0), stdout.to_owned(), String::new())
 }
 
-/// The place of the last line that is exactly `line`.
+/// The location of the last line that is exactly `line`, as errors print it.
 fn place_of(text: &str, line: &str) -> String {
     let found = (1..).zip(text.lines()).filter(|(_, text)| *text == line).last();
     format!("node.toml, line {}", found.expect(line).0)

@@ -1,4 +1,4 @@
-//! Crash rounds, killed leaders and recorded histories in small; `throng-cluster` runs them at length.
+//! Short runs of `throng-cluster crash`, `leader-kill` and `linearizable`.
 
 use throng_cluster::crash::{self, Fault};
 use throng_cluster::leader_kill;

@@ -1,4 +1,4 @@
-//! Core nodes whose disks do not give back what was written.
+//! Core nodes with corrupt or stale stores resync from the others.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
@@ -12,13 +12,13 @@ use crate::throng;
 
 const PAGE: usize = 4_096;
 
-/// The flags of a page with records.
+/// LMDB's flag for a leaf page.
 const LEAF: usize = 2;
 
-/// Bytes of a key in LMDB's list of free pages.
+/// The size of a key in LMDB's free list.
 const LMDB_KEY: usize = 8;
 
-/// Flips the lowest bit of some bytes in the store of a node.
+/// Flips the lowest bit of the bytes at some offsets in a store's LMDB file.
 fn flip(store: &Path, places: impl Fn(&[u8]) -> Vec<usize>) {
     let path = store.join("data/data.mdb");
     let bytes = std::fs::read(&path).expect("a store");
@@ -28,25 +28,25 @@ fn flip(store: &Path, places: impl Fn(&[u8]) -> Vec<usize>) {
     }
 }
 
-/// Where the records of a leaf page end.
+/// The offset of the last byte of each record in a leaf page; empty for other pages.
 fn ends_of_records(page: &[u8]) -> Vec<usize> {
     let number = |at: usize| usize::from(u16::from_le_bytes([page[at], page[at + 1]]));
     if number(10) != LEAF {
         return Vec::new();
     }
     let nodes = (16..number(12)).step_by(2).map(number);
-    // A node has four numbers, its key and its value. One with flags leads to other pages.
+    // A node is four 16-bit numbers, the key and the value. A node with flags points to other pages.
     let records = nodes.filter(|node| number(node + 4) == 0 && number(node + 6) > LMDB_KEY);
     let end = |node| node + 8 + number(node + 6) + number(node);
     records.map(|node| end(node) - 1).collect()
 }
 
-/// Waits until a node has its data again, and with it no need of what was damaged.
+/// Waits until a node has resynced, and removed its quarantined store.
 fn repaired(data: &Path) {
     until(|| data.join("store.damaged").exists(), |exists| !exists);
 }
 
-/// Damages one record of a node that does not run, and no page.
+/// Corrupts one record of a stopped node, and leaves the page structure intact.
 fn damage_a_record(data: &Path) {
     let bytes = std::fs::read(data.join("store/data/data.mdb")).expect("a store");
     let leaves = (0..bytes.len() / PAGE).filter(|page| usize::from(bytes[page * PAGE + 10]) == LEAF);
@@ -56,7 +56,7 @@ fn damage_a_record(data: &Path) {
         let verify = run(["ctl", "verify", &data.display().to_string()]);
         let is_record = verify.stdout.contains(": record ");
         if !is_record {
-            // It led to records, or was free.
+            // That byte belonged to no record, so undo the flip.
             flip(&data.join("store"), |_| vec![last]);
         }
         is_record
@@ -73,7 +73,7 @@ fn nodes_with_damaged_disks_get_their_data_from_the_others() {
     let before = exported(&nodes.cluster(), "town");
     let data = |id: usize| dir.path().join(format!("throng-data-by-hand/core-{id}"));
 
-    // Damaged while the node was away: it notices at its start.
+    // Corrupted while the node is down: it detects that at startup.
     nodes.cores[1].kill().expect("killed");
     let second = data(2);
     flip(&second.join("store"), |_| vec![0]);
@@ -85,7 +85,7 @@ fn nodes_with_damaged_disks_get_their_data_from_the_others() {
     nodes.start_core(2).expect("it starts with what the others have");
     repaired(&second);
 
-    // Damaged while the node runs: whatever it reads next.
+    // Corrupted while the node runs: all records, so that its next read hits one.
     let third = data(3);
     flip(&third.join("store"), |bytes| {
         let pages = bytes.chunks_exact(PAGE).enumerate();
@@ -102,7 +102,7 @@ fn nodes_with_damaged_disks_get_their_data_from_the_others() {
     nodes.start_core(3).expect("it starts with what the others have");
     repaired(&third);
 
-    // A node with a damaged record is needed until another one is back.
+    // A node with a corrupt record stays in the quorum until another node is back.
     let first = data(1);
     [0, 2]
         .into_iter()

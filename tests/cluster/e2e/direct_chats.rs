@@ -62,7 +62,7 @@ async fn block(ann: &Client, bob: &Client, (group, channel): &(GroupId, ChannelI
     assert!(ann.blocked().await.expect("read").is_empty());
 }
 
-/// The answers that an outsider gets about a chat.
+/// The errors that a third user gets for requests about a chat.
 async fn probe(eve: &Client, (group, channel): &(GroupId, ChannelId)) -> String {
     let errors = (
         eve.join(group).await.expect_err("refused"),

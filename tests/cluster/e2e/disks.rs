@@ -1,5 +1,4 @@
-//! Disks that do not sync and disks that are full: an ack means synced on a quorum, and nothing else
-//! does.
+//! Blocked and full disks: a message is acked only once a quorum has fsynced it.
 
 use std::path::Path;
 use std::time::Duration;
@@ -12,10 +11,10 @@ use throng_cluster::nodes::Nodes;
 use crate::support::{Cluster, Finished, PATIENCE, group};
 use crate::throng;
 
-/// How long a disk is held: many times what a send takes, and longer than an election.
+/// How long no ack may arrive: many times the ack latency, and longer than an election.
 const HELD: Duration = Duration::from_secs(5);
 
-/// Sends of one round; each in a channel of its own, so that all are in flight at once.
+/// Sends per round. Each has its own channel, so that all are in flight at once.
 const SENDS: u64 = 20;
 
 struct Stage {
@@ -57,7 +56,7 @@ impl Stage {
         (0..SENDS).map(one).collect()
     }
 
-    /// A round that must succeed as a whole.
+    /// Sends a round, all of which must be acked.
     async fn all_acked(&mut self) {
         await_acks(self.sends()).await;
     }
@@ -132,7 +131,7 @@ async fn a_node_whose_disk_is_full_says_so_and_the_others_go_on() {
     stage.all_acked().await;
     Cluster::at(nodes.cluster()).ctl_until("status --json", says_full);
 
-    // With a second disk full no quorum is left: nothing is acked. With space again, everything is.
+    // A second full disk leaves no quorum, so nothing is acked until there is space again.
     disks[1].fill().expect("filled");
     let mut sends = stage.sends();
     let acked = tokio::time::timeout(HELD, sends.next()).await;
@@ -150,7 +149,7 @@ async fn a_node_whose_disk_is_full_says_so_and_the_others_go_on() {
     await_acks(sends).await;
 }
 
-/// Whether every replica of node 1 says that the disk is full.
+/// Whether the status fails, and every replica of node 1 reports a full disk.
 fn says_full(status: &Finished) -> bool {
     let json = status.json();
     let mut shards = json["shards"]

@@ -1,4 +1,4 @@
-//! What nodes make of the environment they are started in, and of addresses that are taken there.
+//! How nodes handle environment variables, and addresses that are in use.
 
 use std::ffi::{OsStr, OsString};
 use std::net::TcpListener;
@@ -11,14 +11,14 @@ use throng_cluster::process::Running;
 use crate::support::{self, Finished, run};
 use crate::{START, throng};
 
-/// Runs a node that cannot start, with a variable of the environment; gives its exit code and what it said.
+/// Runs a node that fails to start, with one environment variable. Returns its exit code and stderr.
 fn refused(args: &[&OsStr], (name, value): (&str, OsString)) -> (Option<i32>, String) {
     let mut command = Command::new(throng().path());
     let done = Finished::of(command.args(args).stdin(Stdio::null()).env(name, value));
     (done.code, done.stderr)
 }
 
-/// The printed example of a kind, with its data below a folder.
+/// The example configuration of `kind`, with its data under `dir`.
 fn example(dir: &Path, kind: &str) -> String {
     support::example(kind).replace("throng-data", &dir.join("data").display().to_string())
 }
@@ -30,7 +30,7 @@ fn a_variable_that_is_not_utf_8_matters_for_a_setting_alone() {
     for (kind, prefix) in [("core", "THRONG_CORE"), ("gateway", "THRONG_GATEWAY")] {
         let config = dir.path().join("config.toml");
         std::fs::write(&config, example(dir.path(), kind)).expect("written");
-        // An id that there is not: the node ends by itself, before it opens anything.
+        // With an unknown id, the node exits before it opens anything.
         let args = ["core", "--config", "", "--id", "99"].map(OsStr::new);
         let args = [OsStr::new(kind), args[1], config.as_os_str(), args[3], args[4]];
         let (code, told) = refused(&args, ("GREETING", latin()));

@@ -153,7 +153,7 @@ async fn an_erased_user_is_disconnected_and_in_no_backup_and_the_name_is_free() 
         }
         gone.create_channel(&group, channel).await.expect("created");
     }
-    // Fills the edge's hot ring, and below its history cache.
+    // Fills the edge's hot ring. The reads below fill its history cache.
     let _live = kept
         .subscribe(&group, &channels[0], From::Head)
         .await

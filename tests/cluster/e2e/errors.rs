@@ -1,4 +1,4 @@
-//! What an operator reads when something is in the way.
+//! The error messages that operators see.
 
 use std::net::UdpSocket;
 use std::time::UNIX_EPOCH;
@@ -46,7 +46,7 @@ fn a_certificate_of_another_ca_is_not_reported_as_an_outage(cluster: &Cluster) {
     let problem = "clients are served, but there are problems:\n  mutual TLS authentication with core-1, core-2, core-3 \
                    failed (";
     assert!(said.starts_with(problem), "{said}");
-    // Others do not wait for what no waiting mends.
+    // Other commands fail at once, because a retry cannot help.
     other
         .ctl("user ann")
         .prints(3, "next: renew ca.pem, admin.pem and");
@@ -160,7 +160,7 @@ fn an_unknown_key_is_refused_with_its_line_and_the_nearest_name() {
     assert_eq!((code, text), (Some(2), golden));
 }
 
-/// A token of ann's that was good for a minute, an hour ago.
+/// A token for Ann that was issued an hour ago, and valid for a minute.
 fn expired(secret: &str) -> String {
     let key = AppKey {
         kid: "1".to_owned(),
@@ -181,7 +181,7 @@ fn an_expired_and_a_foreign_token_are_told_apart(cluster: &Cluster) {
         cluster.run(&args).exits(3).stderr
     };
     let mut file = cluster.file();
-    // The tool signs none that has expired already.
+    // `throng token` cannot issue an expired token.
     let text = chat(&expired(file["app_secret"].as_str().expect("text")));
     assert!(
         text.starts_with("error: the token has expired\n   at: edge 127.0.0.1:"),
@@ -195,7 +195,7 @@ fn an_expired_and_a_foreign_token_are_told_apart(cluster: &Cluster) {
         text.starts_with("error: the token was refused\n   at: edge 127.0.0.1:"),
         "{text}"
     );
-    // In the edge's own words.
+    // The edge's reason is passed on.
     let why = |text: &str| {
         text.lines()
             .find_map(|line| line.strip_prefix("  why: "))

@@ -1,4 +1,4 @@
-//! What somebody meets who has just cloned throng: a checkout, one command, and whatever else runs on the machine.
+//! A newcomer's first run: `throng up` in a git checkout, and next to other programs that take its ports.
 
 use std::io::Write as _;
 use std::net::UdpSocket;
@@ -15,7 +15,7 @@ use crate::{START, throng, up};
 /// How long a stop may take on a busy machine.
 const STOP: Duration = Duration::from_secs(60);
 
-/// A repository of git in a folder with a space in its name.
+/// Creates a git repository in a directory with a space in its name.
 fn checkout(parent: &Path) -> PathBuf {
     let folder = parent.join("my checkout");
     std::fs::create_dir(&folder).expect("made");
@@ -27,7 +27,7 @@ fn git(folder: &Path, args: &[&str]) -> String {
     Finished::of(Command::new("git").args(args).current_dir(folder)).ok()
 }
 
-/// `throng` with arguments, from a folder.
+/// Starts `throng` in a working directory.
 fn started_in(folder: &Path, args: &[&str]) -> Running {
     let mut command = Command::new(throng().path());
     command.args(args).current_dir(folder);

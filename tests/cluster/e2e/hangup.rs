@@ -1,4 +1,4 @@
-//! `kill -HUP`: files are read anew while clients are connected.
+//! SIGHUP reloads the configuration and certificates while clients stay connected.
 
 use std::path::{Path, PathBuf};
 
@@ -15,7 +15,7 @@ use throng_transport::tls::fingerprint;
 use crate::support::{Cluster, group, until};
 use crate::{START, pause, up};
 
-/// The log of a node, from the place that was read last.
+/// A node's log file, and the offset up to which it has been read.
 struct Log {
     path: PathBuf,
     read: usize,
@@ -29,7 +29,7 @@ impl Log {
         }
     }
 
-    /// Waits for a line with a text; gives it.
+    /// Waits for the next line that contains `text`, and returns it.
     fn await_line(&mut self, text: &str) -> String {
         let deadline = Instant::now() + START;
         loop {
@@ -60,7 +60,7 @@ fn edit(dir: &Path, node: &str, from: &str, to: &str) {
     std::fs::write(&path, text.replacen(from, to, 1)).expect("written");
 }
 
-/// Connects somebody who believes one CA alone.
+/// Connects a client that trusts only this CA.
 async fn believing(dir: &Path, ca: &Path) -> Result<Client, throng_client::ConnectError> {
     let mut config = Cluster::at(dir).client_config("bob", "laptop");
     config.trust = Trust::ca_file(ca).expect("a CA");

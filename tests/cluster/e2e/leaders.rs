@@ -1,4 +1,4 @@
-//! Who leads: as operators wish it in the configuration, see it, and change it.
+//! Leader placement: configured preferences, and `throng ctl leaders`.
 
 use std::time::{Duration, Instant};
 
@@ -7,7 +7,7 @@ use throng_cluster::nodes::Nodes;
 use crate::support::Cluster;
 use crate::{pause, steady, throng};
 
-/// The half minute for which a cluster is to be quiet, and what a busy machine adds.
+/// Leaders move only after the cluster has been stable for 30 s. The rest allows for a busy machine.
 const SETTLED: Duration = Duration::from_secs(180);
 
 /// How many shards each of three core nodes leads.

@@ -1,4 +1,4 @@
-//! The list of all channels, on two devices at two edges.
+//! The channel list, on two devices at two edges.
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
@@ -29,7 +29,7 @@ async fn changes_on_one_device_reach_the_other(cluster: &Cluster) {
     laptop.changed().await;
     assert_eq!(laptop.list.rows().count(), 0);
 
-    // A group that is joined elsewhere, with a channel that is made later.
+    // The other device joins a group, which then gets a channel.
     let hall @ Room { group, channel } = &Room::hall("town");
     bob.create_group(group).await.expect("created");
     phone.join(group).await.expect("joined");
@@ -153,7 +153,7 @@ async fn random_step(clients: &[Client], hall: &Room, random: &mut StdRng, sent:
         }),
     };
     match (change, old) {
-        // Of somebody else, or recalled before: it stays as it is.
+        // The change is refused for another user's message or a recalled one, which is fine.
         (Some(change), Some(target)) => drop(client.change(&hall.group, &hall.channel, target, change).await),
         _ => sent.push(hall.send(client, draft).await),
     }
@@ -178,7 +178,7 @@ async fn a_list_that_is_kept_current_is_what_a_new_one_shows() {
             live.until(|list| list.rows().eq(fresh.rows())).await;
         }
     }
-    // What came as news is read with the rest.
+    // The mark also covers messages that arrived as list updates.
     hall.send(&clients[0], "last").await;
     let bobs = &mut lists[1];
     bobs.until_row(&hall, |row| has_preview(row, "last")).await;

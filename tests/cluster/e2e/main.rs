@@ -1,4 +1,4 @@
-//! The system as its users run it: whole processes, real disks, real kills.
+//! End-to-end tests of the binary, with real processes, disks and kills.
 
 mod access;
 mod apps;
@@ -87,7 +87,7 @@ fn throng() -> Binary {
     Binary::new(env!("CARGO_BIN_EXE_throng"))
 }
 
-/// How long a system may take to come up on a busy machine.
+/// How long a cluster may take to start on a busy machine.
 const START: Duration = Duration::from_secs(90);
 
 /// Waits between two polls for a state of which there is no notification. A loop without it takes a core from the system under test.
@@ -95,7 +95,7 @@ fn pause() {
     std::thread::sleep(Duration::from_millis(100));
 }
 
-/// An election timeout that a stall of a busy machine does not reach. A new cluster elects at once whatever it is, and so does a
+/// An election timeout that outlasts the stalls of a busy machine. It delays neither a new cluster's first election nor a
 /// leadership transfer; only a failover takes longer, 5 to 6 s.
 const STEADY_ELECTION_MS: u64 = 2_000;
 
@@ -115,8 +115,8 @@ fn steady(example: String) -> String {
     changed
 }
 
-/// `throng up` on a folder, serving. A new cluster keeps its leaders, also on a busy machine. A restart needs elections, and so has
-/// the product's timeouts.
+/// Starts `throng up` on a directory, and waits until it serves. A new cluster gets [`STEADY_ELECTION_MS`], so that it keeps its
+/// leaders. A restart needs elections, and so keeps the default timeouts.
 fn up(dir: &Path, edges: u8) -> Running {
     match dir.join("layout.json").exists() {
         true => up_for_failover(dir, edges),
@@ -124,7 +124,7 @@ fn up(dir: &Path, edges: u8) -> Running {
     }
 }
 
-/// [`up`] with the product's election timeouts, for a test that waits for failovers.
+/// [`up`] with the default election timeouts, for a test that waits for failovers.
 fn up_for_failover(dir: &Path, edges: u8) -> Running {
     up_with(dir, edges, &[])
 }

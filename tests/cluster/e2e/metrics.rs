@@ -1,10 +1,10 @@
-//! Rules that every metric of every kind of process keeps, as <https://prometheus.io/docs/practices/naming/> has them.
+//! Checks the metrics of all processes against the naming rules of <https://prometheus.io/docs/practices/naming/>.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::observed::Process;
 
-/// What may fall again. Everything else is a counter: `rate()` of a gauge is wrong after each restart.
+/// The metrics that can decrease. No other may be a gauge, because `rate()` of a gauge is wrong after each restart.
 const GAUGES: &[&str] = &[
     "throng_build_info",
     "throng_core_applied_index",
@@ -77,7 +77,7 @@ const PUSH_GAUGES: &[&str] = &[
 /// The gauges of a core node that delivers a webhook.
 const WEBHOOK_GAUGES: &[&str] = &["throng_core_webhook_failures", "throng_core_webhook_lag_seconds"];
 
-/// Counters and histograms that docs/operate/monitoring.md names beside those: alerts are made of them.
+/// Counters and histograms that docs/operate/monitoring.md names, and on which alerts may depend.
 const DOCUMENTED: &[&str] = &[
     "throng_core_log_holds_exceeded",
     "throng_core_peer_received_bytes",
@@ -111,7 +111,7 @@ pub const RATE_LIMIT_SERIES: [&str; 3] = [
     "throng_gateway_rate_limit_refused_total",
 ];
 
-/// Words of names that are units, and none that Prometheus counts in.
+/// Units that are not base units in Prometheus.
 const NO_BASE_UNITS: &[&str] = &[
     "ms",
     "millis",
@@ -134,7 +134,7 @@ const NO_BASE_UNITS: &[&str] = &[
     "percent",
 ];
 
-/// How the help text of a name begins that another has taken the place of; it stays, since dashboards ask for it.
+/// The prefix of a deprecated metric's help text. Such a metric stays, because dashboards may query it.
 const OLD: &str = "Old name of ";
 
 #[derive(Debug, Default)]
@@ -256,7 +256,7 @@ pub fn check_webhooks(system: &[Process]) {
     }
 }
 
-/// Fails if a metric of the processes of a system breaks a rule.
+/// Fails if a metric breaks a rule, or if one that is listed here or used in deploy/ is missing.
 pub fn keep_the_rules(system: &[Process]) {
     let (mut seen, mut samples) = (BTreeSet::new(), BTreeSet::new());
     for process in system {
@@ -285,7 +285,7 @@ pub fn keep_the_rules(system: &[Process]) {
     let listed = GAUGES.iter().chain(DOCUMENTED);
     let gone: Vec<_> = listed.filter(|name| !seen.contains(**name)).collect();
     assert!(gone.is_empty(), "listed and not there: {gone:?}");
-    // Names that dashboards may have, until the release after 0.1.
+    // Deprecated names that dashboards may use. They stay until the release after 0.1.
     for old in ["store_commits", "store_batches", "store_bytes", "clock_ahead_ms"] {
         assert!(seen.contains(&format!("throng_core_{old}")), "{old}");
     }

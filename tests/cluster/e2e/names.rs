@@ -1,4 +1,4 @@
-//! Nodes that are known by names, and edges that listen at all addresses.
+//! Nodes that are addressed by host name, and edges that listen on the wildcard address.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use crate::support::{Cluster, group};
 use crate::{START, throng};
 
-/// A node from its configuration, which listens.
+/// Starts a node, and waits until it listens.
 fn start(dir: &Path, kind: &str, id: &str) -> Running {
     let file = dir.join(format!("{kind}.toml")).display().to_string();
     let mut node = throng()
@@ -24,7 +24,7 @@ fn start(dir: &Path, kind: &str, id: &str) -> Running {
     node
 }
 
-/// Writes the configurations of a core node and two edges, all of them known by the name of this machine.
+/// Writes the configurations of a core node and two edges, all addressed as `localhost`.
 fn configure(dir: &Path, ports: &[SocketAddr]) {
     let port = |place: usize| ports[place].port();
     let path = |name: &str| dir.join(name).display().to_string();
@@ -61,7 +61,7 @@ async fn clients_of_an_edge_that_stops_go_where_the_next_one_says_that_it_is() {
         Cluster::at(dir.join("cluster")),
         dir.join("tls").display().to_string(),
     );
-    // One edge alone: of the other the client hears when this one stops.
+    // Only the first edge is listed. The client learns of the other when this one drains.
     let (core, observe, api, first) = (at(0), at(1), at(2), at(3));
     let nodes = format!("--core 1={core} --edge {first} --server-api {api} --observe core-1={observe}");
     let adopted = cluster.ctl_with(&format!("adopt --name town {nodes}"), &["--tls", &tls]);

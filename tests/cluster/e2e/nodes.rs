@@ -1,4 +1,4 @@
-//! Core nodes come and go while people write: what an operator does with `throng ctl node`.
+//! Membership changes with `throng ctl node`: under load, and with bad input.
 
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ fn a_wrong_step_is_refused_with_the_right_one_and_changes_nothing() {
     let at_first_level = |example| steady(example).replace("# initial_level = 2", "initial_level = 1");
     let nodes = Nodes::configured(&throng(), dir.path(), 1, &[], at_first_level).expect("the nodes serve");
     let cluster = Cluster::at(nodes.cluster());
-    // Nothing is there.
+    // No node listens at this address.
     let add = "node add 4 --address 127.0.0.1:9";
     cluster.ctl(add).prints(2, "upgrade finish");
     throng().finish_upgrade(&cluster.dir).expect("finished");

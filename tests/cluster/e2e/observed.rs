@@ -1,4 +1,4 @@
-//! What a running system says of itself at the `observe` addresses that `cluster.json` names.
+//! Health checks and metrics of running processes, at the `observe` addresses in `cluster.json`.
 
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
@@ -10,7 +10,6 @@ use serde_json::Value;
 
 use crate::{START, pause};
 
-/// A process of a system.
 #[derive(Debug, Clone)]
 pub struct Process {
     pub name: String,
@@ -18,7 +17,7 @@ pub struct Process {
     pid: i32,
 }
 
-/// All processes of a system, core nodes first.
+/// All processes of a cluster, core nodes first.
 pub fn processes(dir: &Path) -> Vec<Process> {
     let text = std::fs::read(dir.join("cluster.json")).expect("the file is there");
     let file: Value = serde_json::from_slice(&text).expect("JSON");
@@ -36,12 +35,11 @@ pub fn processes(dir: &Path) -> Vec<Process> {
 }
 
 impl Process {
-    /// Signals this process alone.
     pub fn signal(&self, signal: Signal) {
         kill_process(Pid::from_raw(self.pid).expect("a pid"), signal).expect("signalled");
     }
 
-    /// The status and text of a path; `None` if it does not answer.
+    /// The status and body of a `GET`; `None` if the process does not respond.
     pub fn get(&self, path: &str) -> Option<(u16, String)> {
         let mut stream = TcpStream::connect_timeout(&self.observe, START).ok()?;
         stream.set_read_timeout(Some(START)).ok()?;
@@ -54,7 +52,7 @@ impl Process {
         Some((status, body.to_owned()))
     }
 
-    /// How many shards a core node leads; `None` if it does not say.
+    /// The number of shards that a core node leads; `None` for an edge, or without a response.
     pub fn leads(&self) -> Option<usize> {
         let (_, metrics) = self.get("/metrics")?;
         let mut lines = metrics.lines();
@@ -62,7 +60,7 @@ impl Process {
         count.parse().ok()
     }
 
-    /// Waits until `/readyz` answers with a status; its text.
+    /// Waits until `/readyz` returns this status, and returns its body.
     pub fn await_ready(&self, status: u16, patience: Duration) -> String {
         let deadline = Instant::now() + patience;
         loop {
@@ -79,7 +77,7 @@ impl Process {
         }
     }
 
-    /// Waits until `/readyz` says something.
+    /// Waits until the body of `/readyz` contains `text`.
     pub fn await_told(&self, text: &str, patience: Duration) {
         let deadline = Instant::now() + patience;
         loop {
@@ -92,7 +90,7 @@ impl Process {
         }
     }
 
-    /// Waits until its log has so many lines with a text: a node writes down what is so when it next looks.
+    /// Waits until `count` lines of a log contain `text`. A node logs a change of readiness only at its next periodic check.
     pub fn await_logged(&self, log: &Path, text: &str, count: usize, patience: Duration) {
         let deadline = Instant::now() + patience;
         loop {

@@ -1,4 +1,4 @@
-//! An application that is opened without a network: it shows what it had, and sends what waits once there is one.
+//! An application that starts offline shows its stored data, and sends its queued messages once the cluster is back.
 
 use rustix::process::Signal;
 use throng_client::{Direction, Seq, Timeline};
@@ -30,7 +30,7 @@ async fn an_app_shows_what_it_has_without_a_network_and_sends_what_waits_once() 
     client.close().await;
     stop(system);
 
-    // On a train, through a tunnel.
+    // The app starts while the cluster is down.
     app = app.reopened();
     let client = app.start();
     let list = client.stored_list().expect("read");
@@ -46,7 +46,7 @@ async fn an_app_shows_what_it_has_without_a_network_and_sends_what_waits_once() 
     for (waiting, text) in ["four", "five"].into_iter().enumerate() {
         let (client, group, channel) = (client.clone(), group.clone(), channel.clone());
         unanswered.spawn(async move { client.send(&group, &channel, text).await });
-        // The message is on the device before anybody is asked.
+        // The message is saved in the local store before it is sent.
         while app.config.store.load().expect("read").sends.len() <= waiting {
             tokio::task::yield_now().await;
         }
@@ -54,7 +54,7 @@ async fn an_app_shows_what_it_has_without_a_network_and_sends_what_waits_once() 
     unanswered.shutdown().await;
     drop(client);
 
-    // The process was killed meanwhile, and the train has left the tunnel.
+    // The app has been killed, and starts again when the cluster is back.
     let system = up(folder.path(), 1);
     app = app.reopened();
     let client = app.start();

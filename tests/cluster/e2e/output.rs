@@ -1,4 +1,4 @@
-//! What becomes of a command whose output goes nowhere.
+//! Commands whose stdout is full, closed or discarded.
 
 use std::fs::File;
 use std::path::Path;
@@ -9,13 +9,13 @@ use throng_cluster::process::Running;
 use crate::support::{Cluster, Finished};
 use crate::{START, throng};
 
-/// Runs a command with its stdout given.
+/// Runs `throng` with this stdout.
 fn into(stdout: impl Into<Stdio>, args: &[&str]) -> Finished {
     let mut command = Command::new(throng().path());
     Finished::of(command.args(args).stdin(Stdio::null()).stdout(stdout))
 }
 
-/// A disk without room.
+/// A file on which every write fails with `ENOSPC`.
 fn full() -> File {
     File::options()
         .write(true)
@@ -23,14 +23,14 @@ fn full() -> File {
         .expect("a device that is always full")
 }
 
-/// A pipe whose reader has gone.
+/// A pipe whose read end is closed.
 fn closed() -> Stdio {
     let (reader, writer) = std::io::pipe().expect("a pipe");
     drop(reader);
     writer.into()
 }
 
-/// A system of one core node.
+/// Starts a cluster with one core node.
 fn small(dir: &Path) -> Running {
     let dir = dir.display().to_string();
     let args = ["up", "--dir", &dir, "--core-nodes", "1"];

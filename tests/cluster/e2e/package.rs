@@ -1,4 +1,4 @@
-//! The package that operators install, used by somebody who is not root.
+//! The Debian package, used without root privileges, and its systemd units.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt as _, chown};
@@ -10,14 +10,14 @@ use throng_cluster::process::Running;
 use crate::support::Finished;
 use crate::{SERVES, START, throng};
 
-/// The user of nobody else's things.
+/// The uid and gid of the user `nobody`.
 const NOBODY: u32 = 65_534;
 
 fn run(command: &mut Command) -> String {
     Finished::of(command).ok()
 }
 
-/// The files of the package, as `dpkg` lays them out.
+/// Builds and extracts the package. Returns the root of its files.
 fn installed(folder: &Path) -> PathBuf {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/package.sh");
     let built = run(Command::new(script)
@@ -43,7 +43,7 @@ fn installed(folder: &Path) -> PathBuf {
     root
 }
 
-/// Gives a folder to somebody who is not root; `false` where that cannot be, and whoever runs the tests uses the package.
+/// Makes `nobody` the owner of a directory. Returns `false` if that is impossible; the current user then runs the package.
 fn given_away(home: &Path) -> bool {
     let may_enter = |dir: &Path| fs::metadata(dir).is_ok_and(|found| found.permissions().mode() & 0o001 != 0);
     rustix::process::geteuid().is_root()
@@ -51,7 +51,7 @@ fn given_away(home: &Path) -> bool {
         && chown(home, Some(NOBODY), Some(NOBODY)).is_ok()
 }
 
-/// A command of the package, run by an ordinary user.
+/// A command of the packaged binary, run as `nobody` if `is_nobody`.
 fn ordinary(root: &Path, is_nobody: bool, args: &[&str]) -> Command {
     let program = root.join("usr/bin/throng");
     let mut command = if is_nobody {
@@ -87,7 +87,7 @@ fn an_ordinary_user_chats_with_what_the_package_holds() {
         assert!(root.join(file).is_file(), "{file}");
     }
 
-    // Operators use it from wherever they are.
+    // The paths are absolute, so the configuration works from any working directory.
     let config = fs::read_to_string(root.join("etc/throng/core.toml")).expect("a configuration");
     for setting in [
         "data = \"/var/lib/throng/core-{id}\"",
@@ -156,13 +156,13 @@ fn the_units_are_sound() {
             .filter_map(|line| line.strip_prefix("Exec")?.split_once('='));
         for (_, command) in programs {
             let program = command.split(' ').next();
-            // Small systems have no others.
+            // Minimal systems may lack any other program.
             assert!(
                 matches!(program, Some("/usr/bin/throng" | "/bin/sh")),
                 "{command}"
             );
         }
-        // The program lies elsewhere here.
+        // The binary is not installed on this machine.
         let text = text.replace("/usr/bin/throng", "/bin/true");
         let unit = units.join(name.replace('@', "@1"));
         fs::write(&unit, text).expect("written");
@@ -172,7 +172,7 @@ fn the_units_are_sound() {
             .arg(&unit)
             .output()
             .expect("it runs");
-        // What other units of this machine lack is nobody's matter here.
+        // Ignore warnings about this machine's other units.
         let told_of_ours = String::from_utf8_lossy(&told.stderr)
             .lines()
             .filter(|line| line.contains("throng"))

@@ -1,11 +1,11 @@
-//! Every shell example of every page, typed in the order of its page, in a folder that is empty but for the repository's files; and the
-//! answers that the page shows.
+//! Runs the shell examples of every Markdown page in order, in a directory that has only the repository's files, and checks the
+//! output that the page shows.
 //!
-//! Examples run as they stand. What does not is in the three tables below, each with its reason; an example that neither
-//! runs nor is in one of them fails the test with its place. `throng`, and `cargo run -- …` for it, is the binary under test; `throng up`, `core` and
-//! `gateway` go on while the rest of the page is typed. Pages that speak of `throng-data` and start no system find one there, which they share.
-//! A block of `json` right after one of `sh`, with a line of text between them at most, is the last answer of its commands;
-//! `…` in it stands for anything.
+//! Examples run verbatim. The three tables below list the exceptions with their reasons; any other example that fails is reported
+//! with its page and line. `throng` and `cargo run -- …` run the binary under test, and `throng up`, `core` and `gateway` continue
+//! in the background. Pages that use `throng-data` without starting a cluster share one.
+//! A `json` block that follows an `sh` block, with at most one line of text between them, is the expected last response of its
+//! commands. In it, `…` is a wildcard.
 
 mod install;
 mod page;
@@ -19,7 +19,7 @@ use crate::python::present;
 use crate::up;
 use page::Page;
 
-/// Commands that are not carried out here, by how they begin, and why.
+/// The prefixes of commands that are skipped, each with the reason.
 const LEFT_OUT: &[(&str, &str)] = &[
     (".ci/release", "the long checks, which take an hour"),
     (".ci/run", "runs these tests"),
@@ -93,7 +93,7 @@ const LEFT_OUT: &[(&str, &str)] = &[
     ),
 ];
 
-/// What a page leaves to its reader to fill in, and what is filled in here.
+/// Placeholders and fixed addresses in the pages, each with its replacement.
 const FILLED_IN: &[(&str, &str)] = &[
     ("http://ADDRESS/", "http://$(observed)/"),
     ("--cluster DIR ", "--cluster throng-data "),
@@ -105,7 +105,7 @@ const FILLED_IN: &[(&str, &str)] = &[
     ),
 ];
 
-/// Examples that do not run here: their page, a text in them, and where they run.
+/// Examples that are skipped here: the page, a text that identifies the block, and where it runs instead.
 const ELSEWHERE: &[(&str, &str, &str)] = &[
     (
         "docs/operate/nodes.md",
@@ -194,7 +194,7 @@ const ELSEWHERE: &[(&str, &str, &str)] = &[
     ),
 ];
 
-/// Types the examples of the pages that are chosen.
+/// Runs the examples of the pages whose paths are `chosen`.
 fn type_examples(chosen: impl Fn(&str) -> bool) {
     if present("curl", Command::new("curl").arg("--version").output()).is_none() {
         return;

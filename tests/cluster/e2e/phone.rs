@@ -1,4 +1,4 @@
-//! A phone that changes networks and rests, against real processes. Between it and the edge is a network that knows the phone by its address.
+//! A phone that changes networks and goes into the background. A NAT-like proxy forwards its packets to a real edge.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -24,18 +24,18 @@ const WATCHED: Duration = Duration::from_secs(3);
 /// The silence after which a closed connection's last packets have arrived: 2 s, in steps, so that a stall counts as only one.
 const SILENT_STEPS: u32 = 20;
 const STEP: Duration = Duration::from_millis(100);
-/// More than any packet has.
+/// Larger than any UDP packet.
 const PACKET_BYTES: usize = 65_536;
 
-/// Passes packets on between phones and an edge.
+/// A UDP proxy between phones and an edge.
 struct Network {
     addr: SocketAddr,
-    /// Packets of phones.
+    /// The number of packets from phones.
     sent: Arc<AtomicU64>,
-    /// Notified at each of them.
+    /// Notified at each of those packets.
     traffic: Arc<Notify>,
-    /// A phone with a new address has to begin anew: what goes on is not passed on, as by a balancer that knows connections by
-    /// their addresses.
+    /// Drops packets from a new address until it begins a handshake, like a load balancer that tracks connections by address.
+    /// This prevents connection migration.
     forgets: Arc<AtomicBool>,
     _passing: JoinSet<()>,
 }
@@ -56,7 +56,7 @@ impl Network {
             while let Ok((length, phone)) = front.recv_from(&mut packet).await {
                 counted.fetch_add(1, Ordering::SeqCst);
                 passed.notify_one();
-                // Packets of a handshake have a long header (RFC 9000, section 17.2).
+                // Handshake packets have a long header (RFC 9000, section 17.2).
                 let begins = packet[0] & 0x80 != 0;
                 let way = match ways.entry(phone) {
                     Entry::Occupied(way) => way.into_mut(),
@@ -69,7 +69,7 @@ impl Network {
                         free.insert(way)
                     }
                 };
-                // An edge that is gone is noticed by its silence.
+                // Errors are ignored: the phone detects a dead edge by its timeout.
                 let _ = way.send(&packet[..length]).await;
             }
         });
@@ -153,7 +153,7 @@ async fn messages_flow_within_a_second_of_a_new_network_and_nothing_is_sent_in_t
     network.silent().await;
     let before = network.sent.load(Ordering::SeqCst);
     hall.send(&sender, "while it is away").await;
-    // There is no event for what does not happen.
+    // There is no event to wait for, because the test is that nothing is sent.
     tokio::time::sleep(WATCHED).await;
     assert_eq!(network.sent.load(Ordering::SeqCst), before);
     let began = Instant::now();

@@ -55,7 +55,7 @@ async fn delivered_of_burst(sender: &Client, reader: &Client, channel: &ChannelI
     delivered
 }
 
-/// `ann` and `bob` are members at different edges, `kim` is a member who comes and goes, `eve` is no member, and `max` does not exist.
+/// `ann` and `bob` are members at different edges, `kim` connects and disconnects, `eve` is no member, and `max` does not exist.
 pub async fn presence(cluster: &Cluster, ann: &Client, bob: &Client) {
     use OnlineState::{Offline, Online, Unknown};
     let plaza = plaza();

@@ -1,4 +1,4 @@
-//! The client written from SPEC and schema alone, in another language, against a running system.
+//! Runs the independent Python client, which was written from SPEC and the schema alone, against a cluster.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -9,7 +9,7 @@ pub use throng_tools::present;
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/python");
 
-/// An interpreter with what the client needs.
+/// An interpreter with the client's packages.
 pub fn interpreter() -> Option<PathBuf> {
     let place = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("python");
     throng_tools::python(&place, &PathBuf::from(FOLDER).join("requirements.txt"))

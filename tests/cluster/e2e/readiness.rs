@@ -1,4 +1,4 @@
-//! Whether a system says the truth about whether it serves, at each of its processes and to whoever waits.
+//! Readiness during outages, as reported by `/readyz`, `ctl status`, the logs and waiting commands.
 
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
@@ -13,10 +13,10 @@ use crate::observed::{Process, processes};
 use crate::support::{Cluster, until};
 use crate::{START, up_for_failover};
 
-/// What is aimed at is three seconds; a busy machine may take many more. What hangs takes longer than this.
+/// The target is 3 s, but a busy machine may take much longer. Only a hang exceeds this.
 const SECONDS: Duration = Duration::from_secs(30);
 
-/// Of a new system.
+/// The number of shards in a new cluster.
 const SHARDS: usize = 10;
 
 fn status(dir: &Path) -> (Option<i32>, String, Value) {
@@ -48,7 +48,7 @@ fn a_system_without_a_quorum_says_so_everywhere_and_what_to_do() {
     let log = dir.path().join("logs/core-3.log");
     all[2].await_logged(&log, "status_log: ready: ", 1, SECONDS);
 
-    // Stopped, and not killed: `up` would start them again.
+    // Paused and not killed, because `up` would restart them.
     all[0].signal(Signal::STOP);
     all[1].signal(Signal::STOP);
     let (core, edge) = (&all[2], &all[3]);
@@ -57,7 +57,7 @@ fn a_system_without_a_quorum_says_so_everywhere_and_what_to_do() {
     let said = edge.await_ready(503, SECONDS);
     assert!(said.contains("have no leader that this edge reaches"), "{said}");
     assert_eq!(core.get("/healthz"), Some((200, "ok\n".to_owned())));
-    // It gives the shards up one after the other, as each has been silent for long enough.
+    // It reports the shards as leaderless one by one, as each one's timeout expires.
     core.await_told("none of the 10 shards has a leader", SECONDS);
     let asked = Instant::now();
     let (code, text, json) = status(dir.path());
@@ -93,7 +93,7 @@ fn a_system_without_a_quorum_says_so_everywhere_and_what_to_do() {
     assert!(running.len() < 18, "a line for each event: {log}");
 }
 
-/// A command that waits for the cluster says on stderr what for.
+/// A command that waits for the cluster prints the reason to stderr.
 fn says_why_it_waits(dir: &Path) {
     let mut export = Cluster::at(dir).command(&["export", "--group", "town", "--channel", "hall"]);
     let mut waiting = export.stderr(Stdio::piped()).spawn().expect("started");
@@ -118,11 +118,11 @@ fn a_system_is_ready_without_one_of_its_nodes_and_says_when_it_has_none() {
     }
     let leader = others.iter().position(|process| process.leads() > Some(0));
     let stopped = others.remove(leader.expect("somebody leads"));
-    // Stopped, and not killed: `up` would start it again, and the elections might never be needed.
+    // Paused and not killed, because `up` would restart it, possibly before any election.
     stopped.signal(Signal::STOP);
     let led = || others.iter().filter_map(Process::leads).sum::<usize>();
     until(led, |led| *led >= SHARDS);
-    // Whatever they said during the elections: it does not last.
+    // They may have been unready during the elections, but must recover.
     for process in &others {
         assert_eq!(process.await_ready(200, START), "ready\n", "{}", process.name);
     }
@@ -131,7 +131,7 @@ fn a_system_is_ready_without_one_of_its_nodes_and_says_when_it_has_none() {
     says_that_nothing_runs(dir.path());
 }
 
-/// A status without any node comes within seconds.
+/// With all nodes down, `ctl status` reports that promptly.
 fn says_that_nothing_runs(dir: &Path) {
     for process in processes(dir) {
         until(|| process.get("/healthz"), Option::is_none);

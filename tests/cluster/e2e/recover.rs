@@ -1,4 +1,4 @@
-//! A cluster that is lost but for a copy, and goes on with it.
+//! Disaster recovery: a lost cluster is restored from a backup.
 
 use std::os::unix::fs::chown;
 use std::path::Path;
@@ -137,7 +137,7 @@ fn a_copy_becomes_a_cluster_of_one_node_that_takes_others_in() {
     let told = run([&with_copy[..], &["--others-are-lost"]].concat()).ok();
     assert!(told.contains("core-1 is now a single-node cluster"), "{told}");
     nodes.start_core(1).expect("it serves");
-    // Each message is in its place. Its id has the log's epoch, by which clients learn that the log was made anew.
+    // Every message keeps its seq. Its id has a new epoch, from which clients learn that the log was rebuilt.
     let after = exported(&nodes.cluster(), "town");
     let id = &after[before.find("-1-").expect("a message id") + 1..];
     let epoch = id.split('-').next().expect("an epoch");
@@ -147,7 +147,7 @@ fn a_copy_becomes_a_cluster_of_one_node_that_takes_others_in() {
     );
     let before = before.replace("-1-", &format!("-{epoch}-"));
     assert_eq!(after, before);
-    // The edge and its clients go on.
+    // The edge and its clients continue without a restart.
     chat(
         dir.path(),
         &nodes.cluster(),

@@ -1,13 +1,13 @@
-//! Coming back to a channel of which much is held.
+//! Refreshing a long timeline by block versions, and resuming one that is far behind.
 
 use throng_client::{Block, Client, Direction, Position, Seq, Shown, Start, Timeline};
 
 use crate::support::{Room, TempCluster};
 
-/// More than one request for changes brings.
+/// More messages than one block, and so than one request for changes covers.
 const HELD: usize = 310;
 
-/// Loads a channel from its first entry on.
+/// Loads a channel from its first entry up to `upto`.
 async fn load(client: &Client, Room { group, channel }: &Room, upto: Position) -> Timeline {
     let mut timeline = Timeline::new(upto.epoch);
     while let Some((from, _)) = timeline.gaps(Seq(1), upto.seq).first().copied() {
@@ -55,7 +55,7 @@ async fn who_comes_back_to_many_messages_learns_where_they_have_changed_and_then
         assert_eq!(String::from_utf8_lossy(&entry.body), expected);
     }
 
-    // Of the log no more than its first entry is held: too much is missing to take it one after the other.
+    // A timeline with only the first entry is too far behind to catch up entry by entry, so it resumes at the head with a gap.
     let mut little = Timeline::new(first.epoch);
     let page = hall.first_page(&ann, 1).await;
     little.page(page.epoch, page.prev, page.head, &page.entries);

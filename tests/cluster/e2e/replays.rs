@@ -1,4 +1,4 @@
-//! A trace through a cluster, audited by `replay` itself and by a checker that shares no code.
+//! Replays of traces, audited by `throng replay` itself and by an independent checker.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -11,7 +11,7 @@ use crate::{throng, up, up_for_failover};
 
 const PATIENCE: Duration = Duration::from_secs(300);
 
-/// Runs `throng replay` to its end and gives its exit code and report.
+/// Runs `throng replay` to completion, and returns its exit code and report.
 pub fn replay(args: &[&str]) -> (Option<i32>, Value) {
     let mut all = vec!["replay", "--json"];
     all.extend(args);
@@ -112,7 +112,7 @@ fn a_replay_holds_and_a_checker_outside_agrees() {
     }
     recording.check().ok();
 
-    // A record that lost one line does not pass the checker: it can fail.
+    // The checker must reject a recording that lacks one line.
     let victim = recording.record.join("clients/observer-001.jsonl");
     let text = std::fs::read_to_string(&victim).expect("recorded");
     let mut lines: Vec<&str> = text.lines().collect();
@@ -138,14 +138,14 @@ fn kicked_members_are_fenced_in_every_channel_and_a_checker_outside_agrees() {
     }
     assert_eq!(recording.check().exits(0).json()["kicks"], 20);
 
-    // A record in which kicks came one entry sooner does not pass: the checker can fail.
+    // The checker must reject an export whose fences are one entry earlier.
     move_fences(&recording.exports);
     let verdict = recording.check().exits(1).json();
     assert!(verdict["problems"].to_string().contains("fence"), "{verdict}");
 }
 
-/// Puts each fence of an exported log one entry sooner, as if that entry had been delivered to the kicked user after it. One of
-/// them may have had no connection at that moment, and nothing was delivered; not all of them.
+/// Moves each fence of an exported log one entry earlier, so that this entry appears to have been delivered after the kick. It moves
+/// all fences, because a single kicked user may have been disconnected and never have received that entry.
 fn move_fences(exports: &Path) {
     let path = exports.join("channel-0.jsonl");
     let text = std::fs::read_to_string(&path).expect("exported");

@@ -1,4 +1,4 @@
-//! A whole system killed in the middle of traffic, and started again.
+//! A whole cluster is killed under load and restarted, or drained by a signal.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -13,7 +13,7 @@ use crate::{START, pause, throng, up};
 
 const PATIENCE: Duration = Duration::from_secs(300);
 
-/// `(channel, client id) -> how often`, from the exports.
+/// How often each pair of channel and idempotency key occurs in the exports.
 fn stored(cluster: &Path) -> BTreeMap<(u8, u64), u32> {
     let mut stored = BTreeMap::new();
     for channel in 0..6u8 {
@@ -90,14 +90,14 @@ fn a_signal_drains_within_ten_seconds() {
     let status = system.wait(START).expect("it ends");
     assert!(status.success(), "{status}");
     throng_tools::assert_timed("the drain", began.elapsed(), Duration::from_secs(10));
-    // `up` kills a node that misses its share of the ten seconds, and such a node logs no end.
+    // `up` kills a node that exceeds its share of the ten seconds, and such a node does not log that it stopped.
     for node in ["edge-1", "core-1", "core-2", "core-3"] {
         let log = std::fs::read_to_string(dir.path().join(format!("logs/{node}.log"))).expect("a log");
         assert!(log.lines().any(|line| line.contains(" stopped")), "{node}: {log}");
     }
 }
 
-/// Waits until a file has something in it: the record's first buffer, a good while into the replay.
+/// Waits until a file is not empty. The recording flushes its first buffer well into the replay.
 fn wait_for_bytes(path: &Path) {
     let deadline = std::time::Instant::now() + PATIENCE;
     while std::fs::metadata(path).map_or(0, |file| file.len()) == 0 {

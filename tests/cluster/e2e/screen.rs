@@ -1,4 +1,4 @@
-//! A channel on the screen of an application, which is there before the network and follows what others do.
+//! The SDK's chat view: it shows the local store before any request, and then follows the changes of other clients.
 
 use futures_util::future::try_join_all;
 use throng_client::{Chat, Client, Code, Direction, Seq, Timeline};
@@ -44,7 +44,7 @@ async fn a_screen_starts_from_the_store_and_catches_up(cluster: &Cluster) {
     drop(chat);
     client.close().await;
 
-    // While the phone is off, somebody writes, and what it has is changed on another device.
+    // While the phone is off, Bob writes, and another device changes the messages that the phone has stored.
     hall.send(&bob, "four").await;
     let tablet = ann.reopened().start();
     tablet
@@ -63,7 +63,7 @@ async fn a_screen_starts_from_the_store_and_catches_up(cluster: &Cluster) {
     until_shown(&chat, &["first", "gone", "four"]).await;
     chat.load(Seq(1), Direction::Before).await.expect("an empty page");
 
-    // The background and back: the screen goes on.
+    // The view continues after a time in the background.
     phone.background().await;
     hall.send(&bob, "five").await;
     phone.foreground().await.expect("back");
@@ -104,11 +104,11 @@ async fn screens_share_a_channel_and_an_undrawn_one_blocks_no_other(cluster: &Cl
     hall.send(&dan, "hear me").await;
     until_shown(&again, &["two", "hear me"]).await;
 
-    // A bot may have the channel as soon as the last screen is gone.
+    // A plain subscription is possible as soon as the channel's last view is dropped.
     drop(undrawn);
     drop(busy.subscribe(&phone).await);
 
-    // Another device that has kept nothing of it.
+    // A device with an empty store.
     let tablet = App::install(cluster, "cat", "tablet").start();
     until_shown(&open(&tablet, &hall), &["two", "hear me"]).await;
 }

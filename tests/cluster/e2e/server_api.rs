@@ -1,4 +1,4 @@
-//! The Server API as a back end uses it: curl, TLS and a running system.
+//! The Server API of a running cluster, through curl and `throng ctl`.
 
 use std::process::Command;
 
@@ -10,7 +10,7 @@ use crate::up;
 
 const PAGE: &str = include_str!("../../../docs/backend/server-api.md");
 
-/// The lines of the page that a back end is written in.
+/// The page's first shell block, a minimal back end.
 fn lines_of_curl() -> String {
     let (_, rest) = PAGE.split_once("```sh\n").expect("a block of shell");
     let (block, _) = rest.split_once("```").expect("its end");
@@ -31,7 +31,7 @@ fn the_back_end_of_the_page_works_as_it_stands(cluster: &Cluster) {
     }
     let script = lines_of_curl().replace("dir=throng-data", &format!("dir='{}'", cluster.dir.display()));
     assert!(script.lines().count() <= 10, "the page says ten lines");
-    // Twice: every line may be repeated.
+    // Twice, because every request must be idempotent.
     for round in 0..2 {
         let said = Finished::of(Command::new("sh").args(["-e", "-c", &script])).ok();
         let answers: Vec<Value> = said
@@ -83,7 +83,7 @@ fn an_operator_asks_it_without_a_key_at_hand(cluster: &Cluster) {
     assert_eq!(refused.json()["error"]["name"], "group_unknown");
 }
 
-/// What tells `ctl adopt` of a system's nodes as if they had been started by hand.
+/// The flags for `ctl adopt` that describe a cluster's nodes as if they had been started by hand.
 fn adopt(file: &Value) -> Vec<String> {
     let text = |value: &Value| value.as_str().expect("text").to_owned();
     let mut args = vec![format!("--tls={}", text(&file["tls"]))];

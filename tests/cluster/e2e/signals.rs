@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use crate::support::{Cluster, PATIENCE, Room, TempCluster, group, user};
 use crate::throng;
 
-/// How long one attempt is waited for; it is on its way for milliseconds.
+/// The timeout of one attempt. A signal normally takes milliseconds.
 const ATTEMPT: Duration = Duration::from_secs(2);
 
 async fn heard(signals: &mut Signals, content_type: &str) -> Signalled {
@@ -103,7 +103,7 @@ async fn typing_crosses_edges(cluster: &Cluster, room: &Room, ann: &Client, bob:
     assert_eq!(typists, [user("ann")]);
 }
 
-/// The session shards of a cluster, one of which knows bob.
+/// The cluster's session shards, one of which holds Bob's presence.
 const SESSION_SHARDS: [u32; 2] = [201, 202];
 
 #[tokio::test(flavor = "multi_thread")]
@@ -136,7 +136,7 @@ async fn a_member_who_follows_nothing_is_called_also_after_whoever_knew_him_was_
                 users: vec![user("bob")],
                 ..Signal::new(content_type)
             };
-            // A shard between two leaders may not pass it on.
+            // The signal may fail while the shard has no leader.
             let _ = ann.signal(&group, None, call).await;
         });
         let heard = heard.await;

@@ -1,4 +1,4 @@
-//! A list of channels that is maintained incrementally ends up equal to a fresh one.
+//! An incrementally updated channel list converges to a fresh one.
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use crate::shards::add_only_open_shard;
 use crate::support::{Cluster, LiveList, Room, TempCluster, channel, fresh_list, user};
 
-/// The list as an SDK stores it that does not flag rows known from news alone: only the cluster can correct it.
+/// The list as stored by an SDK that does not flag rows known only from list updates, so that only the cluster can correct it.
 fn without_flags(list: &ChannelList) -> ChannelList {
     let stored = serde_json::to_string(list).expect("serializable");
     let stored = stored.replace(&format!("\"counted\":{}", u64::MAX), "\"counted\":0");
@@ -24,7 +24,7 @@ struct Town {
     hall: Room,
     ann: Client,
     laptop: LiveList,
-    /// Never asks for live updates.
+    /// Never requests live updates.
     phone: Client,
 }
 
@@ -131,7 +131,7 @@ async fn a_mark_with_an_old_version_and_newer_news_reaches_other_lists(cluster: 
     let before = town.fresh().await;
     let shards = ListVersion::decode(before.version()).expect("a version").shards;
     assert!(shards.len() > 1, "{shards:?}");
-    // The news of one shard are newer than the first mark; for the others the version is older.
+    // For all shards but one, the mark has list updates that are newer than the first mark. For that one it has only the older version.
     let mark = MarkAllRead {
         news: shards.into_iter().skip(1).collect(),
         ..old.mark_all_read()
@@ -230,14 +230,14 @@ async fn after_random_changes_live_and_stored_lists_equal_a_fresh_one() {
             cluster.request("POST", "groups/town/members", json!({"users": ["bob"]}));
             drop(town.ann.create_channel(&group, &names[0]).await);
         }
-        // Mostly single steps: a step that makes the client ask hides a missed update of the steps before it.
+        // Mostly single steps: a step that causes a list request hides a missed update of the steps before it.
         for _ in 0..*[1, 1, 1, 5].choose(&mut random).expect("four") {
             let name = names.choose(&mut random).expect("three");
             let is_listed = town.laptop.list.get(&group, name).is_some();
             if !is_listed && town.ann.create_channel(&group, name).await.is_ok() {
                 continue;
             }
-            // The first channel gets most of the messages, the others come and go.
+            // The first channel gets most of the messages, and the others are mostly created and deleted.
             match random.random_ratio(if *name == names[0] && is_listed { 1 } else { 8 }, 10) {
                 true => change_group(&town, &cluster, name, &mut random).await,
                 false => change_messages(&town, name, &mut random).await,

@@ -1,4 +1,4 @@
-//! How a system stops: at once when all of it does, and with its shards in other hands when one node does.
+//! Graceful shutdown: a whole cluster stops without delay, and a single node first hands over its leaderships.
 
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use crate::observed::processes;
 use crate::support::until;
 use crate::{START, up};
 
-/// What a core node's log says of how it handed its shards over: how many, of how many, and in how many offers.
+/// Parses a core node's last handover from its log: the shards handed over, the shards led, and the offers made.
 fn handed_over(dir: &Path, node: &str) -> Option<(usize, usize, usize)> {
     let log = std::fs::read_to_string(dir.join(format!("logs/{node}.log"))).expect("a log");
     let line = log
@@ -26,7 +26,7 @@ fn handed_over(dir: &Path, node: &str) -> Option<(usize, usize, usize)> {
 #[test]
 fn a_system_that_stops_as_a_whole_waits_for_nobody() {
     let dir = tempfile::tempdir().expect("a folder");
-    // Who stops first differs from time to time.
+    // The order in which the nodes stop varies.
     for _ in 0..3 {
         let mut system = up(dir.path(), 1);
         system.signal(Signal::INT).expect("signalled");
@@ -34,8 +34,8 @@ fn a_system_that_stops_as_a_whole_waits_for_nobody() {
         assert!(status.success(), "{status}");
         for node in ["core-1", "core-2", "core-3"] {
             let (_, led, offers) = handed_over(dir.path(), node).expect("a line");
-            // A shard may have come from a node that stopped a moment earlier, and is offered once to each of the others. It is these
-            // offers that take time: each round of them that nobody answers a second.
+            // A shard may have come from a node that stopped just before, and is offered once to each other node. The offers determine
+            // the shutdown time: each unanswered round of them takes a second.
             assert!(
                 offers <= 2 * 15,
                 "{node} led {led} shards and made {offers} offers"

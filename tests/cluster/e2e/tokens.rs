@@ -1,4 +1,4 @@
-//! The page about tokens: its examples are run as they stand, and a real edge takes what they print.
+//! Runs the examples of docs/backend/tokens.md verbatim, and checks that a real edge accepts their tokens.
 
 use std::path::Path;
 use std::process::Command;
@@ -11,15 +11,15 @@ use crate::up;
 
 const PAGE: &str = include_str!("../../../docs/backend/tokens.md");
 
-/// An example of the page, and what runs it.
+/// An example of the page, and how to run it.
 struct Example {
-    /// What follows the fence of its block.
+    /// The language tag of its code block.
     language: &'static str,
-    /// The name that the page gives its file.
+    /// The file name that the page gives it.
     file: &'static str,
-    /// The command, to which the file is added.
+    /// The command, to which the file name is appended.
     run: &'static [&'static str],
-    /// What the command says its version by.
+    /// The argument that makes the command print its version.
     version: &'static str,
 }
 
@@ -50,10 +50,10 @@ const EXAMPLES: &[Example] = &[
     },
 ];
 
-/// The oldest Node that the page's example runs on: those before it do not know `base64url`.
+/// The oldest Node that the page supports; earlier ones lack `base64url`.
 const NODE: u32 = 16;
 
-/// The first number of a version such as `v20.1.0`.
+/// The major number of a version such as `v20.1.0`.
 fn major(version: &str) -> Option<u32> {
     version.trim_start_matches('v').split('.').next()?.parse().ok()
 }
@@ -71,13 +71,13 @@ impl Example {
         rest.split_once("```").expect("its end").0
     }
 
-    /// What it prints in a folder with a cluster in `throng-data`; `None` where the language is absent, or older than the page asks for.
+    /// Runs the example next to `throng-data`, and returns its token. `None` if the language is not installed, or too old.
     fn token(&self, folder: &Path) -> Option<String> {
         let tool = self.run[0];
         let version = present(tool, Command::new(tool).arg(self.version).output())?;
         let version = String::from_utf8_lossy(&version.stdout);
         if tool == "node" && major(&version) < Some(NODE) {
-            // Some systems have no newer one among their packages.
+            // Some distributions package no newer one.
             let version = version.trim();
             throng_tools::tell(&format!(
                 "docs/backend/tokens.md asks for Node {NODE}, and this is {version}"
@@ -104,7 +104,7 @@ async fn an_edge_takes_what_each_example_of_the_page_signs() {
             continue;
         };
         let ann = connect_with(&data, token, 0).await.expect(example.file);
-        // As the same user each time, who may speak in her own group.
+        // Every token is for Ann, so she can create her group again and send to it.
         Room::create("town", &ann, &[])
             .await
             .send(&ann, example.file)

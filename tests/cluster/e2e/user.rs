@@ -1,14 +1,14 @@
-//! Where an operator finds a user, and what the edges there measure.
+//! `throng ctl user` finds a user's edges, and those edges export latency histograms.
 
 use serde_json::Value;
 
 use crate::observed::{Process, processes};
 use crate::support::{Cluster, Room, TempCluster, until};
 
-/// One that a shell, a path and a terminal would each read in their own way.
+/// A name with characters that are special to shells, URL paths and terminals.
 const NAME: &str = "Zoë \"1/2\" $x";
 
-/// Polls until the user is online at so many edges.
+/// Polls until the user is online at exactly this many edges.
 fn await_edges(cluster: &Cluster, edges: usize) -> Value {
     let user = || cluster.ctl_with("user --json", &[NAME]).exits(0).json();
     until(user, |user| user["edges"].as_array().map(Vec::len) == Some(edges))
@@ -45,7 +45,7 @@ async fn a_user_is_found_at_each_of_their_edges_until_they_leave() {
     assert_eq!(await_edges(&cluster, 0)["online"], false);
 }
 
-/// Waits until an edge has timed something, and expects that it took less than ten seconds: clocks of one machine agree.
+/// Waits until an edge's histogram has a sample. All samples must be at most 10 s, because the processes share one clock.
 fn await_timed(edge: &Process, what: &str) {
     let figure = |metrics: &str, name: &str| -> u64 {
         let name = format!("throng_gateway_{what}_seconds_{name} ");

@@ -1,4 +1,4 @@
-//! The client for browsers: its own tests, and the page of `throng up` in a real browser.
+//! The web SDK's own tests, and the web app of `throng up` in a real browser.
 //!
 //! Browsers are sensitive to load. These tests start last, by their names, and run one browser at a time; the filter `web::` selects them.
 
@@ -14,13 +14,13 @@ use crate::{START, STEADY_ELECTION_MS, throng};
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/clients/web");
 
-/// Whether npm has put there what the scripts need, as the lock file says it.
+/// Whether the npm packages of the lock file are installed. The first use installs them.
 static PACKAGES: LazyLock<bool> = LazyLock::new(|| throng_tools::npm_packages(Path::new(FOLDER)));
 
-/// Held by a test while it has a browser.
+/// Held by the test that is running a browser.
 static BROWSER: Mutex<()> = Mutex::new(());
 
-/// Runs a script of the client, which fails as a test does.
+/// Runs Node in the web SDK's directory, and panics if it fails.
 fn script(args: &[&str], environment: &[(&str, &str)]) {
     let output = Command::new("node")
         .args(args)
@@ -36,7 +36,7 @@ fn script(args: &[&str], environment: &[(&str, &str)]) {
     );
 }
 
-/// Runs one of the tests with a browser, or all of a file for the name `.*`, against a system of its own.
+/// Runs one browser test of a file, or all of them for `.*`, against a new cluster.
 fn in_a_browser(file: &str, test: &str) {
     in_a_browser_with(file, test, &[], &[]);
 }
@@ -51,7 +51,7 @@ fn in_a_browser_with(file: &str, test: &str, flags: &[&str], variables: &[(&str,
     let mut command = Command::new(throng().path());
     command.args(["up", "--dir"]).arg(dir.path()).args(flags);
     command.arg(format!("--election-min-ms={STEADY_ELECTION_MS}"));
-    // Browsers are to meet an edge with several workers, also on a small machine.
+    // Browsers should meet an edge with several workers, even on a small machine.
     command.env("TOKIO_WORKER_THREADS", "2");
     let mut up = Running::start(&mut command).expect("up starts");
     let edge = up.wait_for_line("edge-1", START).expect("a table of nodes");
@@ -137,7 +137,7 @@ fn firefox_sends_and_receives() {
     in_a_browser("firefox", "Firefox sends and receives");
 }
 
-/// What a replay reports with one observer that is a command.
+/// Runs a replay with `command` as an external observer.
 fn replay(command: &str) -> Output {
     let observer = format!("{command}=1");
     Command::new(throng().path())
@@ -161,7 +161,7 @@ fn a_browser_observes_a_replay() {
     }
     let _browser = BROWSER.lock();
     let observers = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/clients/observers.txt"));
-    // The others are tested with their languages.
+    // The other observers are tested in tests/sdk.
     let in_browsers = |command: &&str| command.starts_with("node ");
     for command in observers.expect("a list").lines().filter(in_browsers) {
         let output = replay(command);

@@ -1,7 +1,6 @@
-/* A machine's clock that is wrong.
+/* Clock skew injection with LD_PRELOAD.
  *
- * Preloaded into a process: the time of day is ahead by the seconds in THRONG_CLOCK_AHEAD, which may be negative. What only measures
- * how much time passes is as ever.
+ * Adds the seconds in THRONG_CLOCK_AHEAD, which may be negative, to CLOCK_REALTIME. Monotonic clocks are unchanged.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>

@@ -1,12 +1,10 @@
-/* Holds and fails what a process asks of its disk, from outside and at any moment.
+/* Disk fault injection with LD_PRELOAD, switched by marker files while the process runs.
  *
- * Preloaded into a node: while the file named by THRONG_DISK_HOLD exists, every sync waits; while
- * the file named by THRONG_DISK_FULL exists, no write of a file finds space. As on a real disk the
- * first of them still finds some, and writes half of what it was asked to. A process that is killed
- * while it is held has synced nothing since.
+ * While the file named by THRONG_DISK_HOLD exists, every sync blocks, so a process that is killed meanwhile has synced nothing
+ * since. While the file named by THRONG_DISK_FULL exists, writes to regular files fail with ENOSPC. As on a real disk, the first
+ * of them is a short write instead.
  *
- * LMDB syncs data by fdatasync and writes its meta page through a descriptor opened with O_DSYNC,
- * so writes to such descriptors are held as well.
+ * LMDB syncs data with fdatasync, and writes its meta page through a descriptor opened with O_DSYNC, so those writes block too.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -33,7 +31,7 @@ static int is_file(int fd) {
     return fstat(fd, &status) == 0 && S_ISREG(status.st_mode);
 }
 
-/* How much of a write finds space: all of it, none, or half for the first write on a full disk. */
+/* The bytes of a write that fit: all of them or, on a full disk, half for the first write and none for later ones. */
 static size_t room(int fd, size_t count) {
     static atomic_flag is_full = ATOMIC_FLAG_INIT;
     if (!is_file(fd)) return count;
@@ -105,7 +103,7 @@ ssize_t pwrite64(int fd, const void *bytes, size_t count, off64_t offset) {
     return real(fd, bytes, fits, offset);
 }
 
-/* Whoever writes parts gets no more than the first of them when not all fit. */
+/* A short vectored write writes only its first buffer. */
 ssize_t writev(int fd, const struct iovec *parts, int count) {
     REAL(ssize_t, writev, int, const struct iovec *, int);
     size_t bytes = total(parts, count), fits = room(fd, bytes);

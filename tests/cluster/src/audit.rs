@@ -1,4 +1,4 @@
-//! Promises against what is stored: every acked write once, where it was acked, as it was sent.
+//! The durability audit: every acked write must be stored exactly once, at its acked position, with its original body.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -14,17 +14,17 @@ use crate::load::GROUP;
 use crate::logs::ReplicaWrites;
 use crate::process::Binary;
 
-/// Violations named one by one.
+/// The most violations that are described; further ones are only counted.
 const NAMED_MAX: usize = 20;
 
-/// What became of acked writes.
+/// The result of an audit.
 #[derive(Debug, Default)]
 pub struct Audited {
-    /// Not stored where they were acked.
+    /// Acked writes that are missing or altered.
     pub lost: u64,
-    /// Stored more than once.
+    /// Writes that were stored or acked more than once.
     pub doubled: u64,
-    /// For people; the first of it.
+    /// Descriptions of the first violations.
     pub violations: Vec<String>,
 }
 
@@ -41,25 +41,21 @@ impl Audited {
     }
 }
 
-/// One line of `throng export`, as far as it is audited.
+/// The audited fields of a line of `throng export`.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct Line {
-    /// Its position.
     pub seq: u64,
-    /// Its time stamp.
     pub ts: u64,
-    /// What it is.
     pub kind: String,
-    /// Who sent it.
     pub sender: Option<String>,
-    /// The sender's key.
+    /// The idempotency key.
     pub client_id: Option<u64>,
-    /// SHA-256 of the body, in hexadecimal digits.
+    /// The SHA-256 of the body, in hex.
     pub hash: Option<String>,
 }
 
-/// Audits channels, in the order of the ledger, against what a quorum has. The result includes the violations that the
-/// ledger has recorded, which are taken from it.
+/// Audits the exports of `channels`, which are in the ledger's order. Also moves the violations that the ledger has recorded
+/// into the result.
 pub fn exports(binary: &Binary, cluster: &Path, channels: &[String], ledger: &Ledger) -> Result<Audited> {
     let mut audited = Audited::default();
     for (channel, name) in channels.iter().enumerate() {
@@ -98,7 +94,7 @@ fn channel_log(audited: &mut Audited, name: &str, acked: &BTreeMap<u64, Acked>, 
             audited.doubled += 1;
             audited.name(format!("{name}: message {client_id} of {sender} is stored twice"));
         }
-        // A user sends one message after the other, under ascending keys.
+        // Each user sends sequentially, with ascending idempotency keys.
         let before = newest.insert(sender, client_id);
         if before.is_some_and(|before| before > client_id) {
             audited.name(format!(
@@ -134,8 +130,8 @@ fn is_of(line: &Line, ack: &Acked) -> bool {
         && line.hash.as_deref() == Some(hash.as_str())
 }
 
-/// Audits the closed stores: every acked write is held by a majority of the replicas, in the state at
-/// its position or in the log after the state.
+/// Audits the stores of stopped nodes: a majority must hold each acked write, either applied at its position or in the unapplied
+/// tail of the Raft log.
 pub fn replicas(nodes: &[Vec<Replica>], ledger: &Ledger) -> Result<Audited> {
     let numbers = ledger.numbers();
     let known: Vec<u64> = numbers.iter().copied().flatten().collect();

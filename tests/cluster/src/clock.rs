@@ -1,4 +1,4 @@
-//! A machine's clock that is wrong: a preloaded library between a process and the time of day.
+//! Clock skew injection: an `LD_PRELOAD` library that offsets a process's wall clock.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -7,20 +7,19 @@ use anyhow::Result;
 
 use crate::preload;
 
-/// The library's source.
 const SOURCE: &str = include_str!("../interposer/clock.c");
 
-/// A clock that commands can be given.
+/// The compiled library.
 #[derive(Debug, Clone)]
 pub struct Clock(PathBuf);
 
 impl Clock {
-    /// Builds the library into a folder; takes a C compiler, which throng needs anyway.
+    /// Compiles the library into a directory. It needs a C compiler, as building throng does.
     pub fn build(folder: &Path) -> Result<Self> {
         preload::build(folder, "clock", SOURCE).map(Self)
     }
 
-    /// Lets a command take the time to be so many seconds later than it is, or earlier.
+    /// Sets a command's wall clock `ahead_s` seconds ahead, or behind if that is negative.
     pub fn set(&self, command: &mut Command, ahead_s: i64) {
         command
             .env("LD_PRELOAD", &self.0)

@@ -1,8 +1,8 @@
-//! Crash rounds: a whole system under load, a fault in each round, everything killed at its end, and
-//! the logs of all replicas compared with each other and with what clients were promised.
+//! Crash testing under load. Each round injects a fault, waits for recovery and kills all core nodes. It then compares the
+//! replicas with each other and with the acks that clients received.
 //!
-//! A system lives for several rounds, so that every one begins with what the ones before it left; one
-//! that has broken a promise is not used again.
+//! A cluster is reused for several rounds, so that each starts from the state that earlier ones left. It is discarded after
+//! a violation.
 
 mod fault;
 pub(crate) mod strike;
@@ -27,58 +27,54 @@ use crate::system::{Shape, System};
 use crate::tell;
 use crate::{PATIENCE, audit};
 
-/// Rounds of one system: every kind of fault once. More would make its logs longer than they can be
-/// compared after every round.
+/// Rounds per cluster: by default one of each fault. With more, the logs would get too long to compare after every round.
 const ROUNDS_EACH: usize = Fault::ALL.len();
 
-/// Users that send, each in every channel.
+/// Each user sends to every channel.
 const USERS: usize = 4;
 
-/// Channels, two on each message shard on average.
+/// On average two per message shard.
 const CHANNELS: usize = 4;
 
-/// Writes acked before a fault, at most: its moment.
+/// A fault is injected after a random number of acks per channel, up to this.
 const MOMENT_MAX: usize = 8;
 
 const SHAPE: Shape = Shape::SHORT_LOGS;
 
-/// What is run.
+/// The parameters of a run.
 #[derive(Debug, Clone)]
 pub struct Orders {
-    /// The binary under test.
     pub binary: Binary,
-    /// How many rounds.
     pub rounds: usize,
-    /// The seed of every choice.
+    /// The seed of all random choices.
     pub seed: u64,
-    /// Kinds of faults.
+    /// The kinds of fault to inject.
     pub faults: Vec<Fault>,
-    /// Where systems live while they run.
+    /// The parent directory of the clusters.
     pub dir: PathBuf,
 }
 
-/// The report, its fields stable.
+/// The report; its fields are stable.
 #[derive(Debug, Default, Serialize)]
 pub struct Report {
-    /// The seed.
     pub seed: u64,
-    /// Rounds done.
+    /// Rounds that were run.
     pub rounds: usize,
-    /// Rounds in which a promise was broken.
+    /// Rounds with a violation.
     pub failed_rounds: usize,
     /// Rounds by kind of fault.
     pub faults: BTreeMap<&'static str, u64>,
-    /// Processes killed, those at the end of every round included.
+    /// Processes killed, including those at the end of each round.
     pub kills: u64,
-    /// Processes stopped and continued.
+    /// Processes paused with SIGSTOP.
     pub pauses: u64,
-    /// Nodes cut off and networks in rough weather.
+    /// Network faults: partitions and degraded links.
     pub partitions: u64,
-    /// Disks held.
+    /// Disks whose fsync was blocked.
     pub held_disks: u64,
-    /// Disks emptied.
+    /// Stores that were wiped.
     pub emptied_disks: u64,
-    /// Bits of disks flipped.
+    /// Bits flipped in stores.
     pub flipped_bits: u64,
     /// Nodes started on an older copy of their data directory.
     pub stale_disks: u64,
@@ -86,31 +82,29 @@ pub struct Report {
     pub foreign_disks: u64,
     /// Nodes on such a directory that were ready although they could not serve.
     pub falsely_ready: u64,
-    /// Packets that were lost on purpose.
+    /// Packets that the proxy dropped.
     pub packets_lost: u64,
-    /// Writes acked.
     pub acked: u64,
-    /// Acked writes that are not stored where and as they were acked.
+    /// Acked writes that are missing or altered.
     pub lost: u64,
     /// Messages stored or acked twice.
     pub doubled: u64,
-    /// Pairs of logs compared.
+    /// Pairs of Raft logs compared.
     pub logs_compared: u64,
-    /// Pairs of entries compared.
+    /// Pairs of log entries compared.
     pub entries_compared: u64,
-    /// Pairs of states of one entry compared.
+    /// Pairs of states compared, each at the same applied entry.
     pub states_compared: u64,
     /// Logs that begin after a snapshot.
     pub logs_purged: u64,
-    /// Entries and states that differ and must not.
+    /// Entries and states that differ between replicas, and inconsistent replicas.
     pub divergent: u64,
-    /// Terms beyond each shard's first in which entries were logged.
+    /// Terms with log entries, not counting each shard's first.
     pub leader_changes: u64,
-    /// The longest time a channel was not served in a round, from its fault to its recovery.
+    /// Per round, the longest time without an ack in any channel, from the fault to the recovery.
     pub gap_ms: Gaps,
-    /// Seconds.
+    /// The duration of the run.
     pub wall_s: f64,
-    /// What is wrong, for people.
     pub violations: Vec<String>,
 }
 
@@ -127,7 +121,7 @@ impl Report {
         self.falsely_ready += struck.falsely_ready;
     }
 
-    /// Whether everything was done that was asked for, and every promise kept.
+    /// Whether all rounds ran without a violation, and exercised acks, comparisons and leader changes.
     pub fn holds(&self, asked: usize) -> bool {
         self.rounds == asked
             && self.violations.is_empty()
@@ -139,8 +133,7 @@ impl Report {
     }
 }
 
-/// Runs all rounds. Fails only where the machine is in the way; what the system does wrong is in the
-/// report.
+/// Runs all rounds. An error means that the run could not be carried out; violations are in the report.
 pub async fn run(orders: &Orders) -> Result<Report> {
     let began = Instant::now();
     let mut run = Run {
@@ -165,16 +158,16 @@ pub async fn run(orders: &Orders) -> Result<Report> {
     Ok(report)
 }
 
-/// What has been gathered.
+/// The results so far.
 struct Run {
     report: Report,
     gaps: Vec<Duration>,
-    /// Of the system that runs.
+    /// The terms seen in the current cluster's logs.
     terms: BTreeMap<ShardId, BTreeSet<u64>>,
 }
 
 impl Run {
-    /// Rounds of one system; returns how many were done. The folder is left if a promise was broken.
+    /// Runs rounds on a new cluster, and returns how many ran. Its directory is kept after a violation.
     async fn system(
         &mut self,
         orders: &Orders,
@@ -184,7 +177,7 @@ impl Run {
     ) -> Result<usize> {
         let mut random = fault::of_round(orders.seed, first);
         let mut system = System::start(&orders.binary, folder, random.random(), SHAPE).await?;
-        // Before that the replica of an emptied disk waits.
+        // At the first cluster version, a node with a wiped store is not refilled.
         system.finish_upgrade()?;
         let channels = (0..CHANNELS).map(|n| format!("channel-{n}")).collect();
         let (binary, cluster) = (orders.binary.clone(), system.cluster());
@@ -228,7 +221,7 @@ impl Run {
         ));
     }
 
-    /// One round: traffic, the fault, recovery, and the end of all nodes in the middle of traffic.
+    /// One round: traffic, the fault, recovery, a kill of all core nodes under load, the comparison, and a restart.
     async fn round(
         &mut self,
         system: &mut System,
@@ -276,7 +269,7 @@ impl Run {
         self.gaps.extend(silences.max());
     }
 
-    /// Compares what the nodes left with each other and with the ledger.
+    /// Compares the stores of the killed nodes with each other and with the ledger.
     fn compare(&mut self, system: &System, load: &Load, number: usize, fault: Fault) -> Result<()> {
         let nodes = crate::system::blocking(|| logs::read(&system.stores()));
         let nodes = match nodes {
@@ -307,7 +300,7 @@ impl Run {
         Ok(())
     }
 
-    /// The end of a system: every send is answered, and what a quorum has is what was acked.
+    /// Stops the load, and audits the exported logs against all acks.
     async fn end(&mut self, system: &mut System, load: &mut Load) -> Result<()> {
         if let Err(unanswered) = load.finish().await {
             self.report.violations.push(format!("at the end: {unanswered}"));

@@ -15,10 +15,9 @@ use crate::process::{Binary, Running, log_file};
 use crate::system::{Places, blocking};
 use crate::{PATIENCE, sdk};
 
-/// The fewest with which one shard of a plane can fail alone.
+/// The minimum that lets one shard of a plane fail alone.
 pub const SHARDS_PER_PLANE: u32 = 2;
 
-/// The number of edges.
 pub const EDGES: usize = 2;
 
 /// Port offsets, to which a process adds its id.
@@ -91,7 +90,7 @@ impl Deployment {
     /// Starts the edges, each with its own top-level settings.
     pub fn start_edges(&mut self, settings: [&str; EDGES]) -> Result<()> {
         for (id, own) in (1..).zip(settings) {
-            // An edge knows no other, so that its clients stay with it.
+            // Each edge's configuration lists no other edge, so that its clients do not move.
             let listen = self.places.at(EDGE_PORTS + id);
             let mut text = format!("{own}\n[[edges]]\nid = {id}\nlisten = '{listen}'\n");
             for id in 1..=self.roles.len() {
@@ -146,7 +145,7 @@ impl Deployment {
 }
 
 impl App {
-    /// Runs an idempotent `throng ctl` command, again while it fails: changes of shards are refused during an election.
+    /// Retries an idempotent `throng ctl` command until it succeeds: shard changes are refused during an election.
     pub async fn operate(&self, args: &[&str]) -> Result<()> {
         eventually(async || self.ctl.run(args).await.map(drop)).await
     }

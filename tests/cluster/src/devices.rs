@@ -43,7 +43,6 @@ const SHAPE: Shape = Shape {
 /// The parameters of a run.
 #[derive(Debug, Clone)]
 pub struct Orders {
-    /// The binary under test.
     pub binary: Binary,
     /// Clients that register and reconnect.
     pub clients: usize,
@@ -51,16 +50,15 @@ pub struct Orders {
     pub tokens: usize,
     /// Leaders of session shards to kill during the claims.
     pub kills: usize,
-    /// The seed of every choice.
+    /// The seed of all random choices.
     pub seed: u64,
-    /// The directory of the system.
+    /// The parent directory of the cluster.
     pub dir: PathBuf,
 }
 
 /// The report; its fields are stable.
 #[derive(Debug, Default, Serialize)]
 pub struct Report {
-    /// The seed.
     pub seed: u64,
     /// Clients that reconnected and registered their device again, unchanged.
     pub reconnected: usize,
@@ -68,13 +66,12 @@ pub struct Report {
     pub first_commands: u64,
     /// The same during the reconnects; must be 0.
     pub reconnect_commands: u64,
-    /// Leaders killed.
     pub kills: usize,
     /// Kills during which claims were unanswered.
     pub kills_inflight: usize,
     /// Tokens by their final number of owners.
     pub tokens_by_owners: BTreeMap<usize, usize>,
-    /// Seconds.
+    /// The duration of the run.
     pub wall_s: f64,
 }
 

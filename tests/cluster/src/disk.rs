@@ -1,5 +1,4 @@
-//! A disk that can be held and filled from outside: a preloaded library between a node and its
-//! system calls.
+//! Disk fault injection: an `LD_PRELOAD` library that blocks a node's fsyncs, or fails its writes with `ENOSPC`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,15 +8,14 @@ use anyhow::{Context, Result};
 
 use crate::preload;
 
-/// The library's source.
 const SOURCE: &str = include_str!("../interposer/disk.c");
 
-/// Builds the library into a folder; takes a C compiler, which throng needs anyway.
+/// Compiles the library into a directory. It needs a C compiler, as building throng does.
 pub fn build(folder: &Path) -> Result<PathBuf> {
     preload::build(folder, "disk", SOURCE)
 }
 
-/// The switches of one node's disk.
+/// The fault switches of one node's disk. Each is on while its marker file exists.
 #[derive(Debug, Clone)]
 pub struct Disk {
     library: PathBuf,
@@ -26,7 +24,7 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// Switches in a folder, both off.
+    /// Names the marker files in a directory, without creating them.
     pub fn new(library: &Path, folder: &Path, name: &str) -> Self {
         let file = |what: &str| folder.join(format!("{name}.{what}"));
         Self {
@@ -36,7 +34,7 @@ impl Disk {
         }
     }
 
-    /// Puts a command under this disk.
+    /// Makes a command preload the library, with these switches.
     pub fn preload(&self, command: &mut Command) {
         command.env("LD_PRELOAD", &self.library);
         command
@@ -44,22 +42,20 @@ impl Disk {
             .env("THRONG_DISK_FULL", &self.full);
     }
 
-    /// Every sync waits from now on.
+    /// Blocks every fsync until [`Self::release`].
     pub fn hold(&self) -> Result<()> {
         fs::write(&self.hold, "").context("holding the disk")
     }
 
-    /// Syncs go on.
     pub fn release(&self) -> Result<()> {
         fs::remove_file(&self.hold).context("releasing the disk")
     }
 
-    /// Every write finds no space from now on.
+    /// Fails file writes with `ENOSPC` until [`Self::free`].
     pub fn fill(&self) -> Result<()> {
         fs::write(&self.full, "").context("filling the disk")
     }
 
-    /// There is space again.
     pub fn free(&self) -> Result<()> {
         fs::remove_file(&self.full).context("freeing the disk")
     }

@@ -1,24 +1,20 @@
-//! Percentiles of what was measured.
+//! Percentiles of durations.
 
 use std::time::Duration;
 
 use serde::Serialize;
 
-/// Gaps in service, in milliseconds.
+/// A summary of durations in milliseconds, such as gaps in service or latencies.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub struct Gaps {
-    /// How many were measured.
     pub count: usize,
-    /// Half of them are at most this long.
     pub median: u64,
-    /// Ninety-nine in a hundred are at most this long.
     pub p99: u64,
-    /// The longest.
     pub max: u64,
 }
 
 impl Gaps {
-    /// Of some measurements, by nearest rank.
+    /// Uses the nearest-rank method. All values are 0 without samples.
     pub fn of(gaps: &[Duration]) -> Self {
         let mut sorted: Vec<u64> = gaps.iter().map(|gap| gap.as_millis() as u64).collect();
         sorted.sort_unstable();

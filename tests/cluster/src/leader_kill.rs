@@ -1,5 +1,4 @@
-//! The gap in service when a leader is killed: again and again under load, the leader of a message
-//! shard is killed, missed, started again, and catches up.
+//! Failover time: repeatedly kills the leader of a message shard under load, measures the gap in acks, and restarts the node.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -19,62 +18,53 @@ use crate::process::Binary;
 use crate::system::{CORES, Shape, System};
 use crate::tell;
 
-/// Users that send, each in every channel.
+/// Each user sends to every channel.
 const USERS: usize = 2;
 
-/// Channels of each message shard.
 const CHANNELS_PER_SHARD: usize = 1;
 
-/// Writes acked in every channel before the next kill, at most: its moment.
+/// A leader is killed after a random number of acks per channel, up to this.
 const MOMENT_MAX: usize = 6;
 
-/// Longest gap of ninety-nine kills in a hundred, in milliseconds: what users are promised.
+/// The documented bound on the 99th percentile of the failover time.
 pub const P99_MS_MAX: u64 = 2_000;
 
-/// The shards and logs of a system as `throng config core` prints it.
 const SHAPE: Shape = Shape {
     management: 4,
     message: 8,
     ..Shape::LONG_LOGS
 };
 
-/// What is run.
+/// The parameters of a run.
 #[derive(Debug, Clone)]
 pub struct Orders {
-    /// The binary under test.
     pub binary: Binary,
-    /// How many kills.
     pub kills: usize,
-    /// The seed of every choice.
+    /// The seed of all random choices.
     pub seed: u64,
-    /// Where the system lives while it runs.
+    /// The parent directory of the cluster.
     pub dir: PathBuf,
 }
 
-/// The report, its fields stable.
+/// The report; its fields are stable.
 #[derive(Debug, Default, Serialize)]
 pub struct Report {
-    /// The seed.
     pub seed: u64,
-    /// Leaders killed.
     pub kills: usize,
-    /// Writes acked.
     pub acked: u64,
-    /// Acked writes that are not stored where and as they were acked.
+    /// Acked writes that are missing or altered.
     pub lost: u64,
     /// Messages stored or acked twice.
     pub doubled: u64,
-    /// From the last ack of a channel of the shard before the kill to the first one after it, the
-    /// longest of the shard's channels.
+    /// Per kill, the longest time without an ack in a channel of the shard, from its last ack before the kill on.
     pub gap_ms: Gaps,
-    /// Seconds.
+    /// The duration of the run.
     pub wall_s: f64,
-    /// What is wrong, for people.
     pub violations: Vec<String>,
 }
 
 impl Report {
-    /// Whether everything was done that was asked for, and every promise kept.
+    /// Whether all kills were done without a violation, and the failover time is within [`P99_MS_MAX`].
     pub fn holds(&self, asked: usize) -> bool {
         self.kills == asked
             && self.acked > 0
@@ -84,7 +74,7 @@ impl Report {
     }
 }
 
-/// Kills leaders. Fails only where the machine is in the way.
+/// Runs all kills. An error means that the run could not be carried out; violations are in the report.
 pub async fn run(orders: &Orders) -> Result<Report> {
     let began = Instant::now();
     let mut random = StdRng::seed_from_u64(orders.seed);
@@ -123,7 +113,7 @@ pub async fn run(orders: &Orders) -> Result<Report> {
     Ok(report)
 }
 
-/// One kill: returns the shard and the gap.
+/// Kills and restarts the leader of a random message shard. Returns the shard and its gap in acks.
 async fn one(
     system: &mut System,
     load: &Load,
@@ -141,7 +131,7 @@ async fn one(
         .collect();
     let at = Instant::now();
     system.kill_core(leader)?;
-    // Acks that were on their way come after the kill; service is back when several have come.
+    // Acks that were in flight arrive after the kill, so only several acks prove a recovery.
     load.served(USERS * 4).await?;
     let gaps = of_shard
         .iter()
@@ -151,13 +141,12 @@ async fn one(
     Ok((shard, gap))
 }
 
-/// Names of channels so that each message shard of a shape has as many, with their shards: what the
-/// map of a new cluster says.
+/// `per_shard` channel names for each message shard of a new cluster, each with its shard.
 pub(crate) fn channels(shape: Shape, per_shard: usize) -> Result<Vec<(u32, String)>> {
     channels_on(shape.message, per_shard)
 }
 
-/// The same for a number of message shards.
+/// Like [`channels`], for a number of message shards.
 pub(crate) fn channels_on(shards: u32, per_shard: usize) -> Result<Vec<(u32, String)>> {
     let nodes = (1..=CORES as u64).map(|id| NodeInfo {
         id: NodeId(id),

@@ -1,5 +1,4 @@
-//! What clients were promised: every acked write, and when each channel was last served. What readers
-//! were handed is compared with it.
+//! The clients' record of every acked write and the time of its ack. Stored logs and deliveries are audited against it.
 
 mod reader;
 
@@ -11,25 +10,22 @@ use tokio::sync::watch;
 
 pub use self::reader::Reader;
 
-/// A channel of the load, by place.
+/// The index of a channel in the load.
 pub type ChannelIndex = usize;
 
-/// An acked write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Acked {
-    /// Who sent it, by place.
+    /// The index of the sending user.
     pub sender: usize,
-    /// Its key.
+    /// The idempotency key.
     pub client_id: u64,
-    /// Its position.
     pub seq: u64,
-    /// Its time stamp.
     pub ts: u64,
     /// SHA-256 of the body.
     pub hash: [u8; 32],
 }
 
-/// Acks as they come.
+/// The acks of all channels, shared by the sending tasks.
 #[derive(Debug)]
 pub struct Ledger {
     inner: Mutex<Inner>,
@@ -52,7 +48,6 @@ struct Channel {
 }
 
 impl Ledger {
-    /// An empty ledger of so many channels.
     pub fn new(channels: usize) -> Self {
         Self {
             inner: Mutex::new(Inner {
@@ -64,7 +59,7 @@ impl Ledger {
         }
     }
 
-    /// Notes an ack. Two for one position, or two positions for one key, are violations.
+    /// Records an ack. Two acks for one position, or for one idempotency key of a sender, are violations.
     pub fn ack(&self, channel: ChannelIndex, number: u64, acked: Acked) {
         let mut inner = self.inner.lock();
         let known = &mut inner.channels[channel];
@@ -89,13 +84,13 @@ impl Ledger {
         self.acked.send_modify(|acked| *acked += 1);
     }
 
-    /// Notes something that must not be.
+    /// Records a violation that a client has observed.
     pub fn violation(&self, text: String) {
         self.inner.lock().violations.push(text);
         self.acked.send_modify(|_| {});
     }
 
-    /// What was noted that must not be, and how much of it was a write acked twice; taken once.
+    /// Takes the recorded violations, and the number of duplicate acks among them.
     pub fn take_violations(&self) -> (Vec<String>, u64) {
         let mut inner = self.inner.lock();
         (
@@ -104,12 +99,12 @@ impl Ledger {
         )
     }
 
-    /// Acks so far, of all channels.
+    /// The number of acks in all channels.
     pub fn total(&self) -> u64 {
         *self.acked.borrow()
     }
 
-    /// The number of each channel, where one was acked.
+    /// The cluster's number for each channel; `None` until its first ack.
     pub fn numbers(&self) -> Vec<Option<u64>> {
         self.inner
             .lock()
@@ -119,12 +114,12 @@ impl Ledger {
             .collect()
     }
 
-    /// The acked writes of a channel, by position.
+    /// The acked writes of a channel, by seq.
     pub fn of(&self, channel: ChannelIndex) -> BTreeMap<u64, Acked> {
         self.inner.lock().channels[channel].acked.clone()
     }
 
-    /// Waits until so many writes more have been acked in each of these channels.
+    /// Waits for `count` further acks in each of `channels`. The error names those that timed out.
     pub async fn more(
         &self,
         channels: &[ChannelIndex],
@@ -162,13 +157,13 @@ impl Ledger {
         Err(format!("channels {silent:?} were not served within {patience:?}"))
     }
 
-    /// Waits until so many writes more have been acked in every channel.
+    /// Waits for `count` further acks in every channel.
     pub async fn all_more(&self, count: usize, patience: Duration) -> Result<(), String> {
         let channels: Vec<ChannelIndex> = (0..self.numbers().len()).collect();
         self.more(&channels, count, patience).await
     }
 
-    /// The longest time without an ack of a channel, from the last ack before `from` on.
+    /// The longest interval between two consecutive acks of a channel, starting at the last ack before `from`.
     pub fn longest_silence(&self, channel: ChannelIndex, from: Instant) -> Duration {
         let inner = self.inner.lock();
         longest_silence(&inner.channels[channel].at, from)

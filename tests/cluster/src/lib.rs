@@ -1,8 +1,7 @@
-//! Whole processes of throng under test: the binary as a user starts it, its disk held or full, its
-//! processes killed or stopped, the network between them cut.
+//! Fault tests with real processes: kills, pauses, blocked and full disks, and network partitions.
 //!
-//! It refuses to reach into a running system: what it knows of one comes from its command line, its
-//! files and its wires. Of nodes that are gone it reads what they left on disk.
+//! The tests are black-box: they observe a running cluster only through its command line, files and network protocols.
+//! They open a node's store only after the node has stopped.
 
 pub mod audit;
 pub mod clock;
@@ -49,7 +48,7 @@ fn clean_up(dir: &Path, has_passed: bool) -> Result<()> {
     Ok(())
 }
 
-/// Tells how a run goes, on stderr; a closed stderr is nobody's loss.
+/// Prints a line of progress to stderr, and ignores write errors.
 fn tell(text: std::fmt::Arguments<'_>) {
     use std::io::Write as _;
     let _ = writeln!(std::io::stderr(), "{text}");

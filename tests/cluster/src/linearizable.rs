@@ -1,8 +1,7 @@
-//! Linearizability of what real processes answered: users send, read, join, leave, kick and are kicked
-//! through the SDK over two edges while leaders are killed, and an existing checker looks for one order
-//! that explains every answer.
+//! Linearizability testing of real processes. Users send, read, join, leave and kick through the SDK at two edges while leaders
+//! are killed, and `throng-lin` searches the recorded history for a linearization.
 //!
-//! A round whose faults did not happen, or whose order could not be decided, has failed.
+//! A round also fails if its faults hit no operation in flight, or if the search is inconclusive.
 
 mod clients;
 mod judge;
@@ -25,64 +24,60 @@ use crate::process::Binary;
 use crate::system::blocking;
 use crate::tell;
 
-/// The file of a round's history, in its folder.
+/// The file name of a round's history, in the round's directory.
 const HISTORY: &str = "history.jsonl";
 
-/// What is run.
+/// The parameters of a run.
 #[derive(Debug, Clone)]
 pub struct Orders {
-    /// The binary under test.
     pub binary: Binary,
-    /// How many rounds.
     pub rounds: usize,
-    /// The seed of every choice.
+    /// The seed of all random choices.
     pub seed: u64,
-    /// Where systems live while they run.
+    /// The parent directory of the clusters.
     pub dir: PathBuf,
 }
 
-/// The report, its fields stable.
+/// The report; its fields are stable.
 #[derive(Debug, Default, Serialize)]
 pub struct Report {
-    /// The seed.
     pub seed: u64,
-    /// Rounds done.
+    /// Rounds that were run.
     pub rounds: usize,
-    /// Rounds that have an order, under their faults.
+    /// Rounds that passed.
     pub linearizable: usize,
-    /// Rounds that have none.
+    /// Rounds that are not linearizable.
     pub violated: usize,
-    /// Rounds of which nobody knows.
+    /// Rounds whose search was inconclusive.
     pub unknown: usize,
-    /// Rounds in which what was to be shown did not happen, or that did not come to their end.
+    /// Rounds that prove nothing: they were aborted, or lacked the required faults or operations.
     pub faultless: usize,
     /// Operations by kind and outcome.
     pub operations: BTreeMap<&'static str, BTreeMap<&'static str, u64>>,
     /// Leaders that were killed and replaced.
     pub kills: u64,
-    /// Those with operations of their channels in flight.
+    /// Kills while a channel that the node led had operations in flight.
     pub kills_in_flight: u64,
-    /// Operations in flight at kills.
+    /// Operations in flight at those kills.
     pub operations_in_flight: u64,
-    /// Kicks that were done.
+    /// Successful kicks.
     pub kicks: u64,
-    /// Those whose user had a send or a read in flight.
+    /// Kicks whose target had a send or a read in flight.
     pub kicks_in_flight: u64,
     /// Other faults, by kind.
     pub faults: BTreeMap<String, u64>,
-    /// Seconds.
+    /// The duration of the run.
     pub wall_s: f64,
-    /// What is wrong, for people.
     pub failures: Vec<String>,
 }
 
 impl Report {
-    /// Whether all rounds were done and are linearizable under their faults.
+    /// Whether all rounds ran and passed.
     pub fn holds(&self, asked: usize) -> bool {
         self.rounds == asked && self.linearizable == asked && asked > 0 && self.failures.is_empty()
     }
 
-    /// Judges a round and adds it. Returns whether it is as it must be.
+    /// Checks a round and counts it. Returns whether it passed.
     fn add(&mut self, recording: &Recording) -> bool {
         self.rounds += 1;
         for asked in &recording.asked {
@@ -122,7 +117,7 @@ impl Report {
     }
 }
 
-/// The seed of a round. The first round's is the run's, so that any round is one that can be run alone.
+/// The seed of a round. The first round uses the run's seed, so any round can be repeated alone with `--seed`.
 fn of_round(seed: u64, round: usize) -> u64 {
     match round as u64 {
         0 => seed,
@@ -130,8 +125,7 @@ fn of_round(seed: u64, round: usize) -> u64 {
     }
 }
 
-/// Runs all rounds. Fails only where the machine is in the way; what the system does wrong is in the
-/// report.
+/// Runs all rounds. An error means that the run could not be carried out; violations are in the report.
 pub async fn run(orders: &Orders) -> Result<Report> {
     let began = Instant::now();
     let mut report = Report {
@@ -157,7 +151,7 @@ pub async fn run(orders: &Orders) -> Result<Report> {
     Ok(report)
 }
 
-/// Judges a recorded round again.
+/// Checks the history file of an earlier round.
 pub fn judge(file: &Path) -> Result<Report> {
     let began = Instant::now();
     let recording = Recording::read(file)?;

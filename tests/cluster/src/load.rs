@@ -1,5 +1,4 @@
-//! Steady load: some users, each sending in every channel, one message after the other, through the
-//! SDK, for as long as the load lasts; everything acked goes into the ledger.
+//! A closed-loop load generator: each user sends to every channel through the SDK, one message at a time. Acks go into the ledger.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -19,27 +18,24 @@ use crate::ledger::{Acked, Ledger};
 use crate::process::Binary;
 use crate::{PATIENCE, sdk};
 
-/// The group all channels are in.
+/// The group of all channels.
 pub const GROUP: &str = "crash";
 
-/// The app that tools register.
+/// The app that `throng ctl adopt` and `throng up` register by default.
 pub const APP: &str = "demo";
 
-/// Shortest time between two messages of a user in a channel: what is measured is what faults do, not
-/// how fast the machine is, and logs stay small enough to be compared after every round.
+/// The minimum interval between a user's messages to a channel. It makes the results depend on the faults and not on the
+/// machine's speed, and keeps the logs small enough to compare after every round.
 const PACE: Duration = Duration::from_millis(20);
 
-/// Bytes of bodies, from small talk to a long message; some are many times the usual.
+/// The usual body sizes. Every [`LONG_BODY_EVERY`]th message is long instead.
 const BODY_BYTES: std::ops::Range<usize> = 20..400;
 const LONG_BODY_BYTES: usize = 8_000;
 const LONG_BODY_EVERY: u64 = 50;
 
-/// The load of a system.
 #[derive(Debug)]
 pub struct Load {
-    /// What was acked.
     pub ledger: Arc<Ledger>,
-    /// The channels' names.
     pub channels: Vec<String>,
     clients: Vec<Client>,
     timings: Arc<Mutex<Vec<Timing>>>,
@@ -61,7 +57,7 @@ pub struct Timing {
 }
 
 impl Load {
-    /// Makes the channels and begins to send.
+    /// Connects the users, creates the group and its channels, and starts sending.
     pub async fn start(
         binary: &Binary,
         cluster: &Path,
@@ -132,12 +128,12 @@ impl Load {
         self.timings.lock().clone()
     }
 
-    /// Waits until so many writes more have been acked in every channel.
+    /// Waits for `count` further acks in every channel.
     pub async fn served(&self, count: usize) -> Result<()> {
         self.ledger.all_more(count, PATIENCE).await.map_err(Error::msg)
     }
 
-    /// Ends the load; every send under way is answered first. Returns what is wrong with that.
+    /// Stops the load, and waits for the sends in flight. Fails if they time out.
     pub async fn finish(&mut self) -> Result<(), String> {
         self.stop.send_replace(true);
         let answered = async { while self.senders.join_next().await.is_some() {} };
@@ -149,7 +145,7 @@ impl Load {
     }
 }
 
-/// One user in one channel.
+/// The task that sends one user's messages to one channel.
 struct Sender {
     client: Client,
     user: usize,
@@ -185,7 +181,7 @@ impl Sender {
         }
     }
 
-    /// Sends a message until it is acked; tells whether it ever was.
+    /// Retries a message until it is acked. After an error that is not retryable, records a violation and returns `false`.
     async fn send(&self, client_id: u64, body: &[u8]) -> bool {
         loop {
             let id = ClientMessageId(client_id);

@@ -1,8 +1,8 @@
-//! The replicas of every shard compared entry by entry, from the closed folders of the core nodes.
+//! Compares the replicas of each shard entry by entry, in the stores of stopped core nodes.
 //!
-//! What must hold at any moment, also right after a crash: two replicas that hold an entry of one
-//! index and term hold the same entry and the same ones before it; what both know to be committed is
-//! the same; and states of the same entry are the same, byte for byte.
+//! These invariants hold at any time, even right after a crash. Two logs with an entry of the same index and term are identical up to
+//! that entry (Raft's log matching property). Entries that both replicas know to be committed are identical. States with the same
+//! applied entry are identical, byte for byte.
 
 mod held;
 
@@ -18,29 +18,29 @@ use throng_raft_store::{Batch, HeedStore, Table};
 
 pub use self::held::ReplicaWrites;
 
-/// Violations named one by one; a broken log would name thousands.
+/// The most violations that are described; a broken log would have thousands.
 const NAMED_MAX: usize = 20;
 
-/// What was compared, and what differs.
+/// The result of [`compare`].
 #[derive(Debug, Default)]
 pub struct Compared {
-    /// Pairs of logs.
+    /// Pairs of Raft logs compared.
     pub logs: u64,
-    /// Pairs of entries.
+    /// Pairs of log entries compared.
     pub entries: u64,
-    /// Pairs of states of the same entry.
+    /// Pairs of states compared, each at the same applied entry.
     pub states: u64,
-    /// Entries, states and replicas that are not what they must be.
+    /// Entries and states that differ between replicas, and inconsistent replicas.
     pub divergent: u64,
     /// Replicas whose log begins after a snapshot.
     pub purged: u64,
-    /// Terms in which entries were logged, by shard.
+    /// The terms that have log entries, by shard.
     pub terms: BTreeMap<ShardId, BTreeSet<u64>>,
-    /// What differs, for people; the first of it.
+    /// Descriptions of the first violations.
     pub violations: Vec<String>,
 }
 
-/// The replicas of every node that a folder was given of, in the order of the folders.
+/// Reads the replicas in each store, in the order of the directories.
 pub fn read(folders: &[impl AsRef<Path>]) -> Result<Vec<Vec<Replica>>> {
     folders.iter().map(|folder| read_one(folder.as_ref())).collect()
 }
@@ -108,7 +108,7 @@ impl Compared {
         let first = |replica: &Replica| replica.log.first().map(|entry| entry.at.index);
         let both = first(one).max(first(other)).unwrap_or(u64::MAX);
         let committed = one.committed.min(other.committed).map_or(0, |at| at.index);
-        // From the end: the last entry of one index and term proves all before it the same.
+        // Backwards: all entries up to the last one that is committed, or has the same term in both logs, must be equal.
         let mut same_before = false;
         let last = one.log.last().map_or(0, |entry| entry.at.index);
         for index in (both..=last).rev() {

@@ -1,7 +1,6 @@
-//! `throng-cluster`: long runs of whole processes under faults.
+//! `throng-cluster`: long fault tests with real processes.
 //!
-//! One JSON object on stdout with `--json`, progress on stderr. Exit codes: 0 everything holds, 1 a
-//! checked promise does not hold, 2 usage, 3 could not run.
+//! The report goes to stdout, and progress to stderr. Exit codes: 0 passed, 1 a check failed, 2 usage error, 3 could not run.
 
 use std::io::Write as _;
 use std::path::PathBuf;
@@ -24,9 +23,9 @@ use throng_cluster::raid;
 use throng_cluster::regions::{self, Phase};
 use throng_cluster::upgrade::{self, released, released::Release, released::Released};
 
-/// Whole systems of real processes under faults: what was acked is stored, once, everywhere the same.
+/// Fault tests with real processes: every acked write must be stored exactly once, and all replicas must agree.
 ///
-/// Exit codes: 0 everything holds, 1 a checked promise does not hold, 2 usage, 3 could not run.
+/// Exit codes: 0 passed, 1 a check failed, 2 usage error, 3 could not run.
 #[derive(Debug, Parser)]
 #[command(name = "throng-cluster", version)]
 struct Cli {
@@ -36,48 +35,48 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Kill, stop and cut off nodes under load; compare the logs of all replicas after every round
+    /// Kill, pause and partition nodes under load; compare the logs of all replicas after every round
     Crash {
-        /// How many rounds
+        /// Number of rounds
         #[arg(long, default_value_t = 100)]
         rounds: usize,
-        /// Kinds of faults, by name; all of them if none is given
+        /// Kinds of fault to inject [default: all]
         #[arg(long = "fault", value_delimiter = ',')]
         faults: Vec<Fault>,
         #[command(flatten)]
         common: Common,
     },
-    /// Cut the power at every recorded write of a store and open what is left
+    /// Simulate a power cut at every recorded write of a store, and check its recovery
     #[command(name = "power-cut")]
     PowerCut(throng_power::cli::PowerCut),
-    /// Send, read, join, leave and kick while leaders are killed; find an order that explains every answer
+    /// Send, read, join, leave and kick while leaders are killed; check that the history is linearizable
     Linearizable {
-        /// How many rounds
+        /// Number of rounds
         #[arg(long, default_value_t = 10)]
         rounds: usize,
-        /// Judge the history in this file again, and run nothing
+        /// Check the history in this file instead of running a cluster
         #[arg(long)]
         judge: Option<PathBuf>,
         #[command(flatten)]
         common: Common,
     },
-    /// Put edges and clients on other continents; cut ways, kill an edge, and measure how soon all are served
+    /// Simulate remote regions; partition them, kill an edge, and measure the recovery times
     Regions {
-        /// Clients of all regions together
+        /// Number of clients in all regions together
         #[arg(long, default_value_t = 30)]
         clients: usize,
-        /// Messages that each client sends between two faults, one a second
+        /// Messages that each client sends between two faults, at one per second
         #[arg(long, default_value_t = 10)]
         seconds: usize,
-        /// Phases, by name; all of them if none is given
+        /// Phases to run [default: all]
         #[arg(long = "only", value_name = "PHASE", value_delimiter = ',')]
         phases: Vec<Phase>,
         #[command(flatten)]
         common: Common,
     },
-    /// Kill leaders of message shards under load; measure the gap in service
+    /// Kill leaders of message shards under load; measure the failover time
     LeaderKill {
-        /// How many kills
+        /// Number of kills
         #[arg(long, default_value_t = 200)]
         kills: usize,
         #[command(flatten)]
@@ -85,7 +84,7 @@ enum Command {
     },
     /// Add, replace, drain and remove core nodes under load, and kill leaders in between
     Operate(Operate),
-    /// Change to this build and back, node by node, from the released one; check that its users notice nothing
+    /// Upgrade from a release to this build and roll back, node by node; check compatibility with the release's clients
     Upgrade(Upgrade),
     /// Check that reconnecting devices write nothing, and that push tokens claimed by three users while leaders are killed end with one owner
     Devices(Devices),
@@ -120,7 +119,7 @@ struct Pools {
 
 #[derive(Debug, Args)]
 struct Operate {
-    /// How many changes
+    /// Number of changes
     #[arg(long, default_value_t = 30)]
     rounds: usize,
     /// Core nodes at the start; more than --replicas [default: three, which hold every shard]
@@ -162,19 +161,19 @@ struct Devices {
 
 #[derive(Debug, Args)]
 struct Upgrade {
-    /// How often all nodes change their build: to this one, back, and so on
+    /// Number of rolling restarts, which alternate between this build and the release
     #[arg(long, default_value_t = 3)]
     turns: usize,
-    /// Phases, by name; all of them if none is given
+    /// Phases to run [default: all]
     #[arg(long = "only", value_name = "PHASE", value_delimiter = ',')]
     phases: Vec<upgrade::Phase>,
     /// The release to upgrade from
     #[arg(long, value_name = "COMMIT", default_value = released::RELEASES[0].commit)]
     from: Release,
-    /// The `throng` binary of that release; the one that is kept if not given, which is built the first time
+    /// The `throng` binary of that release [default: a cached one, built on first use]
     #[arg(long, value_name = "BINARY")]
     old: Option<PathBuf>,
-    /// A Python that has the packages of tests/python/requirements.txt; the one that tests have made if not given
+    /// A Python with the packages of tests/python/requirements.txt [default: the virtual environment of the tests]
     #[arg(long)]
     python: Option<PathBuf>,
     #[command(flatten)]
@@ -183,17 +182,16 @@ struct Upgrade {
 
 #[derive(Debug, Args)]
 struct Common {
-    /// Seed of every choice
+    /// Seed of all random choices
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// One JSON object on stdout
+    /// Print the report on one line
     #[arg(long)]
     json: bool,
-    /// The `throng` binary; the one beside this program if not given
+    /// The `throng` binary [default: the one next to this program]
     #[arg(long)]
     binary: Option<PathBuf>,
-    /// Where systems live while they run, and stay if they break a promise; a temporary folder if not
-    /// given
+    /// Directory for the clusters' data and logs, which are kept after a failure [default: a temporary one]
     #[arg(long)]
     dir: Option<PathBuf>,
 }
@@ -206,18 +204,17 @@ fn main() -> ExitCode {
     })
 }
 
-/// Shows a report; returns the exit code of checks that were made.
+/// Prints a report, and returns the exit code: 0 if it holds, and otherwise 1.
 fn tell(report: &impl Serialize, json: bool, holds: bool) -> Result<ExitCode> {
     print(report, json)?;
     Ok(ExitCode::from(u8::from(!holds)))
 }
 
-/// What was named, or everything.
+/// The named items, or all if none is named.
 fn some_or_all<T: Clone>(named: Vec<T>, all: &[T]) -> Vec<T> {
     if named.is_empty() { all.to_vec() } else { named }
 }
 
-/// Runs a command.
 fn run(command: Command) -> Result<ExitCode> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
@@ -279,7 +276,7 @@ fn run(command: Command) -> Result<ExitCode> {
     }
 }
 
-/// Makes histories, or takes one that was made, and looks for an order that explains them.
+/// Checks the history file `judge` if there is one, and otherwise records and checks new rounds.
 async fn explain(rounds: usize, judge: Option<PathBuf>, common: Common) -> Result<ExitCode> {
     if let Some(file) = judge {
         let report = linearizable::judge(&file)?;
@@ -433,7 +430,7 @@ impl Common {
     fn dir(&self) -> Result<PathBuf> {
         match &self.dir {
             Some(dir) => Ok(dir.clone()),
-            // What breaks a promise stays; what does not is removed as it ends.
+            // Not removed on drop: each run removes its own data if it passes.
             None => Ok(tempfile::Builder::new()
                 .prefix("throng-cluster-")
                 .tempdir()

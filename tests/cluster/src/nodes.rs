@@ -1,5 +1,4 @@
-//! A cluster started by hand: `throng core` and `throng gateway` processes from the printed
-//! examples, on free ports.
+//! A cluster started by hand: `throng core` and `throng gateway` processes with the example configurations, on free ports.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -18,29 +17,28 @@ const EXAMPLE_PORTS: [u16; 13] = [
     7101, 7102, 7103, 7201, 7202, 7203, 7443, 7444, 7301, 7302, 7401, 7402, 7403,
 ];
 
-/// Processes started by hand, and the folder tools find them by.
+/// The processes of the cluster. Dropping it kills them.
 #[derive(Debug)]
 pub struct Nodes {
-    /// Core nodes, by number from 1.
+    /// Core node N has the index N - 1.
     pub cores: Vec<Running>,
-    /// Edges, by number from 1.
+    /// Edge N has the index N - 1.
     pub edges: Vec<Running>,
     /// The zone with which each core node is started, by id.
     pub zones: BTreeMap<usize, usize>,
-    /// Where core nodes listen.
+    /// The cluster wire addresses of the core nodes.
     at: Vec<SocketAddr>,
     binary: Binary,
     dir: PathBuf,
 }
 
 impl Nodes {
-    /// Starts three core nodes and some edges below a folder, core nodes under the disks given, and
-    /// adopts them as a cluster.
+    /// Starts three core nodes and `edges` edges under `dir`, and runs `ctl adopt`. Core node N uses `disks[N - 1]`, if there is one.
     pub fn start(binary: &Binary, dir: &Path, edges: usize, disks: &[Disk]) -> Result<Self> {
         Self::configured(binary, dir, edges, disks, |example| example)
     }
 
-    /// [`Self::start`] with examples that somebody has changed.
+    /// Like [`Self::start`], after applying `change` to both example configurations.
     pub fn configured(
         binary: &Binary,
         dir: &Path,
@@ -92,7 +90,7 @@ impl Nodes {
             binary: binary.clone(),
             dir: dir.to_owned(),
         };
-        // One after the other, as scripts do it: the first is ready before there is anybody to serve with.
+        // Sequentially, as a script would: the first node must print `ready` before it has a quorum.
         for id in 1..=nodes.at.len() {
             let mut core = nodes.spawn_core(id, disks.get(id - 1))?;
             core.await_ready()?;
@@ -112,7 +110,7 @@ impl Nodes {
         Ok(nodes)
     }
 
-    /// Drains a core node and starts it at another address, which the files of all nodes say from then on.
+    /// Drains a core node, and restarts it at a new address. Both configuration files get that address.
     pub fn move_core(&mut self, id: usize) -> Result<()> {
         let (new, place) = (free_ports(1)?[0], id - 1);
         for name in ["core.toml", "gateway.toml"] {
@@ -126,30 +124,30 @@ impl Nodes {
         self.start_core(id)
     }
 
-    /// Drains an edge and starts it again.
+    /// Drains and restarts an edge.
     pub fn restart_edge(&mut self, id: usize) -> Result<()> {
         self.edges[id - 1].stop(NODE_PATIENCE)?;
         self.edges[id - 1] = self.command("gateway", id, None)?;
         self.edges[id - 1].await_ready()
     }
 
-    /// Starts a core node again, and waits until it listens.
+    /// Restarts a stopped core node, and waits until it listens.
     pub fn start_core(&mut self, id: usize) -> Result<()> {
         self.cores[id - 1] = self.spawn_core(id, None)?;
         self.cores[id - 1].await_ready()
     }
 
-    /// Where a core node listens.
+    /// The cluster wire address of a core node.
     pub fn address(&self, id: usize) -> SocketAddr {
         self.at[id - 1]
     }
 
-    /// Starts one core node; it is not waited for.
+    /// Starts a core node without waiting for it.
     pub fn spawn_core(&self, id: usize, disk: Option<&Disk>) -> Result<Running> {
         self.command("core", id, disk)
     }
 
-    /// Writes another core node into the configuration, and says where it is to listen.
+    /// Adds a core node to `core.toml`, and returns its address.
     pub fn enter_core(&self, id: usize) -> Result<SocketAddr> {
         let address = free_ports(1)?[0];
         let path = self.dir.join("core.toml");
@@ -159,7 +157,7 @@ impl Nodes {
         Ok(address)
     }
 
-    /// The folder with `cluster.json`.
+    /// The directory of `cluster.json`.
     pub fn cluster(&self) -> PathBuf {
         self.dir.join("cluster")
     }

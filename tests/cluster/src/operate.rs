@@ -1,5 +1,5 @@
-//! Years of an operator in minutes: core nodes are added, replaced, drained and removed while people write, leaders are killed in
-//! between, and commands are interrupted and given again. With a [`Layout`], replicas are also moved and whole zones are killed.
+//! Membership changes under load: core nodes are added, replaced, drained and removed, while leaders are killed and commands
+//! are interrupted and repeated. With a [`Layout`], replicas are also moved and whole zones are killed.
 
 mod zones;
 
@@ -23,66 +23,61 @@ use crate::status::{self, Status};
 use crate::tell;
 use crate::{PATIENCE, audit};
 
-/// Users that send, each in every channel.
+/// Each user sends to every channel.
 const USERS: usize = 2;
 
-/// Channels, spread over the message shards.
 const CHANNELS: usize = 4;
 
-/// Writes acked in every channel before and after each change.
+/// Acks per channel that are awaited before and after each change.
 const MOMENT: usize = 10;
 
-/// The same until a leader is killed while a change is made, at most.
+/// During a change, a leader is killed after a random number of acks per channel, up to this.
 const MOMENT_MAX: usize = 40;
 
-/// The longest that a channel may be without service, in milliseconds: what users are promised.
+/// The bound on the time that a channel goes without an ack during a change.
 pub const GAP_MS_MAX: u64 = 3_000;
 
-/// Core nodes that a system has at most.
+/// The size at which a cluster without a [`Layout`] shrinks instead of growing.
 const CORES_MAX: usize = 4;
 
-/// What is run.
+/// The parameters of a run.
 #[derive(Debug, Clone)]
 pub struct Orders {
-    /// The binary under test.
     pub binary: Binary,
-    /// How many changes.
+    /// The number of changes.
     pub rounds: usize,
-    /// The seed of every choice.
+    /// The seed of all random choices.
     pub seed: u64,
-    /// Where the system lives while it runs.
+    /// The parent directory of the cluster.
     pub dir: PathBuf,
 }
 
-/// The report, its fields stable.
+/// The report; its fields are stable.
 #[derive(Debug, Default, Serialize)]
 pub struct Report {
-    /// The seed.
     pub seed: u64,
-    /// Changes made.
+    /// Completed changes.
     pub rounds: usize,
     /// Changes by kind.
     pub changes: BTreeMap<&'static str, u64>,
-    /// Leaders killed while a change was made.
+    /// Leaders killed during a change.
     pub kills: u64,
-    /// Commands that were killed and given again.
+    /// Commands that were killed and repeated.
     pub interrupted: u64,
-    /// Writes acked.
     pub acked: u64,
-    /// Acked writes that are not stored where and as they were acked.
+    /// Acked writes that are missing or altered.
     pub lost: u64,
     /// Messages stored or acked twice.
     pub doubled: u64,
-    /// The longest time a channel was without an ack, of each change.
+    /// Per change, the longest time without an ack in any channel.
     pub gap_ms: Gaps,
-    /// Seconds.
+    /// The duration of the run.
     pub wall_s: f64,
-    /// What is wrong, for people.
     pub violations: Vec<String>,
 }
 
 impl Report {
-    /// Whether everything was done that was asked for, and every promise kept.
+    /// Whether all changes completed without a violation, and no gap exceeds [`GAP_MS_MAX`].
     pub fn holds(&self, asked: usize) -> bool {
         self.is_sound(asked) && self.gap_ms.max <= GAP_MS_MAX
     }
@@ -93,19 +88,19 @@ impl Report {
     }
 }
 
-/// What an operator does.
+/// The operation of one round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Change {
     Add,
     Remove,
     Replace,
-    /// A node that has died, with its disk.
+    /// Kills a node, and replaces it without its data.
     ReplaceDead,
-    /// And a restart.
+    /// Drains and restarts a node.
     Drain,
-    /// Of one replica.
+    /// Moves one replica.
     Move,
-    /// And a restart.
+    /// Kills and restarts all nodes of a zone.
     KillZone,
 }
 
@@ -122,7 +117,7 @@ impl Change {
         }
     }
 
-    /// One that a system of so many nodes can take.
+    /// A random change that keeps the cluster between three and [`CORES_MAX`] nodes.
     fn any(cores: usize, random: &mut StdRng) -> Self {
         let size = if cores < CORES_MAX {
             Self::Add
@@ -134,7 +129,7 @@ impl Change {
     }
 }
 
-/// Changes the nodes of a system. Fails only where the machine is in the way.
+/// Runs all changes. An error means that the run could not be carried out; violations are in the report.
 pub async fn run(orders: &Orders) -> Result<Report> {
     run_with(orders, None).await
 }
@@ -201,20 +196,20 @@ pub async fn run_with(orders: &Orders, layout: Option<Layout>) -> Result<Report>
     Ok(report)
 }
 
-/// The nodes as they are now.
+/// The cluster with its current core nodes.
 struct System {
     binary: Binary,
     nodes: Nodes,
     layout: Option<Layout>,
     cores: BTreeMap<usize, Running>,
-    /// The id of the next new node: none is used twice.
+    /// The id of the next new node. Ids are never reused.
     next: usize,
 }
 
-/// What a change is made with.
+/// The context of one change.
 struct Round<'a> {
     load: &'a Load,
-    /// Who leads, before it.
+    /// The status before the change, which names the leaders.
     status: Status,
     random: &'a mut StdRng,
     report: &'a mut Report,
@@ -290,7 +285,7 @@ impl System {
                 let address = self.start_new(old)?;
                 let args = ["node", "replace", &place, "--with", &new, "--address", &address];
                 if change == Change::ReplaceDead {
-                    // Another loss would be one too many.
+                    // No leader is killed here, because a second failure would cost the quorum.
                     return self.await_done(&args, round.load).await;
                 }
                 self.command(&args, Some(old), &mut round).await?;
@@ -304,7 +299,7 @@ impl System {
         }
     }
 
-    /// Gives a command, interrupts it now and then, and kills the leader of a shard while it is carried out.
+    /// Starts a command, sometimes interrupts it, and kills a shard's leader unless that is `leaves`. Then repeats it to completion.
     async fn command(&mut self, args: &[&str], leaves: Option<usize>, round: &mut Round<'_>) -> Result<()> {
         let mut command = Running::start(&mut self.ctl().command(&[&["ctl"], args].concat()))?;
         let moment = round.random.random_range(1..=MOMENT_MAX);
@@ -336,7 +331,7 @@ impl System {
         Ctl::new(&self.binary, &self.nodes.cluster())
     }
 
-    /// Gives a command until nothing is in its way any more, as an operator would.
+    /// Retries a command until it succeeds, as an operator would.
     async fn await_done(&self, args: &[&str], load: &Load) -> Result<()> {
         let deadline = Instant::now() + PATIENCE;
         while let Err(error) = self.ctl().run(args).await {

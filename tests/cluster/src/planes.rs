@@ -47,13 +47,12 @@ const SHORT_OUTAGE: Duration = Duration::from_secs(30);
 /// The parameters of a run.
 #[derive(Debug, Clone)]
 pub struct Orders {
-    /// The binary under test.
     pub binary: Binary,
     /// The length of the management outage before the probes.
     pub outage: Duration,
     /// The seed of the message bodies.
     pub seed: u64,
-    /// The directory of the cluster.
+    /// The parent directory of the cluster.
     pub dir: PathBuf,
 }
 

@@ -37,7 +37,6 @@ const OTHER_PACE: Duration = Duration::from_millis(200);
 /// The parameters of a run.
 #[derive(Debug, Clone)]
 pub struct Orders {
-    /// The binary under test.
     pub binary: Binary,
     /// The least number of messages that the pool's app sends.
     pub messages: usize,
@@ -45,7 +44,7 @@ pub struct Orders {
     pub outage: Duration,
     /// The seed of the message bodies.
     pub seed: u64,
-    /// The directory of the cluster.
+    /// The parent directory of the cluster.
     pub dir: PathBuf,
 }
 
@@ -62,7 +61,7 @@ pub struct Report {
     pub edge_refusal: &'static str,
     /// The checks that failed.
     pub violations: Vec<String>,
-    /// Seconds.
+    /// The duration of the run.
     pub wall_s: f64,
 }
 

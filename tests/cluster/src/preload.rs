@@ -1,4 +1,4 @@
-//! Libraries that stand between a process and its system calls.
+//! Builds the `LD_PRELOAD` libraries that intercept a process's calls to libc.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -6,7 +6,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-/// Builds a library of C into a folder.
+/// Compiles C source to a shared library in a directory, and returns its path.
 pub(crate) fn build(folder: &Path, name: &str, text: &str) -> Result<PathBuf> {
     let (source, library) = (
         folder.join(format!("{name}.c")),

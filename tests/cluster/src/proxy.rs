@@ -1,13 +1,12 @@
-//! The network between the processes under test: UDP in user space, one seed for all losses.
+//! A UDP proxy that injects network faults between the processes under test. It is seeded, and needs no privileges.
 //!
-//! Every core node advertises the address of a *front* instead of its own. A front takes the packets
-//! for its node, tells by the address they come from who sent them (core nodes send from where they
-//! listen; an edge is known by the front of its own that it uses first), and hands them on from a
-//! socket that it holds for that sender alone, over which the node's answers come back. So each
-//! direction between two parties has a weather of its own, and needs no privileges of the machine.
-//! Edges have fronts as well, one for the clients of each region, who are a party together.
+//! Each core node advertises a *front*, a listening socket of the proxy, instead of its own address. A front identifies the
+//! sender by source address: core nodes send from their listening address, and an edge's address is learned when it first uses
+//! one of its dedicated fronts. Like a NAT, the front forwards each sender's packets from a separate socket, on which the replies
+//! return. So each direction between two parties has its own link conditions ([`Weather`]).
+//! Edges have fronts too, one per region, whose clients count as one party.
 //!
-//! The proxy refuses to look into packets, and to fault those of parties it does not know.
+//! The proxy never inspects packets, and injects no faults for unknown senders.
 
 mod link;
 
@@ -29,31 +28,29 @@ mod post;
 
 use self::post::{Letter, Post};
 
-/// The largest datagram.
 const PACKET_BYTES_MAX: usize = 65_536;
 
-/// Senders a front serves at once. Processes are few, but every restarted edge has a new address.
+/// A front forgets all senders when it has this many. There are few processes, but each restarted edge has a new address.
 const SENDERS_MAX: usize = 512;
 
-/// Packets taken from a socket before others get their turn.
+/// Packets read from a socket before its readiness is awaited again.
 const BURST: usize = 64;
 
-/// Bytes the kernel holds for a socket of the proxy: as much as the nodes' own ask for, so that it
-/// is not here that bursts are lost.
+/// The size of the proxy's socket buffers. It equals that of the nodes, so that the proxy is not where bursts are dropped.
 const SOCKET_BUFFER: usize = 4 * 1024 * 1024;
 
-/// One end of a link.
+/// An endpoint of a link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Party {
-    /// A core node, by number from 1.
+    /// A core node, numbered from 1.
     Core(usize),
-    /// An edge, by number from 1.
+    /// An edge, numbered from 1.
     Edge(usize),
-    /// All clients of a region, by number from 1.
+    /// All clients of a region, numbered from 1.
     Clients(usize),
 }
 
-/// The network. Its sockets close when it is dropped.
+/// The proxy. Dropping it closes its sockets.
 #[derive(Debug)]
 pub struct Net {
     shared: Arc<Shared>,
@@ -72,7 +69,7 @@ struct Shared {
     delayed: AtomicU64,
 }
 
-/// Where a front hands its packets to.
+/// The destination to which a front forwards.
 #[derive(Debug, Clone, Copy)]
 struct Behind {
     party: Party,
@@ -80,7 +77,7 @@ struct Behind {
 }
 
 impl Net {
-    /// A calm network. Must be called inside a tokio runtime.
+    /// A proxy without fronts or faults. Must be called inside a tokio runtime.
     pub fn new(seed: u64) -> Self {
         let mut tasks = JoinSet::new();
         let (post, delivering) = Post::open();
@@ -100,12 +97,12 @@ impl Net {
         }
     }
 
-    /// Says whose an address is.
+    /// Registers the party that sends from an address.
     pub fn know(&self, address: SocketAddr, party: Party) {
         self.shared.parties.lock().insert(address, party);
     }
 
-    /// Opens a front of a party. Whoever uses a front `of` somebody is known as that from then on.
+    /// Opens a front that forwards to `party` at `address`. With `of`, every sender that uses it is registered as that party.
     pub async fn front(
         &mut self,
         listen: SocketAddr,
@@ -120,24 +117,24 @@ impl Net {
         Ok(())
     }
 
-    /// Sets the weather of one direction.
+    /// Sets the link conditions of one direction.
     pub fn set(&self, from: Party, to: Party, weather: Weather) {
         self.shared.link(from, to, |link| link.weather = weather);
     }
 
-    /// Calm weather everywhere.
+    /// Removes the faults and delays of all links.
     pub fn calm(&self) {
         for link in self.shared.links.lock().values_mut() {
             link.weather = Weather::default();
         }
     }
 
-    /// Forgets when a party was heard first, so that its next packet is the first again.
+    /// Resets [`Self::first_heard`] for a party.
     pub fn forget(&self, party: Party) {
         self.shared.heard.lock().remove(&party);
     }
 
-    /// When the first packet of a party came to a front of its own.
+    /// When the first packet of a party arrived at one of its dedicated fronts.
     pub fn first_heard(&self, party: Party) -> Option<Instant> {
         self.shared.heard.lock().get(&party).copied()
     }
@@ -147,7 +144,7 @@ impl Net {
         self.shared.delayed.load(Ordering::Relaxed)
     }
 
-    /// Packets that passed and packets that were lost on purpose.
+    /// The numbers of forwarded and of dropped packets.
     pub fn counted(&self) -> (u64, u64) {
         let Shared { passed, lost, .. } = &*self.shared;
         (passed.load(Ordering::Relaxed), lost.load(Ordering::Relaxed))
@@ -164,7 +161,7 @@ impl Shared {
         with(link)
     }
 
-    /// Sends a packet as far as its link lets it; a party that is not known has no link.
+    /// Forwards, delays, duplicates or drops a packet, as its link decides. Packets from or to unknown parties pass unchanged.
     fn pass(
         &self,
         from: Option<Party>,
@@ -186,7 +183,7 @@ impl Shared {
         let later = |after| Letter::new(after, socket, at, packet);
         match fate {
             Fate::Lost => {}
-            // A full socket loses packets, as networks do.
+            // A full socket buffer drops the packet, as a network would.
             Fate::Arrives(Duration::ZERO) => drop(socket.try_send_to(packet, at)),
             Fate::Arrives(after) => {
                 self.delayed.fetch_add(1, Ordering::Relaxed);
@@ -208,8 +205,7 @@ fn number(party: Party) -> u64 {
     }
 }
 
-/// One sender at a front: the socket its packets are handed on from, and the end of the task that
-/// takes the answers.
+/// One sender at a front: the socket from which its packets are forwarded, and a guard whose drop ends the task for the replies.
 struct Sender {
     back: Arc<UdpSocket>,
     _answers: mpsc::Sender<()>,
@@ -223,7 +219,7 @@ async fn serve(shared: Arc<Shared>, front: Arc<UdpSocket>, behind: Behind, of: O
             return;
         }
         for _ in 0..BURST {
-            // An error is of one packet (nobody listens where one was sent to); the next may be whole.
+            // Nothing is left to read, or one packet caused an error such as ICMP port unreachable. The socket remains usable.
             let Ok((bytes, from)) = front.try_recv_from(&mut buffer) else {
                 break;
             };
@@ -247,7 +243,7 @@ async fn serve(shared: Arc<Shared>, front: Arc<UdpSocket>, behind: Behind, of: O
     }
 }
 
-/// Opens the way of a new sender; its answers are taken until the front forgets it.
+/// Opens the socket for a new sender, and forwards the replies until the front forgets that sender.
 async fn open(
     shared: &Arc<Shared>,
     front: &Arc<UdpSocket>,
@@ -262,7 +258,7 @@ async fn open(
         loop {
             tokio::select! {
                 readable = answering.readable() => if readable.is_err() { return },
-                // Closed when the front forgets the sender, or ends.
+                // The channel closes when the front forgets the sender, or is dropped.
                 _ = forgotten.recv() => return,
             }
             for _ in 0..BURST {
@@ -286,7 +282,7 @@ async fn bind(address: SocketAddr) -> Result<UdpSocket> {
         .with_context(|| format!("binding UDP {address}"))?;
     rustix::net::sockopt::set_socket_recv_buffer_size(&socket, SOCKET_BUFFER).context("sizing a buffer")?;
     rustix::net::sockopt::set_socket_send_buffer_size(&socket, SOCKET_BUFFER).context("sizing a buffer")?;
-    // A socket counts as full until the runtime has heard of it once.
+    // `try_send_to` fails until tokio has seen the socket writable once.
     socket.writable().await.context("waiting for a socket")?;
     Ok(socket)
 }
@@ -305,7 +301,7 @@ mod tests {
         front: SocketAddr,
     }
 
-    /// Core node 1 behind a front, and core node 2 that talks to it.
+    /// Core node 1 behind a front, and core node 2 as its peer.
     async fn pair() -> Pair {
         let any = "127.0.0.1:0".parse().expect("an address");
         let (node, peer) = (bind(any).await.expect("bound"), bind(any).await.expect("bound"));
@@ -324,7 +320,7 @@ mod tests {
         }
     }
 
-    /// Waits until so many packets have been judged lost.
+    /// Waits until the proxy has dropped this many packets.
     async fn lost(net: &Net, packets: u64) {
         let counted = async {
             while net.counted().1 < packets {
@@ -362,7 +358,7 @@ mod tests {
         peer.send_to(b"cut", front).await.expect("sent");
         node.send_to(b"answer", back).await.expect("sent");
         assert_eq!(next(&peer).await.0, b"answer", "the other direction is open");
-        // Losses are counted when the packet has been judged, before any that is sent later.
+        // Wait for both drops to be counted, so that neither packet meets the reopened link.
         peer.send_to(b"cut again", front).await.expect("sent");
         lost(&net, 2).await;
 

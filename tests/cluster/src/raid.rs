@@ -48,7 +48,6 @@ const TARGETS: usize = 500;
 /// The parameters of a run.
 #[derive(Debug, Clone)]
 pub struct Orders {
-    /// The binary under test.
     pub binary: Binary,
     /// Users who join in the raid.
     pub users: usize,
@@ -56,7 +55,7 @@ pub struct Orders {
     pub latency_ms: u64,
     /// The seed of the network.
     pub seed: u64,
-    /// The directory of the system.
+    /// The parent directory of the cluster.
     pub dir: PathBuf,
 }
 

@@ -1,5 +1,5 @@
-//! Edges on other continents: a whole system over a network with regions, and clients in each of them that
-//! talk all the time while ways are cut, edges lose the core, and edges die.
+//! A multi-region deployment over simulated WAN links. Clients in every region send continuously while regions are partitioned,
+//! edges lose the core, and edges are killed.
 //!
 //! ```text
 //!  region 1: core, edge 1 ── 80 ms ── region 2: edge 2
@@ -27,42 +27,42 @@ use crate::PATIENCE;
 use crate::process::Binary;
 use crate::system::{Shape, System};
 
-/// A system with an edge in each region.
+/// One edge per region.
 const SHAPE: Shape = Shape {
     edges: REGIONS,
     regions: REGIONS,
     ..Shape::LONG_LOGS
 };
 
-/// The same with core nodes that are up to 280 ms from each other: elections take their time.
+/// The same with longer Raft timeouts, for core nodes with round trips of up to 280 ms between them.
 const SPREAD: Shape = Shape {
     settings: "[timings]\nheartbeat_ms = 340\nelection_min_ms = 910\nelection_max_ms = 1360\n",
     ..SHAPE
 };
 
-/// What happens to a system.
+/// A scenario of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Phase {
-    /// Everybody connects, and talks.
+    /// Without faults: clients must choose their nearest edge.
     Near,
-    /// The far region is cut off for a moment.
+    /// The far region is partitioned for 1.5 s.
     ShortCut,
-    /// The far region is cut off for a minute.
+    /// The far region is partitioned for a minute.
     LongCut,
-    /// The far edge is cut off from the core; its clients reach other edges.
+    /// The far edge is partitioned from the core, and its clients must move to other edges.
     LoneEdge,
-    /// An edge is killed.
+    /// An edge is killed, and its clients must move.
     KilledEdge,
-    /// A killed edge runs again.
+    /// A killed edge is restarted; measures how many of its region's clients return.
     Back,
-    /// Members open `throng chat` near and far.
+    /// Measures the startup time of `throng chat` with a near and a far core or edge.
     Chat,
-    /// Everybody talks over a core that has a node in each region.
+    /// Measures the ack latency with one core node in each region.
     Spread,
 }
 
 impl Phase {
-    /// Every phase, in its order.
+    /// All phases, in the order in which they run.
     pub const ALL: [Self; 8] = [
         Self::Near,
         Self::ShortCut,
@@ -74,7 +74,7 @@ impl Phase {
         Self::Spread,
     ];
 
-    /// Its name on the command line and in reports.
+    /// The name on the command line and in reports.
     pub fn name(self) -> &'static str {
         match self {
             Self::Near => "near",
@@ -98,27 +98,24 @@ impl FromStr for Phase {
     }
 }
 
-/// What is run.
+/// The parameters of a run.
 #[derive(Debug, Clone)]
 pub struct Orders {
-    /// The binary under test.
     pub binary: Binary,
-    /// The seed of every choice.
+    /// The seed of all random choices.
     pub seed: u64,
-    /// Clients of all regions together.
+    /// The number of clients in all regions together.
     pub clients: usize,
-    /// Messages that each client sends between two faults, one a second.
+    /// Messages that each client sends between two faults, at one per second.
     pub seconds: usize,
-    /// What is to happen.
     pub phases: Vec<Phase>,
-    /// Whether a recovery or a move that takes longer than promised is a failure.
+    /// Whether a recovery or a move that exceeds its time bound is a failure.
     pub timed: bool,
-    /// Where systems live while they run.
+    /// The parent directory of the clusters.
     pub dir: PathBuf,
 }
 
-/// Runs the phases. Fails only where the machine is in the way; what the system does wrong is in the
-/// report.
+/// Runs the phases. An error means that the run could not be carried out; violations are in the report.
 pub async fn run(orders: &Orders) -> Result<Report> {
     let began = Instant::now();
     let mut report = Report {
@@ -158,7 +155,7 @@ pub async fn run(orders: &Orders) -> Result<Report> {
     Ok(report)
 }
 
-/// Some phases of one system, all of whose clients talk from the first to the last.
+/// Runs phases on a new cluster, whose clients send throughout.
 async fn journey(orders: &Orders, report: &mut Report, map: Map, phases: &[Phase]) -> Result<()> {
     if phases.is_empty() {
         return Ok(());
@@ -188,7 +185,7 @@ async fn journey(orders: &Orders, report: &mut Report, map: Map, phases: &[Phase
     leave(system, report, phases)
 }
 
-/// Ends a system after its phases. Its folder stays if something is wrong.
+/// Stops a cluster after its phases. Its directory is kept after a failure.
 fn leave(system: System, report: &Report, phases: &[Phase]) -> Result<()> {
     system.finish(report.failures.is_empty() && report.broken(phases).is_empty())
 }

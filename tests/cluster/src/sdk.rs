@@ -1,4 +1,4 @@
-//! Clients of a system: the SDK as an application uses it.
+//! Connects SDK clients to a cluster.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -11,12 +11,12 @@ use throng_harness::cluster_file::ClusterFile;
 use crate::ctl::Ctl;
 use crate::process::Binary;
 
-/// Connects a user to a system, to one of its edges by turn.
+/// Connects a user, with the list of edges rotated so that the one with index `turn`, modulo their number, is first.
 pub async fn connect(binary: &Binary, cluster: &Path, user: &str, turn: usize) -> Result<Client> {
     connect_with(cluster, token(binary, cluster, user)?, turn).await
 }
 
-/// The same for whoever has a token.
+/// The same with a given token.
 pub async fn connect_with(cluster: &Path, token: String, turn: usize) -> Result<Client> {
     let (mut edges, trust) = reach(cluster)?;
     let first = turn % edges.len();
@@ -30,7 +30,7 @@ pub async fn connect_with(cluster: &Path, token: String, turn: usize) -> Result<
     Client::connect(config).await.context("connecting")
 }
 
-/// Connects a user as an application does that knows all edges and no turns.
+/// Connects a user with the list of edges in its original order, as an application would.
 pub async fn visit(binary: &Binary, cluster: &Path, user: &str, seed: u64) -> Result<Client> {
     let (edges, trust) = reach(cluster)?;
     let token = Arc::new(StaticToken(token(binary, cluster, user)?));
@@ -42,8 +42,7 @@ pub async fn visit(binary: &Binary, cluster: &Path, user: &str, seed: u64) -> Re
     Client::connect(config).await.context("connecting")
 }
 
-/// Connects a user's devices to a system, one to each of its edges and to no other. Their requests fail
-/// when they have no answer after a time.
+/// Connects one device of a user to each edge. Each knows only its own edge, and its requests time out after `deadline`.
 pub async fn devices(binary: &Binary, cluster: &Path, user: &str, deadline: Duration) -> Result<Vec<Client>> {
     let (edges, trust) = reach(cluster)?;
     let token = Arc::new(StaticToken(token(binary, cluster, user)?));
@@ -60,7 +59,7 @@ pub async fn devices(binary: &Binary, cluster: &Path, user: &str, deadline: Dura
     Ok(clients)
 }
 
-/// The edges of a system, at least one, and whose certificates they have.
+/// The addresses of a cluster's edges, of which there must be at least one, and the CA to trust.
 pub fn reach(cluster: &Path) -> Result<(Vec<String>, Trust)> {
     let file = ClusterFile::read(cluster)?;
     ensure!(!file.edges.is_empty(), "the system has no edge");

@@ -11,7 +11,6 @@ use crate::process::Binary;
 /// One shard of the map.
 #[derive(Debug, Clone, Deserialize)]
 pub struct Shard {
-    /// Its id.
     pub shard: u32,
     /// The nodes that the map names.
     pub nodes: Vec<usize>,
@@ -19,7 +18,7 @@ pub struct Shard {
     pub leader: Option<usize>,
 }
 
-/// Runs a subcommand of `throng ctl shards` to its end, and returns the shards afterwards.
+/// Runs a subcommand of `throng ctl shards` to completion, and returns the resulting shards.
 pub fn run(binary: &Binary, cluster: &Path, args: &[&str]) -> Result<Vec<Shard>> {
     #[derive(Deserialize)]
     struct Report {

@@ -1,4 +1,4 @@
-//! What a system says of its shards: `throng ctl status`.
+//! The Raft state of a cluster's replicas, from `throng ctl status`.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -10,44 +10,39 @@ use crate::ctl::{Ctl, report};
 use crate::process::Binary;
 use crate::shards::Shard;
 
-/// One replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 pub struct Replica {
-    /// The core node.
     pub node: u64,
-    /// The shard.
     pub shard: u32,
-    /// The leader it knows.
+    /// The leader that this replica knows of.
     pub leader: Option<u64>,
-    /// Its term.
     pub term: u64,
-    /// The last entry of its log.
+    /// The index of its last log entry.
     pub last_log: u64,
-    /// The last entry that was applied.
+    /// The index of its last applied entry.
     pub applied: u64,
 }
 
-/// All replicas that answered.
 #[derive(Debug, Clone, Default, Deserialize)]
 pub struct Status {
-    /// Nodes that did not.
+    /// Nodes that did not respond.
     pub unreachable: Vec<String>,
-    /// The replicas.
+    /// The replicas of the nodes that responded.
     pub shards: Vec<Replica>,
 }
 
 impl Status {
-    /// Asks all core nodes.
+    /// Queries all core nodes.
     pub fn ask(binary: &Binary, cluster: &Path) -> Result<Self> {
         report(&Ctl::new(binary, cluster).tool_output(&["ctl", "status", "--json"])?)
     }
 
-    /// The node that leads a shard: the one of the newest term that says so itself.
+    /// The leader of a shard: of the replicas that claim to lead, the one with the highest term.
     pub fn leader(&self, shard: u32) -> Option<u64> {
         self.lead(shard).map(|(node, _)| node)
     }
 
-    /// The node that leads a shard, and its term.
+    /// Like [`Self::leader`], with the leader's term.
     pub fn lead(&self, shard: u32) -> Option<(u64, u64)> {
         let leads = |replica: &&Replica| replica.shard == shard && replica.leader == Some(replica.node);
         let newest = self
@@ -69,8 +64,8 @@ impl Status {
         leader.is_some() && 2 * self.shards.iter().filter(follows).count() > shard.nodes.len()
     }
 
-    /// Whether all nodes answered, every shard has one leader that all its replicas know, and every
-    /// replica has applied what `before` says that any had logged.
+    /// Whether all nodes responded, all replicas of each shard agree on its leader, and each has applied at least as much as any
+    /// replica of its shard had in `before`.
     pub fn has_caught_up(&self, before: &Self) -> bool {
         let follows = |replica: &Replica| {
             let goal = before.shards.iter().filter(|other| other.shard == replica.shard);
@@ -83,7 +78,7 @@ impl Status {
     }
 }
 
-/// Asks until a node that came back has what the others had when it did, and every shard a leader.
+/// Polls until every shard has a leader, and every replica has applied all that any had at the first poll.
 pub fn await_whole(binary: &Binary, cluster: &Path, patience: Duration) -> Result<Status> {
     let deadline = Instant::now() + patience;
     let mut goal: Option<Status> = None;

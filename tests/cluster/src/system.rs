@@ -1,9 +1,7 @@
-//! A whole system under faults: three core nodes that reach each other and are reached by edges
-//! through the proxy alone, each on a disk that can be held. Clients that live in regions reach edges
-//! through it as well.
+//! A cluster for fault injection: three core nodes on disks that can be blocked or filled, and some edges. Traffic between the
+//! processes passes through the proxy, as does that of clients in simulated regions.
 //!
-//! Every process is a child whose stdin is a pipe of this process: when this one is gone, however it
-//! ended, so are they.
+//! Each process is a `--supervised` child whose stdin is a pipe from this one, so it exits when this process ends for any reason.
 
 use std::fmt::Write as _;
 use std::fs::{self, File};
@@ -32,42 +30,39 @@ use crate::proxy::{Net, Party};
 use crate::status::{self, Status};
 use crate::{PATIENCE, logs};
 
-/// Core nodes of a system; a majority of three survives one.
+/// The number of core nodes, which tolerates one failure.
 pub const CORES: usize = 3;
 
-/// The folder that tools find the system by.
+/// The subdirectory of the main `cluster.json`.
 const CLUSTER: &str = "cluster";
 
-/// Ports of a system: those below the range that the kernel gives away, so that the address of a
-/// killed node is still free when it comes back.
+/// The first port. All are below the ephemeral range, so that a killed node's address is still free at its restart.
 const PORTS_FIRST: u16 = 7_000;
 
-/// Ports set aside for one system.
+/// The ports reserved per cluster.
 const PORTS_EACH: u16 = 100;
 
-/// Systems of one process whose ports do not meet.
+/// The number of clusters in one process before their ports are reused.
 const SYSTEMS_MAX: u16 = 200;
 
-/// Regions with clients, and edges where there are such regions, at most: each region has a front of each
-/// edge.
+/// The maximum number of regions, and of edges in a cluster with regions: each region needs a port for its front of each edge.
 pub const REGIONS_MAX: usize = 3;
 
-/// The size of a system.
+/// The size and settings of a cluster.
 #[derive(Debug, Clone, Copy)]
 pub struct Shape {
-    /// Edges.
     pub edges: usize,
-    /// Regions with clients, at most [`REGIONS_MAX`]; edge N is the one of region N.
+    /// Regions with clients, at most [`REGIONS_MAX`]. Edge N is in region N.
     pub regions: usize,
-    /// Management shards.
+    /// The number of management shards.
     pub management: u32,
-    /// Message shards.
+    /// The number of message shards.
     pub message: u32,
-    /// Log entries of a shard between snapshots.
+    /// A shard's log entries between two snapshots.
     pub snapshot_every: u64,
-    /// Log entries of a shard kept after a snapshot.
+    /// A shard's log entries that are retained after a snapshot.
     pub log_keep: u64,
-    /// Further tables of the core nodes' configuration.
+    /// Further TOML tables for the core nodes.
     pub settings: &'static str,
 }
 
@@ -83,7 +78,7 @@ impl Shape {
         settings: "",
     };
 
-    /// Snapshots and purges happen all the time, so a node that was away for a moment needs a snapshot.
+    /// Frequent snapshots and log purges, so that a node needs a snapshot even after a short outage.
     pub(crate) const SHORT_LOGS: Self = Self {
         snapshot_every: 150,
         log_keep: 50,
@@ -91,19 +86,18 @@ impl Shape {
     };
 }
 
-/// Bytes of a page of a store.
+/// The size of an LMDB page.
 const PAGE: usize = 4_096;
 
-/// Kinds of pages: those that lead to others, and the two that say where everything begins.
+/// LMDB's page flags for branch pages and for the two meta pages.
 const PAGE_LEADS: u8 = 1;
 const PAGE_BEGINS: u8 = 8;
 
-/// A running system. Dropping it kills every process.
+/// A running cluster. Dropping it kills every process.
 #[derive(Debug)]
 pub struct System {
-    /// The network.
     pub net: Net,
-    /// The disks of the core nodes.
+    /// Core node N has the index N - 1.
     pub disks: Vec<Disk>,
     shape: Shape,
     ctl: Ctl,
@@ -113,7 +107,7 @@ pub struct System {
     edges: Vec<Option<Running>>,
 }
 
-/// The addresses of a system.
+/// Assigns the addresses of a cluster.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Places {
     ip: IpAddr,
@@ -121,7 +115,7 @@ pub(crate) struct Places {
 }
 
 impl Places {
-    /// An address on loopback of this process alone, and ports of this system alone.
+    /// Takes a loopback address that is derived from the process id, and the next range of ports.
     pub(crate) fn new() -> Self {
         static SYSTEMS: AtomicU16 = AtomicU16::new(0);
         let turn = SYSTEMS.fetch_add(1, Ordering::Relaxed) % SYSTEMS_MAX;
@@ -138,12 +132,12 @@ impl Places {
         SocketAddr::new(self.ip, self.first + offset as u16)
     }
 
-    /// Where a core node listens.
+    /// The listening address of a core node.
     fn core(self, id: usize) -> SocketAddr {
         self.at(id)
     }
 
-    /// The front of a core node for everybody.
+    /// The front that a core node advertises.
     fn front(self, id: usize) -> SocketAddr {
         self.at(10 + id)
     }
@@ -152,12 +146,12 @@ impl Places {
         self.at(20 + id)
     }
 
-    /// The front of a core node for one edge.
+    /// The front of a core node that is dedicated to one edge.
     fn front_of(self, edge: usize, core: usize) -> SocketAddr {
         self.at(30 + edge * 10 + core)
     }
 
-    /// The front of an edge for the clients of a region.
+    /// The front of an edge that is dedicated to the clients of a region.
     fn door(self, region: usize, edge: usize) -> SocketAddr {
         self.at(28 + region * REGIONS_MAX + edge)
     }
@@ -176,7 +170,7 @@ impl Places {
 }
 
 impl System {
-    /// Starts a system in an empty folder, and registers an app with it.
+    /// Starts a new cluster in `dir`, and registers an app.
     pub async fn start(binary: &Binary, dir: &Path, seed: u64, shape: Shape) -> Result<Self> {
         fs::create_dir_all(dir).context("making the folder")?;
         let places = Places::new();
@@ -229,13 +223,13 @@ impl System {
         Ok(())
     }
 
-    /// Every region with every edge, if there are regions.
+    /// All pairs of a region and an edge.
     fn doors(&self) -> impl Iterator<Item = (usize, usize)> + use<> {
         let Shape { edges, regions, .. } = self.shape;
         (1..=regions).flat_map(move |region| (1..=edges).map(move |edge| (region, edge)))
     }
 
-    /// Writes the configuration of the core nodes, and of each edge one of its own.
+    /// Writes one configuration for all core nodes, and one per edge.
     fn configure(&self) -> Result<()> {
         let (dir, places) = (self.dir.display(), self.places);
         let Shape {
@@ -264,7 +258,7 @@ impl System {
         for edge in 1..=self.shape.edges {
             let mut text = head.clone();
             for id in 1..=self.shape.edges {
-                // What an edge tells its clients of the others is how they reach them.
+                // An edge passes these addresses on to its clients, who must reach other edges through their region's fronts.
                 let listen = match id == edge || edge > self.shape.regions {
                     true => places.edge(id),
                     false => places.door(edge, id),
@@ -284,8 +278,8 @@ impl System {
         Ok(())
     }
 
-    /// Writes a folder with a `cluster.json` that names these edges, and registers the app if it is not there. The
-    /// folder that tools find the system by has the Server API as well.
+    /// Writes a `cluster.json` with these edges into the subdirectory `name`, and registers the app if it is new. Only the main
+    /// file lists the Server API.
     fn adopt(&self, name: &str, edges: Vec<SocketAddr>) -> Result<PathBuf> {
         let apis = (1..=CORES).filter(|_| name == CLUSTER);
         let nodes = Addresses {
@@ -298,45 +292,44 @@ impl System {
         Ok(ctl.cluster)
     }
 
-    /// A folder with a `cluster.json` for the clients of a region, who reach these edges through the network.
+    /// Writes a `cluster.json` with which a region's clients reach these edges through the proxy, and returns its directory.
     pub fn cluster_of(&self, region: usize, edges: &[usize]) -> Result<PathBuf> {
         let doors: Vec<SocketAddr> = edges.iter().map(|edge| self.places.door(region, *edge)).collect();
         let names: Vec<String> = edges.iter().map(ToString::to_string).collect();
         self.adopt(&format!("cluster-of-{region}-at-{}", names.join("-")), doors)
     }
 
-    /// The binary under test.
     pub fn binary(&self) -> &Binary {
         &self.ctl.binary
     }
 
-    /// Takes another build for whatever is started from now on.
+    /// Selects the build for all processes and commands that are started from now on.
     pub fn use_binary(&mut self, binary: &Binary) {
         self.ctl.binary = binary.clone();
     }
 
-    /// The folder with `cluster.json`.
+    /// The directory of `cluster.json`.
     pub fn cluster(&self) -> PathBuf {
         self.ctl.cluster.clone()
     }
 
-    /// How many edges there are.
+    /// The number of edges.
     pub fn edges(&self) -> usize {
         self.shape.edges
     }
 
-    /// The folder of everything.
+    /// The directory of all configurations, data and logs.
     pub fn dir(&self) -> &Path {
         &self.dir
     }
 
-    /// The folders of the core nodes' stores.
+    /// The directories of the core nodes' stores.
     pub fn stores(&self) -> Vec<PathBuf> {
         let store = |id| self.dir.join(format!("core-{id}/store"));
         (1..=CORES).map(store).collect()
     }
 
-    /// Starts a core node that does not run; it is not waited for.
+    /// Starts a stopped core node without waiting for it.
     pub fn spawn_core(&mut self, id: usize) -> Result<()> {
         let mut command = self.command("core", &self.dir.join("core.toml"), id)?;
         self.disks[id - 1].preload(&mut command);
@@ -344,7 +337,7 @@ impl System {
         Ok(())
     }
 
-    /// Starts an edge that does not run; it is not waited for.
+    /// Starts a stopped edge without waiting for it.
     pub fn spawn_edge(&mut self, id: usize) -> Result<()> {
         let config = self.dir.join(format!("edge-{id}.toml"));
         let mut command = self.command("gateway", &config, id)?;
@@ -352,45 +345,45 @@ impl System {
         Ok(())
     }
 
-    /// Waits until an edge that was started says that it serves.
+    /// Waits until a started edge has printed `ready`.
     pub fn await_edge(&mut self, id: usize) -> Result<()> {
         let edge = self.edges[id - 1].as_mut();
         let edge = edge.ok_or_else(|| anyhow!("edge {id} does not run"))?;
         edge.await_ready().with_context(|| format!("edge {id}"))
     }
 
-    /// SIGKILL of an edge, if it runs. Returns when the process is gone.
+    /// Sends SIGKILL to an edge if it is running, and waits for its exit.
     pub fn kill_edge(&mut self, id: usize) -> Result<()> {
         self.edges[id - 1].take().map_or(Ok(()), |mut edge| edge.kill())
     }
 
-    /// Stops an edge as an operator does, and waits until it has left.
+    /// Sends SIGTERM to an edge, and waits for a clean exit.
     pub fn stop_edge(&mut self, id: usize) -> Result<()> {
         stop(self.edges[id - 1].take()).with_context(|| format!("stopping edge {id}"))
     }
 
-    /// Stops a core node as an operator does, and waits until it has left.
+    /// Sends SIGTERM to a core node, and waits for a clean exit.
     pub fn stop_core(&mut self, id: usize) -> Result<()> {
         stop(self.cores[id - 1].take()).with_context(|| format!("stopping core node {id}"))
     }
 
-    /// Waits until every core node that runs has said once that it serves.
+    /// [`Self::await_core`] for all core nodes.
     pub fn await_cores(&mut self) -> Result<()> {
         (1..=CORES).try_for_each(|id| self.await_core(id))
     }
 
-    /// Waits until a core node says that it serves, if it has not done so; must run.
+    /// Waits until a core node has printed `ready` since its start. Fails if it is not running.
     pub fn await_core(&mut self, id: usize) -> Result<()> {
         let core = self.core(id)?;
         core.await_ready().with_context(|| format!("core node {id}"))
     }
 
-    /// SIGKILL of a core node, if it runs. Returns when the process is gone.
+    /// Sends SIGKILL to a core node if it is running, and waits for its exit.
     pub fn kill_core(&mut self, id: usize) -> Result<()> {
         self.cores[id - 1].take().map_or(Ok(()), |mut core| core.kill())
     }
 
-    /// Takes its data from a core node that does not run, and keeps it aside.
+    /// Simulates the loss of a stopped core node's disk, by moving its store aside.
     pub fn lose_disk(&self, id: usize) -> Result<()> {
         let (store, aside) = self.disk_of(id);
         if aside.exists() {
@@ -399,14 +392,14 @@ impl System {
         fs::rename(store, aside).context("taking a store away")
     }
 
-    /// Gives a core node that does not run what it had lost last.
+    /// Replaces a stopped core node's store by the one that [`Self::lose_disk`] last moved aside.
     pub fn find_disk(&self, id: usize) -> Result<()> {
         let (store, aside) = self.disk_of(id);
         fs::remove_dir_all(&store).context("removing what came after")?;
         fs::rename(aside, store).context("giving a store back")
     }
 
-    /// Flips one bit in the data of a core node that does not run: anywhere, or in a page that says where others are.
+    /// Flips a random bit in a stopped core node's LMDB file: half of the time in a branch or meta page, and otherwise anywhere.
     pub fn flip_bit(&self, id: usize, random: &mut StdRng) -> Result<()> {
         let path = self.disk_of(id).0.join("data/data.mdb");
         let bytes = fs::read(&path).context("reading a store")?;
@@ -435,7 +428,7 @@ impl System {
         (data.join("store"), data.join("store-lost"))
     }
 
-    /// Whether a core node says that it can serve.
+    /// Whether a core node's `/readyz` succeeds.
     pub async fn is_ready(&self, id: usize) -> bool {
         matches!(self.readyz(id).await, Some((true, _)))
     }
@@ -463,32 +456,32 @@ impl System {
         self.core(id)?.has_exited()
     }
 
-    /// Raises the cluster to the level that this release brings.
+    /// Raises the cluster version to the newest that the current build supports.
     pub fn finish_upgrade(&self) -> Result<()> {
         self.binary().finish_upgrade(&self.cluster())
     }
 
-    /// Whether a core node's process is there.
+    /// Whether a core node was started, and has not been killed or stopped since.
     pub fn runs(&self, id: usize) -> bool {
         self.cores[id - 1].is_some()
     }
 
-    /// SIGSTOP of a core node.
+    /// Sends SIGSTOP to a core node.
     pub fn pause_core(&mut self, id: usize) -> Result<()> {
         self.core(id)?.signal(Signal::STOP)
     }
 
-    /// SIGCONT of a core node.
+    /// Sends SIGCONT to a core node.
     pub fn resume_core(&mut self, id: usize) -> Result<()> {
         self.core(id)?.signal(Signal::CONT)
     }
 
-    /// Kills all core nodes at once.
+    /// Kills all core nodes, but no edge.
     pub fn kill_all(&mut self) -> Result<()> {
         (1..=CORES).try_for_each(|id| self.kill_core(id))
     }
 
-    /// Starts a core node that does not run, and waits until it is ready.
+    /// Starts a stopped core node, and waits until it has printed `ready`.
     pub(crate) fn start_core(&mut self, id: usize) -> Result<()> {
         self.spawn_core(id)?;
         self.await_core(id)
@@ -538,12 +531,12 @@ impl System {
         let mut command = self.binary().node_command(kind, config, id);
         command.arg("--supervised");
         if id == 2 {
-            // A node with one thread has another kind of runtime, and faults are to meet both kinds.
+            // With one thread a node uses another kind of tokio runtime, and faults should exercise both kinds.
             command.env("TOKIO_WORKER_THREADS", "1");
         }
         command.stderr(log_file(&self.dir.join(format!("{kind}-{id}.log")))?);
-        // In a group of its own: when this process ends, the group is an orphan, and the kernel wakes
-        // those of its processes that are stopped, so that they see the end of their stdin.
+        // A separate process group is orphaned when this process ends. The kernel then sends SIGHUP and SIGCONT to a paused
+        // node, which resumes and sees its stdin close.
         command.process_group(0);
         Ok(command)
     }

@@ -1,4 +1,4 @@
-//! Small traces for tests, made by seed; the shape is that of real ones.
+//! Generates small seeded traces for `throng replay`.
 
 use std::fmt::Write;
 use std::path::Path;
@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-/// Writes a trace of so many messages of 40 users in 6 channels, with quotes and long bodies.
+/// Writes a trace of `messages` messages from 40 users in 6 channels, with some quotes and long bodies.
 pub fn write(path: &Path, messages: u64, seed: u64) -> Result<()> {
     let mut random = StdRng::seed_from_u64(seed);
     let mut text = String::new();

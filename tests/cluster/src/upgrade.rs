@@ -1,7 +1,6 @@
-//! From a released build to this one: what its users have goes on working, whichever node runs which build, there and back.
+//! Upgrade and rollback tests between a release and this build, including clusters that run both.
 //!
-//! It plays an operator who takes a new build into a running cluster, and those who know nothing of that: clients, back
-//! ends, scripts and programs of the released one.
+//! They act as an operator who rolls out the new build, and as the release's unchanged clients, back ends, scripts and SDK programs.
 
 mod clients;
 mod finish;
@@ -29,30 +28,30 @@ use crate::process::Binary;
 use crate::system::{Shape, System};
 use crate::{PATIENCE, tell};
 
-/// A system of which both builds run nodes. Small logs: snapshots go from one build to the other.
+/// Short Raft logs, so that snapshots are sent between the builds.
 const SHAPE: Shape = Shape::SHORT_LOGS;
 
-/// What is shown.
+/// A scenario of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Phase {
-    /// Node by node goes to the new build, back, and there again, while people talk.
+    /// A rolling upgrade, a rollback and another upgrade, under load.
     Rolling,
-    /// Nodes of both builds apply one log.
+    /// Nodes of both builds apply the same log, and must store identical records.
     Records,
-    /// Nodes of the released build are killed, and the new one opens what they left.
+    /// Nodes of the released build are killed, and the new build recovers their stores.
     Killed,
     /// Clients and tools of the released build use a cluster of the new one.
     Clients,
     /// Clients of the released SDK exceed a rate limit of the new build.
     Limits,
-    /// Programs that were written for the released SDK are built with the new one.
+    /// Programs written for the released SDK are compiled against the new one.
     Programs,
-    /// The level of the cluster rises, and the released build takes no part any more.
+    /// The cluster version is raised, after which a release that does not support it is refused.
     Finish,
 }
 
 impl Phase {
-    /// Every phase, in its order.
+    /// All phases, in the order in which they run.
     pub const ALL: [Self; 7] = [
         Self::Rolling,
         Self::Records,
@@ -63,7 +62,7 @@ impl Phase {
         Self::Finish,
     ];
 
-    /// Its name on the command line and in reports.
+    /// The name on the command line and in reports.
     pub fn name(self) -> &'static str {
         match self {
             Self::Rolling => "rolling",
@@ -86,27 +85,26 @@ impl FromStr for Phase {
     }
 }
 
-/// What is run.
+/// The parameters of a run.
 #[derive(Debug, Clone)]
 pub struct Orders {
-    /// The build that users change to.
+    /// The new build.
     pub binary: Binary,
-    /// The build that they have.
+    /// The build to upgrade from.
     pub released: Released,
-    /// An interpreter with what the released Python client needs; without one that client is left out.
+    /// An interpreter with the packages of the released Python client. Without one, that client is skipped.
     pub python: Option<PathBuf>,
-    /// The seed of every choice.
+    /// The seed of all random choices.
     pub seed: u64,
-    /// How often all nodes change their build in [`Phase::Rolling`]: to the new one, back, and so on.
+    /// The number of rolling restarts in [`Phase::Rolling`], which alternate between the new and the released build.
     pub turns: usize,
-    /// What is to be shown.
     pub phases: Vec<Phase>,
-    /// Where systems live while they run.
+    /// The parent directory of the clusters.
     pub dir: PathBuf,
 }
 
 impl Orders {
-    /// Starts a cluster of the released build at the newest level of that release, as its operators run it.
+    /// Starts a cluster of the released build at the newest cluster version that it supports, as its operators run it.
     async fn start_released(&self, folder: &Path, seed: u64, shape: Shape) -> Result<System> {
         let old = &self.released.binary;
         let system = System::start(old, &folder.join("system"), seed, shape).await?;
@@ -117,7 +115,7 @@ impl Orders {
     }
 }
 
-/// Runs the phases. Fails only where the machine is in the way; what the builds do wrong is in the report.
+/// Runs the phases. An error means that the run could not be carried out; violations are in the report.
 pub async fn run(orders: &Orders) -> Result<Report> {
     let began = Instant::now();
     let mut report = Report {

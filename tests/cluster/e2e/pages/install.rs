@@ -1,7 +1,7 @@
 //! The install guide, from the first start through unread counts to the replacement of a dead machine.
 //!
-//! Each machine is a directory and a loopback address. The guide's `throng` commands run as printed, with those filled in, and
-//! `systemctl` is played by running the `ExecStart` of the units.
+//! Each machine is a directory and a loopback address. The guide's `throng` commands run as printed, with those substituted, and
+//! `systemctl` is simulated by running the units' `ExecStart`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -29,7 +29,7 @@ impl Site {
         self.folder.path().join(format!("machine-{machine}"))
     }
 
-    /// A text with the paths of a machine, and with loopback addresses that only this process uses.
+    /// Substitutes a machine's paths, and loopback addresses that only this process uses.
     fn on(&self, machine: u8, text: &str) -> String {
         let [_, _, high, low] = std::process::id().to_be_bytes();
         let (state, operator) = (self.state(machine), self.folder.path().join("operator"));
@@ -69,7 +69,7 @@ impl Site {
         }
     }
 
-    /// Plays a `systemctl enable --now` of the guide on a machine, with that machine's id.
+    /// Simulates a `systemctl enable --now` of the guide on a machine, with that machine's id.
     fn enable(&mut self, machine: u8, example: &Example) {
         for unit in example.commands.split_whitespace().skip(3) {
             let unit = match unit.split_once('@') {

@@ -1,28 +1,26 @@
-//! What pages show: commands, and what they are answered.
+//! Extracts the shell examples and their expected responses from Markdown pages.
 
 use std::path::Path;
 use std::process::Command;
 
-/// A page with commands in it.
 #[derive(Debug)]
 pub struct Page {
-    /// Where it is in the repository.
+    /// Relative to the repository's root.
     pub path: String,
     pub examples: Vec<Example>,
 }
 
-/// A block of commands.
+/// A block of shell commands.
 #[derive(Debug)]
 pub struct Example {
-    /// The line of the page on which it begins.
+    /// The line number of its opening fence.
     pub line: usize,
     pub commands: String,
-    /// The answer to the last of them, if the page shows one.
+    /// The expected response to the last command, if the page shows one.
     pub answer: Option<String>,
 }
 
-/// All pages of the repository that have examples, by their paths. What git does not track is somebody's own: its commands are not
-/// ours to carry out.
+/// All pages with examples, sorted by path. Untracked files are skipped: they are the developer's own, and may not be safe to run.
 pub fn all(root: &Path) -> Vec<Page> {
     let listed = Command::new("git")
         .args(["ls-files", "--cached", "*.md"])
@@ -46,11 +44,11 @@ pub fn all(root: &Path) -> Vec<Page> {
     paths.lines().filter_map(read).collect()
 }
 
-/// A block between two fences.
+/// A fenced code block.
 struct Block<'a> {
     language: &'a str,
     first: usize,
-    /// The line after its end.
+    /// The index of the line after the closing fence.
     after: usize,
 }
 

@@ -1,4 +1,4 @@
-//! Types the examples of a page into one shell, in a folder of its own.
+//! Runs the examples of a page in one shell, in a temporary directory.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -17,13 +17,13 @@ use crate::{SERVES, throng};
 /// How long all examples of a page may take, on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(420);
 
-/// The folder in which pages have their system.
+/// The cluster directory that the pages use.
 const DATA: &str = "throng-data";
 
-/// Stands before the line of the page on which an example begins.
+/// The script prints this marker and the line number before each example.
 const BEGINS: &str = "@@@ ";
 
-/// Before the first example. Whatever a page starts reads no input, and ends with the input of the shell, which is this process's to close.
+/// Runs before the first example. Commands get no input. Background processes are killed when this process closes the shell's stdin.
 const PRELUDE: &str = r#"
 exec 9<&0 </dev/null
 observed() { grep -o '"observe": *"[^"]*"' throng-data/cluster.json | head -n 1 | cut -d '"' -f 4; }
@@ -42,7 +42,7 @@ example_server() {
 }
 "#;
 
-/// `throng`, of which some commands go on while the page does. What they say is heard to the end, so that they never wait for it.
+/// A wrapper for `throng` that runs servers in the background. It drains their stdout, so that they never block on it.
 const THRONG: &str = r#"#!/bin/sh
 case "$1" in
 up | core | gateway) ;;
@@ -62,7 +62,7 @@ if [ "$1" = up ] && [ -z "$ready" ]; then cat "$STARTED/errors" >&2; exit 1; fi
 cat <&3 >/dev/null 2>&1 &
 "#;
 
-/// What `cargo run -- …` comes to.
+/// The part of the `cargo` stub that turns `cargo run -- …` into `throng …`.
 const CARGO: &str = r#"
 if [ "$1" = run ]; then
     shift
@@ -71,15 +71,15 @@ if [ "$1" = run ]; then
 fi
 "#;
 
-/// Whether a page speaks of a system in `throng-data` that it does not start.
+/// Whether a page uses a cluster in `throng-data` without starting it.
 pub fn takes_a_system(page: &Page) -> bool {
     let commands = commands_of(page);
     let has = |text: &str| commands.iter().any(|(_, commands, _)| commands.contains(text));
     has(DATA) && !has("throng up") && !has("-- up")
 }
 
-/// Types a page's examples, and fails with the first that does not do what the page says. `data` is the folder of a system for pages
-/// that take one.
+/// Runs a page's examples, and panics if one fails or its response differs from the page. `data` is the directory of the shared
+/// cluster, for pages that need it.
 pub fn run(root: &Path, page: &Page, data: Option<&Path>) {
     let folder = tempfile::tempdir().expect("a folder");
     let (here, started) = (folder.path().join("here"), folder.path().join("started"));
@@ -119,7 +119,7 @@ pub fn run(root: &Path, page: &Page, data: Option<&Path>) {
         page.path,
         end_of(&errors)
     );
-    // The answers of examples that run elsewhere are compared there.
+    // The responses of examples that run elsewhere are checked there.
     let typed: BTreeSet<usize> = commands_of(page).into_iter().map(|(line, ..)| line).collect();
     for example in page
         .examples
@@ -134,7 +134,7 @@ pub fn run(root: &Path, page: &Page, data: Option<&Path>) {
     }
 }
 
-/// The blocks of a page that are typed here: the line of each, its commands, and whether the page shows them refused.
+/// The blocks of a page that run here: each one's line number, its commands, and whether the page expects an error response.
 fn commands_of(page: &Page) -> Vec<(usize, String, bool)> {
     let typed = |example: &&Example| {
         let elsewhere =
@@ -159,11 +159,11 @@ fn commands_of(page: &Page) -> Vec<(usize, String, bool)> {
     commands
 }
 
-/// The commands of a page one after the other, each block with its line.
+/// The script of a page: its blocks in order, each after a marker with its line number.
 fn script_of(page: &Page) -> String {
     let mut script = PRELUDE.to_owned();
     for (line, commands, refused) in commands_of(page) {
-        // What is shown to be refused ends no page.
+        // An expected error must not abort the script.
         let (before, after) = if refused {
             ("set +e\n", "\nset -e")
         } else {
@@ -174,7 +174,7 @@ fn script_of(page: &Page) -> String {
     script
 }
 
-/// What was said by each example, by its line.
+/// Splits the script's stdout by example, keyed by line number.
 fn answers(said: &str) -> BTreeMap<usize, String> {
     let parts = said.split(BEGINS).skip(1);
     let part = |part: &str| {
@@ -184,7 +184,7 @@ fn answers(said: &str) -> BTreeMap<usize, String> {
     parts.filter_map(part).collect()
 }
 
-/// Compares the last answer with what the page shows.
+/// Compares the last JSON line of an example's output with the response that the page shows.
 fn check(page: &Page, example: &Example, said: &str) {
     let Some(answer) = &example.answer else { return };
     let shown = shown::read(answer);
@@ -202,7 +202,7 @@ fn check(page: &Page, example: &Example, said: &str) {
     );
 }
 
-/// Puts commands into place that do nothing where the table says so, and else what their name says.
+/// Installs the `throng` wrapper and a stub for each program in [`LEFT_OUT`]. A stub skips the listed commands, and fails on unknown ones.
 fn stand_ins(here: &Path, commands: &Path) {
     let mut written = BTreeMap::from([("throng", THRONG.to_owned())]);
     let names = LEFT_OUT
@@ -232,7 +232,7 @@ fn stand_ins(here: &Path, commands: &Path) {
     }
 }
 
-/// Shows the files of the repository in a folder, but for what a command stands in for and what a build leaves.
+/// Symlinks the repository's top-level entries into `here`, except for build output, `.git`, cluster data and those with a stub.
 fn lend(root: &Path, here: &Path) {
     for entry in fs::read_dir(root).expect("readable") {
         let name = entry.expect("readable").file_name();
@@ -243,7 +243,7 @@ fn lend(root: &Path, here: &Path) {
     }
 }
 
-/// The last lines of a file, which say what went wrong.
+/// The last 20 lines of a file, for failure messages.
 fn end_of(file: &Path) -> String {
     let text = fs::read(file).unwrap_or_default();
     let text = String::from_utf8_lossy(&text);

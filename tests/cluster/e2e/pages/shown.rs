@@ -1,10 +1,10 @@
-//! Answers as pages show them: JSON in which `…` stands for anything.
+//! Matches responses against the JSON in the pages, in which `…` is a wildcard.
 
 use serde_json::Value;
 
 const ANYTHING: char = '…';
 
-/// Reads what a page shows: `…` outside of texts becomes one.
+/// Parses the JSON of a page. A bare `…` becomes the string `"…"`.
 pub fn read(shown: &str) -> Value {
     let (mut json, mut in_text, mut escaped) = (String::new(), false, false);
     for character in shown.chars() {
@@ -18,7 +18,7 @@ pub fn read(shown: &str) -> Value {
     serde_json::from_str(&json).unwrap_or_else(|error| panic!("the page shows no JSON: {error}: {shown}"))
 }
 
-/// Whether an answer is as shown.
+/// Whether a response matches the pattern `shown`.
 pub fn is_as(shown: &Value, answer: &Value) -> bool {
     match (shown, answer) {
         (Value::String(shown), _) if shown == "…" => true,

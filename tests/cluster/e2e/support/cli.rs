@@ -1,4 +1,4 @@
-//! Runs the binary to its end, and checks its exit code and output.
+//! Runs the binary to completion, and checks its exit code and output.
 
 use std::ffi::OsStr;
 use std::fmt;

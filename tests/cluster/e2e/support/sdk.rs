@@ -58,7 +58,7 @@ pub fn assert_refused<T: Debug>(result: Result<T, RequestError>, code: Code, tex
     assert!(error.code == Some(code) && error.text.contains(text), "{error:?}");
 }
 
-/// Waits until a client has closed for good.
+/// Waits until a client has closed permanently.
 pub async fn close_reason(client: &Client) -> CloseReason {
     let mut states = client.state();
     let closed = timeout(START, states.wait_for(|state| matches!(state, State::Closed(_)))).await;

@@ -1,4 +1,4 @@
-//! The faults of a crash run, and which round has which: a function of the seed.
+//! The kinds of fault, and their order in a run as a function of the seed.
 
 use std::str::FromStr;
 
@@ -6,35 +6,33 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
 
-/// A kind of fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Fault {
     /// SIGKILL of one core node.
     KillOne,
-    /// SIGKILL of two, a moment apart.
+    /// SIGKILL of two core nodes in quick succession.
     KillTwo,
-    /// SIGKILL of all three at once.
+    /// SIGKILL of all three core nodes.
     KillAll,
-    /// SIGKILL of a node, and again while it starts.
+    /// SIGKILL of a node, and again during its startup.
     KillStarting,
-    /// SIGKILL of a node that missed more than the logs keep, and again while it catches up.
+    /// SIGKILL of a node, and again while it catches up on more entries than the logs retain.
     KillCatchingUp,
     /// SIGSTOP of a leader for longer than an election takes.
     Pause,
-    /// A node is cut off from the others, and sometimes from the edges.
+    /// A leader is partitioned from the other core nodes, and sometimes from the edges.
     Partition,
-    /// A node is not heard, or does not hear.
+    /// An asymmetric partition: all packets either to or from a leader are dropped.
     OneWay,
-    /// Packets are lost, doubled, late and out of order, and a node is killed.
+    /// Packets are dropped, duplicated, delayed and reordered, and then a node is killed.
     Rough,
-    /// A leader's disk does not sync; it is killed and starts again at once.
+    /// A leader's fsync blocks; it is then killed and restarted at once.
     HeldDisk,
-    /// A node starts on an empty disk; another one is killed as soon as all say that they are ready.
+    /// A node restarts with a wiped store. As soon as all nodes report ready, a random one is killed.
     EmptyDisk,
-    /// Two nodes start on empty disks, and one of them gets its own back later.
+    /// Two nodes restart with wiped stores, and one of them gets its old store back later.
     EmptyTwo,
-    /// One bit of a node's disk is not what was written when the node starts; another one is killed as soon as all say that they are
-    /// ready.
+    /// A node restarts with one flipped bit in its store. As soon as all nodes report ready, a random one is killed.
     FlippedBit,
     /// A node starts on an older copy of its own data directory; it must resync by itself, and not be ready before.
     StaleDisk,
@@ -43,7 +41,6 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// Every kind.
     pub const ALL: [Self; 15] = [
         Self::KillOne,
         Self::KillTwo,
@@ -62,7 +59,7 @@ impl Fault {
         Self::ForeignDisk,
     ];
 
-    /// Its name on the command line and in reports.
+    /// The name on the command line and in reports.
     pub fn name(self) -> &'static str {
         match self {
             Self::KillOne => "kill-one",
@@ -96,7 +93,7 @@ impl FromStr for Fault {
     }
 }
 
-/// What is done in each round: every kind equally often, in an order of the seed's.
+/// The fault of each round: repeated shuffles of `kinds`, so that all occur equally often.
 pub fn plan(kinds: &[Fault], rounds: usize, seed: u64) -> Vec<Fault> {
     let mut random = StdRng::seed_from_u64(seed);
     let mut plan = Vec::with_capacity(rounds);
@@ -109,7 +106,7 @@ pub fn plan(kinds: &[Fault], rounds: usize, seed: u64) -> Vec<Fault> {
     plan
 }
 
-/// The randomness of one round, whatever the rounds before it took of theirs.
+/// The random generator of a round, which is independent of how many numbers earlier rounds drew.
 pub fn of_round(seed: u64, round: usize) -> StdRng {
     StdRng::seed_from_u64(StdRng::seed_from_u64(seed ^ (round as u64) << 32).random())
 }

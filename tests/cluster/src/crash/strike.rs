@@ -1,4 +1,4 @@
-//! How each fault is done.
+//! Fault injection: the implementation of each [`Fault`].
 
 mod wrong_disk;
 
@@ -15,53 +15,50 @@ use crate::ledger::Ledger;
 use crate::proxy::{Party, Weather};
 use crate::system::{CORES, System};
 
-/// Milliseconds for which a leader is stopped: longer than an election takes.
+/// How long a leader is paused: longer than an election takes.
 const PAUSE_MS: std::ops::Range<u64> = 1_500..3_500;
 
-/// Milliseconds for which a node is cut off: most outlast an election, some end in the middle of it.
+/// The length of a partition: most outlast an election, and some end during one.
 const CUT_MS: std::ops::Range<u64> = 500..4_000;
 
-/// Milliseconds of rough weather.
+/// How long the network is degraded.
 const ROUGH_MS: std::ops::Range<u64> = 1_500..3_500;
 
-/// Milliseconds after which a starting node is killed: some before it has opened its store, some
-/// when it serves.
+/// The time from a start to the kill: some kills come before the store is open, and some after the node is ready.
 const STARTING_MS: std::ops::Range<u64> = 0..400;
 
-/// Milliseconds after which a node that catches up is killed.
+/// The time from when a lagging node listens to its kill.
 const CATCHING_UP_MS: std::ops::Range<u64> = 0..300;
 
-/// Milliseconds between two kills that belong together.
+/// The time between the kills of two nodes.
 const APART_MS: std::ops::Range<u64> = 0..100;
 
-/// Milliseconds for which a leader's disk does not sync before it is killed: less than followers stand
-/// by a silent leader, and enough for many writes that it alone has not stored.
+/// How long a leader's fsync blocks before the kill: too short for followers to elect another leader, but long enough for
+/// many writes that only the followers have stored.
 const HELD_MS: std::ops::Range<u64> = 150..700;
 
-/// How long two emptied nodes are watched: longer than nodes take to form a group, and than a node waits for an election before
-/// it says that nobody leads.
+/// How long two wiped nodes must stay unready: longer than forming a Raft group takes, and than a node waits for an election
+/// before it reports that there is no leader.
 const LOST_FOR: Duration = Duration::from_secs(4);
 
-/// Between two looks at whether a node is ready.
 const LOOK: Duration = Duration::from_millis(50);
 
-/// Writes per channel a node misses before it must catch up by snapshot.
+/// Acks per channel that a node must miss to need a snapshot.
 const MISSED: usize = 60;
 
-/// What was done.
+/// Counts of the injected faults.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Struck {
-    /// Processes killed.
     pub kills: u64,
-    /// Processes stopped and continued.
+    /// Processes paused with SIGSTOP.
     pub pauses: u64,
-    /// Nodes cut off, in one direction or both, and networks in rough weather.
+    /// Network faults: symmetric and asymmetric partitions, and degraded links.
     pub partitions: u64,
-    /// Disks held.
+    /// Disks whose fsync was blocked.
     pub held: u64,
-    /// Disks emptied.
+    /// Stores that were wiped.
     pub emptied: u64,
-    /// Bits flipped.
+    /// Bits flipped in stores.
     pub flipped: u64,
     /// Nodes started on an older copy of their data directory.
     pub stale: u64,
@@ -71,7 +68,7 @@ pub struct Struck {
     pub falsely_ready: u64,
 }
 
-/// A system in the middle of a round.
+/// Injects faults into a cluster under load.
 pub struct Strike<'a> {
     pub system: &'a mut System,
     pub ledger: &'a Ledger,
@@ -80,7 +77,7 @@ pub struct Strike<'a> {
 }
 
 impl Strike<'_> {
-    /// Does a fault. Every node runs afterwards or is on its way; the network is calm.
+    /// Injects a fault. Afterwards the network is healed, and every core node is running or starting.
     pub async fn strike(&mut self, fault: Fault) -> Result<()> {
         match fault {
             Fault::KillOne => self.kill_one().await?,
@@ -117,7 +114,7 @@ impl Strike<'_> {
         let id = self.any();
         self.kill(id)?;
         if self.random.random() {
-            // The others go on without it first.
+            // Let the others serve without it before it restarts.
             self.others_serve(1).await?;
         }
         Ok(())
@@ -149,7 +146,7 @@ impl Strike<'_> {
         self.kill(id)?;
         self.others_serve(MISSED).await?;
         self.system.spawn_core(id)?;
-        // Until it listens: once it is ready, it has caught up.
+        // Wait only until it listens: once it is ready, it has caught up.
         let until = Instant::now() + PATIENCE;
         while self.system.readyz(id).await.is_none() {
             ensure!(Instant::now() < until, "core node {id} does not start");
@@ -225,7 +222,7 @@ impl Strike<'_> {
         self.wait(HELD_MS).await;
         self.kill(id)?;
         self.system.disks[id - 1].release()?;
-        // At once: it is back before the others miss it.
+        // Restart it before the others start an election.
         self.system.spawn_core(id)
     }
 
@@ -265,7 +262,7 @@ impl Strike<'_> {
             self.are_unready(&ids[..2]).await?;
             lasts(LOOK).await;
         }
-        // The one that has everything may take the end of the others for an election at first.
+        // The intact node is checked only now, because at first it may mistake the outage for an election.
         self.are_unready(&ids).await?;
         self.kill(ids[0])?;
         self.system.find_disk(ids[0])?;
@@ -283,14 +280,14 @@ impl Strike<'_> {
         Ok(())
     }
 
-    /// Starts a node that does not run on an empty disk.
+    /// Wipes the store of a stopped node, and starts the node.
     fn lose_disk(&mut self, id: usize) -> Result<()> {
         self.struck.emptied += 1;
         self.system.lose_disk(id)?;
         self.system.spawn_core(id)
     }
 
-    /// Kills a node once all say that they are ready: the others must serve without it then.
+    /// Kills a random node as soon as all report ready. The other two must then serve.
     async fn kill_when_ready(&mut self) -> Result<()> {
         let until = Instant::now() + PATIENCE;
         for id in 1..=CORES {
@@ -316,7 +313,7 @@ impl Strike<'_> {
         self.random.random_range(1..=CORES)
     }
 
-    /// The node that leads some message shard, or any if there is none at the moment.
+    /// The leader of a random shard, or a random node if that shard has no leader.
     fn leader(&mut self) -> Result<usize> {
         let status = self.system.status()?;
         let shards: Vec<u32> = status.shards.iter().map(|replica| replica.shard).collect();
@@ -324,7 +321,7 @@ impl Strike<'_> {
         Ok(leader.map_or_else(|| self.any(), |id| id as usize))
     }
 
-    /// Every direction between a node and everybody else.
+    /// The links in both directions between a core node and all other core nodes and edges.
     fn around(&self, id: usize) -> Vec<(Party, Party)> {
         let cores = (1..=CORES).filter(|other| *other != id).map(Party::Core);
         let edges = (1..=self.system.edges()).map(Party::Edge);
@@ -348,7 +345,7 @@ impl Strike<'_> {
     }
 }
 
-/// Lets a fault last.
+/// Sleeps, for the length of a fault or between polls.
 pub async fn lasts(time: Duration) {
     tokio::time::sleep(time).await;
 }

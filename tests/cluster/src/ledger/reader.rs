@@ -1,10 +1,10 @@
-//! What one reader of a channel was handed, in the order in which it came.
+//! Checks one subscriber's deliveries for loss, duplicates and reordering.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Acked;
 
-/// A reader from the first message on.
+/// The deliveries of one subscription that began at the start of the channel.
 #[derive(Debug, Default)]
 pub struct Reader {
     messages: BTreeMap<u64, u64>,
@@ -14,7 +14,7 @@ pub struct Reader {
 }
 
 impl Reader {
-    /// Takes a message by its position and its key.
+    /// Records a delivery by its seq and idempotency key.
     pub fn take(&mut self, seq: u64, client_id: u64) {
         let is_news = self.keys.insert(client_id);
         if !is_news || self.messages.contains_key(&seq) {
@@ -25,27 +25,27 @@ impl Reader {
         self.messages.entry(seq).or_insert(client_id);
     }
 
-    /// The highest position so far; 0 before the first message.
+    /// The highest seq so far; 0 before the first message.
     pub fn newest(&self) -> u64 {
         self.messages.last_key_value().map_or(0, |(seq, _)| *seq)
     }
 
-    /// How many messages came.
+    /// The number of distinct seqs delivered.
     pub fn count(&self) -> u64 {
         self.messages.len() as u64
     }
 
-    /// How many came again.
+    /// Deliveries that repeated a seq or an idempotency key.
     pub fn doubled(&self) -> u64 {
         self.doubled
     }
 
-    /// How many came after a later one.
+    /// Messages that arrived after one with a higher seq.
     pub fn reordered(&self) -> u64 {
         self.reordered
     }
 
-    /// How many acked messages did not come, or not where they were acked.
+    /// The number of acked messages that were not delivered at their acked seq.
     pub fn lost(&self, acked: &BTreeMap<u64, Acked>) -> u64 {
         let came = |acked: &&Acked| self.messages.get(&acked.seq) != Some(&acked.client_id);
         acked.values().filter(came).count() as u64
@@ -77,7 +77,7 @@ mod tests {
     fn a_reader_that_has_everything_once_and_in_order_lacks_nothing() {
         let reader = reader(&[(1, 70), (2, 60), (3, 80)]);
         assert_eq!((reader.doubled(), reader.reordered(), reader.count()), (0, 0, 3));
-        // What was not acked may be there as well.
+        // A delivered message need not have been acked.
         assert_eq!(reader.lost(&acked(&[(1, 70), (3, 80)])), 0);
         assert_eq!(reader.newest(), 3);
     }

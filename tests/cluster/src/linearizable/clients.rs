@@ -1,5 +1,5 @@
-//! The users of a round: each with a device at either edge, sending, reading, leaving and coming back
-//! all at once, while the one who made the group kicks the others.
+//! The workload of a round. Each user has a device at every edge, and sends and reads concurrently. The group's creator kicks
+//! the others, who also leave and rejoin.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -24,34 +24,32 @@ use crate::load::GROUP;
 use crate::process::Binary;
 use crate::sdk;
 
-/// How long the SDK tries; then the outcome is unknown. Less than an election takes with a node to wait
-/// for, so that some outcomes are, and more than most faults last.
+/// The SDK's request deadline, after which the outcome is unknown. Most faults are shorter, but the slowest failovers are
+/// longer, so that some outcomes are unknown.
 const DEADLINE: Duration = Duration::from_secs(3);
 
-/// Times a message of unknown outcome is sent again under its key.
+/// How often a send with an unknown outcome is retried under the same idempotency key.
 const SENDS_AGAIN: usize = 3;
 
-/// Times a user tries to come back at once; the next refusal for being no member is another occasion.
+/// Join attempts in a row. If all fail, the next `not_member` refusal starts another series.
 const JOINS_AGAIN: usize = 3;
 
-/// Shortest time between two messages of a user in a channel, and between two reads of a user, by seed:
-/// as many operations as a checker can put in order, and many open at any moment.
+/// The ranges from which the intervals between a user's sends to a channel, and between a user's reads, are drawn. They keep
+/// many operations in flight, and the history small enough for the checker.
 const SEND_PACE_MS: std::ops::Range<u64> = 20..40;
 const READ_PACE_MS: std::ops::Range<u64> = 15..30;
 
-/// Time between two kicks, and between two times that a user leaves without being told to.
+/// The same for kicks, and for a user's voluntary leaves.
 const KICK_PACE_MS: std::ops::Range<u64> = 150..350;
 const LEAVE_PACE_MS: std::ops::Range<u64> = 900..2_000;
 
-/// Entries of a page.
+/// The entry limit of a history read.
 const PAGE: u32 = 20;
 
 /// All users of a round.
 #[derive(Debug)]
 pub struct Clients {
-    /// What was acked.
     pub ledger: Arc<Ledger>,
-    /// What was asked and answered.
     pub recorder: Arc<Recorder>,
     users: Vec<User>,
     tasks: JoinSet<()>,
@@ -59,7 +57,7 @@ pub struct Clients {
 }
 
 impl Clients {
-    /// Makes the group and its channels, lets everybody join, and begins.
+    /// Creates the group and its channels, joins all users, and starts the workload.
     pub async fn start(
         binary: &Binary,
         cluster: &Path,
@@ -124,7 +122,7 @@ impl Clients {
         Ok(())
     }
 
-    /// Ends what is asked; everything under way is answered first. Returns what is wrong with that.
+    /// Stops the workload, and waits for the operations in flight. Fails if they outlast `patience`.
     pub async fn finish(&mut self, patience: Duration) -> Result<(), String> {
         self.stop.send_replace(true);
         let answered = async { while self.tasks.join_next().await.is_some() {} };
@@ -137,33 +135,32 @@ impl Clients {
     }
 }
 
-/// The name of a user.
 fn name(number: UserIndex) -> String {
     format!("user-{number}")
 }
 
-/// The user of a name.
+/// The inverse of [`name`].
 pub fn user_of(name: &str) -> Option<UserIndex> {
     name.strip_prefix("user-")?.parse().ok()
 }
 
-/// What is recorded of a body, given its SHA-256.
+/// The first 64 bits of a body's SHA-256, which represent the body in a history.
 pub fn short(hash: [u8; 32]) -> u64 {
     let [a, b, c, d, e, f, g, h, ..] = hash;
     u64::from_be_bytes([a, b, c, d, e, f, g, h])
 }
 
-/// One user; clones are the same one.
+/// A shared handle to one user.
 #[derive(Debug, Clone)]
 struct User {
     number: UserIndex,
-    /// One at each edge.
+    /// One per edge.
     devices: Arc<[Client]>,
     group: GroupId,
     channels: Arc<[ChannelId]>,
     ledger: Arc<Ledger>,
     recorder: Arc<Recorder>,
-    /// Told when somebody was refused for being no member.
+    /// Notified when an operation of this user is refused with `not_member`.
     out: Arc<Notify>,
 }
 
@@ -181,7 +178,7 @@ impl User {
         Ok(())
     }
 
-    /// The device at an edge, by turn, and that edge.
+    /// The index of an edge, which is `turn` modulo their number, and the device there.
     fn device(&self, turn: usize) -> (usize, &Client) {
         let edge = turn % self.devices.len();
         (edge, &self.devices[edge])
@@ -225,7 +222,7 @@ impl User {
         self.ask(edge, Ask::Kick { user: number }, asking).await
     }
 
-    /// Reads the page after an entry, or the newest one.
+    /// Reads the page after the seq `behind`, or the newest page.
     async fn read(&self, turn: usize, channel: usize, behind: Option<u64>) -> Answer {
         let (edge, client) = self.device(turn);
         let (anchor, direction) = match behind {
@@ -275,8 +272,7 @@ impl User {
         self.ask(edge, ask, asking).await
     }
 
-    /// Sends one message after the other, and again what may have been stored or not, through the other
-    /// edge.
+    /// Sends messages sequentially. A send with an unknown outcome is retried through the other edge.
     async fn send_on(self, channel: usize, seed: u64, stop: watch::Receiver<bool>) {
         let mut random = StdRng::seed_from_u64(seed);
         let mut pace = pace(random.random_range(SEND_PACE_MS));
@@ -295,7 +291,7 @@ impl User {
         }
     }
 
-    /// Reads the end of a log, or a page from anywhere.
+    /// Reads random channels: mostly the newest page, and sometimes the page after a random seq.
     async fn read_on(self, seed: u64, stop: watch::Receiver<bool>) {
         let mut random = StdRng::seed_from_u64(seed);
         let mut pace = pace(random.random_range(READ_PACE_MS));
@@ -311,7 +307,7 @@ impl User {
         }
     }
 
-    /// Leaves now and then, and joins again, also after every refusal.
+    /// Leaves and rejoins periodically. Also rejoins after each `not_member` refusal.
     async fn come_and_go(self, seed: u64, mut stop: watch::Receiver<bool>) {
         let mut random = StdRng::seed_from_u64(seed);
         let mut pace = pace(random.random_range(LEAVE_PACE_MS));
@@ -334,7 +330,7 @@ impl User {
         }
     }
 
-    /// Kicks one of the others after the other.
+    /// Kicks random other users periodically.
     async fn kick_on(self, others: Vec<UserId>, seed: u64, stop: watch::Receiver<bool>) {
         let mut random = StdRng::seed_from_u64(seed);
         let mut pace = pace(random.random_range(KICK_PACE_MS));
@@ -352,7 +348,7 @@ fn pace(ms: u64) -> Interval {
     pace
 }
 
-/// Waits for the next turn; tells whether there is none.
+/// Waits for the next tick, and returns whether the workload has been stopped.
 async fn over(pace: &mut Interval, stop: &watch::Receiver<bool>) -> bool {
     pace.tick().await;
     *stop.borrow()
@@ -374,8 +370,8 @@ fn done(answer: Result<(), RequestError>) -> Answer {
     }
 }
 
-/// What an error says of what was done: nothing, only if the cluster itself refused for good and no
-/// attempt was left without an answer.
+/// Classifies an error. The operation certainly had no effect only if the cluster refused it with a fatal code, and no earlier
+/// attempt went unanswered.
 fn refusal(error: &RequestError) -> Answer {
     if error.outcome_unknown || error.class != Class::Fatal || error.number == 0 {
         return Answer::Unknown {
@@ -416,7 +412,7 @@ mod tests {
             refusal(&error(Some(Code::Unavailable), Class::Retryable, false)),
             unknown
         );
-        // The client was closed while it waited.
+        // The client was closed during the request.
         assert_eq!(refusal(&error(None, Class::Fatal, false)), unknown);
     }
 

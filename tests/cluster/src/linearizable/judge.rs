@@ -1,5 +1,5 @@
-//! Judges a recorded round: whether its faults happened while something was under way, and whether one
-//! order explains every answer of each channel. It knows nothing but the recording.
+//! Checks a recorded round: each channel's history must be linearizable, and the faults must have hit operations in flight.
+//! The recording is its only input.
 
 use std::collections::BTreeMap;
 
@@ -7,45 +7,42 @@ use throng_lin::{ChannelHistory, Entry, Operation, Outcome, STEPS_MAX, Timed, Us
 
 use super::recording::{Answer, Ask, Asked, Kill, Recording, Stored, UserIndex};
 
-/// Longer than this, in microseconds, an operation may have been tried more than once: by its client
-/// on another connection, or by its edge at another node. An edge waits longer than this (25 ms at
-/// least) before it asks again for what may have been carried out.
+/// An operation that took this long may have been retried, by its client on another connection or by its edge at another node.
+/// An edge waits at least 25 ms before it retries a request that may have been executed.
 const RETRIED_US: u64 = 20_000;
 
-/// Fewer sends and reads done in a channel, and fewer joins, say nothing.
+/// A meaningful round needs this many successful sends and reads per channel, and joins.
 const SENDS_MIN: usize = 40;
 const READS_MIN: usize = 20;
 const JOINS_MIN: usize = 2;
 
-/// What a round came to.
+/// The result of a round. Only `Linearizable` passes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Judgement {
-    /// Everything has an order, under the faults it was meant to have.
+    /// Every history is linearizable, and the required faults occurred.
     Linearizable,
-    /// There is no order.
     Violated(String),
-    /// Nobody knows whether there is one. No pass.
+    /// The search was inconclusive.
     Unknown(String),
-    /// What was to be shown did not happen. No pass.
+    /// The round was aborted, or lacked the required faults or operations.
     Faultless(String),
 }
 
-/// What happened under way.
+/// Counts of the kills and kicks in a round.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Faults {
     /// Leaders that were killed and replaced.
     pub kills: u64,
-    /// Those with operations of their channels in flight.
+    /// Kills while a channel that the node led had operations in flight.
     pub kills_in_flight: u64,
-    /// Operations that were in flight at kills.
+    /// Operations in flight at those kills.
     pub operations_in_flight: u64,
-    /// Kicks that were done.
+    /// Successful kicks.
     pub kicks: u64,
-    /// Those whose user had a send or a read in flight.
+    /// Kicks whose target had a send or a read in flight.
     pub kicks_in_flight: u64,
 }
 
-/// Counts the faults that happened.
 pub fn faults(recording: &Recording) -> Faults {
     let mut faults = Faults::default();
     for kill in recording.kills.iter().filter(|kill| was_replaced(kill)) {
@@ -73,12 +70,12 @@ pub fn faults(recording: &Recording) -> Faults {
     faults
 }
 
-/// Whether the node led when it was killed: then its shards have a newer term after it.
+/// Whether the killed node led some channel's shard, and each of those shards had a higher term afterwards.
 fn was_replaced(kill: &Kill) -> bool {
     !kill.led.is_empty() && kill.led.iter().all(|led| led.term_after > led.term)
 }
 
-/// Whether it was asked and had no answer at a moment.
+/// Whether the operation was in flight at a time.
 fn is_open(asked: &Asked, at_us: u64) -> bool {
     overlaps(asked, at_us, at_us)
 }
@@ -87,12 +84,11 @@ fn overlaps(asked: &Asked, from_us: u64, to_us: u64) -> bool {
     asked.from_us <= to_us && asked.to_us.is_none_or(|answered| answered >= from_us)
 }
 
-/// Judges a round.
 pub fn judge(recording: &Recording) -> Judgement {
     judge_within(recording, STEPS_MAX)
 }
 
-/// Judges a round; the search for the order of a channel may take so many steps.
+/// `steps` is the search budget per channel.
 pub fn judge_within(recording: &Recording, steps: u64) -> Judgement {
     if let Some(why) = &recording.head.stopped {
         return Judgement::Faultless(format!("the round did not come to its end: {why}"));
@@ -121,8 +117,8 @@ pub fn judge_within(recording: &Recording, steps: u64) -> Judgement {
     }
 }
 
-/// A final refusal other than that somebody is no member: nobody is muted, every key is used once, and
-/// everything named exists.
+/// Describes a fatal refusal other than `not_member`. None is expected: no user is muted, no idempotency key is reused for
+/// another message, and the group and its channels exist.
 fn refused_for_good(asked: &Asked) -> Option<String> {
     let Answer::Refused { code } = asked.answer else {
         return None;
@@ -135,7 +131,7 @@ fn refused_for_good(asked: &Asked) -> Option<String> {
     ))
 }
 
-/// What did not happen that a round is to show.
+/// Describes a required fault or number of operations that the round lacks.
 fn missing(recording: &Recording) -> Option<String> {
     let faults = faults(recording);
     if faults.kills_in_flight == 0 {
@@ -164,7 +160,7 @@ fn missing(recording: &Recording) -> Option<String> {
     (joins < JOINS_MIN).then(|| format!("{joins} joins were done, fewer than {JOINS_MIN}"))
 }
 
-/// Whether the log and every page of it are without holes.
+/// Checks that the final log, and every page read from it, has consecutive seqs.
 fn whole(recording: &Recording, channel: usize) -> Result<(), String> {
     let log = &recording.logs[channel];
     if let Some((stored, seq)) = log.iter().zip(1..).find(|(stored, seq)| stored.seq != *seq) {
@@ -182,7 +178,7 @@ fn whole(recording: &Recording, channel: usize) -> Result<(), String> {
     Ok(())
 }
 
-/// Whether a page has no hole and begins after its anchor; one without an anchor ends with the log.
+/// Checks that a page has consecutive seqs, and begins right after its anchor or, without an anchor, ends at the head.
 fn page(behind: Option<u64>, head: u64, shown: &[Stored]) -> Result<(), String> {
     if let Some(hole) = shown.windows(2).find(|pair| pair[0].seq + 1 != pair[1].seq) {
         return Err(format!("a page shows {} behind {}", hole[1].seq, hole[0].seq));
@@ -198,7 +194,7 @@ fn page(behind: Option<u64>, head: u64, shown: &[Stored]) -> Result<(), String> 
     })
 }
 
-/// What happened to a channel.
+/// The history of one channel, with a possible second attempt of each operation that may have been retried.
 fn history(recording: &Recording, channel: usize) -> ChannelHistory {
     let mut operations = Vec::new();
     for asked in &recording.asked {
@@ -220,8 +216,8 @@ fn history(recording: &Recording, channel: usize) -> ChannelHistory {
     }
 }
 
-/// Who cannot leave or be kicked is no member then, as one who cannot read. The one who kicks is a member
-/// throughout, so that it is told of the other.
+/// A leave or kick that fails with `not_member` shows that its target was no member, which is modelled as a refused read.
+/// The kicker is always a member, so the refusal of a kick is about the target.
 fn nobody_there(timed: &Timed) -> Option<Timed> {
     let refused = |user: &User| Operation::Read {
         user: Some(*user),
@@ -244,7 +240,7 @@ fn nobody_there(timed: &Timed) -> Option<Timed> {
     })
 }
 
-/// A user of the checker's; a stranger is none of the round's.
+/// The checker's id for a user. All senders from outside the round share one id.
 fn user(number: Option<UserIndex>) -> User {
     User(number.map_or(u64::MAX, |number| number as u64))
 }
@@ -257,7 +253,7 @@ fn entry(stored: &Stored) -> Entry {
     }
 }
 
-/// An operation as far as it concerns a channel.
+/// Converts an operation for the checker; `None` for a send or read in another channel.
 fn timed(asked: &Asked, channel: usize, name: &String) -> Option<Timed> {
     let who = user(Some(asked.user));
     let operation = match asked.ask {
@@ -295,7 +291,7 @@ fn timed(asked: &Asked, channel: usize, name: &String) -> Option<Timed> {
         Ask::Kick { user: whom } => Operation::Kick {
             user: user(Some(whom)),
             outcome: outcome(asked, |answer| match answer {
-                // Channels beyond those named may be any.
+                // If the list of pending channels is truncated, this channel may be among the omitted ones.
                 Answer::Kicked { pending, more } => Some(*more == 0 && !pending.contains(name)),
                 _ => None,
             }),
@@ -316,7 +312,7 @@ fn outcome<T>(asked: &Asked, done: impl Fn(&Answer) -> Option<T>) -> Outcome<T> 
     match &asked.answer {
         Answer::NotMember => Outcome::NotMember,
         Answer::Refused { .. } => Outcome::Refused,
-        // An answer to another question is as good as none.
+        // A response of the wrong kind counts as an unknown outcome.
         answer => done(answer).map_or(Outcome::Unknown, Outcome::Done),
     }
 }

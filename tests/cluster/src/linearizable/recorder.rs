@@ -1,4 +1,4 @@
-//! Takes down operations as they are asked and answered, by one clock.
+//! Records the invocation and response times of operations, on one monotonic clock.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -9,17 +9,16 @@ use tokio::sync::watch;
 
 use super::recording::{Answer, Ask, Asked, UserIndex};
 
-/// Operations as they come.
 #[derive(Debug)]
 pub struct Recorder {
     began: Instant,
     asked: Mutex<Vec<Asked>>,
-    /// How many sends and reads of each channel have no answer yet.
+    /// The number of sends and reads in flight, by channel.
     open: watch::Sender<BTreeMap<usize, usize>>,
 }
 
 impl Recorder {
-    /// An empty one; its clock begins now.
+    /// Starts the clock.
     pub fn new() -> Self {
         Self {
             began: Instant::now(),
@@ -28,13 +27,12 @@ impl Recorder {
         }
     }
 
-    /// Microseconds since the beginning.
+    /// Microseconds since the recorder was created.
     pub fn now_us(&self) -> u64 {
         u64::try_from(self.began.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
 
-    /// Asks, and takes down both: what is asked before it goes out, the answer when it has come. What
-    /// is never answered stays with an unknown outcome.
+    /// Records the invocation, awaits `answer`, and records the response. A cancelled operation keeps an unknown outcome.
     pub async fn ask(
         &self,
         user: UserIndex,
@@ -74,8 +72,7 @@ impl Recorder {
         }
     }
 
-    /// Waits for a moment at which so many operations of a channel have no answer, the last of them
-    /// just asked.
+    /// Waits until a new operation brings the number in flight in a channel to at least `count`.
     pub async fn busy(&self, channel: usize, count: usize, patience: Duration) -> Result<()> {
         let mut open = self.open.subscribe();
         let mut before = usize::MAX;
@@ -90,7 +87,7 @@ impl Recorder {
         found.map(drop).context("nobody asks any more")
     }
 
-    /// Everything so far.
+    /// Takes the operations recorded so far.
     pub fn take(&self) -> Vec<Asked> {
         std::mem::take(&mut self.asked.lock())
     }

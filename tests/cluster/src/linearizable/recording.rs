@@ -1,5 +1,4 @@
-//! What happened in a round, as it was recorded: who asked for what, when and with which answer, the
-//! faults, and the logs at the end. In a file it is JSON lines, so that it can be judged again.
+//! The history of a round: its operations, its faults and the final logs. It is saved as JSON lines, so that it can be checked again.
 //!
 //! Times are microseconds of one monotonic clock since the round began.
 
@@ -10,87 +9,71 @@ use std::path::Path;
 use anyhow::{Context, Result, anyhow, ensure};
 use serde::{Deserialize, Serialize};
 
-/// A user, by number; user 0 made the group and is a member throughout.
+/// The index of a user. User 0 creates the group, and is always a member.
 pub type UserIndex = usize;
 
-/// A whole round.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Recording {
-    /// What it was.
     pub head: Head,
-    /// What was asked, in the order of asking.
+    /// In the order of their invocation.
     pub asked: Vec<Asked>,
-    /// Leaders that were killed.
     pub kills: Vec<Kill>,
-    /// Other faults.
+    /// Faults other than those in `kills`.
     pub faults: Vec<Fault>,
-    /// The logs when all was over, by channel.
+    /// The final log of each channel.
     pub logs: Vec<Vec<Stored>>,
 }
 
-/// What a round was.
+/// The parameters of a round, in the first line of its file.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Head {
-    /// The seed of every choice.
     pub seed: u64,
-    /// How many users there were.
     pub users: usize,
-    /// The channels' names.
     pub channels: Vec<String>,
-    /// What kept the round from its end, if something did.
+    /// The error that aborted the round, if any.
     pub stopped: Option<String>,
 }
 
-/// An operation.
+/// An operation with its response.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Asked {
-    /// Who asked.
     pub user: UserIndex,
-    /// Through which edge, from 0.
+    /// The index of the edge, from 0.
     pub edge: usize,
-    /// When.
+    /// The invocation time.
     pub from_us: u64,
-    /// When it was answered; nothing if it never was.
+    /// The response time; `None` if there was no response.
     pub to_us: Option<u64>,
-    /// What for.
     pub ask: Ask,
-    /// The answer.
     pub answer: Answer,
 }
 
-/// What was asked for.
+/// A request. Channels are named by their index in [`Head::channels`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Ask {
-    /// To store a message.
     Send {
-        /// The channel, by place.
         channel: usize,
-        /// The sender's key.
+        /// The idempotency key.
         key: u64,
-        /// The hash of the body.
+        /// The first 64 bits of the body's SHA-256.
         body: u64,
     },
-    /// To show a page of a log.
+    /// Reads a page of history.
     Read {
-        /// The channel, by place.
         channel: usize,
-        /// The entry after which the page begins; the newest page otherwise.
+        /// The seq after which the page begins; `None` for the newest page.
         behind: Option<u64>,
     },
-    /// To become a member.
     Join,
-    /// To be a member no more.
     Leave,
-    /// To remove a member.
     Kick {
-        /// Whom.
         user: UserIndex,
     },
 }
 
 impl Ask {
-    /// Its name in reports.
+    /// The name in reports.
     pub fn name(&self) -> &'static str {
         match self {
             Self::Send { .. } => "send",
@@ -101,7 +84,7 @@ impl Ask {
         }
     }
 
-    /// The channel it is about, if it is about one alone.
+    /// The channel of a send or a read. Membership operations affect all channels.
     pub fn channel(&self) -> Option<usize> {
         match self {
             Self::Send { channel, .. } | Self::Read { channel, .. } => Some(*channel),
@@ -110,47 +93,44 @@ impl Ask {
     }
 }
 
-/// What was answered.
+/// The outcome of a request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Answer {
-    /// The message is stored.
+    /// The ack of a send.
     Sent {
-        /// Where.
         seq: u64,
     },
-    /// A page of the log.
     Page {
-        /// The last entry of the log.
+        /// The seq of the log's last entry.
         head: u64,
-        /// The entries shown.
         shown: Vec<Stored>,
     },
-    /// The membership is as it was asked for.
+    /// A join or a leave succeeded.
     Done,
-    /// The member is removed.
+    /// A kick succeeded.
     Kicked {
-        /// Channels that do not know yet.
+        /// Channels that have not confirmed the fence yet.
         pending: Vec<String>,
-        /// How many more.
+        /// The number of further pending channels that are not named.
         more: u32,
     },
-    /// Refused: the user is no member.
+    /// Refused with `not_member`.
     NotMember,
-    /// Refused for another reason, and not carried out.
+    /// Refused for another reason, without effect.
     Refused {
-        /// The protocol's code.
+        /// The protocol's error code.
         code: u16,
     },
-    /// Nobody knows.
+    /// The request may or may not have taken effect.
     Unknown {
-        /// What the client was told.
+        /// The client's error message.
         text: String,
     },
 }
 
 impl Answer {
-    /// Its name in reports.
+    /// The name in reports.
     pub fn name(&self) -> &'static str {
         match self {
             Self::Sent { .. } | Self::Page { .. } | Self::Done | Self::Kicked { .. } => "done",
@@ -161,55 +141,49 @@ impl Answer {
     }
 }
 
-/// An entry of a log.
+/// A message in a channel's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stored {
-    /// Its position.
     pub seq: u64,
-    /// Who sent it; nobody if the name is none of the round's users.
+    /// The sender; `None` for a name that is not one of the round's users.
     pub user: Option<UserIndex>,
-    /// The sender's key.
+    /// The idempotency key.
     pub key: u64,
-    /// The hash of the body.
+    /// The first 64 bits of the body's SHA-256.
     pub body: u64,
 }
 
-/// A leader that was killed.
+/// The kill of a leader.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Kill {
-    /// The node.
     pub node: u64,
-    /// Before the signal.
+    /// Just before the signal was sent.
     pub at_us: u64,
-    /// When the process was gone.
+    /// Just after the process had exited.
     pub gone_us: u64,
-    /// What it led.
     pub led: Vec<Led>,
 }
 
-/// A channel whose shard a node led.
+/// A channel whose shard the killed node led.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Led {
-    /// The channel, by place.
     pub channel: usize,
-    /// The term it led in.
+    /// The term before the kill.
     pub term: u64,
-    /// The term when the shard was served again.
+    /// The term after the cluster had recovered.
     pub term_after: u64,
 }
 
-/// Another fault.
+/// A fault other than a [`Kill`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fault {
-    /// Its kind.
     pub kind: String,
-    /// When it began.
     pub at_us: u64,
-    /// When it was mended.
+    /// When the fault had ended and all core nodes were up again.
     pub to_us: u64,
 }
 
-/// A line of a file.
+/// A line of the history file.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Line {
@@ -221,7 +195,6 @@ enum Line {
 }
 
 impl Recording {
-    /// Writes it to a file.
     pub fn write(&self, path: &Path) -> Result<()> {
         let file = File::create(path).with_context(|| format!("creating {}", path.display()))?;
         let mut out = BufWriter::new(file);
@@ -237,7 +210,6 @@ impl Recording {
         out.flush().context("writing a history")
     }
 
-    /// Reads what [`Self::write`] wrote.
     pub fn read(path: &Path) -> Result<Self> {
         let file = File::open(path).with_context(|| format!("opening {}", path.display()))?;
         let mut recording = Self::default();

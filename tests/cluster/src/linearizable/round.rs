@@ -1,5 +1,4 @@
-//! One round: a system of its own, users that do what they do, a leader killed in the middle of it and
-//! started again, another fault, and what is left in the end.
+//! One round on a new cluster: it starts the workload, kills and restarts a leader, injects a second fault, and exports the logs.
 
 use std::path::Path;
 
@@ -17,20 +16,20 @@ use crate::process::Binary;
 use crate::system::{Shape, System};
 use crate::{PATIENCE, crash};
 
-/// Users; one made the group and kicks the others.
+/// The first user creates the group, and kicks the others.
 const USERS: usize = 4;
 
-/// A channel on each message shard. Small logs, so that a node that comes back may need a snapshot.
+/// Short Raft logs, so that a restarted node may need a snapshot.
 const SHAPE: Shape = Shape::SHORT_LOGS;
 const CHANNELS_PER_SHARD: usize = 1;
 
-/// Writes acked in every channel before a fault and behind the last: its moment.
+/// The range of the number of acks per channel that are awaited before, during and after the faults.
 const MOMENT: std::ops::Range<usize> = 15..30;
 
-/// Operations of a channel in flight when its leader is killed, at least.
+/// A leader is killed when one of its channels has at least this many operations in flight.
 const IN_FLIGHT: usize = 3;
 
-/// What else may happen, once in a round; nothing, as often as each.
+/// The second fault is one of these, with equal probability. `None` is another leader kill.
 const OTHERS: [Option<crash::Fault>; 7] = [
     None,
     Some(crash::Fault::KillTwo),
@@ -41,7 +40,7 @@ const OTHERS: [Option<crash::Fault>; 7] = [
     Some(crash::Fault::HeldDisk),
 ];
 
-/// Does a round. What was recorded is returned in any case once the system runs.
+/// Runs a round. Once the workload has started, an error is stored in the recording instead of being returned.
 pub async fn round(binary: &Binary, folder: &Path, seed: u64) -> Result<Recording> {
     let mut random = StdRng::seed_from_u64(seed);
     let placed = leader_kill::channels(SHAPE, CHANNELS_PER_SHARD)?;
@@ -68,18 +67,17 @@ pub async fn round(binary: &Binary, folder: &Path, seed: u64) -> Result<Recordin
     Ok(round.recording)
 }
 
-/// A round under way.
 struct Round<'a> {
     system: &'a mut System,
     clients: Clients,
-    /// The channels with their shards.
+    /// Each channel's shard and name.
     placed: Vec<(u32, String)>,
     random: StdRng,
     recording: Recording,
 }
 
 impl Round<'_> {
-    /// Everything from the first fault to the logs. The operations are recorded whatever happens.
+    /// Injects the faults, stops the workload and exports the logs. The operations are recorded even after an error.
     async fn all(&mut self) -> Result<()> {
         let struck = self.faults().await;
         let finished = self.clients.finish(PATIENCE).await;
@@ -88,7 +86,7 @@ impl Round<'_> {
             Ok(()) => self.logs(),
             Err(error) => Err(error),
         };
-        // Who cannot be asked for the end has no log to be judged by; the history is kept all the same.
+        // Without an export the logs are empty, so that the history can still be saved and read.
         let none = || vec![Vec::new(); self.placed.len()];
         self.recording.logs = logs.as_ref().map_or_else(|_| none(), Clone::clone);
         logs?;
@@ -117,7 +115,7 @@ impl Round<'_> {
         served.map_err(|silent| anyhow!(silent))
     }
 
-    /// Kills the leader of a channel's shard, waits until another one serves, and starts it again.
+    /// Kills the leader of a random channel's shard, waits for acks without it, and restarts it.
     async fn kill_leader(&mut self) -> Result<()> {
         let status = self.system.await_whole()?;
         let struck = self.random.random_range(0..self.placed.len());
@@ -154,7 +152,7 @@ impl Round<'_> {
         Ok(())
     }
 
-    /// Another fault, mended.
+    /// Injects a fault, and waits until all core nodes are up again.
     async fn strike(&mut self, fault: crash::Fault) -> Result<()> {
         let at_us = self.clients.recorder.now_us();
         let mut strike = Strike {
@@ -174,7 +172,7 @@ impl Round<'_> {
     }
 }
 
-/// The messages of an exported log.
+/// The messages of an exported log, without its other entries.
 fn stored(lines: &[Line]) -> Result<Vec<Stored>> {
     let messages = lines.iter().filter(|line| line.kind == "message");
     let stored = messages.map(|line| {

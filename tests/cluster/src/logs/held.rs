@@ -1,4 +1,4 @@
-//! Which writes a replica holds: those of its state, and those its log has after it.
+//! The messages that a replica holds, in its state machine and in the unapplied tail of its Raft log.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,20 +12,20 @@ use throng_state::command::{Command, MessageCommand};
 use throng_state::query::{self, PageWanted};
 use throng_state::{View, ViewError};
 
-/// Bytes of a page; there is no frame it must fit into.
+/// The byte target of a page, which need not fit into a frame here.
 const PAGE_BYTES: usize = 4 * 1024 * 1024;
 
 /// The writes of one channel that a replica holds.
 #[derive(Debug, Default)]
 pub struct ReplicaWrites {
-    /// Those of the state: the key of the message at each position.
+    /// Applied messages: the idempotency key and the body, by seq.
     pub placed: BTreeMap<u64, (u64, Bytes)>,
-    /// Those of the log after the state: keys and bodies, which have no position yet.
+    /// Unapplied messages, which have no seq yet: the idempotency key and the body.
     pub logged: BTreeSet<(u64, Bytes)>,
 }
 
 impl ReplicaWrites {
-    /// What a replica holds of some channels; those it does not know are not among them.
+    /// The writes by channel number: the applied ones of `channels`, and the unapplied ones of all channels.
     pub fn of(replica: &Replica, channels: &[u64]) -> Result<BTreeMap<u64, Self>> {
         let mut all: BTreeMap<u64, Self> = BTreeMap::new();
         let view = Records(&replica.state);
@@ -77,7 +77,7 @@ impl ReplicaWrites {
     }
 }
 
-/// Records in key order, as a state machine reads them.
+/// A state machine's records, sorted by key.
 struct Records<'a>(&'a [(Bytes, Bytes)]);
 
 impl Records<'_> {

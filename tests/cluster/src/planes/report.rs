@@ -36,7 +36,7 @@ pub struct Report {
     pub lists_equal: usize,
     /// Other failures.
     pub violations: Vec<String>,
-    /// Seconds.
+    /// The duration of the run.
     pub wall_s: f64,
 }
 

@@ -1,28 +1,28 @@
-//! What happens to the packets of one direction between two parties: pure, and a function of the
-//! seed and the number of the packet.
+//! The fault model of one direction between two parties. It is pure: the result for a packet depends only on the seed, the packet's
+//! ordinal and the current link conditions.
 
 use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-/// What a direction does to its packets.
+/// The link conditions of one direction. The default is a perfect link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Weather {
-    /// Nothing passes.
+    /// Drops all packets.
     pub cut: bool,
-    /// Packets of a thousand that are lost.
+    /// The loss rate, in packets per 1,000.
     pub loss: u16,
-    /// Packets of a thousand that arrive twice.
+    /// The duplication rate, in packets per 1,000 that are not lost.
     pub twice: u16,
-    /// How long every packet takes at least.
+    /// The minimum delay.
     pub delay: Duration,
-    /// How much longer one may take; packets overtake each other by it.
+    /// The maximum additional delay, which is random and so reorders packets.
     pub jitter: Duration,
 }
 
 impl Weather {
-    /// Nothing passes.
+    /// A partition.
     pub const CUT: Self = Self {
         cut: true,
         loss: 0,
@@ -32,27 +32,25 @@ impl Weather {
     };
 }
 
-/// What becomes of one packet.
+/// The link's decision for one packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fate {
-    /// It does not arrive.
     Lost,
-    /// It arrives after a while.
+    /// Delivered after this delay.
     Arrives(Duration),
-    /// It arrives twice, after a while each.
+    /// Delivered twice, after these delays.
     Twice(Duration, Duration),
 }
 
 /// One direction between two parties.
 #[derive(Debug)]
 pub struct Link {
-    /// What it does at the moment.
     pub weather: Weather,
     random: StdRng,
 }
 
 impl Link {
-    /// A calm direction.
+    /// A link without faults or delay.
     pub fn new(seed: u64) -> Self {
         Self {
             weather: Weather::default(),
@@ -60,8 +58,8 @@ impl Link {
         }
     }
 
-    /// Judges the next packet. Each takes the same share of the randomness whatever the weather is,
-    /// so that the fate of a packet does not depend on the weather of those before it.
+    /// Decides on the next packet. Every packet draws the same amount of randomness, so that the result does not depend on the
+    /// conditions that earlier packets met.
     pub fn judge(&mut self) -> Fate {
         let dice: [u64; 4] = self.random.random();
         let Weather {
@@ -116,7 +114,7 @@ mod tests {
             .filter(|fate| matches!(fate, Fate::Twice(..)))
             .count();
         assert!((1_800..2_200).contains(&lost), "{lost}");
-        // Of the eight in ten that are not lost.
+        // 10 % of the 8,000 that are not lost.
         assert!((650..950).contains(&twice), "{twice}");
         let late = |after: &Duration| (ROUGH.delay..ROUGH.delay + ROUGH.jitter).contains(after);
         assert!(fates.iter().all(|fate| match fate {

@@ -1,4 +1,4 @@
-//! Packets under way: delivered when their time has come.
+//! A delay queue, which sends each packet at its due time.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -10,10 +10,9 @@ use tokio::net::UdpSocket;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
 
-/// Packets under way at most; a network that is fuller loses what comes.
+/// The capacity of the queue and of its input channel. Further packets are dropped.
 const LETTERS_MAX: usize = 16_384;
 
-/// A packet under way.
 #[derive(Debug)]
 pub struct Letter {
     at: Instant,
@@ -23,7 +22,7 @@ pub struct Letter {
 }
 
 impl Letter {
-    /// A packet that is sent from a socket to an address after a while.
+    /// A packet to be sent from `socket` to `to` when `after` has passed.
     pub fn new(after: Duration, socket: &Arc<UdpSocket>, to: SocketAddr, packet: &[u8]) -> Self {
         Self {
             at: Instant::now() + after,
@@ -34,25 +33,25 @@ impl Letter {
     }
 }
 
-/// Takes packets to deliver them later.
+/// The input side of the queue.
 #[derive(Debug)]
 pub struct Post(mpsc::Sender<Letter>);
 
 impl Post {
-    /// A post, and its work.
+    /// Returns the queue, and the task that sends its packets.
     pub fn open() -> (Self, impl Future<Output = ()> + Send + 'static) {
         let (sender, letters) = mpsc::channel(LETTERS_MAX);
         (Self(sender), deliver(letters))
     }
 
-    /// Takes a packet; it is lost if too many are under way.
+    /// Enqueues a packet, or drops it if the queue is full.
     pub fn take(&self, letter: Letter) {
         drop(self.0.try_send(letter));
     }
 }
 
 async fn deliver(mut letters: mpsc::Receiver<Letter>) {
-    // By time, then in the order they came.
+    // Ordered by due time, then by arrival.
     let mut waiting: BinaryHeap<Reverse<(Instant, u64, ByOrder)>> = BinaryHeap::new();
     let mut taken = 0;
     loop {
@@ -74,14 +73,14 @@ async fn deliver(mut letters: mpsc::Receiver<Letter>) {
             .is_some_and(|Reverse((at, ..))| *at <= Instant::now())
         {
             if let Some(Reverse((.., ByOrder(letter)))) = waiting.pop() {
-                // A full socket loses packets, as networks do.
+                // A full socket buffer drops the packet, as a network would.
                 let _ = letter.socket.try_send_to(&letter.packet, letter.to);
             }
         }
     }
 }
 
-/// A letter that has no say in the order of letters.
+/// Compares equal to every other, so that the packet does not affect the order of the heap.
 #[derive(Debug)]
 struct ByOrder(Letter);
 

@@ -1,5 +1,5 @@
-//! How soon `throng chat` shows a channel to a member whom the edge does not know yet: with everybody in one
-//! place, with the core far from the edge, and with the client far from the edge.
+//! Measures the time until `throng chat` shows a channel to a member who is new to the edge, in three layouts: all in one
+//! region, the core far from the edge, and the client far from the edge.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -18,24 +18,24 @@ use crate::proxy::{Party, Weather};
 use crate::sdk;
 use crate::system::{CORES, System};
 
-/// Chats of each kind.
+/// Samples per layout.
 const CHATS: usize = 5;
 
-/// Round trips that are promised.
+/// The allowed number of round trips after the handshake.
 const ROUND_TRIPS: u32 = 2;
 
-/// The edge and the region of who chats, and the edge over which everything is prepared.
+/// `HERE` is the edge and the region that are measured. The setup uses `ELSEWHERE`, so that it warms no cache.
 const HERE: usize = 1;
 const ELSEWHERE: usize = 2;
 
-/// Opens chats; returns how long they took, and how many there were.
+/// Returns the startup times, and the number of samples.
 pub async fn watch(system: &System) -> Result<(Shown, u64)> {
     prepare(system).await?;
     let chats = Chats {
         system,
         cluster: system.cluster_of(HERE, &[HERE])?,
     };
-    // The first user of an edge waits for what all others have of it.
+    // A warm-up: an edge's first user also waits for state that all later ones share.
     chats.open(0, Duration::ZERO)?;
     let far = round_trip(1, FAR);
     let near = chats.several(1, Duration::ZERO)?;
@@ -57,7 +57,7 @@ pub async fn watch(system: &System) -> Result<(Shown, u64)> {
     Ok((shown, 3 * CHATS as u64))
 }
 
-/// Makes a channel with a message and a member for each chat.
+/// Creates the group and, for each sample, a member and a channel with one message.
 async fn prepare(system: &System) -> Result<()> {
     let cluster = system.cluster_of(ELSEWHERE, &[ELSEWHERE])?;
     let group = GroupId::new(GROUP).context("naming the group")?;
@@ -91,26 +91,25 @@ struct Chats<'a> {
 }
 
 impl Chats<'_> {
-    /// Puts somebody as far from the edge as a weather says.
+    /// Sets the link conditions in both directions between the measured edge and `other`.
     fn part(&self, other: Party, weather: Weather) {
         let edge = Party::Edge(HERE);
         self.system.net.set(edge, other, weather);
         self.system.net.set(other, edge, weather);
     }
 
-    /// Some chats, one after the other.
+    /// Takes [`CHATS`] samples sequentially.
     fn several(&self, first: usize, handshake: Duration) -> Result<Gaps> {
         let times = (first..first + CHATS).map(|number| self.open(number, handshake));
         Ok(Gaps::of(&times.collect::<Result<Vec<_>>>()?))
     }
 
-    /// Opens a chat, and ends it when it shows the channel; returns how long that took after the handshake,
-    /// which takes one round trip from the first packet on.
+    /// Runs a chat until it shows the channel. Returns the time since its first packet, minus the `handshake` round trip.
     fn open(&self, number: usize, handshake: Duration) -> Result<Duration> {
         let me = Party::Clients(HERE);
         self.system.net.forget(me);
         let mut chat = self.start(number)?;
-        // The number of the message in its channel.
+        // The line of the first message begins with its seq.
         chat.wait_for_line("     1  ", PATIENCE)
             .context("a chat that shows its channel")?;
         let shown = Instant::now();

@@ -1,4 +1,4 @@
-//! What clients had when, and over which edge: what phases wait for and measure.
+//! Each client's acks and deliveries, with their times and edges. The phases wait on these logs and measure from them.
 
 use std::time::{Duration, Instant};
 
@@ -7,13 +7,12 @@ use tokio::sync::watch;
 
 use crate::ledger::Reader;
 
-/// An edge, by number from 1; 0 while a client has none.
+/// An edge, numbered from 1; 0 while a client is disconnected.
 pub type Edge = usize;
 
-/// One client's days.
+/// The acks and deliveries of one client.
 #[derive(Debug, Default)]
 pub struct Diary {
-    /// What it read.
     pub reader: Reader,
     acks: Vec<Acked>,
     deliveries: Vec<Delivered>,
@@ -34,32 +33,31 @@ struct Delivered {
 }
 
 impl Diary {
-    /// Messages of its own that were acked.
+    /// The number of the client's acked messages.
     pub fn acked(&self) -> usize {
         self.acks.len()
     }
 
-    /// How long its acks took since a moment.
+    /// The ack latencies of the messages sent at or after `since`.
     pub fn waits(&self, since: Instant) -> impl Iterator<Item = Duration> {
         let all = self.acks_since(since).iter();
         all.filter(move |ack| ack.at - ack.took >= since)
             .map(|ack| ack.took)
     }
 
-    /// The edge that its last message came over.
+    /// The edge of the last delivery.
     pub fn edge(&self) -> Edge {
         self.deliveries.last().map_or(0, |delivered| delivered.edge)
     }
 
-    /// When it was served after a moment: a message of its own was acked, and one delivered that is later
-    /// than what there was at that moment.
+    /// When service had resumed after `since`: the client had an ack, and a delivery with a seq above `head`.
     pub fn served(&self, since: Instant, head: u64) -> Option<Instant> {
         let ack = self.acks_since(since).first()?.at;
         let first = self.deliveries.partition_point(|delivered| delivered.seq <= head);
         Some(self.deliveries.get(first)?.at.max(ack))
     }
 
-    /// What came first after a moment, and when: to see what somebody waited for.
+    /// Describes the first ack and deliveries after `since`, to show which one delayed a recovery.
     pub fn since(&self, since: Instant, head: u64) -> String {
         let ack = self.acks_since(since).first();
         let ack = ack.map(|ack| (ack.at - since, ack.edge));
@@ -73,7 +71,7 @@ impl Diary {
         format!("first ack {ack:?}, first delivery {first:?}, first newer one {newer:?} (after, at edge)")
     }
 
-    /// When it was served by another edge than this one after a moment.
+    /// When the client had both an ack and a delivery from edges other than `from`, after `since`.
     pub fn moved(&self, since: Instant, from: Edge) -> Option<Instant> {
         let elsewhere = |edge: Edge| edge != from && edge != 0;
         let mut acks = self.acks_since(since).iter();
@@ -89,7 +87,7 @@ impl Diary {
     }
 }
 
-/// The diaries of all clients, by place.
+/// The logs of all clients, by index.
 #[derive(Debug)]
 pub struct Diaries {
     all: Mutex<Vec<Diary>>,
@@ -97,7 +95,6 @@ pub struct Diaries {
 }
 
 impl Diaries {
-    /// Empty ones.
     pub fn new(clients: usize) -> Self {
         Self {
             all: Mutex::new((0..clients).map(|_| Diary::default()).collect()),
@@ -105,7 +102,7 @@ impl Diaries {
         }
     }
 
-    /// Notes that a message was acked which was sent at that moment.
+    /// Records the ack of a message that was first sent at `sent`.
     pub fn ack(&self, client: usize, sent: Instant, edge: Edge) {
         let at = Instant::now();
         let took = at - sent;
@@ -113,7 +110,7 @@ impl Diaries {
         self.news.send_replace(());
     }
 
-    /// Notes that a message came, by its position and its key.
+    /// Records a delivery by its seq and idempotency key.
     pub fn deliver(&self, client: usize, (seq, client_id): (u64, u64), edge: Edge) {
         let at = Instant::now();
         let mut all = self.all.lock();
@@ -123,12 +120,11 @@ impl Diaries {
         self.news.send_replace(());
     }
 
-    /// Looks into all of them.
     pub fn read<T>(&self, look: impl FnOnce(&[Diary]) -> T) -> T {
         look(&self.all.lock())
     }
 
-    /// Waits until something holds of all of them; tells whether it did in time.
+    /// Waits until the logs satisfy a condition. Returns `false` on a timeout.
     pub async fn until(&self, patience: Duration, holds: impl Fn(&[Diary]) -> bool) -> bool {
         let mut news = self.news.subscribe();
         let told = async {

@@ -1,4 +1,4 @@
-//! What happens to a system, one thing after the other, while its clients talk.
+//! Runs phases in sequence on one cluster, while its clients send.
 
 use std::time::{Duration, Instant};
 
@@ -15,29 +15,28 @@ use crate::figures::Gaps;
 use crate::system::System;
 use crate::tell;
 
-/// How long the far region is cut off: less than its edge and its clients need to believe it, and longer
-/// than anything waits for an answer.
+/// The lengths of the partitions. The short one ends before the far edge and its clients detect it, and the long one outlasts
+/// every timeout.
 const SHORT_CUT: Duration = Duration::from_millis(1_500);
 const LONG_CUT: Duration = Duration::from_secs(60);
 
 /// The edge that is killed.
 const KILLED: Edge = 2;
 
-/// How long clients have to come back to an edge that runs again.
+/// How long clients have to return to a restarted edge.
 const BACK: Duration = Duration::from_secs(150);
 
-/// A system on its way through the phases.
 pub struct Journey<'a> {
     pub system: &'a mut System,
     pub map: Map,
     pub people: People,
     pub report: &'a mut Report,
-    /// Messages of each client between two faults.
+    /// Messages per client between two faults.
     pub seconds: usize,
 }
 
 impl Journey<'_> {
-    /// Goes through phases; one that cannot come to its end is the last.
+    /// Runs phases until one fails.
     pub async fn all(&mut self, phases: &[Phase]) {
         for phase in phases {
             let before = self.people.ledger.total();
@@ -80,7 +79,7 @@ impl Journey<'_> {
             Phase::Spread => self.note_waits(began),
             Phase::Chat => return Err(anyhow!("has a system of its own")),
         }
-        // Whoever was not served in time is, before anything else happens.
+        // Every client must have recovered, even if late, before the next phase begins.
         self.people
             .talk(1, PATIENCE)
             .await
@@ -93,7 +92,7 @@ impl Journey<'_> {
         talked.map_err(|silent| anyhow!("in calm weather: {silent}"))
     }
 
-    /// How long acks took since a moment, region by region.
+    /// Reports the ack latency since a time, by the clients' region.
     fn note_waits(&mut self, since: Instant) {
         for region in 1..=REGIONS {
             let waits = self.people.diaries.read(|all| -> Vec<Duration> {
@@ -105,7 +104,7 @@ impl Journey<'_> {
         }
     }
 
-    /// Cuts the far region off with its clients, who reach no other edge meanwhile.
+    /// Partitions the far region with its clients, who cannot reach another edge meanwhile, and measures their recovery.
     async fn cut(&mut self, phase: Phase, length: Duration) {
         let count = self.people.first.len();
         let clients: Vec<usize> = (0..count).filter(|client| region_of(*client) == FAR).collect();
@@ -127,7 +126,7 @@ impl Journey<'_> {
         }
     }
 
-    /// Kills an edge; returns how long each of its clients took to another.
+    /// Kills an edge, and returns how long each of its clients took to be served by another.
     async fn kill(&mut self) -> Result<Vec<Option<Duration>>> {
         let clients = self.at(KILLED);
         let killed = Instant::now();
@@ -136,7 +135,7 @@ impl Journey<'_> {
         Ok(self.times(&clients, killed, moved).await)
     }
 
-    /// Starts the killed edge again, and waits until those who live near are back.
+    /// Kills and restarts an edge, and waits for the clients of its region to return.
     async fn back(&mut self) -> Result<()> {
         self.kill().await?;
         self.system.start_edge(KILLED)?;
@@ -155,7 +154,7 @@ impl Journey<'_> {
         Ok(())
     }
 
-    /// The clients at an edge.
+    /// The clients whose last delivery came from an edge.
     fn at(&self, edge: Edge) -> Vec<usize> {
         let at = |all: &[Diary]| {
             (0..all.len())
@@ -165,7 +164,7 @@ impl Journey<'_> {
         self.people.diaries.read(at)
     }
 
-    /// Waits until something has happened to each of these clients; how long it took from a moment on.
+    /// Waits until `happened` gives a time for each client. Returns the durations from `since`, or `None` after a timeout.
     async fn times(
         &self,
         clients: &[usize],
@@ -183,7 +182,7 @@ impl Journey<'_> {
         diaries.read(times)
     }
 
-    /// Lets everybody read to the end, and compares what they have with the acks and with the log.
+    /// Stops the clients once they have read everything, and audits their deliveries and the exported log against the acks.
     pub async fn end(mut self) -> Result<()> {
         if let Err(unfinished) = self.people.finish(PATIENCE).await {
             self.report.failures.push(format!("at the end: {unfinished}"));

@@ -1,23 +1,23 @@
-//! Where everybody is, and how far regions are from each other.
+//! The simulated topology: the region of each party, and the links between regions.
 
 use std::time::Duration;
 
 use crate::proxy::{Net, Party, Weather};
 use crate::system::{CORES, REGIONS_MAX};
 
-/// The regions, by number from 1. Edge N and the clients N are in region N.
+/// Regions are numbered from 1. Edge N and the clients N are in region N.
 pub const REGIONS: usize = REGIONS_MAX;
 
 /// The region that is far from the core.
 pub const FAR: usize = 3;
 
-/// Milliseconds that packets on the long way may differ by.
+/// The jitter of the link between region 1 and the far region.
 const JITTER_MS: u64 = 30;
 
-/// Packets of a thousand that the long way loses.
+/// The loss rate of that link, in packets per 1,000.
 const LOSS: u16 = 20;
 
-/// Which region each core node is in.
+/// The region of each core node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Map {
     cores: [usize; CORES],
@@ -30,7 +30,7 @@ impl Map {
     /// A core node in each region.
     pub const SPREAD: Self = Self { cores: [1, 2, 3] };
 
-    /// Its name in reports.
+    /// The name in reports.
     pub fn name(self) -> &'static str {
         match self == Self::ONE_HOME {
             true => "core-in-one-region",
@@ -38,7 +38,6 @@ impl Map {
         }
     }
 
-    /// Everybody in these regions.
     fn parties(self) -> impl Iterator<Item = Party> {
         let cores = (1..=CORES).map(Party::Core);
         let others = (1..=REGIONS).flat_map(|id| [Party::Edge(id), Party::Clients(id)]);
@@ -52,19 +51,19 @@ impl Map {
         }
     }
 
-    /// Gives every way the weather of its length.
+    /// Gives every link its normal delay, jitter and loss, which heals any partition.
     pub fn calm(self, net: &Net) {
         self.set(net, |from, to| Some(weather(from, to)));
     }
 
-    /// Cuts a region off from all others.
+    /// Partitions a region from all others.
     pub fn cut_off(self, net: &Net, region: usize) {
         self.set(net, |from, to| {
             ((from == region) != (to == region)).then_some(Weather::CUT)
         });
     }
 
-    /// Cuts an edge off from the core, and from nobody else.
+    /// Partitions an edge from the core nodes only.
     pub fn cut_from_core(self, net: &Net, edge: usize) {
         for core in (1..=CORES).map(Party::Core) {
             net.set(core, Party::Edge(edge), Weather::CUT);
@@ -72,7 +71,7 @@ impl Map {
         }
     }
 
-    /// Sets the weather of the ways between regions; those without an answer stay as they are.
+    /// Sets each link's conditions from the regions of its ends. `None` leaves a link unchanged.
     fn set(self, net: &Net, weather: impl Fn(usize, usize) -> Option<Weather>) {
         for from in self.parties() {
             for to in self.parties().filter(|to| *to != from) {
@@ -84,7 +83,7 @@ impl Map {
     }
 }
 
-/// How long a packet and its answer take between two regions.
+/// The mean round-trip time between two regions.
 pub fn round_trip(one: usize, other: usize) -> Duration {
     Duration::from_millis(match (one.min(other), one.max(other)) {
         (1, 2) => 80,
@@ -94,7 +93,7 @@ pub fn round_trip(one: usize, other: usize) -> Duration {
     })
 }
 
-/// One direction of a way without loss, on which a packet and its answer take so long.
+/// One direction of a lossless link with this round-trip time.
 pub fn way(round_trip: Duration) -> Weather {
     Weather {
         delay: round_trip / 2,
@@ -110,7 +109,7 @@ fn weather(from: usize, to: usize) -> Weather {
     let jitter = Duration::from_millis(JITTER_MS);
     Weather {
         loss: LOSS,
-        // As many packets are early as are late.
+        // Centres the jitter on the nominal delay.
         delay: way.delay - jitter / 2,
         jitter,
         ..way

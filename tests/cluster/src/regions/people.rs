@@ -1,5 +1,4 @@
-//! The clients of all regions, in one channel: each sends a message a second and reads everything,
-//! through the SDK as an application uses it.
+//! The SDK clients of all regions. They share one channel, to which each subscribes and sends one message per second.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -19,23 +18,19 @@ use crate::load::GROUP;
 use crate::process::Binary;
 use crate::sdk;
 
-/// The channel that everybody is in.
 pub const CHANNEL: &str = "world";
 
-/// Time between two messages of a client.
+/// The interval between a client's messages.
 const PACE: Duration = Duration::from_secs(1);
 
-/// The kind of an entry that is a message.
+/// The entry kind of a message.
 const MESSAGE: u8 = 1;
 
-/// Everybody.
 #[derive(Debug)]
 pub struct People {
-    /// What was acked.
     pub ledger: Arc<Ledger>,
-    /// What each client had.
     pub diaries: Arc<Diaries>,
-    /// The edge at which each client was first.
+    /// The edge to which each client connected first.
     pub first: Vec<Edge>,
     clients: Vec<Client>,
     senders: JoinSet<()>,
@@ -44,14 +39,13 @@ pub struct People {
     asked: watch::Sender<usize>,
 }
 
-/// The region of a client, by its place.
+/// Clients are assigned to regions round-robin, by index.
 pub fn region_of(client: usize) -> usize {
     client % REGIONS + 1
 }
 
 impl People {
-    /// Connects everybody, region by region at once, and begins to send. `clusters` are the folders of the
-    /// regions.
+    /// Connects all clients concurrently, and starts sending. `clusters` has the directory of each region's `cluster.json`.
     pub async fn start(binary: &Binary, clusters: &[PathBuf], count: usize, seed: u64) -> Result<Self> {
         let place = ChannelName::new()?;
         let founder = sdk::visit(binary, &clusters[0], "founder", seed).await?;
@@ -107,7 +101,7 @@ impl People {
             place: place.clone(),
             diaries: Arc::clone(&diaries),
             ledger: Arc::clone(&ledger),
-            // Not all at once.
+            // Spreads the clients' sends over the interval.
             offset: PACE.mul_f64(number as f64 / self.clients.len() as f64),
         };
         self.senders
@@ -115,18 +109,18 @@ impl People {
         self.readers.spawn(read(subscription, number, diaries, ledger));
     }
 
-    /// Everybody in a region sends a message now, or as soon as the one under way is acked.
+    /// Makes all clients of a region send now, or right after their send in flight.
     pub fn ask(&self, region: usize) {
         self.asked.send_replace(region);
     }
 
-    /// The newest message that anybody has.
+    /// The highest seq that any client has received.
     pub fn newest(&self) -> u64 {
         let newest = |all: &[Diary]| all.iter().map(|diary| diary.reader.newest()).max();
         self.diaries.read(newest).unwrap_or_default()
     }
 
-    /// Waits until each has had so many messages more acked.
+    /// Waits until each client has had `messages` further acks.
     pub async fn talk(&self, messages: usize, patience: Duration) -> Result<(), String> {
         let before: Vec<usize> = self
             .diaries
@@ -145,8 +139,7 @@ impl People {
         ))
     }
 
-    /// Ends the sending; every message under way is answered and read by all first. Returns what is wrong
-    /// with that.
+    /// Stops sending, waits until all messages are acked and delivered to all clients, and disconnects. Fails on a timeout.
     pub async fn finish(&mut self, patience: Duration) -> Result<(), String> {
         self.stop.send_replace(true);
         let answered = async { while self.senders.join_next().await.is_some() {} };
@@ -168,7 +161,6 @@ impl People {
     }
 }
 
-/// The channel by its names.
 #[derive(Debug, Clone)]
 struct ChannelName {
     group: GroupId,
@@ -184,7 +176,7 @@ impl ChannelName {
     }
 }
 
-/// A client that is in the channel.
+/// A client that has joined and subscribed.
 struct Arrived {
     number: usize,
     client: Client,
@@ -211,7 +203,7 @@ async fn arrive(
     })
 }
 
-/// The edge that a client is at now.
+/// The edge to which a client is connected now.
 fn edge_of(client: &Client) -> Edge {
     match &*client.state().borrow() {
         State::Open { edge, .. } => by_name(edge),
@@ -219,7 +211,7 @@ fn edge_of(client: &Client) -> Edge {
     }
 }
 
-/// The number of an edge that calls itself `edge-N`.
+/// Parses the name `edge-N`.
 fn by_name(edge: &str) -> Edge {
     let number = edge.strip_prefix("edge-").and_then(|number| number.parse().ok());
     number.unwrap_or_default()
@@ -241,7 +233,7 @@ async fn read(mut subscription: Subscription, number: usize, diaries: Arc<Diarie
     }
 }
 
-/// One client that sends.
+/// The sending task of one client.
 struct Sender {
     client: Client,
     number: usize,
@@ -271,7 +263,7 @@ impl Sender {
         }
     }
 
-    /// Sends a message until it is acked; tells whether it ever was.
+    /// Retries a message until it is acked. After an error that is not retryable, records a violation and returns `false`.
     async fn send(&self, client_id: u64, body: String) -> bool {
         let ChannelName { group, channel } = &self.place;
         let began = Instant::now();

@@ -1,4 +1,4 @@
-//! What a run measured, and whether it is what users are promised.
+//! The measurements of a run, and their thresholds.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,38 +8,36 @@ use serde::Serialize;
 use super::Phase;
 use crate::figures::Gaps;
 
-/// Milliseconds beside two round trips until everybody is served again after a cut.
+/// The bound on the recovery after a partition, in addition to two round trips.
 const RECOVERED_MS_MAX: u64 = 1_000;
 
-/// Milliseconds until clients of an edge without a core are served by another.
+/// The bound on the time until clients of an edge that has lost the core are served by another.
 const LEFT_MS_MAX: u64 = 5_000;
 
-/// Milliseconds until clients of a killed edge are served by another.
+/// The same for the clients of a killed edge.
 const KILLED_MS_MAX: u64 = 3_000;
 
-/// The share of clients that connect to their nearest edge, at least.
+/// The minimum share of clients that connect to their nearest edge.
 const NEAR_MIN: f64 = 0.95;
 
-/// Milliseconds that a busy machine may add to a chat: one more round trip would add five times as many.
+/// The allowance for a busy machine in a chat's startup time. An extra round trip would add five times as much.
 const BUSY_MS: u64 = 50;
 
-/// How long something took for the clients concerned.
+/// The times in milliseconds that the clients affected by a fault took to be served again.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub struct Taken {
-    /// Clients concerned.
+    /// Affected clients.
     pub concerned: usize,
-    /// Those for whom it came to an end. The figures are theirs.
+    /// Clients that were served again. `median` and `max` cover only these.
     pub served: usize,
-    /// Milliseconds, in the middle.
     pub median: u64,
-    /// Milliseconds, the longest.
     pub max: u64,
-    /// Milliseconds that are promised.
+    /// The bound on `max`.
     pub allowed: u64,
 }
 
 impl Taken {
-    /// Of the clients concerned; those without a time were not served.
+    /// `None` is a client that was not served again.
     pub fn of(times: &[Option<Duration>], allowed: Duration) -> Self {
         let served: Vec<Duration> = times.iter().copied().flatten().collect();
         let Gaps { median, max, .. } = Gaps::of(&served);
@@ -52,27 +50,27 @@ impl Taken {
         }
     }
 
-    /// Whether there were clients, and all were served: in time, unless the run is `untimed`.
+    /// Whether some client was affected and all were served again: within the bound, unless the run is `untimed`.
     pub fn holds(&self, untimed: bool) -> bool {
         self.concerned > 0 && self.served == self.concerned && (untimed || self.max <= self.allowed)
     }
 }
 
-/// How long it takes until `throng chat` shows a channel.
+/// The times until `throng chat` shows a channel.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub struct Shown {
-    /// With everybody in one place: what the processes themselves take.
+    /// With all in one region: the processing time alone.
     pub near: Gaps,
     /// With the core far from the edge.
     pub far_core: Gaps,
     /// With the client far from the edge.
     pub far_edge: Gaps,
-    /// Milliseconds of the round trips that are promised beside what the processes take.
+    /// The milliseconds that the allowed number of round trips takes.
     pub round_trips: u64,
 }
 
 impl Shown {
-    /// Whether chats far away took no longer than that.
+    /// Whether both far medians are within the processing time, the allowed round trips and [`BUSY_MS`].
     pub fn holds(&self) -> bool {
         let allowed = self.round_trips + self.near.max + BUSY_MS;
         let far = [self.far_core, self.far_edge];
@@ -80,56 +78,52 @@ impl Shown {
     }
 }
 
-/// The report, its fields stable.
+/// The report; its fields are stable.
 #[derive(Debug, Default, Serialize)]
 pub struct Report {
-    /// The seed.
     pub seed: u64,
-    /// Clients of all regions.
     pub clients: usize,
-    /// Messages acked in each phase that was done; channels shown in the one of chats.
+    /// Acked messages per phase that ran; for the chat phase, its samples.
     pub phases: BTreeMap<&'static str, u64>,
-    /// Messages acked.
     pub acked: u64,
-    /// Messages handed to readers.
+    /// Deliveries to all subscribers.
     pub delivered: u64,
-    /// Acked messages that are not stored as they were acked, or that a reader did not get.
+    /// Acked messages that are missing or altered in the log, or missing at a subscriber.
     pub lost: u64,
-    /// Messages stored, acked or handed to a reader twice.
+    /// Messages stored, acked or delivered twice.
     pub doubled: u64,
-    /// Messages that a reader got after a later one.
+    /// Messages that were delivered after a later one.
     pub reordered: u64,
-    /// The share of clients that were at their nearest edge after connecting.
+    /// The share of clients that connected to their nearest edge first.
     pub near_edge_ratio: Option<f64>,
-    /// The share of clients that were back at a killed edge in time after it ran again.
+    /// The share of a restarted edge's local clients that returned to it in time.
     pub back_ratio: Option<f64>,
-    /// From the end of a cut until those who were cut off were served as before.
+    /// From the end of a partition until the partitioned clients were served again.
     pub recovered_ms: BTreeMap<&'static str, Taken>,
-    /// From an event until the clients of an edge were served by another.
+    /// From an edge's fault until its clients were served by another edge.
     pub moved_ms: BTreeMap<&'static str, Taken>,
     /// From the end of the handshake until `throng chat` shows the channel.
     pub shown_ms: Option<Shown>,
-    /// From sending to the ack in calm phases, by where the core and the clients are.
+    /// The ack latency without faults, by the locations of the core and the clients.
     pub ack_ms: BTreeMap<String, Gaps>,
-    /// Packets that were lost on purpose.
+    /// Packets that the proxy dropped.
     pub packets_lost: u64,
-    /// Seconds.
+    /// The duration of the run.
     pub wall_s: f64,
-    /// Recoveries and moves may take longer than promised, because the machine is busy.
+    /// Disables the time bounds of recoveries and moves, for a busy machine.
     #[serde(skip)]
     pub untimed: bool,
-    /// What is wrong, for people.
     pub failures: Vec<String>,
 }
 
 impl Report {
-    /// Notes how long the end of a cut took for those concerned, who are a round trip from the core.
+    /// Records the recovery times after a partition, of clients that are `round_trip` from the core.
     pub fn recovered(&mut self, phase: Phase, round_trip: Duration, times: &[Option<Duration>]) {
         let allowed = round_trip * 2 + Duration::from_millis(RECOVERED_MS_MAX);
         self.recovered_ms.insert(phase.name(), Taken::of(times, allowed));
     }
 
-    /// Notes how long those concerned took to another edge.
+    /// Records the times that clients took to move to another edge.
     pub fn moved(&mut self, phase: Phase, times: &[Option<Duration>]) {
         let allowed = match phase {
             Phase::LoneEdge => LEFT_MS_MAX,
@@ -139,7 +133,7 @@ impl Report {
         self.moved_ms.insert(phase.name(), taken);
     }
 
-    /// What does not hold of what was measured, for people.
+    /// Describes each phase of `asked` that did not run, and each missed threshold.
     pub fn broken(&self, asked: &[Phase]) -> Vec<String> {
         let mut failures = Vec::new();
         for phase in asked.iter().map(|phase| phase.name()) {
@@ -169,7 +163,7 @@ impl Report {
         failures
     }
 
-    /// Whether everything was done that was asked for, and every promise kept.
+    /// Whether some phase ran, and no failure was recorded.
     pub fn holds(&self) -> bool {
         self.failures.is_empty() && !self.phases.is_empty()
     }

@@ -1,5 +1,4 @@
-//! What users of the released build go on with, against a cluster of the new one: its chat, its tools, and the client that was
-//! written in another language from its schema.
+//! Runs the release's `throng chat`, its command line tools and its independent Python client against a cluster of the new build.
 
 use std::fs::File;
 use std::path::Path;
@@ -13,10 +12,10 @@ use super::report::{Clients, Report};
 use super::{Orders, PATIENCE};
 use crate::process::{Binary, Running, succeed};
 
-/// The group and the channel that everybody is in.
+/// The group and the channel of all chats.
 const PLACE: [&str; 4] = ["--group", "lobby", "--channel", "general"];
 
-/// Starts a system as most do, and uses it as who has the released build.
+/// Starts the new build with `throng up`, and runs the released clients against it.
 pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<()> {
     let (old, new) = (&orders.released.binary, &orders.binary);
     let cluster = folder.join("data");
@@ -41,7 +40,7 @@ pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<
     up.stop_cleanly(PATIENCE).context("stopping `throng up`")
 }
 
-/// People with either build talk with each other.
+/// The released chat shows history and live messages that the new one sent, and can send too.
 fn chat(old: &Binary, new: &Binary, dir: &str, folder: &Path) -> Result<()> {
     let say = |build: &Binary, user: &str, text: &str| -> Result<()> {
         let typed = folder.join(format!("{user}.txt"));
@@ -59,7 +58,7 @@ fn chat(old: &Binary, new: &Binary, dir: &str, folder: &Path) -> Result<()> {
     shown(&mut ann, "said with the released build")
 }
 
-/// Waits until a chat shows a text.
+/// Waits until a chat prints a line that contains `text`.
 fn shown(chat: &mut Running, text: &str) -> Result<()> {
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -74,7 +73,7 @@ fn shown(chat: &mut Running, text: &str) -> Result<()> {
     }
 }
 
-/// Scripts read what tools say: the released ones work, and the new ones say all that those said.
+/// Scripts parse the tools' JSON. The released tools must work, and the new ones must print every field that those print.
 fn tools(old: &Binary, new: &Binary, dir: &str) -> Result<()> {
     let group = ["ctl", "api", "--cluster", dir, "GET", "/v1/groups/lobby"];
     let status = ["ctl", "status", "--cluster", dir, "--json"];
@@ -94,7 +93,7 @@ fn tools(old: &Binary, new: &Binary, dir: &str) -> Result<()> {
     Ok(())
 }
 
-/// The lines of JSON that a tool answers.
+/// Runs a command, and parses its output as JSON lines.
 fn answer(build: &Binary, args: &[&str]) -> Result<Vec<Value>> {
     let text = succeed(Command::new(build.path()).args(args))?;
     let lines = text.lines().map(serde_json::from_str);
@@ -103,7 +102,7 @@ fn answer(build: &Binary, args: &[&str]) -> Result<Vec<Value>> {
         .with_context(|| format!("{args:?}: {text}"))
 }
 
-/// What an earlier answer says and a later one does not, if anything. New fields are welcome; numbers may have grown.
+/// Describes a field of `earlier` that is missing or changed in `later`. New fields and different numbers are allowed.
 fn lost(earlier: &Value, later: &Value) -> Option<String> {
     match (earlier, later) {
         (Value::Object(earlier), Value::Object(later)) => earlier.iter().find_map(|(name, value)| {

@@ -1,5 +1,5 @@
-//! The level of the cluster rises when all nodes know it, and not before. From then on a release that does not support the
-//! level is refused with a reason, and one that does can still rejoin.
+//! The cluster version rises only when all nodes support it. Afterwards a release that does not support it is refused with
+//! a reason, and one that does can still rejoin.
 
 use std::path::Path;
 use std::time::Instant;
@@ -20,13 +20,13 @@ use crate::process::Binary;
 use crate::status::{self, Status};
 use crate::system::{CORES, System};
 
-/// Messages acked in every channel while a node is away that then needs snapshots.
+/// Acks per channel that a stopped node must miss to need snapshots.
 const MISSED: usize = 300;
 
-/// Messages acked in every channel between two steps.
+/// Acks per channel that are awaited between two steps.
 const BETWEEN: usize = 3;
 
-/// What `throng ctl upgrade finish --json` says, as far as it is looked at.
+/// The checked fields of `throng ctl upgrade finish --json`.
 #[derive(Debug, Deserialize)]
 struct FinishReport {
     level: u64,
@@ -40,19 +40,19 @@ struct Node {
     holds_back: Option<String>,
 }
 
-/// Changes all nodes to the new build, asks for the level at every step, and looks at who is let in afterwards.
+/// Upgrades all nodes, tries `upgrade finish` along the way, and checks whether the release can rejoin afterwards.
 pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<()> {
     let mut random = StdRng::seed_from_u64(orders.seed);
     let (old, new) = (&orders.released.binary, &orders.binary);
     let is_older = orders.released.release.level < Level::NEWEST;
     let mut system = match is_older {
         true => orders.start_released(folder, random.random(), SHAPE).await?,
-        // At the first level, so that there is one to rise to.
+        // Stays at the first cluster version, so that there is a higher one to raise it to.
         false => System::start(old, &folder.join("system"), random.random(), SHAPE).await?,
     };
     let talk = Talk::start(new, &system.cluster(), random.random()).await?;
     let finish = report.finish.insert(Finish::default());
-    // Clients of both builds go on through it.
+    // Clients of both builds keep running throughout.
     let replays = Replays::start([old, new], &system.cluster(), folder, random.random())?;
     let raised = raise(&mut system, new, orders.released.release.level, finish).await;
     let refused = match raised {
@@ -73,7 +73,7 @@ pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<
     Ok(())
 }
 
-/// Brings all nodes to the new build. A node of an older level, or one that is away, holds the level back and is named.
+/// Upgrades all nodes and raises the cluster version. Until then, each older or unreachable node must be named as blocking it.
 async fn raise(system: &mut System, new: &Binary, released: Level, finish: &mut Finish) -> Result<()> {
     let is_older = released < Level::NEWEST;
     // Installed, but no node restarted yet. The first release cannot be surveyed at all.
@@ -99,7 +99,7 @@ async fn raise(system: &mut System, new: &Binary, released: Level, finish: &mut 
     system.start_core(CORES)?;
     system.start_edge(2)?;
     status::await_whole(new, &cluster, PATIENCE)?;
-    // A node that has just come is known to the others a moment later.
+    // The other nodes learn of a restarted node with a short delay.
     let deadline = Instant::now() + PATIENCE;
     let said = loop {
         let (done, said) = ask(new, &cluster)?;
@@ -112,7 +112,7 @@ async fn raise(system: &mut System, new: &Binary, released: Level, finish: &mut 
     Ok(())
 }
 
-/// The released build is refused at the folder and by the other nodes; a node of the new one that was away catches up.
+/// The released build refuses the data directory, and its edge is refused by the core. A stopped node of the new build catches up.
 async fn refuse(
     system: &mut System,
     (old, new): (&Binary, &Binary),
@@ -145,7 +145,7 @@ async fn refuse(
     talk.load.served(BETWEEN).await
 }
 
-/// A core node and an edge go back to a release that supports the new level, and serve.
+/// A core node and an edge roll back to a release that supports the new cluster version, and serve.
 async fn readmit(system: &mut System, old: &Binary, talk: &Talk, finish: &mut Finish) -> Result<()> {
     system.use_binary(old);
     system.restart_core(1)?;
@@ -156,14 +156,14 @@ async fn readmit(system: &mut System, old: &Binary, talk: &Talk, finish: &mut Fi
     Ok(())
 }
 
-/// Asks for the level; whether it has risen, and what was said.
+/// Runs `ctl upgrade finish`, and returns whether it succeeded, and its report.
 fn ask(new: &Binary, cluster: &Path) -> Result<(bool, FinishReport)> {
     let args = ["ctl", "upgrade", "finish", "--without-backup", "--json"];
     let output = Ctl::new(new, cluster).tool_output(&args)?;
     Ok((output.status.success(), ctl::report(&output)?))
 }
 
-/// Asks for the level until exactly these hold it back: of who has just gone that is known a moment later.
+/// Repeats `ctl upgrade finish` until exactly these nodes block it, with these reasons. A stopped node is noticed with a delay.
 fn held_back(new: &Binary, cluster: &Path, who: &[(&str, &str)]) -> Result<()> {
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -186,7 +186,7 @@ fn held_back(new: &Binary, cluster: &Path, who: &[(&str, &str)]) -> Result<()> {
     }
 }
 
-/// Waits until the log of a process has a text.
+/// Waits until the log of a process contains `text`.
 fn said(system: &System, new: &Binary, process: &str, text: &str) -> Result<()> {
     let path = system.dir().join(format!("{process}.log"));
     let deadline = Instant::now() + PATIENCE;
@@ -199,7 +199,7 @@ fn said(system: &System, new: &Binary, process: &str, text: &str) -> Result<()> 
             Instant::now() < deadline,
             "{process} does not say `{text}`: {log}"
         );
-        // Asking takes as long as it may take until there is news.
+        // The query only paces the polling.
         Status::ask(new, &system.cluster())?;
     }
 }

@@ -1,4 +1,4 @@
-//! Nodes of the released build are killed under load, one of them long before the others; the new build opens what they left.
+//! Nodes of the released build are killed under load, one of them long before the others. The new build recovers their stores.
 
 use std::path::Path;
 
@@ -14,13 +14,13 @@ use crate::logs;
 use crate::status;
 use crate::system::CORES;
 
-/// Messages acked in every channel while a node is away: the others purge their logs meanwhile, and it needs snapshots.
+/// Acks per channel that a killed node misses. The others purge their logs meanwhile, so it needs snapshots.
 const MISSED: usize = 300;
 
-/// Messages acked in every channel before something happens, at most: its moment.
+/// The upper bound of the random number of acks per channel between two steps.
 const MOMENT_MAX: usize = 8;
 
-/// Kills, opens, and lets the one that was away catch up; then the same for a node that goes back to the released build.
+/// Lets a lagging node catch up by snapshot: first one that is upgraded, and then one that is rolled back.
 pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<()> {
     let mut random = StdRng::seed_from_u64(orders.seed);
     let (old, new) = (&orders.released.binary, &orders.binary);
@@ -52,7 +52,7 @@ pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<
     talk.load.served(random.random_range(1..=MOMENT_MAX)).await?;
     status::await_whole(new, &cluster, PATIENCE).context("a node that was far behind")?;
 
-    // A snapshot of the new build for a node that goes back to the released one.
+    // The new build sends snapshots to a node that is rolled back.
     let back = behind % CORES + 1;
     system.kill_core(back)?;
     talk.load.served(MISSED).await.context("with another node away")?;

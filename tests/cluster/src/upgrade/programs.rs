@@ -1,4 +1,4 @@
-//! Programs that were written for the released SDK are built with the new one, unchanged: its examples and its tests.
+//! Compiles the released SDK's examples and tests against the new SDK, unchanged, and runs the tests.
 
 use std::fs;
 use std::path::Path;
@@ -9,17 +9,17 @@ use super::report::{Programs, Report};
 use super::{Orders, released};
 use crate::process::succeed;
 
-/// Where the SDK is in the repository.
+/// The SDK's path in the repository.
 const SDK: &str = "clients/rust";
 
-/// Tables of the workspace's manifest that its packages refer to.
+/// The tables of the workspace manifest from which packages inherit.
 const SHARED: [&str; 3] = [
     "[workspace.package]",
     "[workspace.dependencies]",
     "[workspace.lints",
 ];
 
-/// Puts the programs into a package of their own that depends on today's SDK by its path, and runs them.
+/// Copies the programs into a new package with a path dependency on the current SDK, and runs `cargo test` there.
 pub fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<()> {
     let source = orders.released.release.source()?.join(SDK);
     let repository = released::repository()
@@ -55,7 +55,7 @@ pub fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<()> {
     Ok(())
 }
 
-/// The manifest of a workspace that has what ours shares, with our packages where they are.
+/// A workspace manifest with the [`SHARED`] tables of ours, whose paths are made absolute.
 fn workspace(shared: &str, repository: &Path) -> String {
     let mut text = "[workspace]\nresolver = \"3\"\nmembers = [\"programs\"]\n\n".to_owned();
     let mut is_shared = false;
@@ -71,7 +71,7 @@ fn workspace(shared: &str, repository: &Path) -> String {
     text
 }
 
-/// The manifest of the SDK as that of a package that uses the SDK.
+/// Turns the SDK's manifest into that of a package which depends on the SDK.
 fn of_its_own(manifest: &str) -> String {
     let manifest = manifest.replace("name = \"throng-client\"", "name = \"programs\"");
     // With their default features, as a package outside of our workspace gets them.

@@ -1,4 +1,4 @@
-//! One log, applied by nodes of both builds: the records that it leaves are the same, byte for byte.
+//! Nodes of both builds apply the same log, and must store identical records, byte for byte.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -18,7 +18,7 @@ use crate::process::Binary;
 use crate::status::Status;
 use crate::system::{CORES, Shape, System};
 
-/// What clients and back ends cause, by the names of commands. `PutMap` is nobody's yet.
+/// The commands that the logs must contain: those that the workload causes. It causes no `PutMap`.
 const KINDS: [&str; 24] = [
     "Management AddNumberRange",
     "Management Access",
@@ -46,7 +46,7 @@ const KINDS: [&str; 24] = [
     "Session Hide",
 ];
 
-/// Lets everything happen under leaders of either build, with nodes of the other among the followers.
+/// Runs the workload under leaders of each build in turn, with the other build among the followers.
 pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<()> {
     let (old, new) = (&orders.released.binary, &orders.binary);
     // The logs keep every command, so that the applied ones can be listed.
@@ -60,7 +60,7 @@ pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<
         cluster: &cluster,
         group,
     };
-    // Who stops leads nothing afterwards.
+    // A restarted node has handed over its shards, so it leads none.
     restart(&mut system, 1, new)?;
     records.led_by_old = led_by(&Status::ask(new, &cluster)?, &[2, 3]);
     let first = town("town");
@@ -152,7 +152,7 @@ fn flush_at_rest(
     }
 }
 
-/// Waits until all replicas report the same applied indexes twice in a row, and returns them by shard.
+/// Waits until all replicas of each shard report the same applied index twice in a row. Returns each replica's shard and index.
 fn await_level(binary: &Binary, cluster: &Path) -> Result<Vec<(u32, u64)>> {
     let deadline = Instant::now() + PATIENCE;
     let mut before = None;
@@ -174,7 +174,7 @@ fn await_level(binary: &Binary, cluster: &Path) -> Result<Vec<(u32, u64)>> {
     }
 }
 
-/// The kinds of commands that logs hold.
+/// The kinds of command in the replicas' logs.
 fn kinds<'a>(replicas: impl Iterator<Item = &'a Replica>) -> Result<BTreeSet<String>> {
     let mut kinds = BTreeSet::new();
     let entries = replicas.flat_map(|replica| &replica.log);
@@ -186,7 +186,7 @@ fn kinds<'a>(replicas: impl Iterator<Item = &'a Replica>) -> Result<BTreeSet<Str
     Ok(kinds)
 }
 
-/// The first two names of a command as it is shown to programmers.
+/// The first two identifiers of a command's `Debug` output: its plane and its name.
 fn kind(shown: &str) -> String {
     let names = shown.split(|c: char| !c.is_alphanumeric());
     let names: Vec<&str> = names.filter(|name| !name.is_empty()).take(2).collect();

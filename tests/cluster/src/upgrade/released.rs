@@ -26,7 +26,7 @@ pub const RELEASES: [Release; 3] = [
     },
 ];
 
-/// The repository with its history.
+/// The root of the git repository.
 const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
 /// A released commit.
@@ -64,23 +64,21 @@ impl Release {
 /// A build of a release.
 #[derive(Debug, Clone)]
 pub struct Released {
-    /// The release.
     pub release: Release,
-    /// Its binary.
     pub binary: Binary,
 }
 
 impl Released {
-    /// With an existing binary.
+    /// Uses an existing binary.
     pub fn with(release: Release, binary: &Path) -> Result<Self> {
         ensure!(binary.is_file(), "there is no binary at {}", binary.display());
         let binary = Binary::new(binary);
         Ok(Self { release, binary })
     }
 
-    /// With the cached binary, which is built first if it is missing.
+    /// Uses the cached binary, which is built first if it is missing.
     pub fn kept_or_built(release: Release) -> Result<Self> {
-        // Up to level 3, `dev` was the optimised profile with debug assertions.
+        // Up to cluster version 3, `dev` was the optimised profile with debug assertions.
         match release.level <= Level::THIRD {
             true => Self::with_profile(release, "throng", "dev", "debug"),
             false => Self::with_profile(release, "throng", "ci", "ci"),
@@ -119,12 +117,11 @@ pub fn cache() -> PathBuf {
     target().join("released")
 }
 
-/// The repository.
 pub fn repository() -> &'static Path {
     Path::new(REPOSITORY)
 }
 
-/// The interpreter that tests have made for the Python client, with the packages it needs.
+/// The interpreter of the virtual environment that the tests create for the Python client, if it exists.
 pub fn python() -> Option<PathBuf> {
     let python = target().join("tmp/python/bin/python3");
     if python.is_file() {
@@ -164,7 +161,7 @@ fn source(commit: &str, folder: &Path) -> Result<PathBuf> {
     Ok(source)
 }
 
-/// Cargo with a workspace of its own, and nothing of what this program was built with.
+/// A cargo command for another workspace, with its own target directory.
 pub fn cargo(command: &str, manifest: &Path, target: &Path) -> Command {
     let program = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut cargo = Command::new(program);

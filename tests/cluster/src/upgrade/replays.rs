@@ -1,4 +1,4 @@
-//! Clients of both builds who come and go: replays one after the other, each of which audits itself.
+//! Runs short self-auditing replays in the background, so that clients of both builds keep connecting and disconnecting.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -11,18 +11,18 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use crate::process::Binary;
 use crate::trace;
 
-/// Messages of a replay, and how many of them are played in a second: it lasts as long as some nodes take to change.
+/// The length and rate of a replay, which lasts as long as several node restarts.
 const REPLAYED: u64 = 120;
 const REPLAYED_A_SECOND: &str = "20";
 
-/// Replays of both builds, by turns, one after the other: clients who come and go meanwhile.
+/// A sequence of replays that alternates between two builds.
 #[derive(Debug)]
 pub struct Replays {
     stop: Arc<AtomicBool>,
     work: JoinHandle<Result<u64>>,
 }
 
-/// What `throng replay --json` says, as far as it is looked at.
+/// The checked fields of `throng replay --json`.
 #[derive(Debug, Deserialize)]
 struct Replayed {
     sent: u64,
@@ -36,7 +36,7 @@ struct Replayed {
 }
 
 impl Replays {
-    /// Begins, with the first of the builds.
+    /// Starts the sequence with the first build.
     pub fn start(builds: [&Binary; 2], cluster: &Path, folder: &Path, seed: u64) -> Result<Self> {
         let path = folder.join("trace.jsonl");
         trace::write(&path, REPLAYED, seed)?;
@@ -45,7 +45,7 @@ impl Replays {
         let stopped = Arc::clone(&stop);
         let work = spawn_blocking(move || {
             let mut played = 0;
-            // Each build at least once.
+            // Each build runs at least once.
             while played < 2 || !stopped.load(Ordering::Relaxed) {
                 replay(&builds[played as usize % 2], &texts, played)?;
                 played += 1;
@@ -55,7 +55,7 @@ impl Replays {
         Ok(Self { stop, work })
     }
 
-    /// Ends with the replay that runs; how many there were.
+    /// Waits for the current replay, and returns the number of replays.
     pub async fn finish(self) -> Result<u64> {
         self.stop.store(true, Ordering::Relaxed);
         self.work.await.context("joining the replays")?

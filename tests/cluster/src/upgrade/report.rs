@@ -1,24 +1,22 @@
-//! What was shown, and whether it is what users are promised.
+//! The results of the phases, and their pass criteria.
 
 use serde::Serialize;
 
 use super::Phase;
 use crate::figures::Gaps;
 
-/// What became of messages.
+/// The audit of the background traffic.
 #[derive(Debug, Default, Serialize)]
 pub struct Talked {
-    /// Messages acked.
     pub acked: u64,
-    /// Messages handed to readers.
+    /// Deliveries to all subscribers.
     pub delivered: u64,
-    /// Acked messages that are not stored as they were acked, or that a reader did not get.
+    /// Acked messages that are missing or altered in the log, or missing at a subscriber.
     pub lost: u64,
-    /// Messages stored, acked or handed to a reader twice.
+    /// Messages stored, acked or delivered twice.
     pub duplicated: u64,
-    /// Messages that a reader got after a later one.
+    /// Messages that were delivered after a later one.
     pub reordered: u64,
-    /// What is wrong, for people.
     #[serde(skip)]
     pub failures: Vec<String>,
 }
@@ -29,63 +27,60 @@ impl Talked {
     }
 }
 
-/// What came of [`Phase::Rolling`].
+/// The result of [`Phase::Rolling`].
 #[derive(Debug, Default, Serialize)]
 pub struct Rolling {
-    /// Processes that went to the other build.
+    /// Processes that were restarted with the other build.
     pub restarts: u64,
-    /// Messages of those who talked from the first to the last.
     #[serde(flatten)]
     pub talked: Talked,
-    /// Replays meanwhile, by clients of either build by turns; each audits itself.
+    /// Self-auditing replays that ran meanwhile, alternating between the builds.
     pub replayed: u64,
-    /// For how long a channel was not served, at each change.
+    /// Per restart, the longest time without an ack in any channel.
     pub gap_ms: Gaps,
-    /// Pairs of states of one entry compared at the end.
+    /// Pairs of states compared at the end, each at the same applied entry.
     pub states: u64,
-    /// Entries and states that differ and must not.
+    /// Entries and states that differ between replicas.
     pub divergent: u64,
 }
 
-/// What came of [`Phase::Records`].
+/// The result of [`Phase::Records`].
 #[derive(Debug, Default, Serialize)]
 pub struct Records {
-    /// Kinds of commands that were applied.
+    /// Kinds of command in the logs.
     pub kinds: u64,
-    /// Shards led by the released build while everything happened for the first time.
+    /// Shards led by the released build at the start of the first workload.
     pub led_by_old: u64,
-    /// Shards led by the new build while it happened for the second time.
+    /// Shards led by the new build at the start of the second workload.
     pub led_by_new: u64,
-    /// Shards.
     pub shards: u64,
-    /// Pairs of states of one entry compared: three nodes make three for each shard.
+    /// Pairs of states compared: with three nodes, three per shard.
     pub states: u64,
-    /// Entries and states that differ and must not.
+    /// Entries and states that differ between replicas.
     pub divergent: u64,
 }
 
-/// What came of [`Phase::Killed`].
+/// The result of [`Phase::Killed`].
 #[derive(Debug, Default, Serialize)]
 pub struct Killed {
-    /// Messages.
     #[serde(flatten)]
     pub talked: Talked,
-    /// Shards that a node of the new build had to take over by snapshot, on what the released one had left.
+    /// Shards for which the lagging node installed a snapshot, over the store that the released build had left.
     pub snapshots_to_new: u64,
-    /// The same for a node that went back to the released build.
+    /// The same for the node that was rolled back.
     pub snapshots_to_old: u64,
-    /// Entries and states that differ and must not.
+    /// Entries and states that differ between replicas.
     pub divergent: u64,
 }
 
-/// What came of [`Phase::Clients`].
+/// The result of [`Phase::Clients`].
 #[derive(Debug, Default, Serialize)]
 pub struct Clients {
-    /// Whether the released chat shows what is said, and says something.
+    /// Whether the released chat receives and sends.
     pub chat: bool,
-    /// Whether the released tools work, and the new ones say what they said.
+    /// Whether the released tools work, and the new ones print all of their fields.
     pub tools: bool,
-    /// Whether the released Python client works; it is left out without an interpreter.
+    /// Whether the released Python client passed. It is skipped without an interpreter.
     pub python: bool,
 }
 
@@ -106,66 +101,56 @@ pub struct Limits {
     pub seconds: f64,
 }
 
-/// What came of [`Phase::Programs`].
+/// The result of [`Phase::Programs`].
 #[derive(Debug, Default, Serialize)]
 pub struct Programs {
-    /// Examples of the released SDK that are built with the new one.
+    /// The released SDK's examples, which compiled against the new SDK.
     pub examples: u64,
-    /// Its files of tests that pass.
+    /// The entries of its `tests` directory, whose tests passed.
     pub tests: u64,
 }
 
-/// What came of [`Phase::Finish`].
+/// The result of [`Phase::Finish`].
 #[derive(Debug, Default, Serialize)]
 pub struct Finish {
-    /// How often the level did not rise, and those were named who held it back.
+    /// The steps at which `upgrade finish` was refused, and named the blocking nodes.
     pub held_back: u64,
-    /// The level that the cluster has at the end.
+    /// The final cluster version.
     pub level: u64,
-    /// Whether the released build refuses the folder of a core node from then on.
+    /// Whether the released build then refuses a core node's data directory.
     pub refused_at_folder: bool,
-    /// Whether core nodes refuse an edge of the released build, which says why.
+    /// Whether core nodes refuse an edge of the released build, which logs the reason.
     pub refused_by_nodes: bool,
-    /// Whether nodes of the released build rejoin instead, because it supports the new level.
+    /// Whether nodes of the released build rejoin instead, because it supports the new cluster version.
     pub readmitted: bool,
-    /// Messages of those who talked from the first to the last.
     #[serde(flatten)]
     pub talked: Talked,
-    /// Replays meanwhile, by clients of either build by turns; each audits itself.
+    /// Self-auditing replays that ran meanwhile, alternating between the builds.
     pub replayed: u64,
-    /// Entries and states that differ and must not.
+    /// Entries and states that differ between replicas.
     pub divergent: u64,
 }
 
-/// The report, its fields stable. What was not asked for is `null`.
+/// The report; its fields are stable. A phase that did not run is `null`.
 #[derive(Debug, Default, Serialize)]
 pub struct Report {
-    /// The seed.
     pub seed: u64,
     /// The commit of the released build.
     pub released: &'static str,
-    /// Node by node to the new build and back.
     pub rolling: Option<Rolling>,
-    /// One log, applied by both builds.
     pub records: Option<Records>,
-    /// What killed nodes left, opened by the new build.
     pub killed: Option<Killed>,
-    /// Clients and tools of the released build.
     pub clients: Option<Clients>,
-    /// Clients of the released SDK under a rate limit.
     pub limits: Option<Limits>,
-    /// Programs written for the released SDK.
     pub programs: Option<Programs>,
-    /// The end of an upgrade.
     pub finish: Option<Finish>,
-    /// Seconds.
+    /// The duration of the run.
     pub wall_s: f64,
-    /// What is wrong, for people.
     pub failures: Vec<String>,
 }
 
 impl Report {
-    /// Whether everything was shown that was asked for, and nothing is wrong.
+    /// Whether all of `phases` passed, and no failure was recorded.
     pub fn holds(&self, phases: &[Phase]) -> bool {
         self.failures.is_empty() && phases.iter().all(|phase| self.has_shown(*phase))
     }
@@ -202,7 +187,7 @@ impl Report {
         }
     }
 
-    /// What came of a phase, in a line for people.
+    /// A one-line summary of a phase.
     pub fn line(&self, phase: Phase) -> String {
         let figures = match phase {
             Phase::Rolling => serde_json::to_string(&self.rolling),

@@ -1,5 +1,4 @@
-//! A rolling change of the build: node by node to the new one while people talk, back, and there again. Sends may be late;
-//! none may be lost.
+//! Rolling upgrades and rollbacks under load. Sends may be delayed, but none may be lost.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -19,10 +18,10 @@ use crate::proxy::Party;
 use crate::system::{CORES, System};
 use crate::tell;
 
-/// Messages acked in every channel between two changes.
+/// Acks per channel that are awaited between two restarts.
 const BETWEEN: usize = 3;
 
-/// Changes all nodes, as often as is asked for.
+/// Restarts all nodes with the other build, [`Orders::turns`] times.
 pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<()> {
     let mut random = StdRng::seed_from_u64(orders.seed);
     let (old, new) = (&orders.released.binary, &orders.binary);
@@ -61,7 +60,7 @@ pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<
     Ok(())
 }
 
-/// One edge first and one last: meanwhile each build has an edge at core nodes of the other.
+/// A random order that begins and ends with an edge, so that an edge of each build meets core nodes of the other.
 fn order(random: &mut StdRng) -> Vec<Party> {
     let mut cores: Vec<Party> = (1..=CORES).map(Party::Core).collect();
     cores.shuffle(random);
@@ -71,8 +70,7 @@ fn order(random: &mut StdRng) -> Vec<Party> {
     [edges, cores, last].concat()
 }
 
-/// Stops a node and starts it on the same folder with the build that is in use now. Returns the longest time for which a
-/// channel was not served.
+/// Restarts a node on the same data with the current build. Returns the longest time without an ack in any channel.
 async fn change(system: &mut System, node: Party, talk: &Talk) -> Result<Duration> {
     let at = Instant::now();
     match node {
@@ -86,7 +84,7 @@ async fn change(system: &mut System, node: Party, talk: &Talk) -> Result<Duratio
         }
         Party::Clients(_) => {}
     }
-    // The next one goes when this one has all that the others have, as an operator waits for it.
+    // Like an operator, wait until this node has caught up before the next restart.
     system.await_whole()?;
     talk.load.served(BETWEEN).await?;
     let channels = 0..talk.load.channels.len();

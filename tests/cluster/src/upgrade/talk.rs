@@ -1,4 +1,4 @@
-//! People who talk all the time: some send in every channel, some read everything from the beginning to the end.
+//! Audited background traffic: a [`Load`], and subscribers that read every channel from its start.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -16,31 +16,28 @@ use crate::sdk;
 use crate::system::System;
 use crate::{PATIENCE, audit};
 
-/// Who sends, each in every channel.
+/// Each sends to every channel.
 const SENDERS: usize = 3;
 
-/// Who reads, each every channel.
+/// Each subscribes to every channel.
 const READERS: usize = 3;
 
-/// Channels, some on each message shard.
 const CHANNELS: usize = 4;
 
-/// The kind of an entry that is a message.
+/// The entry kind of a message.
 const MESSAGE: u8 = 1;
 
-/// Everybody.
 #[derive(Debug)]
 pub struct Talk {
-    /// Those who send, and what was acked.
     pub load: Load,
     readers: JoinSet<(ChannelIndex, Reader, Option<String>)>,
     clients: Vec<Client>,
-    /// The last position that is to be read, by channel; nothing while there may be more.
+    /// The last seq to read in each channel; `None` while the load is running.
     ends: watch::Sender<Option<Vec<u64>>>,
 }
 
 impl Talk {
-    /// Everybody comes, and begins.
+    /// Starts the load, and subscribes the readers.
     pub async fn start(binary: &Binary, cluster: &Path, seed: u64) -> Result<Self> {
         let names: Vec<String> = (0..CHANNELS).map(|n| format!("channel-{n}")).collect();
         let load = Load::start(binary, cluster, SENDERS, names.clone(), seed).await?;
@@ -66,7 +63,7 @@ impl Talk {
         Ok(talk)
     }
 
-    /// Ends the sending, lets everybody read to the end, and compares what was acked with what they have and with the log.
+    /// Stops the load, waits for the readers, and audits their deliveries and the exported logs against the acks.
     pub async fn finish(mut self, system: &System) -> Result<Talked> {
         let mut talked = Talked::default();
         talked.failures.extend(self.load.finish().await.err());
@@ -103,7 +100,7 @@ impl Talk {
     }
 }
 
-/// Reads one channel until its end is there; says what it was told beside messages.
+/// Reads one channel up to its entry in `ends`. Stops early, with a description, at any event other than a delivery.
 async fn read(
     mut subscription: Subscription,
     channel: ChannelIndex,

@@ -1,4 +1,4 @@
-//! A group in which everything happens that members and back ends can cause, so that logs hold a command of each kind.
+//! A workload of client and Server API requests that puts each checked kind of command into the Raft logs.
 
 use std::path::Path;
 
@@ -10,11 +10,11 @@ use crate::ctl::Ctl;
 use crate::process::Binary;
 use crate::sdk;
 
-/// Bytes of a long message, and how many of them are more than a channel keeps that keeps the least.
+/// The size and number of long messages. Together they exceed the smallest retention limit, 1 MiB.
 const LONG: usize = 120_000;
 const LONG_ONES: usize = 10;
 
-/// A group of a running system.
+/// The workload of one group.
 #[derive(Debug, Clone, Copy)]
 pub struct Town<'a> {
     pub binary: &'a Binary,
@@ -23,7 +23,6 @@ pub struct Town<'a> {
 }
 
 impl Town<'_> {
-    /// Lets everything happen once.
     pub async fn live(self) -> Result<()> {
         self.found()?;
         self.talk().context("messages and changes")?;
@@ -32,7 +31,7 @@ impl Town<'_> {
         self.leave().context("what ends")
     }
 
-    /// Asks the Server API as the back end of the app.
+    /// Calls the Server API at a path below the group.
     fn ask(&self, method: &str, path: &str, body: &Value) -> Result<Value> {
         let path = format!("groups/{}{path}", self.group);
         let response = Ctl::new(self.binary, self.cluster).api(method, &path, body)?;
@@ -44,7 +43,7 @@ impl Town<'_> {
         requests.try_for_each(|(method, path, body)| self.ask(method, path, body).map(drop))
     }
 
-    /// Sends a message; returns its place.
+    /// Sends a message through the Server API, and returns its id (`place`).
     fn say(&self, channel: &str, message: &Value) -> Result<String> {
         let said = self.ask("POST", &format!("/channels/{channel}/messages"), message)?;
         let place = said["place"].as_str().map(str::to_owned);
@@ -73,7 +72,7 @@ impl Town<'_> {
             ("PUT", "/roles/moderator", moderates),
             ("PUT", "/members/bob/roles", json!({"roles": ["moderator"]})),
         ])?;
-        // The first of them go as the last ones come.
+        // The last of these messages make retention remove the first.
         let long = json!({"sender": "kim", "text": "x".repeat(LONG)});
         (0..LONG_ONES).try_for_each(|_| self.say("short", &long).map(drop))
     }
@@ -118,7 +117,7 @@ impl Town<'_> {
         ])
     }
 
-    /// What clients ask for: two members, and one who is put out and comes back.
+    /// Requests through the SDK: a user joins and writes, is muted and kicked, rejoins and leaves.
     async fn meet(&self) -> Result<()> {
         let group = GroupId::new(self.group)?;
         let (hall, own) = (ChannelId::new("hall")?, ChannelId::new("club")?);
@@ -140,7 +139,7 @@ impl Town<'_> {
         Ok(())
     }
 
-    /// Messages of a member, changed in all ways.
+    /// A member sends two messages, and edits, extends, hides and recalls them.
     async fn change(&self, lee: &Client, (group, channel): (&GroupId, &ChannelId)) -> Result<()> {
         let mentions = Mentions {
             users: vec![UserId::new("ann")?],
@@ -210,7 +209,7 @@ impl Town<'_> {
         village.ask("DELETE", "", &Value::Null).map(drop)
     }
 
-    /// Whether the channel that keeps the least has let its first messages go.
+    /// Whether retention has removed the first message of the channel `short`.
     pub fn has_forgotten(&self) -> Result<bool> {
         let page = self.ask("GET", "/channels/short/messages?limit=1", &Value::Null)?;
         Ok(page["oldest"].as_u64() > Some(1))

@@ -13,7 +13,7 @@ use crate::crash::{PATIENCE, SHAPE};
 use crate::status::Status;
 use crate::system::{CORES, Shape, System};
 
-/// The words by which a node names a foreign data directory.
+/// The text that a node logs when it refuses a foreign data directory.
 const FOREIGN: &str = "another cluster";
 
 /// How long a node that has refused a foreign directory is watched: several heartbeats.
@@ -65,7 +65,7 @@ impl Strike<'_> {
         self.await_resync(id, &before).await
     }
 
-    /// Starts a node on a foreign directory, and watches it until it has named the cause and a little longer.
+    /// Starts a node on a foreign directory. It must log the cause, and stay unready until [`REFUSED_FOR`] after that.
     async fn await_refusal(&mut self, id: usize) -> Result<()> {
         let log = self.system.dir().join(format!("core-{id}.log"));
         let logged_before = fs::read(&log)?.len();
@@ -90,8 +90,8 @@ impl Strike<'_> {
         Ok(())
     }
 
-    /// Waits until a node is ready, restarting it like a service manager. It must then have what it had `before`, and stand in for
-    /// another node.
+    /// Waits until a node is ready, restarting it like a service manager. It must then have applied as much as `before`, and keep
+    /// the quorum when another node is killed.
     async fn await_resync(&mut self, id: usize, before: &Status) -> Result<()> {
         let until = Instant::now() + PATIENCE;
         loop {

@@ -1,4 +1,4 @@
-//! A round with everything a round must have, and what becomes of it when one thing is changed.
+//! Each test changes one thing in a passing round, and checks the verdict.
 
 use super::*;
 use crate::linearizable::recording::{Head, Led};
@@ -50,11 +50,10 @@ fn read(user: UserIndex, from_us: u64, to_us: u64, head: u64) -> Asked {
     )
 }
 
-/// When the kick of Ann is answered, and the last of her answers before.
+/// The time of the response to Ann's kick.
 const KICKED_US: u64 = 100_100;
 
-/// Ann and Bob join; message after message is sent, and the log read after each; a leader is killed
-/// while one is sent, and Ann is kicked while she reads.
+/// Ann and Bob join, and Ann reads the log after each message. A leader is killed during a send, and Ann is kicked during a read.
 fn recording() -> Recording {
     let join = |user| {
         asked(
@@ -258,7 +257,7 @@ fn a_page_begins_behind_its_anchor_and_the_newest_one_ends_with_the_log() {
 
 #[test]
 fn what_took_long_may_be_carried_out_once_more() {
-    // Ann's join took so long that another attempt may come after the kick.
+    // Ann's join took so long that a retry of it may take effect after the kick.
     let rejoined = |took_us: u64| {
         move |recording: &mut Recording| {
             for asked in &mut recording.asked {
@@ -285,9 +284,9 @@ fn what_took_long_may_be_carried_out_once_more() {
 fn a_round_without_its_faults_has_failed() {
     assert!(is_faultless(|recording| recording.kills.clear()));
     assert!(is_faultless(|recording| recording.kills[0].led.clear()));
-    // No other node has taken over.
+    // The term did not change, so no election took place.
     assert!(is_faultless(|recording| recording.kills[0].led[0].term_after = 3));
-    // Between two operations, and while one is answered.
+    // The kill falls between two operations; then a response arrives before the process has exited.
     assert!(is_faultless(|recording| {
         (recording.kills[0].at_us, recording.kills[0].gone_us) = (7_420, 7_480);
     }));
