@@ -49,7 +49,6 @@ impl ClusterFile {
         serde_json::from_slice(&file).context("parsing cluster.json")
     }
 
-    /// The core nodes, and the edges.
     pub fn cores_and_edges(&self) -> (Vec<Node>, Vec<Node>) {
         self.nodes
             .iter()
@@ -59,12 +58,12 @@ impl ClusterFile {
 }
 
 impl Node {
-    /// Its process at the time when the file was read.
+    /// The process id at the time when the file was read.
     pub fn pid(&self) -> Result<u32> {
         self.pid.with_context(|| format!("{} has no pid", self.id))
     }
 
-    /// Sends a signal to that process.
+    /// Sends a signal to the process of [`Self::pid`].
     pub fn signal(&self, signal: Signal) -> Result<()> {
         process::send_signal(self.pid()?, signal)
     }

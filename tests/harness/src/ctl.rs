@@ -20,15 +20,15 @@ use crate::process::{self, Binary};
 /// The nodes of a cluster that was started by hand. Core nodes are numbered from 1.
 #[derive(Debug, Default)]
 pub struct Addresses {
-    /// On the cluster wire.
+    /// Their cluster wire addresses.
     pub cores: Vec<SocketAddr>,
     /// One per core node, or none.
     pub server_apis: Vec<SocketAddr>,
-    /// For clients.
+    /// The addresses to which clients connect.
     pub edges: Vec<SocketAddr>,
 }
 
-/// The operator's command line for one system.
+/// Runs the operator's commands against one cluster.
 #[derive(Debug, Clone)]
 pub struct Ctl {
     /// The build that runs the commands.
@@ -43,7 +43,7 @@ impl Ctl {
         system.as_ref().clone()
     }
 
-    /// For the `cluster.json` in a directory.
+    /// `cluster` is the directory of `cluster.json`.
     pub fn new(binary: &Binary, cluster: &Path) -> Self {
         Self {
             binary: binary.clone(),

@@ -16,7 +16,7 @@ use anyhow::{Context, Result};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::time::{MissedTickBehavior, interval};
 
-/// Unused addresses on loopback that no other test gets, also while their nodes are down.
+/// Reserves unused loopback addresses. No other test gets them, even while their nodes are down.
 pub fn free_ports(count: usize) -> Result<Vec<SocketAddr>> {
     throng_tools::free_addresses(count).context("reserving ports")
 }

@@ -13,7 +13,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::blocking;
 
-/// Lines kept from a process that nobody reads at the moment.
+/// Unread stdout lines that are buffered per process. Beyond that, the pipe fills and the process blocks.
 const LINES_KEPT: usize = 65_536;
 
 /// How long a node may take to start or to drain, on a busy machine.
@@ -30,17 +30,15 @@ pub const SERVES: &str = "Talk to it";
 pub struct Binary(PathBuf);
 
 impl Binary {
-    /// A binary by its path.
     pub fn new(path: impl Into<PathBuf>) -> Self {
         Self(path.into())
     }
 
-    /// Its path.
     pub fn path(&self) -> &Path {
         &self.0
     }
 
-    /// Runs it to its end.
+    /// Runs the binary to completion, without stdin.
     pub fn run(&self, args: impl IntoIterator<Item = impl AsRef<OsStr>>) -> Result<Output> {
         output(Command::new(&self.0).args(args).stdin(Stdio::null()))
     }
@@ -51,7 +49,7 @@ impl Binary {
         succeed(Command::new(&self.0).args(finish).arg(cluster)).map(drop)
     }
 
-    /// Starts it; its stdout is heard line by line, its stderr goes to this process's.
+    /// Spawns the binary with piped stdin and stdout. It inherits stderr.
     pub fn start(&self, args: impl IntoIterator<Item = impl AsRef<OsStr>>) -> Result<Running> {
         Running::start(Command::new(&self.0).args(args))
     }
@@ -80,14 +78,14 @@ impl Binary {
     }
 }
 
-/// A process that runs; killed when dropped.
+/// A child process, which is killed on drop.
 #[derive(Debug)]
 pub struct Running {
     child: Child,
     lines: Receiver<String>,
-    /// The last text that [`Self::wait_once_for_line`] has seen.
+    /// The last prefix that [`Self::wait_once_for_line`] has matched.
     seen: Option<String>,
-    /// Held open: a supervised process ends when it closes.
+    /// Kept open, because a process with `--supervised` exits when its stdin closes.
     stdin: Option<ChildStdin>,
 }
 
@@ -116,12 +114,11 @@ impl Running {
         })
     }
 
-    /// Its process id.
     pub fn pid(&self) -> u32 {
         self.child.id()
     }
 
-    /// Waits for a line of its stdout that starts with a text.
+    /// Waits for a stdout line with this prefix, and discards the lines before it.
     pub fn wait_for_line(&mut self, start: &str, patience: Duration) -> Result<String> {
         let deadline = Instant::now() + patience;
         loop {
@@ -136,7 +133,7 @@ impl Running {
         }
     }
 
-    /// Waits for a line of its stdout that starts with a text; at once if that was waited for before.
+    /// Like [`Self::wait_for_line`], but returns at once if the last successful call had the same prefix.
     pub fn wait_once_for_line(&mut self, start: &str, patience: Duration) -> Result<()> {
         if self.seen.as_deref() != Some(start) {
             self.wait_for_line(start, patience)?;
@@ -150,28 +147,25 @@ impl Running {
         self.wait_once_for_line("ready", NODE_PATIENCE)
     }
 
-    /// Writes a line to its stdin.
     pub fn send_line(&mut self, line: &str) -> Result<()> {
         writeln!(self.stdin.as_mut().context("its stdin is closed")?, "{line}").context("writing to stdin")
     }
 
-    /// Whether it has exited.
     pub fn has_exited(&mut self) -> Result<bool> {
         Ok(self.child.try_wait().context("waiting")?.is_some())
     }
 
-    /// Sends a signal.
     pub fn signal(&self, signal: Signal) -> Result<()> {
         send_signal(self.pid(), signal)
     }
 
-    /// SIGKILL, and waits until it is gone.
+    /// Sends SIGKILL, and reaps the process.
     pub fn kill(&mut self) -> Result<()> {
         self.child.kill().context("killing")?;
         blocking(|| self.child.wait()).context("waiting").map(drop)
     }
 
-    /// Sends SIGTERM, and waits for its end.
+    /// Sends SIGTERM, and waits for the exit.
     pub fn stop(&mut self, patience: Duration) -> Result<ExitStatus> {
         self.signal(Signal::TERM)?;
         self.wait(patience)
@@ -184,18 +178,18 @@ impl Running {
         Ok(())
     }
 
-    /// Closes its stdin, which ends a process with `--supervised`, and waits for its end.
+    /// Closes stdin, which stops a process with `--supervised`, and waits for the exit.
     pub fn close(&mut self, patience: Duration) -> Result<ExitStatus> {
         self.stdin = None;
         self.wait(patience)
     }
 
-    /// Waits for its end, which closes its stdout.
+    /// Waits for the exit, which is detected by the end of stdout.
     pub fn wait(&mut self, patience: Duration) -> Result<ExitStatus> {
         Ok(self.rest(patience)?.0)
     }
 
-    /// The rest of its stdout, to its end.
+    /// Waits for the exit, and returns its status and the unread stdout.
     pub fn rest(&mut self, patience: Duration) -> Result<(ExitStatus, String)> {
         let deadline = Instant::now() + patience;
         let mut text = String::new();
@@ -223,7 +217,7 @@ impl Drop for Running {
     }
 }
 
-/// Runs a command to its end, and captures its output.
+/// Runs a command to completion, and captures its output.
 pub fn output(command: &mut Command) -> Result<Output> {
     blocking(|| command.output()).with_context(|| format!("running {}", command.get_program().display()))
 }

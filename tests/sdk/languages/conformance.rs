@@ -8,7 +8,7 @@ use crate::{kotlin, python, swift, typescript};
 /// The wrappers share the protocol logic of the Rust SDK, so a few sections suffice for their adapters.
 const WRAPPER_CASES: [&str; 5] = ["SE-5.1", "SU-6.1-M8", "EN-6.5-M2", "HI-5.8", "IB-6.11-M5"];
 
-/// Returns the report.
+/// Runs the quick client cases against an adapter, which must pass. Returns the report.
 fn passes(adapter: &Command, options: &[String]) -> String {
     let mut suite = Command::new(built("throng-conformance"));
     suite.args(["client", "--profile=quick"]).args(options);

@@ -1,4 +1,4 @@
-//! The Kotlin library against a whole system: the program of its page, its example and its own tests. Also its style.
+//! The Kotlin library against a real cluster: the manual's first program, the example and the library's tests. Also its style.
 
 use std::fs;
 use std::path::{Path, PathBuf};

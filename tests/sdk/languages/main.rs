@@ -1,4 +1,4 @@
-//! The SDKs of other languages against whole systems.
+//! Tests of all five SDKs against real clusters.
 
 mod conformance;
 mod example;

@@ -1,4 +1,4 @@
-//! The Python package against a whole system: the program of its page, its example and its own tests. Also its types, style and API docs.
+//! The Python package against a real cluster: the manual's programs, the example and its own tests. Also its types, style and API docs.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! The Rust SDK against a whole system: its driver, its example, and the FFI entry points with frozen types, which no
+//! The Rust SDK against a real cluster: its driver, its example, and the FFI entry points with frozen types, which no
 //! language layer uses any more.
 
 use std::path::Path;

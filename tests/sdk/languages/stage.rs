@@ -1,4 +1,4 @@
-//! What the tests of all languages stand on: a whole system, and what their pages say.
+//! The fixtures of all languages' tests: a running cluster, built artifacts, and the programs in the manual.
 
 use std::ffi::OsString;
 use std::fs;
@@ -15,7 +15,7 @@ pub const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 /// The command of a replay observer, to be run in the repository's root, and its environment.
 pub type Observer = (String, Vec<(&'static str, PathBuf)>);
 
-/// Where cargo has put what it built: libraries beside this test, and programs a folder above.
+/// The path of a build artifact. Cargo puts libraries next to this test, and programs in the parent directory.
 pub fn built(name: &str) -> PathBuf {
     let test = std::env::current_exe().expect("this test has a path");
     let mut folders = test.ancestors().skip(1).take(2).map(|folder| folder.join(name));
@@ -24,7 +24,7 @@ pub fn built(name: &str) -> PathBuf {
     path
 }
 
-/// What a program says that ends well.
+/// Runs a program that must succeed, and returns its stdout.
 pub fn said(program: &mut Command) -> String {
     succeed(program).unwrap_or_else(|error| panic!("{error:#}"))
 }
@@ -43,7 +43,7 @@ pub fn program(page: &str, heading: &str, language: &str) -> String {
     program.to_owned()
 }
 
-/// A system of its own.
+/// `throng up` in a temporary directory.
 pub struct Stage {
     pub edge: String,
     pub ca: String,
@@ -57,7 +57,7 @@ impl Stage {
         Self::of(&Binary::new(built("throng")))
     }
 
-    /// A system of a release, whose `cluster.json` gets the fields for the TypeScript SDK.
+    /// A cluster of a released binary, whose `cluster.json` gets the field that the TypeScript SDK needs.
     pub fn of_release(binary: &OsString) -> Self {
         let stage = Self::of(&Binary::new(binary));
         let edge = fs::read_to_string(stage.folder().join("cluster/edge-1/config.toml")).expect("a file");

@@ -316,7 +316,7 @@ pub fn scroll(cast: &Cast) {
     }
 }
 
-/// A cancelled send is stored once at most, and the client goes on.
+/// A cancelled send is stored at most once, and the client remains usable.
 pub fn cancel(cast: &Cast) {
     for (peer, next) in cast.pairs() {
         let channel = cast.channel(&format!("cancel-{}", peer.user));
