@@ -7,7 +7,7 @@ use throng_cluster::process::Binary;
 use throng_cluster::regions::{self, Phase};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_far_region_that_was_cut_off_for_a_moment_is_served_as_before() {
+async fn a_remote_region_recovers_from_a_short_partition() {
     if !throng_tools::on_linux("LD_PRELOAD") {
         return;
     }

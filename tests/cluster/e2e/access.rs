@@ -12,7 +12,7 @@ async fn end_of(mut subscription: Subscription) -> Option<Code> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_gets_into_a_private_channel_changes_while_clients_are_connected() {
+async fn access_changes_and_deletions_apply_to_connected_clients() {
     let cluster = TempCluster::up(2);
     let (ann, bob) = (cluster.connect("ann", 0).await, cluster.connect("bob", 1).await);
     let hall @ Room { group, channel } = &Room::create("town", &ann, &[&bob]).await;

@@ -20,7 +20,7 @@ async fn refusal(client: &Client) -> Option<Code> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn keys_are_rotated_and_apps_deleted_and_a_restart_brings_neither_back() {
+async fn keys_are_rotated_durably_and_apps_are_created_and_deleted() {
     let folder = tempfile::tempdir().expect("a folder");
     let dir = &folder.path().join("system");
     let (cluster, mut system) = (&Cluster::at(dir), up(dir, 2));

@@ -27,7 +27,7 @@ fn stop(mut system: Running) {
 }
 
 #[test]
-fn a_cluster_goes_back_to_the_copy_of_one_node_that_all_core_nodes_get() {
+fn a_cluster_is_restored_by_copying_one_backup_to_all_core_nodes() {
     let folder = tempfile::tempdir().expect("a folder");
     let (dir, copy) = (folder.path().join("data"), folder.path().join("copy"));
     let system = up(&dir, 1);
@@ -45,7 +45,7 @@ fn a_cluster_goes_back_to_the_copy_of_one_node_that_all_core_nodes_get() {
     // Offline verification refuses the stores of running nodes.
     verified(&dir).exits(3);
     stop(system);
-    whatever_is_damaged_is_found(folder.path(), &dir, &copy);
+    verify_detects_corruption(folder.path(), &dir, &copy);
     for node in ["core-1", "core-2", "core-3"] {
         let store = dir.join(node).join("store");
         std::fs::rename(&store, store.with_extension("away")).expect("moved");
@@ -58,7 +58,7 @@ fn a_cluster_goes_back_to_the_copy_of_one_node_that_all_core_nodes_get() {
 }
 
 #[test]
-fn a_copy_goes_to_an_s3_compatible_store_and_comes_back() {
+fn a_backup_is_uploaded_to_s3_and_fetched_again() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = |name: &str| folder.path().join(name).display().to_string();
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
@@ -181,7 +181,7 @@ fn verified(folder: &Path) -> Finished {
     run(["ctl", "verify", "--json", &folder.display().to_string()])
 }
 
-fn whatever_is_damaged_is_found(folder: &Path, data: &Path, copy: &Path) {
+fn verify_detects_corruption(folder: &Path, data: &Path, copy: &Path) {
     let found = |output: &Finished| -> Vec<Value> {
         let parse = |line| serde_json::from_str(line).expect("JSON");
         output.stdout.lines().map(parse).collect()

@@ -51,7 +51,7 @@ pub fn exported(cluster: &Path, group: &str) -> String {
 }
 
 #[test]
-fn three_core_nodes_and_two_edges_started_by_hand_do_the_same_wherever_they_move() {
+fn a_cluster_started_by_hand_keeps_serving_when_its_nodes_change_addresses() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut nodes = Nodes::start(&throng(), dir.path(), 2, &[]).expect("the nodes serve");
     chat(
@@ -74,7 +74,7 @@ fn three_core_nodes_and_two_edges_started_by_hand_do_the_same_wherever_they_move
 
 /// An earlier release's example configuration named the data directory of `up`, so existing configurations do too.
 #[test]
-fn a_configuration_in_the_folder_of_up_goes_on_with_its_data() {
+fn nodes_started_by_hand_can_take_over_the_data_directory_of_up() {
     let dir = tempfile::tempdir().expect("a folder");
     let data = dir.path().join("throng-data");
     let mut first = up(&data, 1);

@@ -21,19 +21,19 @@ struct Town<'a> {
 }
 
 #[test]
-fn chat_is_used_by_people_pipes_and_terminals() {
+fn chat_works_with_files_pipes_and_terminals() {
     let cluster = &TempCluster::up(1);
     let town = |group| Town { cluster, group };
-    what_is_pasted_is_stored_and_carried_out_in_its_order(town("pasted"));
-    a_chat_begins_with_the_messages_that_there_are_to_see(town("seen"));
-    who_is_in_a_channel_makes_nothing_and_asks_once(town("known"));
-    whoever_may_gets_in_and_nobody_else(town("open"));
-    who_comes_while_others_write_sees_everything_once(town("busy"));
-    a_line_that_a_terminal_cuts_is_not_sent(town("typed"));
+    pasted_lines_and_commands_take_effect_in_order(town("pasted"));
+    the_initial_history_pages_past_invisible_entries(town("seen"));
+    a_returning_member_creates_nothing_and_sends_each_request_once(town("known"));
+    chat_joins_only_where_the_policy_and_access_list_allow(town("open"));
+    a_chat_started_during_traffic_shows_each_message_once(town("busy"));
+    a_line_truncated_by_the_terminal_is_not_sent(town("typed"));
     a_terminal_skips_and_shows_presence_while_a_pipe_gets_everything(town("hot"));
     notification_settings_are_set_shown_and_listed(town("quiet"));
     direct_chats_are_opened_by_name_listed_and_blocked(cluster);
-    who_waits_for_the_cluster_is_told_so_and_when_it_is_back(town("waiting"));
+    chat_reports_an_outage_and_its_end(town("waiting"));
 }
 
 fn chat_command(town: Town<'_>, user: &str, channel: &str) -> Command {
@@ -105,7 +105,7 @@ fn notification_settings_are_set_shown_and_listed(town: Town<'_>) {
     }
 }
 
-fn what_is_pasted_is_stored_and_carried_out_in_its_order(town: Town<'_>) {
+fn pasted_lines_and_commands_take_effect_in_order(town: Town<'_>) {
     ask(town, "PUT", "", json!({"creator": "ann"}));
     ask(town, "POST", "/members", json!({"users": ["bob"]}));
     let lines: Vec<String> = (0..200).map(|n| format!("line {n}")).collect();
@@ -138,7 +138,7 @@ fn what_is_pasted_is_stored_and_carried_out_in_its_order(town: Town<'_>) {
     assert!(said.contains(" UTC (for 9 minutes "), "{said}");
 }
 
-fn a_chat_begins_with_the_messages_that_there_are_to_see(town: Town<'_>) {
+fn the_initial_history_pages_past_invisible_entries(town: Town<'_>) {
     ask(town, "PUT", "", json!({"creator": "ann"}));
     let like_the_app = "demo\u{a0}(the\u{200b} app)";
     let long_name = "n".repeat(64);
@@ -187,7 +187,7 @@ fn requests(town: Town<'_>, kind: &str) -> u64 {
     counts.next().map_or(0, |count| count.parse().expect("a number"))
 }
 
-fn who_is_in_a_channel_makes_nothing_and_asks_once(town: Town<'_>) {
+fn a_returning_member_creates_nothing_and_sends_each_request_once(town: Town<'_>) {
     let kinds = [
         "CreateGroup",
         "Join",
@@ -220,7 +220,7 @@ fn look(town: Town<'_>, user: &str) -> Finished {
     town.cluster.run(&["chat", "--user", user, "--group", town.group])
 }
 
-fn whoever_may_gets_in_and_nobody_else(town: Town<'_>) {
+fn chat_joins_only_where_the_policy_and_access_list_allow(town: Town<'_>) {
     chat(town, "ann", "hall", "hello\n").ok();
     look(town, "ann").fails("has no default channel").fails("hall");
     ask(town, "PUT", "/default-channel", json!({"channel": "hall"}));
@@ -245,7 +245,7 @@ fn whoever_may_gets_in_and_nobody_else(town: Town<'_>) {
     assert_eq!(chat(town, "bob", "hall", "").fails("").stdout, "");
 }
 
-fn who_comes_while_others_write_sees_everything_once(town: Town<'_>) {
+fn a_chat_started_during_traffic_shows_each_message_once(town: Town<'_>) {
     const LINES: usize = 400;
     chat(town, "ann", "hall", "hello\n").ok();
     chat(town, "bob", "hall", "").ok();
@@ -314,7 +314,7 @@ impl Heard {
     }
 }
 
-fn who_waits_for_the_cluster_is_told_so_and_when_it_is_back(town: Town<'_>) {
+fn chat_reports_an_outage_and_its_end(town: Town<'_>) {
     let all = processes(&town.cluster.dir);
     let signal = |role: &str, signal| {
         for process in all.iter().filter(|process| process.name.starts_with(role)) {
@@ -403,7 +403,7 @@ fn a_terminal_skips_and_shows_presence_while_a_pipe_gets_everything(town: Town<'
     assert!(running.wait().expect("it ends").success());
 }
 
-fn a_line_that_a_terminal_cuts_is_not_sent(town: Town<'_>) {
+fn a_line_truncated_by_the_terminal_is_not_sent(town: Town<'_>) {
     let (mut running, mut typed, heard) = in_terminal(town, "李小龍");
     typed.write_all(&[b'x'; 6_000]).expect("typed");
     typed.write_all("\nthe next one\n".as_bytes()).expect("typed");

@@ -37,7 +37,7 @@ fn chat_at(clock: &Clock, ahead_s: i64, cluster: &Path, lines: &str) -> Output {
 }
 
 #[test]
-fn messages_are_taken_and_retries_known_whatever_the_clock_was_when_the_system_started() {
+fn sends_and_deduplication_work_across_restarts_with_a_wrong_clock() {
     if !throng_tools::on_linux("LD_PRELOAD") {
         return;
     }

@@ -82,7 +82,7 @@ fn the_examples_are_valid_and_checking_them_creates_and_binds_nothing() {
 }
 
 #[test]
-fn a_mistake_is_reported_as_by_a_start_with_file_line_key_and_fix() {
+fn an_error_is_reported_as_at_startup_with_file_line_key_and_fix() {
     let mistakes = [
         (
             "core",

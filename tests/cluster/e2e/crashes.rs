@@ -24,7 +24,7 @@ async fn a_round_of_every_fault_loses_nothing_and_leaves_equal_logs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn leaders_killed_under_load_lose_and_double_nothing() {
+async fn leader_kills_under_load_lose_and_duplicate_nothing() {
     if !throng_tools::on_linux("LD_PRELOAD") {
         return;
     }
@@ -45,7 +45,7 @@ async fn leaders_killed_under_load_lose_and_double_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_order_explains_every_answer_while_leaders_are_killed() {
+async fn operations_are_linearizable_while_leaders_are_killed() {
     if !throng_tools::on_linux("LD_PRELOAD") {
         return;
     }

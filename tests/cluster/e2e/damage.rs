@@ -65,7 +65,7 @@ fn damage_a_record(data: &Path) {
 }
 
 #[test]
-fn nodes_with_damaged_disks_get_their_data_from_the_others() {
+fn nodes_with_corrupt_stores_resync_from_the_others() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut nodes = Nodes::start(&throng(), dir.path(), 1, &[]).expect("the nodes serve");
     throng().finish_upgrade(&nodes.cluster()).expect("finished");

@@ -117,7 +117,7 @@ async fn nothing_is_acked_while_two_of_three_disks_do_not_sync() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_whose_disk_is_full_says_so_and_the_others_go_on() {
+async fn a_full_disk_is_reported_and_the_other_nodes_keep_serving() {
     if !throng_tools::on_linux("LD_PRELOAD") {
         return;
     }
@@ -129,7 +129,7 @@ async fn a_node_whose_disk_is_full_says_so_and_the_others_go_on() {
 
     disks[0].fill().expect("filled");
     stage.all_acked().await;
-    Cluster::at(nodes.cluster()).ctl_until("status --json", says_full);
+    Cluster::at(nodes.cluster()).ctl_until("status --json", reports_full_disk);
 
     // A second full disk leaves no quorum, so nothing is acked until there is space again.
     disks[1].fill().expect("filled");
@@ -150,7 +150,7 @@ async fn a_node_whose_disk_is_full_says_so_and_the_others_go_on() {
 }
 
 /// Whether the status fails, and every replica of node 1 reports a full disk.
-fn says_full(status: &Finished) -> bool {
+fn reports_full_disk(status: &Finished) -> bool {
     let json = status.json();
     let mut shards = json["shards"]
         .as_array()

@@ -24,7 +24,7 @@ fn example(dir: &Path, kind: &str) -> String {
 }
 
 #[test]
-fn a_variable_that_is_not_utf_8_matters_for_a_setting_alone() {
+fn a_non_utf_8_variable_is_an_error_only_if_it_is_a_setting() {
     let dir = tempfile::tempdir().expect("a folder");
     let latin = || OsString::from_vec(b"Jos\xe9".to_vec());
     for (kind, prefix) in [("core", "THRONG_CORE"), ("gateway", "THRONG_GATEWAY")] {
@@ -49,7 +49,7 @@ fn a_variable_that_is_not_utf_8_matters_for_a_setting_alone() {
 }
 
 #[test]
-fn up_hands_its_nodes_no_settings_of_another_node_and_keeps_to_its_folder() {
+fn up_ignores_node_variables_and_writes_only_to_its_directory() {
     let dir = tempfile::tempdir().expect("a folder");
     let folder = dir.path().join("x {id}");
     let mut command = Command::new(throng().path());
@@ -65,7 +65,7 @@ fn up_hands_its_nodes_no_settings_of_another_node_and_keeps_to_its_folder() {
 }
 
 #[test]
-fn a_taken_address_is_told_with_its_protocol_and_its_key() {
+fn an_address_in_use_is_reported_with_its_protocol_and_key() {
     let dir = tempfile::tempdir().expect("a folder");
     let held = TcpListener::bind("127.0.0.1:0").expect("a port");
     let taken = held.local_addr().expect("bound").to_string();

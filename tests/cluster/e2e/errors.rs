@@ -16,14 +16,14 @@ fn refused(args: &[&str]) -> (Option<i32>, String) {
 }
 
 #[test]
-fn mistakes_beside_a_running_cluster_are_explained() {
+fn operator_errors_against_a_running_cluster_are_explained() {
     let cluster = TempCluster::up(1);
-    a_second_up_on_one_folder_is_refused_and_the_first_goes_on(&cluster);
+    a_second_up_on_one_directory_is_refused_and_the_first_keeps_serving(&cluster);
     a_certificate_of_another_ca_is_not_reported_as_an_outage(&cluster);
-    an_expired_and_a_foreign_token_are_told_apart(&cluster);
+    an_expired_and_a_foreign_token_get_different_errors(&cluster);
 }
 
-fn a_second_up_on_one_folder_is_refused_and_the_first_goes_on(cluster: &Cluster) {
+fn a_second_up_on_one_directory_is_refused_and_the_first_keeps_serving(cluster: &Cluster) {
     let dir = cluster.dir.canonicalize().expect("there").display().to_string();
     let (code, text) = refused(&["up", "--dir", &dir]);
     let golden = format!(
@@ -53,7 +53,7 @@ fn a_certificate_of_another_ca_is_not_reported_as_an_outage(cluster: &Cluster) {
 }
 
 #[test]
-fn a_folder_without_a_cluster_says_how_to_start_one() {
+fn the_error_for_a_directory_without_a_cluster_explains_how_to_start_one() {
     let dir = tempfile::tempdir().expect("a folder");
     let dir = dir.path().display().to_string();
     for line in [
@@ -103,7 +103,7 @@ fn a_port_in_use_is_named() {
 }
 
 #[test]
-fn a_folder_of_a_newer_format_is_left_alone() {
+fn a_directory_of_a_newer_format_is_refused_and_unchanged() {
     let dir = tempfile::tempdir().expect("a folder");
     let path = dir.path().canonicalize().expect("there");
     std::fs::write(path.join("layout.json"), r#"{"format":7}"#).expect("written");
@@ -175,7 +175,7 @@ fn expired(secret: &str) -> String {
     throng_server_api::token::sign(&key, &app, &ann, hour_ago, hour_ago + 60).expect("signed")
 }
 
-fn an_expired_and_a_foreign_token_are_told_apart(cluster: &Cluster) {
+fn an_expired_and_a_foreign_token_get_different_errors(cluster: &Cluster) {
     let chat = |token: &str| {
         let args = ["chat", "--user=ann", "--group=g", "--channel=c", "--token", token];
         cluster.run(&args).exits(3).stderr

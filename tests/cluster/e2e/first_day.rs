@@ -40,7 +40,7 @@ fn stop(running: &mut Running) {
 }
 
 #[test]
-fn the_line_that_up_prints_runs_as_it_stands_and_git_sees_no_data() {
+fn the_command_that_up_prints_runs_verbatim_and_git_ignores_the_data() {
     if !throng_tools::has("git") {
         return;
     }
@@ -66,7 +66,7 @@ fn the_line_that_up_prints_runs_as_it_stands_and_git_sees_no_data() {
 }
 
 #[test]
-fn a_port_that_another_program_has_taken_since_is_changed() {
+fn up_chooses_a_new_port_if_its_previous_one_is_taken() {
     let dir = tempfile::tempdir().expect("a folder");
     let cluster = Cluster::at(dir.path());
     let edge = || {

@@ -89,7 +89,7 @@ fn the_cluster_file_follows_a_renewal(dir: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_system_takes_certificates_and_settings_and_its_clients_notice_nothing() {
+async fn sighup_reloads_certificates_and_settings_without_dropping_clients() {
     let folder = tempfile::tempdir().expect("a folder");
     let dir = folder.path().join("system");
     let mut system = up(&dir, 1);

@@ -16,7 +16,7 @@ use crate::observed::processes;
 use crate::support::{Cluster, TempCluster, assert_refused, channel, group, user};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_inbox_delivers_each_entry_once_and_only_to_those_who_may_read_it() {
+async fn the_inbox_delivers_each_entry_once_and_only_to_permitted_readers() {
     let cluster = &TempCluster::up(2);
     let ann = cluster.connect("ann", 0).await;
     let stage = Stage { cluster, ann };

@@ -46,7 +46,7 @@ fn leaders_are_spread_over_all_nodes() {
 }
 
 #[test]
-fn leaders_go_where_the_configuration_wants_them_and_operators_move_them() {
+fn leaders_follow_the_configured_preference_and_can_be_moved() {
     let dir = tempfile::tempdir().expect("a folder");
     let wish = |example: String| {
         let example = of_15_shards(example).replace("# region = \"eu\"", "region = \"eu\"");

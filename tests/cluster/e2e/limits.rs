@@ -6,7 +6,7 @@ use throng_client::Code;
 use crate::support::{Room, TempCluster, assert_refused};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn limits_of_a_group_hold_for_clients_that_are_connected() {
+async fn group_limits_apply_to_connected_clients() {
     let cluster = TempCluster::up(1);
     let ann = cluster.connect("ann", 0).await;
     let hall @ Room { group, channel } = &Room::create("town", &ann, &[]).await;

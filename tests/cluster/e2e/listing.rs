@@ -160,7 +160,7 @@ async fn random_step(clients: &[Client], hall: &Room, random: &mut StdRng, sent:
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_list_that_is_kept_current_is_what_a_new_one_shows() {
+async fn a_live_list_equals_a_fresh_one_after_random_messages() {
     let seed = rand::random();
     println!("seed {seed}");
     let mut random = StdRng::seed_from_u64(seed);

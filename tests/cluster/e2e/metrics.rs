@@ -292,7 +292,7 @@ pub fn keep_the_rules(system: &[Process]) {
 }
 
 #[test]
-fn a_counter_that_is_a_gauge_and_a_time_in_milliseconds_are_found() {
+fn an_unlisted_gauge_and_a_unit_of_milliseconds_are_detected() {
     let text = "# HELP throng_core_store_bytes Bytes written.\n# TYPE throng_core_store_bytes gauge\nthrong_core_store_bytes 1\n\
                 # HELP throng_core_lag_ms How late it is.\n# TYPE throng_core_lag_ms counter\nthrong_core_lag_ms_total 1\n# EOF\n";
     let faults = faults(&families(text));

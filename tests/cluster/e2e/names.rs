@@ -49,7 +49,7 @@ fn configure(dir: &Path, ports: &[SocketAddr]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn clients_of_an_edge_that_stops_go_where_the_next_one_says_that_it_is() {
+async fn clients_of_a_draining_edge_move_to_the_advertised_address_of_another() {
     let folder = tempfile::tempdir().expect("a folder");
     let (dir, ports) = (folder.path(), free_ports(5).expect("ports"));
     configure(dir, &ports);

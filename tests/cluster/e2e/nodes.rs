@@ -25,7 +25,7 @@ async fn nodes_are_added_replaced_drained_and_removed_under_load() {
 }
 
 #[test]
-fn a_wrong_step_is_refused_with_the_right_one_and_changes_nothing() {
+fn an_invalid_membership_change_is_refused_with_advice_and_changes_nothing() {
     let dir = tempfile::tempdir().expect("a folder");
     let at_first_level = |example| steady(example).replace("# initial_level = 2", "initial_level = 1");
     let nodes = Nodes::configured(&throng(), dir.path(), 1, &[], at_first_level).expect("the nodes serve");

@@ -14,7 +14,7 @@ fn stop(mut system: Running) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_app_shows_what_it_has_without_a_network_and_sends_what_waits_once() {
+async fn an_offline_app_shows_its_store_and_later_sends_its_queue_once() {
     let folder = tempfile::tempdir().expect("a folder");
     let (cluster, system) = (Cluster::at(folder.path()), up(folder.path(), 1));
     let mut app = App::install(&cluster, "ann", "phone");

@@ -43,7 +43,7 @@ const LOST: &str = "error: the output could not be written: No space left on dev
                     next: redirect it to a writable destination; only the output was lost\n";
 
 #[test]
-fn output_that_cannot_be_written_is_a_failure_and_a_reader_that_has_gone_is_none() {
+fn unwritable_output_is_an_error_but_a_closed_pipe_is_not() {
     for args in [
         &["--help"][..],
         &["--version"],
@@ -56,7 +56,7 @@ fn output_that_cannot_be_written_is_a_failure_and_a_reader_that_has_gone_is_none
 }
 
 #[test]
-fn every_command_says_that_its_output_is_lost_and_no_key_stays_that_nobody_has_seen() {
+fn commands_report_lost_output_and_an_unprinted_api_key_is_removed() {
     let dir = tempfile::tempdir().expect("a folder");
     let _system = small(dir.path());
     let (cluster, dir) = (Cluster::at(dir.path()), dir.path().display().to_string());

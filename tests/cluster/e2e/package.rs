@@ -69,7 +69,7 @@ fn ordinary(root: &Path, is_nobody: bool, args: &[&str]) -> Command {
 }
 
 #[test]
-fn an_ordinary_user_chats_with_what_the_package_holds() {
+fn an_unprivileged_user_runs_a_cluster_and_chats_with_the_package() {
     if !["dpkg-deb", "setpriv"].into_iter().all(throng_tools::has) {
         return;
     }
@@ -136,7 +136,7 @@ fn the_core_unit_lets_the_writer_thread_raise_its_priority() {
 }
 
 #[test]
-fn the_units_are_sound() {
+fn the_systemd_units_pass_verification() {
     if !Path::new("/usr/bin/systemd-analyze").exists() {
         throng_tools::tell("systemd is not installed");
         return;

@@ -31,7 +31,7 @@ fn conformance(args: &[&str]) {
 }
 
 #[test]
-fn another_implementation_reads_every_vector_and_talks_to_a_running_system() {
+fn the_independent_client_reads_every_vector_and_works_with_a_cluster() {
     let dir = tempfile::tempdir().expect("a folder");
     let _system = up(dir.path(), 1);
     let vectors = concat!(env!("CARGO_MANIFEST_DIR"), "/protocol/vectors");

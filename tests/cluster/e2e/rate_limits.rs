@@ -9,7 +9,7 @@ use crate::{START, metrics, observed};
 #[tokio::test(flavor = "multi_thread")]
 async fn an_operator_limits_an_app_and_finds_the_refused_user() {
     let cluster = &TempCluster::up(1);
-    mistakes_are_explained(cluster);
+    invalid_flags_are_explained(cluster);
     cluster.ctl("limits show").prints(0, "has no rate limits");
     cluster.ctl("limits preset public").prints(0, "20/s (burst 30)");
     cluster
@@ -89,7 +89,7 @@ async fn refusals_reach_the_metrics(cluster: &Cluster) {
     }
 }
 
-fn mistakes_are_explained(cluster: &Cluster) {
+fn invalid_flags_are_explained(cluster: &Cluster) {
     for (flags, words) in [
         (
             "--scope app --kind message --rate 0",

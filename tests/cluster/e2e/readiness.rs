@@ -26,7 +26,7 @@ fn status(dir: &Path) -> (Option<i32>, String, Value) {
 }
 
 #[test]
-fn a_system_without_a_quorum_says_so_everywhere_and_what_to_do() {
+fn a_lost_quorum_is_reported_by_health_checks_status_and_logs() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut system = up_for_failover(dir.path(), 1);
     let all = processes(dir.path());
@@ -68,7 +68,7 @@ fn a_system_without_a_quorum_says_so_everywhere_and_what_to_do() {
     let shards = json["shards"].as_array().expect("a list");
     assert_eq!(shards.len(), SHARDS, "what the third says");
     assert!(shards.iter().all(|shard| shard["leader"].is_null()), "{json}");
-    says_why_it_waits(dir.path());
+    a_waiting_command_prints_the_reason(dir.path());
 
     all[0].signal(Signal::CONT);
     all[1].signal(Signal::CONT);
@@ -94,7 +94,7 @@ fn a_system_without_a_quorum_says_so_everywhere_and_what_to_do() {
 }
 
 /// A command that waits for the cluster prints the reason to stderr.
-fn says_why_it_waits(dir: &Path) {
+fn a_waiting_command_prints_the_reason(dir: &Path) {
     let mut export = Cluster::at(dir).command(&["export", "--group", "town", "--channel", "hall"]);
     let mut waiting = export.stderr(Stdio::piped()).spawn().expect("started");
     let mut said = String::new();
@@ -109,7 +109,7 @@ fn says_why_it_waits(dir: &Path) {
 }
 
 #[test]
-fn a_system_is_ready_without_one_of_its_nodes_and_says_when_it_has_none() {
+fn a_cluster_stays_ready_without_one_node_and_status_reports_a_total_outage() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut system = up_for_failover(dir.path(), 1);
     let mut others = processes(dir.path());
@@ -128,11 +128,11 @@ fn a_system_is_ready_without_one_of_its_nodes_and_says_when_it_has_none() {
     }
     stopped.signal(Signal::CONT);
     system.kill().expect("killed");
-    says_that_nothing_runs(dir.path());
+    status_reports_a_total_outage(dir.path());
 }
 
 /// With all nodes down, `ctl status` reports that promptly.
-fn says_that_nothing_runs(dir: &Path) {
+fn status_reports_a_total_outage(dir: &Path) {
     for process in processes(dir) {
         until(|| process.get("/healthz"), Option::is_none);
     }

@@ -12,7 +12,7 @@ use crate::by_hand::{chat, exported};
 use crate::support::{Cluster, run};
 use crate::throng;
 
-fn refuses_to_write_what_the_node_cannot_read(data: &Path, recover: &[&str]) {
+fn root_is_refused_in_a_directory_of_another_user(data: &Path, recover: &[&str]) {
     if rustix::process::geteuid().is_root() {
         chown(data, Some(65_534), None).expect("given away");
         run(recover).fails("runuser -u nobody --");
@@ -25,7 +25,7 @@ fn eve(runtime: &Runtime, nodes: &Nodes) -> Client {
 }
 
 /// A user who signed up after the backup has lost her number. Her client must get a new session, under her new number.
-fn carries_on_as_the_same_user(runtime: &Runtime, nodes: &Nodes, from_before: &Client) {
+fn an_old_client_continues_as_the_same_user(runtime: &Runtime, nodes: &Nodes, from_before: &Client) {
     let club = GroupId::new("club").expect("valid");
     runtime
         .block_on(from_before.create_group(&club))
@@ -96,7 +96,7 @@ fn add_the_others(nodes: &mut Nodes, cluster: &Cluster) {
 }
 
 #[test]
-fn a_copy_becomes_a_cluster_of_one_node_that_takes_others_in() {
+fn a_backup_is_recovered_as_a_single_node_cluster_that_can_grow_again() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut nodes = Nodes::start(&throng(), dir.path(), 1, &[]).expect("the nodes serve");
     let cluster = Cluster::at(nodes.cluster());
@@ -122,7 +122,7 @@ fn a_copy_becomes_a_cluster_of_one_node_that_takes_others_in() {
     (1..=2).for_each(|id| std::fs::remove_dir_all(data(id)).expect("removed"));
     std::fs::create_dir(data(1)).expect("made");
 
-    refuses_to_write_what_the_node_cannot_read(&data(1), &[&recover[..], &["--copy", &copy]].concat());
+    root_is_refused_in_a_directory_of_another_user(&data(1), &[&recover[..], &["--copy", &copy]].concat());
     let with_copy = [&recover[..], &["--copy", &copy]].concat();
     let told = run([&with_copy[..], &["--dry-run"]].concat()).ok();
     assert!(
@@ -154,7 +154,7 @@ fn a_copy_becomes_a_cluster_of_one_node_that_takes_others_in() {
         "after",
         &["--chaos", "client-drop=5"],
     );
-    carries_on_as_the_same_user(&runtime, &nodes, &client);
+    an_old_client_continues_as_the_same_user(&runtime, &nodes, &client);
     status_names_an_old_node(&mut nodes, &data(3));
     add_the_others(&mut nodes, &cluster);
     nodes.cores[0].kill().expect("killed");

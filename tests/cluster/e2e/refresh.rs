@@ -22,7 +22,7 @@ async fn load(client: &Client, Room { group, channel }: &Room, upto: Position) -
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_comes_back_to_many_messages_learns_where_they_have_changed_and_then_how() {
+async fn a_long_timeline_is_refreshed_by_block_versions_or_resumed_with_a_gap() {
     let cluster = TempCluster::up(1);
     let ann = cluster.connect("ann", 0).await;
     let hall @ Room { group, channel } = &Room::create("town", &ann, &[]).await;

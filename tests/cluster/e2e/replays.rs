@@ -95,7 +95,7 @@ impl Recording {
 }
 
 #[test]
-fn a_replay_holds_and_a_checker_outside_agrees() {
+fn a_replay_passes_its_audit_and_the_independent_checker() {
     let dir = tempfile::tempdir().expect("a folder");
     let _up = up(&dir.path().join("data"), 2);
     let (recording, report) = Recording::make(dir.path(), 1_000, 1, "--observers=10");
@@ -122,7 +122,7 @@ fn a_replay_holds_and_a_checker_outside_agrees() {
 }
 
 #[test]
-fn kicked_members_are_fenced_in_every_channel_and_a_checker_outside_agrees() {
+fn kicks_fence_every_channel_and_the_independent_checker_agrees() {
     let dir = tempfile::tempdir().expect("a folder");
     let _up = up_for_failover(&dir.path().join("data"), 2);
     let flags = "--observers=4 --kicks=20 --chaos=leader-kill=1";
@@ -207,7 +207,7 @@ fn a_moved_and_an_added_shard_lose_nothing_and_end_on_three_of_four_nodes() {
 }
 
 #[test]
-fn what_changes_have_made_of_messages_is_the_same_everywhere_under_faults() {
+fn changed_messages_converge_everywhere_under_faults() {
     let flags = "--observers=10 --changes=0.5 --chaos=leader-kill=1 --chaos=client-drop=5";
     let (code, report) = embedded(1_500, 2, flags);
     assert_eq!(code, Some(0), "{report}");

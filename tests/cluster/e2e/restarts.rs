@@ -29,7 +29,7 @@ fn stored(cluster: &Path) -> BTreeMap<(u8, u64), u32> {
 }
 
 #[test]
-fn a_killed_system_carries_on_and_a_second_replay_adds_nothing() {
+fn a_killed_cluster_loses_nothing_and_deduplicates_a_second_replay() {
     let dir = tempfile::tempdir().expect("a folder");
     let (trace, data) = (write_trace(dir.path(), 3_000, 3), dir.path().join("data"));
     let record = dir.path().join("record");

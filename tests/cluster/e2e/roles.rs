@@ -8,7 +8,7 @@ use throng_client::{Code, RoleId};
 use crate::support::{Room, TempCluster, assert_refused, user};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_role_gives_and_takes_holds_for_clients_that_are_connected() {
+async fn role_changes_apply_to_connected_clients() {
     let cluster = TempCluster::up(2);
     let ann = cluster.connect("ann", 0).await;
     let (bob, eve) = (cluster.connect("bob", 1).await, cluster.connect("eve", 1).await);

@@ -8,7 +8,7 @@ use crate::START;
 use crate::support::{App, Cluster, PATIENCE, Room, TempCluster, until_shown, user};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_screen_shows_what_the_device_has_and_then_what_others_did() {
+async fn a_chat_view_shows_the_local_store_and_then_remote_changes() {
     let cluster = TempCluster::up(1);
     a_screen_starts_from_the_store_and_catches_up(&cluster).await;
     screens_share_a_channel_and_an_undrawn_one_blocks_no_other(&cluster).await;

@@ -18,14 +18,14 @@ fn lines_of_curl() -> String {
 }
 
 #[test]
-fn back_ends_and_operators_ask_it() {
+fn the_server_api_serves_back_ends_and_operators() {
     let cluster = TempCluster::up(1);
-    the_back_end_of_the_page_works_as_it_stands(&cluster);
-    an_operator_asks_it_without_a_key_at_hand(&cluster);
-    an_operator_mutes_and_kicks_by_it_also_where_nodes_were_started_by_hand(&cluster);
+    the_manuals_back_end_runs_verbatim(&cluster);
+    ctl_api_needs_no_explicit_key(&cluster);
+    ctl_mutes_and_kicks_in_an_adopted_cluster(&cluster);
 }
 
-fn the_back_end_of_the_page_works_as_it_stands(cluster: &Cluster) {
+fn the_manuals_back_end_runs_verbatim(cluster: &Cluster) {
     if present("curl", Command::new("curl").arg("--version").output()).is_none() {
         return;
     }
@@ -53,7 +53,7 @@ fn the_back_end_of_the_page_works_as_it_stands(cluster: &Cluster) {
 }
 
 #[test]
-fn a_key_that_was_removed_stays_removed() {
+fn a_removed_api_key_stays_removed_after_a_restart() {
     let folder = tempfile::tempdir().expect("a folder");
     let cluster = Cluster::at(folder.path());
     let keys = |line: &str| cluster.ctl(&format!("api-key {line}")).ok();
@@ -72,7 +72,7 @@ fn a_key_that_was_removed_stays_removed() {
     assert_eq!(keys("list"), "billing\n");
 }
 
-fn an_operator_asks_it_without_a_key_at_hand(cluster: &Cluster) {
+fn ctl_api_needs_no_explicit_key(cluster: &Cluster) {
     assert_eq!(
         cluster.api("PUT", "groups/village", json!({"creator": "ann"}))["creator"],
         "ann"
@@ -102,7 +102,7 @@ fn adopt(file: &Value) -> Vec<String> {
     args
 }
 
-fn an_operator_mutes_and_kicks_by_it_also_where_nodes_were_started_by_hand(cluster: &Cluster) {
+fn ctl_mutes_and_kicks_in_an_adopted_cluster(cluster: &Cluster) {
     let (file, by_hand) = (cluster.file(), Cluster::at(cluster.dir.join("by-hand")));
     let flags = adopt(&file);
     let flags = Vec::from_iter(flags.iter().map(String::as_str));

@@ -37,7 +37,7 @@ async fn until_heard(signals: &mut Signals, content_type: &str, mut signal: impl
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_is_online_hears_members_and_the_app_and_the_log_knows_nothing_of_it() {
+async fn signals_of_members_and_the_back_end_reach_online_users_and_are_not_logged() {
     let cluster = TempCluster::up(2);
     let (ann, bob) = (cluster.connect("ann", 0).await, cluster.connect("bob", 1).await);
     let room @ Room { group, channel: hall } = &Room::create("town", &ann, &[&bob]).await;
@@ -107,7 +107,7 @@ async fn typing_crosses_edges(cluster: &Cluster, room: &Room, ann: &Client, bob:
 const SESSION_SHARDS: [u32; 2] = [201, 202];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_who_follows_nothing_is_called_also_after_whoever_knew_him_was_killed() {
+async fn a_signal_reaches_an_unsubscribed_member_after_a_session_shard_failover() {
     if !throng_tools::on_linux("LD_PRELOAD") {
         return;
     }

@@ -91,7 +91,7 @@ impl Town {
 #[tokio::test(flavor = "multi_thread")]
 async fn old_list_versions_yield_exactly_the_changes() {
     let cluster = TempCluster::up(1);
-    a_mark_with_an_old_version_and_newer_news_reaches_other_lists(&cluster).await;
+    a_mark_with_an_old_version_and_newer_updates_reaches_other_lists(&cluster).await;
     a_join_does_not_resend_the_group_to_a_live_list(&cluster).await;
     // Last, because it closes all other message shards.
     a_version_from_before_an_added_shard_gets_its_channels_and_marks_none_as_read(&cluster).await;
@@ -111,7 +111,7 @@ async fn a_join_does_not_resend_the_group_to_a_live_list(cluster: &Cluster) {
     assert_eq!((answer.groups, answer.others), (Vec::new(), false));
 }
 
-async fn a_mark_with_an_old_version_and_newer_news_reaches_other_lists(cluster: &Cluster) {
+async fn a_mark_with_an_old_version_and_newer_updates_reaches_other_lists(cluster: &Cluster) {
     let mut town = Town::start(cluster, "town", "bob").await;
     let mut rooms = Vec::new();
     for name in ["a", "b", "c", "d", "e", "f", "g", "h"] {

@@ -24,7 +24,7 @@ fn handed_over(dir: &Path, node: &str) -> Option<(usize, usize, usize)> {
 }
 
 #[test]
-fn a_system_that_stops_as_a_whole_waits_for_nobody() {
+fn a_whole_cluster_stops_without_retrying_handovers() {
     let dir = tempfile::tempdir().expect("a folder");
     // The order in which the nodes stop varies.
     for _ in 0..3 {

@@ -92,7 +92,7 @@ impl Example {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_edge_takes_what_each_example_of_the_page_signs() {
+async fn an_edge_accepts_the_token_of_each_example_in_the_manual() {
     let folder = tempfile::tempdir().expect("a folder");
     let data = folder.path().join("throng-data");
     let _system = up(&data, 1);
@@ -114,7 +114,7 @@ async fn an_edge_takes_what_each_example_of_the_page_signs() {
 }
 
 #[test]
-fn no_token_is_printed_that_no_edge_takes() {
+fn the_token_command_refuses_an_invalid_user_or_lifetime() {
     let folder = tempfile::tempdir().expect("a folder");
     let file = serde_json::json!({
         "edges": [], "server_api": null, "ca_cert": "ca.pem", "app_id": "demo", "app_secret": "0".repeat(64),

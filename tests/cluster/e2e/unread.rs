@@ -6,7 +6,7 @@ use throng_client::{Client, Draft, Position, Seq};
 use crate::support::{Cluster, Room, TempCluster, fresh_list, read_at, user};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_message_counts_for_whom_it_must_on_every_device() {
+async fn unread_counts_agree_across_devices_and_with_the_server_api() {
     let cluster = TempCluster::up(2);
     let ([phone, laptop], bob) = (cluster.devices("ann").await, cluster.connect("bob", 1).await);
     let hall @ Room { group, channel } = &Room::create("town", &phone, &[&bob]).await;

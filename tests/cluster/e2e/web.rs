@@ -66,7 +66,7 @@ fn in_a_browser_with(file: &str, test: &str, flags: &[&str], variables: &[(&str,
 }
 
 #[test]
-fn the_sources_of_the_client_are_sound_and_make_the_files_of_the_page() {
+fn the_sources_pass_lint_and_type_checks_and_match_the_committed_build() {
     if *PACKAGES {
         script(&["node_modules/@biomejs/biome/bin/biome", "ci"], &[]);
         script(&["node_modules/typescript/bin/tsc", "--noEmit"], &[]);
@@ -75,7 +75,7 @@ fn the_sources_of_the_client_are_sound_and_make_the_files_of_the_page() {
 }
 
 #[test]
-fn the_client_for_browsers_takes_every_vector_goes_on_and_is_small() {
+fn the_web_sdk_passes_its_vector_client_list_and_size_tests() {
     if *PACKAGES {
         for tests in ["vectors", "client", "list", "size"] {
             script(&["scripts/test.mjs", tests], &[]);
@@ -94,7 +94,7 @@ fn two_people_chat_in_browsers_where_udp_is_dropped() {
 }
 
 #[test]
-fn what_a_window_cannot_send_or_keep_is_not_lost() {
+fn a_window_loses_no_message_that_it_cannot_send_or_store() {
     in_a_browser("page", "what a window cannot send or keep is not lost");
 }
 
@@ -174,7 +174,7 @@ fn a_browser_observes_a_replay() {
 }
 
 #[test]
-fn an_observer_that_writes_something_else_is_named() {
+fn an_observer_with_malformed_output_is_named_in_the_error() {
     let output = replay("echo good morning; cat");
     assert!(!output.status.success());
     let told = String::from_utf8(output.stderr).expect("text");

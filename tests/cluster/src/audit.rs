@@ -203,14 +203,14 @@ mod tests {
     }
 
     #[test]
-    fn a_log_with_every_ack_and_one_that_is_not_acked_is_sound() {
+    fn a_log_with_all_acked_messages_and_an_unacked_one_passes() {
         let audited = audit(&[ack(1, 1), ack(3, 3)], &[line(1, 1), line(2, 2), line(3, 3)]);
         assert_eq!((audited.lost, audited.doubled), (0, 0));
         assert_eq!(audited.violations, Vec::<String>::new());
     }
 
     #[test]
-    fn every_kind_of_loss_is_found() {
+    fn a_missing_or_altered_message_counts_as_lost() {
         assert_eq!(audit(&[ack(1, 1)], &[]).lost, 1);
         let mut other_body = line(1, 1);
         other_body.hash = line(2, 1).hash;
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn doubles_holes_and_a_wrong_order_are_found() {
+    fn duplicates_gaps_and_reordering_are_detected() {
         let doubled = audit(&[], &[line(1, 1), line(1, 2)]);
         assert_eq!(doubled.doubled, 1);
         assert!(!audit(&[], &[line(1, 1), line(2, 3)]).violations.is_empty());
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_is_held_in_the_state_at_its_position_or_in_the_log() {
+    fn a_replica_holds_a_write_at_its_seq_or_in_its_unapplied_log() {
         let body = bytes::Bytes::copy_from_slice(&7_u64.to_be_bytes());
         let mut held = ReplicaWrites::default();
         assert!(!holds(&held, &ack(7, 1)));

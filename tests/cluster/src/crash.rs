@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn a_report_holds_only_if_everything_was_done_and_nothing_is_wrong() {
+    fn a_report_fails_on_a_violation_or_an_incomplete_run() {
         assert!(report().holds(3));
         assert!(!report().holds(4));
         let broken: [fn(&mut Report); 9] = [

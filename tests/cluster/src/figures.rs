@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn percentiles_are_of_the_nearest_rank() {
+    fn percentiles_use_the_nearest_rank() {
         let gaps: Vec<Duration> = (1..=200).rev().map(Duration::from_millis).collect();
         let expected = Gaps {
             count: 200,

@@ -177,7 +177,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_message_shard_has_as_many_channels() {
+    fn channels_are_spread_evenly_over_the_message_shards() {
         let mut shards: Vec<u32> = channels(SHAPE, CHANNELS_PER_SHARD)
             .expect("placed")
             .into_iter()
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_report_holds_only_within_the_promised_gap_and_without_a_loss() {
+    fn a_report_fails_on_a_slow_failover_or_a_lost_write() {
         let report = || Report {
             kills: 2,
             acked: 5,

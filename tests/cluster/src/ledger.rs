@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_position_or_a_message_that_is_acked_twice_is_a_violation() {
+    fn a_duplicate_ack_of_a_seq_or_a_key_is_a_violation() {
         let ledger = Ledger::new(2);
         ledger.ack(0, 9, acked(1, 1));
         ledger.ack(1, 10, acked(1, 1));
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn acks_are_awaited_per_channel_and_silent_channels_named() {
+    async fn waiting_for_acks_is_per_channel_and_names_those_that_time_out() {
         let ledger = std::sync::Arc::new(Ledger::new(2));
         let writer = std::sync::Arc::clone(&ledger);
         let waiting = tokio::spawn(async move { ledger.more(&[0], 2, Duration::from_secs(60)).await });
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_silence_begins_with_the_last_ack_before() {
+    fn a_gap_is_measured_from_the_last_ack_before_the_fault() {
         let start = Instant::now();
         let at = |ms| start + Duration::from_millis(ms);
         let acks = [at(0), at(500), at(510), at(1_700), at(1_710)];

@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_that_is_shorter_or_has_an_uncommitted_tail_of_an_old_term_is_sound() {
+    fn a_shorter_log_or_an_uncommitted_tail_of_an_old_term_is_no_divergence() {
         let long = || replica(vec![entry(1, 1, "a"), entry(2, 1, "b"), entry(3, 3, "c")], 2);
         assert_eq!(divergent(long(), long()).0, 0);
         assert_eq!(divergent(long(), replica(vec![entry(1, 1, "a")], 1)).0, 0);
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn another_payload_under_one_index_and_term_is_found() {
+    fn different_payloads_at_the_same_index_and_term_are_detected() {
         let one = replica(vec![entry(1, 1, "a"), entry(2, 1, "b")], 1);
         let other = replica(vec![entry(1, 1, "a"), entry(2, 1, "x")], 1);
         let (count, named) = divergent(one, other);
@@ -193,14 +193,14 @@ mod tests {
     }
 
     #[test]
-    fn entries_that_differ_before_one_that_is_the_same_are_found() {
+    fn a_difference_before_a_matching_entry_is_detected() {
         let one = replica(vec![entry(1, 1, "a"), entry(2, 1, "b"), entry(3, 3, "c")], 1);
         let other = replica(vec![entry(1, 1, "a"), entry(2, 2, "b"), entry(3, 3, "c")], 1);
         assert_eq!(divergent(one, other).0, 1);
     }
 
     #[test]
-    fn committed_entries_that_differ_are_found_and_states_are_compared_at_one_entry_only() {
+    fn committed_entries_and_states_at_the_same_applied_index_must_match() {
         let one = replica(vec![entry(1, 1, "a"), entry(2, 1, "b")], 2);
         let other = replica(vec![entry(1, 1, "a"), entry(2, 2, "x")], 2);
         assert_eq!(divergent(one.clone(), other).0, 1);

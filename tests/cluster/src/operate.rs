@@ -373,7 +373,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_report_holds_only_without_a_loss_and_within_the_promised_gap() {
+    fn a_report_fails_on_a_lost_write_or_a_long_gap_in_service() {
         let report = || Report {
             rounds: 2,
             acked: 5,
@@ -400,7 +400,7 @@ mod tests {
     }
 
     #[test]
-    fn a_system_neither_grows_nor_shrinks_without_end() {
+    fn random_changes_keep_the_cluster_at_three_or_four_nodes() {
         let mut random = StdRng::seed_from_u64(1);
         let mut any = |cores| {
             (0..100)

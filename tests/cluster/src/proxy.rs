@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn packets_and_answers_pass_and_a_cut_stops_one_direction_only() {
+    async fn packets_and_replies_are_forwarded_and_a_cut_affects_one_direction() {
         let Pair {
             net,
             node,
@@ -378,7 +378,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_delayed_packet_comes_late_and_a_doubled_one_twice() {
+    async fn a_link_delays_and_duplicates_packets() {
         let Pair {
             net,
             node,
@@ -399,7 +399,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_stranger_is_not_faulted_and_a_front_of_an_edge_makes_it_known() {
+    async fn faults_apply_to_an_edge_only_after_it_has_used_its_dedicated_front() {
         let Pair {
             mut net, node, front, ..
         } = pair().await;
@@ -421,7 +421,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_first_packet_of_a_party_is_known_until_it_is_forgotten() {
+    async fn the_time_of_a_first_packet_is_kept_until_it_is_reset() {
         let Pair { mut net, node, .. } = pair().await;
         let own = crate::nodes::free_ports(1).expect("a port")[0];
         let address = node.local_addr().expect("bound");

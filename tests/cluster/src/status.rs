@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn the_leader_of_the_newest_term_counts() {
+    fn the_leader_with_the_highest_term_wins() {
         let deposed = status(vec![
             replica(1, Some(1), 3, 9),
             replica(2, Some(2), 4, 9),
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_system_is_whole_when_all_have_what_any_had() {
+    fn a_cluster_has_caught_up_when_all_replicas_reach_the_earlier_maximum() {
         let before = status(vec![replica(1, Some(1), 3, 9), replica(2, Some(1), 3, 4)]);
         assert!(!before.has_caught_up(&before));
         let after = status(vec![replica(1, Some(1), 3, 12), replica(2, Some(1), 3, 9)]);

@@ -158,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_of_phases_are_read_back() {
+    fn phase_names_round_trip() {
         for phase in Phase::ALL {
             assert_eq!(phase.name().parse(), Ok(phase));
         }

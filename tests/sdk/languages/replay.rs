@@ -22,7 +22,7 @@ fn replay(observers: Vec<Observer>, more: &[&str]) -> serde_json::Value {
 }
 
 #[test]
-fn no_sdk_loses_doubles_or_reorders_when_edges_die() {
+fn no_sdk_loses_duplicates_or_reorders_when_edges_are_killed() {
     let all = [
         typescript::observer(),
         kotlin::observer(),

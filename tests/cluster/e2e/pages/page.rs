@@ -92,7 +92,7 @@ fn examples(text: &str) -> Vec<Example> {
 }
 
 #[test]
-fn pages_that_git_does_not_track_are_left_alone() {
+fn untracked_pages_are_skipped() {
     if !throng_tools::has("git") {
         return;
     }
@@ -110,7 +110,7 @@ fn pages_that_git_does_not_track_are_left_alone() {
 }
 
 #[test]
-fn commands_are_found_with_the_answer_that_follows_them() {
+fn examples_are_extracted_with_their_expected_responses() {
     let text = "# Page\n```sh\none\ntwo\n```\n\nsays\n\n```json\n{}\n```\n\n* a list\n  ```sh\n  three\n  ```\n\n## Next\n\ntext\n```json\n[]\n```\n";
     let found = examples(text);
     let [first, second] = &found[..] else {

@@ -50,7 +50,7 @@ pub fn is_as(shown: &Value, answer: &Value) -> bool {
 }
 
 #[test]
-fn what_is_left_open_may_be_anything_and_the_rest_is_as_shown() {
+fn a_wildcard_matches_anything_and_the_rest_must_be_equal() {
     let shown = read(r#"{"at": …, "list": ["a \" … z", …], "none": null}"#);
     let with = |text: &str, none| serde_json::json!({"at": 7, "list": [text, {}], "none": none});
     assert!(is_as(&shown, &with("a \" to z", Value::Null)));

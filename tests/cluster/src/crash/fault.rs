@@ -116,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_kind_comes_equally_often_and_the_seed_decides_the_order() {
+    fn all_faults_occur_equally_often_in_a_seeded_order() {
         let plan_of = |seed| plan(&Fault::ALL, 3 * Fault::ALL.len(), seed);
         for kind in Fault::ALL {
             assert_eq!(
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_read_back() {
+    fn names_round_trip() {
         for kind in Fault::ALL {
             assert_eq!(kind.name().parse(), Ok(kind));
         }

@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_that_has_everything_once_and_in_order_lacks_nothing() {
+    fn complete_and_ordered_deliveries_pass() {
         let reader = reader(&[(1, 70), (2, 60), (3, 80)]);
         assert_eq!((reader.doubled(), reader.reordered(), reader.count()), (0, 0, 3));
         // A delivered message need not have been acked.
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_comes_twice_or_comes_late_is_counted() {
+    fn lost_duplicate_and_reordered_deliveries_are_counted() {
         assert_eq!(reader(&[(1, 70)]).lost(&acked(&[(1, 70), (2, 60)])), 1);
         assert_eq!(reader(&[(1, 70)]).lost(&acked(&[(1, 60)])), 1, "another message");
         assert_eq!(reader(&[(1, 70), (1, 70)]).doubled(), 1);

@@ -389,7 +389,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_the_cluster_refused_for_good_was_not_done() {
+    fn only_a_fatal_refusal_by_the_cluster_is_a_definite_failure() {
         let error = |code: Option<Code>, class, outcome_unknown| RequestError {
             code,
             number: code.map_or(0, Code::number),
@@ -417,7 +417,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_read_back() {
+    fn names_round_trip() {
         assert_eq!(user_of(&name(4)), Some(4));
         assert_eq!(user_of("stranger"), None);
     }

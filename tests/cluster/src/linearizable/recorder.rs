@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn questions_are_taken_down_before_they_go_out_and_answers_when_they_have_come() {
+    async fn an_invocation_is_recorded_before_its_response() {
         let recorder = Recorder::new();
         let during = async {
             let open = recorder.asked.lock().clone();
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_moment_with_operations_in_flight_is_awaited() {
+    async fn busy_waits_for_enough_operations_in_flight_in_one_channel() {
         let recorder = Recorder::new();
         let ask = || {
             recorder.ask(
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_was_given_up_stays_unknown() {
+    async fn a_cancelled_operation_keeps_an_unknown_outcome() {
         let recorder = Recorder::new();
         let given_up = recorder.ask(1, 0, Ask::Leave, std::future::pending());
         drop(tokio::time::timeout(Duration::ZERO, given_up).await);

@@ -194,7 +194,7 @@ mod tests {
     use crate::linearizable::clients::short;
 
     #[test]
-    fn an_exported_message_is_what_was_recorded_of_it() {
+    fn an_exported_message_converts_to_its_recorded_form() {
         let mut hash = [7; 32];
         hash[0] = 0xab;
         let line = |kind: &str, seq| Line {

@@ -100,13 +100,13 @@ mod tests {
     }
 
     #[test]
-    fn a_seed_decides_every_fate_and_another_seed_decides_otherwise() {
+    fn faults_are_a_function_of_the_seed() {
         assert_eq!(fates(1, ROUGH, 500), fates(1, ROUGH, 500));
         assert_ne!(fates(1, ROUGH, 500), fates(2, ROUGH, 500));
     }
 
     #[test]
-    fn what_is_lost_and_doubled_is_as_much_as_was_ordered() {
+    fn loss_duplication_and_delay_match_the_link_conditions() {
         let fates = fates(3, ROUGH, 10_000);
         let lost = fates.iter().filter(|fate| **fate == Fate::Lost).count();
         let twice = fates
@@ -125,14 +125,14 @@ mod tests {
     }
 
     #[test]
-    fn nothing_passes_a_cut_and_everything_passes_in_calm_weather_at_once() {
+    fn a_cut_link_drops_all_packets_and_a_perfect_link_delays_none() {
         assert!(fates(4, Weather::CUT, 100).iter().all(|fate| *fate == Fate::Lost));
         let calm = fates(4, Weather::default(), 100);
         assert!(calm.iter().all(|fate| *fate == Fate::Arrives(Duration::ZERO)));
     }
 
     #[test]
-    fn the_weather_of_earlier_packets_does_not_change_the_fate_of_later_ones() {
+    fn earlier_link_conditions_do_not_affect_later_packets() {
         let mut link = Link::new(5);
         link.weather = Weather::CUT;
         for _ in 0..50 {

@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn who_still_catches_up_is_not_served_yet() {
+    fn a_client_has_recovered_only_after_an_ack_and_a_new_delivery() {
         let start = Instant::now();
         let diary = diary(start, &[(5, 1), (30, 1)], &[(6, 1, 1), (40, 2, 1), (50, 3, 1)]);
         assert_eq!(diary.served(at(start, 10), 2), Some(at(start, 50)));
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_moved_sends_and_reads_at_another_edge() {
+    fn a_move_needs_an_ack_and_a_delivery_from_another_edge() {
         let start = Instant::now();
         let acks = [(5, 2), (20, 3), (30, 0), (40, 1)];
         let diary = diary(start, &acks, &[(6, 1, 2), (15, 2, 3), (35, 3, 1)]);
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn whoever_waits_hears_of_what_is_noted() {
+    async fn recording_a_delivery_wakes_a_waiter() {
         let diaries = std::sync::Arc::new(Diaries::new(2));
         let writer = std::sync::Arc::clone(&diaries);
         let patience = Duration::from_secs(60);

@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_packet_and_its_answer_take_a_round_trip_on_average() {
+    fn the_mean_delays_of_both_directions_add_up_to_the_round_trip() {
         for (from, to) in [(1, 1), (1, 2), (3, 1), (2, 3)] {
             let (there, back) = (weather(from, to), weather(to, from));
             let takes = |way: Weather| way.delay + way.jitter / 2;

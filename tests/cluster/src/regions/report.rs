@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_report_holds_only_if_everything_was_done_and_kept() {
+    fn a_report_fails_on_a_missing_phase_or_a_missed_threshold() {
         let judged = |breakage: &dyn Fn(&mut Report)| {
             let mut report = report();
             breakage(&mut report);

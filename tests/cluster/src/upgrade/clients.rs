@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_an_answer_says_no_more_is_found_and_what_is_new_is_welcome() {
+    fn removed_or_changed_fields_are_detected_and_new_ones_allowed() {
         let earlier = json!({"seq": 1, "kind": "message", "of": [{"name": "ann"}]});
         let same = json!({"seq": 2, "kind": "message", "of": [{"name": "ann", "new": true}], "also": 1});
         assert_eq!(lost(&earlier, &same), None);

@@ -200,7 +200,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_command_is_known_by_its_plane_and_its_name() {
+    fn the_kind_of_a_command_is_its_plane_and_its_name() {
         let purge = Command::Management(ManagementCommand::Purge);
         assert_eq!(kind(&format!("{purge:?}")), "Management Purge");
         let acked = Command::Management(ManagementCommand::OutboxAcked {

@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn a_report_holds_only_if_everything_was_shown_and_nothing_is_wrong() {
+    fn a_report_fails_on_a_missing_or_failed_phase() {
         assert!(report().holds(&Phase::ALL));
         assert!(Report::default().holds(&[]));
         for phase in Phase::ALL {

@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_build_has_an_edge_while_core_nodes_change() {
+    fn each_build_runs_an_edge_while_core_nodes_restart() {
         for seed in 0..20 {
             let order = order(&mut StdRng::seed_from_u64(seed));
             assert_eq!(order.len(), CORES + SHAPE.edges);

@@ -132,7 +132,7 @@ fn is_faultless(change: impl FnOnce(&mut Recording)) -> bool {
 }
 
 #[test]
-fn a_round_with_an_order_and_its_faults_is_linearizable() {
+fn a_linearizable_round_with_the_required_faults_passes() {
     assert_eq!(judged(|_| {}), Judgement::Linearizable);
     let expected = Faults {
         kills: 1,
@@ -145,7 +145,7 @@ fn a_round_with_an_order_and_its_faults_is_linearizable() {
 }
 
 #[test]
-fn a_read_that_misses_an_acked_message_has_no_order() {
+fn a_read_that_misses_an_acked_message_is_a_violation() {
     assert!(is_violated(|recording| {
         let Answer::Page { head, shown } = &mut last(recording).answer else {
             panic!("a page")
@@ -156,7 +156,7 @@ fn a_read_that_misses_an_acked_message_has_no_order() {
 }
 
 #[test]
-fn a_page_with_a_hole_is_a_violation() {
+fn a_page_with_a_gap_is_a_violation() {
     assert!(is_violated(|recording| {
         let Answer::Page { shown, .. } = &mut last(recording).answer else {
             panic!("a page")
@@ -166,7 +166,7 @@ fn a_page_with_a_hole_is_a_violation() {
 }
 
 #[test]
-fn a_send_acked_behind_a_kick_has_no_order_unless_the_channel_did_not_know() {
+fn a_send_acked_after_a_kick_is_a_violation_unless_the_fence_was_pending() {
     let acked = |recording: &mut Recording| {
         let log = &mut recording.logs[0];
         let seq = log.len() as u64 + 1;
@@ -193,7 +193,7 @@ fn a_send_acked_behind_a_kick_has_no_order_unless_the_channel_did_not_know() {
 }
 
 #[test]
-fn a_lost_message_and_one_of_nobody_have_no_order() {
+fn a_lost_or_altered_message_is_a_violation() {
     assert!(is_violated(|recording| recording.logs[0].truncate(39)));
     assert!(is_violated(|recording| recording.logs[0][4].user = None));
     assert!(is_violated(|recording| recording.logs[0][4].body += 1));
@@ -201,12 +201,12 @@ fn a_lost_message_and_one_of_nobody_have_no_order() {
 }
 
 #[test]
-fn a_member_who_is_refused_has_no_order() {
+fn refusing_a_member_as_not_member_is_a_violation() {
     assert!(is_violated(|recording| last(recording).answer = Answer::NotMember));
 }
 
 #[test]
-fn a_member_who_could_not_be_kicked_has_no_order() {
+fn a_not_member_response_to_the_kick_of_a_member_is_a_violation() {
     let kick = |recording: &mut Recording, user| {
         *last(recording) = asked(CREATOR, 102_000, 102_100, Ask::Kick { user }, Answer::NotMember);
     };
@@ -215,14 +215,14 @@ fn a_member_who_could_not_be_kicked_has_no_order() {
 }
 
 #[test]
-fn a_final_refusal_that_nothing_asks_for_is_a_violation() {
+fn an_unexpected_fatal_refusal_is_a_violation() {
     assert!(is_violated(|recording| {
         last(recording).answer = Answer::Refused { code: 301 };
     }));
 }
 
 #[test]
-fn a_page_begins_behind_its_anchor_and_the_newest_one_ends_with_the_log() {
+fn a_page_must_begin_after_its_anchor_or_end_at_the_head() {
     let of = |behind, from: u64, to: u64| {
         judged(move |recording| {
             let read = last(recording);
@@ -256,7 +256,7 @@ fn a_page_begins_behind_its_anchor_and_the_newest_one_ends_with_the_log() {
 }
 
 #[test]
-fn what_took_long_may_be_carried_out_once_more() {
+fn a_slow_operation_may_take_effect_twice() {
     // Ann's join took so long that a retry of it may take effect after the kick.
     let rejoined = |took_us: u64| {
         move |recording: &mut Recording| {
@@ -281,7 +281,7 @@ fn what_took_long_may_be_carried_out_once_more() {
 }
 
 #[test]
-fn a_round_without_its_faults_has_failed() {
+fn a_round_without_the_required_faults_fails() {
     assert!(is_faultless(|recording| recording.kills.clear()));
     assert!(is_faultless(|recording| recording.kills[0].led.clear()));
     // The term did not change, so no election took place.
@@ -303,7 +303,7 @@ fn a_round_without_its_faults_has_failed() {
 }
 
 #[test]
-fn a_round_with_too_few_operations_has_failed() {
+fn a_round_with_too_few_operations_fails() {
     assert!(is_faultless(|recording| {
         recording
             .asked
@@ -318,13 +318,13 @@ fn a_round_with_too_few_operations_has_failed() {
 }
 
 #[test]
-fn a_search_without_an_end_is_no_pass() {
+fn an_exhausted_search_budget_is_inconclusive() {
     let judged = judge_within(&recording(), 5);
     assert!(matches!(judged, Judgement::Unknown(_)), "{judged:?}");
 }
 
 #[test]
-fn a_file_is_judged_as_the_round_was() {
+fn a_saved_history_gets_the_same_verdict() {
     let dir = tempfile::tempdir().expect("a folder");
     let file = dir.path().join("history.jsonl");
     recording().write(&file).expect("written");
