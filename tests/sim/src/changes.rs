@@ -182,7 +182,7 @@ fn content(body: &[u8], keys: &BTreeMap<String, String>) -> BodyHash {
 }
 
 /// Whether an entry reveals no sender, idempotency key or expansion metadata.
-fn tells_nothing(entry: &Entry) -> bool {
+fn is_anonymous(entry: &Entry) -> bool {
     let from_nobody = entry.sender.as_str() == "-" && entry.sender_number.0 == 0;
     from_nobody && entry.client_message_id.0 == 0 && entry.removed.is_empty() && !entry.keys_elsewhere
 }
@@ -217,7 +217,7 @@ pub fn seen(entry: &Entry) -> Option<(Seen, Shown)> {
         hole: *hole,
         content: match hole {
             // A withheld entry that leaks metadata gets a wrong hash, so that `targets` reports it.
-            &qualities::WITHHELD if !tells_nothing(entry) => BodyHash::of(&[MARK]),
+            &qualities::WITHHELD if !is_anonymous(entry) => BodyHash::of(&[MARK]),
             _ => content(body, &keys),
         },
         counted: entry.counted,

@@ -32,7 +32,7 @@ const PLANES_EVERY: u64 = 6;
 /// The same for `events`.
 const EVENTS_EVERY: u64 = 2;
 /// The fewest seeds for which coverage is checked. Means over fewer seeds are too noisy.
-const JUDGED_FROM: u64 = 20;
+const COVERAGE_SEEDS_MIN: u64 = 20;
 /// The exit code for a failed check. The exit codes match those of `throng`.
 const FAILED: u8 = 1;
 /// The exit code for invalid arguments.
@@ -113,19 +113,19 @@ pub fn main() -> ExitCode {
     match (&args.planted, seed) {
         (planted, Some(seed)) => match planted.as_deref().map_or(Ok(()), planted::choose) {
             Ok(()) => one(seed, &args),
-            Err(error) => could_not(&error),
+            Err(error) => could_not_run(&error),
         },
         (None, None) if !args.planted_all => many(&args),
-        _ => with_mistakes(&args),
+        _ => search_bugs(&args),
     }
 }
 
 /// Searches for injected bugs, after building a binary that contains them if this one does not.
-fn with_mistakes(args: &Args) -> ExitCode {
+fn search_bugs(args: &Args) -> ExitCode {
     if !planted::holds_mistakes() {
         return match planted::again_with_mistakes() {
             Ok(code) => code,
-            Err(error) => could_not(&error),
+            Err(error) => could_not_run(&error),
         };
     }
     let effort = Effort {
@@ -153,7 +153,7 @@ fn with_mistakes(args: &Args) -> ExitCode {
     exit(!hunt.found_anything())
 }
 
-fn could_not(error: &std::io::Error) -> ExitCode {
+fn could_not_run(error: &std::io::Error) -> ExitCode {
     eprintln!("{error}");
     ExitCode::from(COULD_NOT_RUN)
 }
@@ -242,21 +242,21 @@ fn many(args: &Args) -> ExitCode {
     let began = Instant::now();
     let jobs = jobs(args);
     let (next, end) = (AtomicU64::new(args.start), args.start + args.seeds);
-    let (told, reports) = mpsc::channel();
+    let (sender, reports) = mpsc::channel();
     let (mut counts, mut passed, mut failed, mut cpu_ms) = (Counts::default(), 0, 0, 0);
     std::thread::scope(|scope| {
         for _ in 0..jobs {
-            let (told, next) = (told.clone(), &next);
+            let (sender, next) = (sender.clone(), &next);
             scope.spawn(move || {
                 loop {
                     let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if seed >= end || told.send(checked(seed)).is_err() {
+                    if seed >= end || sender.send(checked(seed)).is_err() {
                         return;
                     }
                 }
             });
         }
-        drop(told);
+        drop(sender);
         for report in reports {
             counts.add(&report.counts);
             cpu_ms += report.cpu_ms;
@@ -277,7 +277,7 @@ fn many(args: &Args) -> ExitCode {
         wall.as_secs_f64(),
         seconds(cpu_ms) / seconds(args.seeds * 1_000).max(1.0)
     );
-    let missing = if args.seeds >= JUDGED_FROM {
+    let missing = if args.seeds >= COVERAGE_SEEDS_MIN {
         counts.too_little(args.seeds)
     } else {
         Vec::new()

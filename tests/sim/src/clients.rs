@@ -118,7 +118,7 @@ impl Driver {
             return self.recorder.restart(self.client);
         };
         self.restored(&sdk);
-        spawn(self.clone().hear(sdk.clone(), sdk.signals()));
+        spawn(self.clone().record_signals(sdk.clone(), sdk.signals()));
         spawn(self.clone().watch(sdk.clone()));
         if world::keeps_list(self.client) {
             spawn(self.clone().keep_live(sdk.clone()));

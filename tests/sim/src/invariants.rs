@@ -169,15 +169,15 @@ pub const ALL: &[Invariant] = &[
 /// The invariants that a run violates, each with its first violation.
 #[must_use]
 pub fn broken(run: &Run) -> Vec<(Invariant, Violation)> {
-    let judged = ALL.iter().map(|invariant| (*invariant, (invariant.check)(run)));
-    judged
-        .filter_map(|(invariant, judged)| judged.err().map(|violation| (invariant, violation)))
+    let verdict = ALL.iter().map(|invariant| (*invariant, (invariant.check)(run)));
+    verdict
+        .filter_map(|(invariant, verdict)| verdict.err().map(|violation| (invariant, violation)))
         .collect()
 }
 
 /// The longest that an edge may serve outdated data: it can be partitioned or down for 2.5 s, and its connections can hang for as long
 /// again before it switches to another node.
-pub(crate) const HEARD_US: u64 = 7_000_000;
+pub(crate) const EDGE_LAG_US: u64 = 7_000_000;
 
 /// A channel's final log. It is a violation if no replica has one.
 fn log(run: &Run, channel: crate::history::Channel) -> Result<&crate::logs::ChannelLog, Violation> {

@@ -38,7 +38,7 @@ pub fn initial(seed: u64) -> Level {
 }
 
 /// Requests the upgrade until the cluster has the newest version, and then sets the flag.
-pub async fn raise(net: Network, host: HostId, told: Arc<AtomicBool>) {
+pub async fn raise(net: Network, host: HostId, is_raised: Arc<AtomicBool>) {
     let Ok(operator) = BackEnd::new(&net, host) else {
         return;
     };
@@ -48,7 +48,7 @@ pub async fn raise(net: Network, host: HostId, told: Arc<AtomicBool>) {
         if let Ok(Reply::Upgrade(UpgradeReply::Cluster(versions))) = operator.ask(&request).await
             && versions.level >= versions.newest
         {
-            told.store(true, Ordering::Relaxed);
+            is_raised.store(true, Ordering::Relaxed);
             return;
         }
         sleep(PAUSE).await;

@@ -14,8 +14,8 @@ mod arrive;
 mod conditions;
 mod packet;
 mod side;
+mod sockets;
 mod stream;
-mod users;
 mod wakers;
 
 use std::cmp::Reverse;
@@ -31,7 +31,7 @@ use tokio::time::Instant;
 
 pub use conditions::{Conditions, Far};
 pub(crate) use packet::StreamId;
-pub use users::{HeldPort, Knock, LinkHandle};
+pub use sockets::{HeldPort, Knock, LinkHandle};
 
 use conditions::Fate;
 use packet::{End, Kind, LinkId, Packet, Timed};
@@ -46,11 +46,11 @@ pub type Us = u64;
 /// The initial retransmission timeout of a handshake, as in QUIC without an RTT sample.
 const HANDSHAKE_RESEND: Us = 1_000_000;
 /// How long a closed link is kept, so that it can respond to late packets.
-const REMEMBERED: Us = 3_000_000;
+const LINGER: Us = 3_000_000;
 /// The interval at which idle timeouts and keep-alives are checked.
-const SWEEP: Us = 20_000;
+const TIMEOUT_CHECK: Us = 20_000;
 /// The first ephemeral port.
-const FREE_PORTS: u16 = 40_000;
+const EPHEMERAL_PORTS: u16 = 40_000;
 
 /// The index of a host in the network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -108,7 +108,7 @@ struct State {
     air: BinaryHeap<Reverse<Timed>>,
     /// Ends that owe an acknowledgement.
     acks: Vec<(LinkId, End)>,
-    swept: Us,
+    timeouts_checked: Us,
     traffic: Traffic,
     /// Wakers to call after the lock is released.
     due: Vec<Waker>,
@@ -133,7 +133,7 @@ enum Now {
 struct Host {
     up: bool,
     /// Incremented at each boot, which invalidates the handles of earlier boots.
-    life: u64,
+    boot_count: u64,
     next_port: u16,
     ports: BTreeMap<u16, Port>,
     inbox: BinaryHeap<Reverse<Timed>>,
@@ -146,7 +146,7 @@ struct Port {
     /// Whether it accepts connections. Ephemeral ports do not.
     listens: bool,
     closed: bool,
-    knocks: VecDeque<LinkId>,
+    backlog: VecDeque<LinkId>,
     waiting: Wakers,
 }
 
@@ -163,7 +163,7 @@ impl Network {
             next_order: 0,
             air: BinaryHeap::new(),
             acks: Vec::new(),
-            swept: 0,
+            timeouts_checked: 0,
             traffic: Traffic::default(),
             due: Vec::new(),
         })))
@@ -174,8 +174,8 @@ impl Network {
         self.with(|state| {
             state.hosts.push(Host {
                 up: false,
-                life: 0,
-                next_port: FREE_PORTS,
+                boot_count: 0,
+                next_port: EPHEMERAL_PORTS,
                 ports: BTreeMap::new(),
                 inbox: BinaryHeap::new(),
             });
@@ -193,7 +193,7 @@ impl Network {
     pub fn start(&self, host: HostId) {
         self.with(|state| {
             let host = &mut state.hosts[host.0];
-            (host.up, host.life) = (true, host.life + 1);
+            (host.up, host.boot_count) = (true, host.boot_count + 1);
         });
     }
 
@@ -255,9 +255,9 @@ impl Network {
                     state.transmit(next);
                 }
             }
-            if end >= state.swept + SWEEP {
-                state.swept = end;
-                state.sweep(end);
+            if end >= state.timeouts_checked + TIMEOUT_CHECK {
+                state.timeouts_checked = end;
+                state.check_timeouts(end);
             }
         });
     }
@@ -302,7 +302,7 @@ impl State {
             tries: 0,
         };
         if let Some(side) = self.side(link, from) {
-            side.spoke = at;
+            side.last_sent = at;
         }
         self.launch(at, packet);
     }
@@ -371,17 +371,17 @@ impl State {
         let Some(side) = side else {
             // Only a stateless reset is sent by a host without state for the link.
             let known = other.map(|other| host_of(other.remote));
-            return matches!(packet.kind, Kind::Unknown)
+            return matches!(packet.kind, Kind::StatelessReset)
                 .then_some(())
                 .and(known)
                 .map(|from| (from, to));
         };
-        let lives = side.ended().is_none() || !packet.kind.is_reliable();
+        let is_live = side.ended().is_none() || !packet.kind.is_reliable();
         let wanted = match &packet.kind {
             Kind::Piece(stream, ..) => side.sends.get(stream).is_some_and(|sending| sending.wanted()),
             _ => true,
         };
-        (lives && wanted).then_some((side.host, to))
+        (is_live && wanted).then_some((side.host, to))
     }
 
     fn acknowledge(&mut self, end: Us) {
@@ -401,25 +401,25 @@ impl State {
     }
 
     /// Sends keep-alives, closes links that have timed out, and forgets links that closed long ago.
-    fn sweep(&mut self, now: Us) {
+    fn check_timeouts(&mut self, now: Us) {
         let mut pings = Vec::new();
         for (id, sides) in &mut self.links {
             for slot in sides.iter_mut() {
                 let Some(side) = slot else { continue };
                 if side.ended().is_some() {
-                    if side.ended_at + REMEMBERED < now {
+                    if side.ended_at + LINGER < now {
                         *slot = None;
                     }
                     continue;
                 }
-                if side.heard + side.flow.idle < now {
+                if side.last_received + side.flow.idle < now {
                     side.end(LinkClosed::TimedOut, now, &mut self.due);
                     continue;
                 }
-                let quiet = side.heard.max(side.spoke);
+                let quiet = side.last_received.max(side.last_sent);
                 let asks = side.flow.keep_alive.is_some_and(|after| quiet + after < now);
                 if asks && side.phase == Phase::Open {
-                    side.spoke = now;
+                    side.last_sent = now;
                     pings.push((*id, side.end));
                 }
             }
@@ -460,7 +460,7 @@ impl Port {
             flow,
             listens,
             closed: false,
-            knocks: VecDeque::new(),
+            backlog: VecDeque::new(),
             waiting: Wakers::default(),
         }
     }

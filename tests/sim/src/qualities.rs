@@ -51,33 +51,33 @@ pub fn of(channel: Channel, (sender, key): (User, ClientMessageId)) -> SimQualit
     let dice = hasher.finish();
     let throw = |place: u32, sides: u64| (dice >> (8 * place)) % 256 % sides;
     let some = |place: u32| chosen(throw(place, 16)).collect();
-    let mut said = SimQualities {
+    let mut options = SimQualities {
         uncounted: throw(0, 8) == 0,
         typed: throw(1, 8) == 0,
         ..SimQualities::default()
     };
     if channel == FOR_SOME && throw(2, 2) == 0 {
-        said.targets = some(3);
+        options.targets = some(3);
     }
     // No mentions in channels whose messages may disappear; the tests of `core/state` cover those.
     if !channel.keeps_all() {
-        return said;
+        return options;
     }
     match throw(4, 16) {
-        0 => said.all = said.targets.is_empty(),
-        1 => said.role = said.targets.is_empty(),
-        2 => said.crew = said.targets.is_empty(),
-        3..5 => said.users = some(5),
+        0 => options.all = options.targets.is_empty(),
+        1 => options.role = options.targets.is_empty(),
+        2 => options.crew = options.targets.is_empty(),
+        3..5 => options.users = some(5),
         _ => {}
     }
-    said
+    options
 }
 
 /// Whether a user may read a message.
 #[must_use]
 pub fn is_for(channel: Channel, sender: User, key: ClientMessageId, reader: User) -> bool {
-    let said = of(channel, (sender, key));
-    said.targets.is_empty() || sender == reader || said.targets.contains(&reader)
+    let options = of(channel, (sender, key));
+    options.targets.is_empty() || sender == reader || options.targets.contains(&reader)
 }
 
 impl SimQualities {
@@ -109,23 +109,23 @@ fn ids(users: &[User]) -> Vec<UserId> {
 /// The SDK's draft of a message, with its derived options and quote.
 #[must_use]
 pub fn draft(channel: Channel, (sender, key): (User, ClientMessageId), body: Vec<u8>) -> Draft {
-    let said = of(channel, (sender, key));
+    let options = of(channel, (sender, key));
     let mut draft = quotes::draft(channel, key, body).mentioning(Mentions {
-        all: said.all,
-        roles: Vec::from_iter(said.role.then(world::moderator)),
-        user_groups: Vec::from_iter(said.crew.then(world::crew)),
-        users: ids(&said.users),
+        all: options.all,
+        roles: Vec::from_iter(options.role.then(world::moderator)),
+        user_groups: Vec::from_iter(options.crew.then(world::crew)),
+        users: ids(&options.users),
         ..Mentions::default()
     });
-    if said.uncounted {
+    if options.uncounted {
         draft = draft.uncounted();
     }
-    if said.typed {
+    if options.typed {
         draft = draft.of_type(CONTENT_TYPE);
     }
-    match said.targets.is_empty() {
+    match options.targets.is_empty() {
         true => draft,
-        false => draft.only_for(ids(&said.targets)),
+        false => draft.only_for(ids(&options.targets)),
     }
 }
 
@@ -188,13 +188,13 @@ pub fn shown(
         };
         return told(draft.qualities.as_deref());
     }
-    let said = of(channel, (sender, key));
-    if !said.uncounted && said.targets.is_empty() {
+    let options = of(channel, (sender, key));
+    if !options.uncounted && options.targets.is_empty() {
         return BodyHash::default();
     }
     told(Some(&Qualities {
-        uncounted: said.uncounted,
-        targets: ids(&said.targets),
+        uncounted: options.uncounted,
+        targets: ids(&options.targets),
         ..Qualities::default()
     }))
 }
@@ -235,19 +235,19 @@ mod tests {
     #[test]
     fn one_channel_has_targeted_messages_and_all_complete_logs_have_mentions() {
         for channel in world::channels() {
-            let said: Vec<SimQualities> = (0..2_000)
+            let options: Vec<SimQualities> = (0..2_000)
                 .map(|key| of(channel, (User(1), ClientMessageId(key))))
                 .collect();
-            let count = |is: fn(&SimQualities) -> bool| said.iter().filter(|said| is(said)).count();
-            let for_some = count(|said| !said.targets.is_empty());
+            let count = |is: fn(&SimQualities) -> bool| options.iter().filter(|options| is(options)).count();
+            let for_some = count(|options| !options.targets.is_empty());
             assert_eq!(for_some > 500, channel == FOR_SOME, "{for_some}");
-            assert!(count(|said| said.all) > 50 && count(|said| said.role) > 50);
-            assert!(count(|said| said.crew) > 50);
-            assert!(count(|said| !said.users.is_empty()) > 100);
-            assert!(count(|said| said.uncounted) > 100);
+            assert!(count(|options| options.all) > 50 && count(|options| options.role) > 50);
+            assert!(count(|options| options.crew) > 50);
+            assert!(count(|options| !options.users.is_empty()) > 100);
+            assert!(count(|options| options.uncounted) > 100);
             // A targeted message never mentions everyone, a role or a user group.
             assert_eq!(
-                count(|said| !said.targets.is_empty() && (said.all || said.role || said.crew)),
+                count(|options| !options.targets.is_empty() && (options.all || options.role || options.crew)),
                 0
             );
         }
@@ -263,9 +263,9 @@ mod tests {
                 told(draft.qualities.as_deref()),
                 shown(channel, (sender, key), false, None)
             );
-            let said = of(channel, (sender, key));
+            let options = of(channel, (sender, key));
             let gone = shown(channel, (sender, key), true, None);
-            assert_eq!(gone == BodyHash::default(), said.counts());
+            assert_eq!(gone == BodyHash::default(), options.counts());
             left += usize::from(gone != BodyHash::default());
             assert!(is_for(channel, sender, key, sender));
         }

@@ -16,7 +16,7 @@ use crate::simulation::{Outcome, Simulation};
 use crate::summary::Counts;
 
 /// The wall-clock timeout of a seed. It allows for a very busy machine.
-const PATIENCE: Duration = Duration::from_secs(300);
+const SEED_TIMEOUT: Duration = Duration::from_secs(300);
 /// The stack size of a seed's thread. openraft's futures are large in unoptimised builds.
 const STACK_BYTES: usize = 64 * 1024 * 1024;
 /// The number of events that are printed up to a violation.
@@ -192,15 +192,15 @@ fn child(seed: u64, scenario: Option<&str>, planted: Option<&str>) -> io::Result
 }
 
 fn wait(mut child: Child, seed: u64) -> io::Result<Report> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + SEED_TIMEOUT;
     let (out, err) = (child.stdout.take(), child.stderr.take());
-    let (told, lines) = mpsc::channel();
+    let (sender, lines) = mpsc::channel();
     let reader = std::thread::spawn(move || {
         let line = out.map(|out| BufReader::new(out).lines().next());
         // Fails only if the receiver is gone.
-        let _ = told.send(line.flatten());
+        let _ = sender.send(line.flatten());
     });
-    let complaints = std::thread::spawn(move || {
+    let diagnostics = std::thread::spawn(move || {
         let mut text = String::new();
         if let Some(mut err) = err {
             // On an error, keep the text that was read.
@@ -213,17 +213,17 @@ fn wait(mut child: Child, seed: u64) -> io::Result<Report> {
         child.kill()?;
     }
     let status = child.wait()?;
-    let complaints = complaints.join().unwrap_or_default();
+    let diagnostics = diagnostics.join().unwrap_or_default();
     let _ = reader.join();
     match line {
         Ok(Some(Ok(line))) => serde_json::from_str(&line).map_err(io::Error::other),
         Ok(_) => Ok(lost(
             seed,
-            format!("its process ended with {status}:\n{complaints}"),
+            format!("its process ended with {status}:\n{diagnostics}"),
         )),
         Err(_) => Ok(lost(
             seed,
-            format!("it did not end within {} s", PATIENCE.as_secs()),
+            format!("it did not end within {} s", SEED_TIMEOUT.as_secs()),
         )),
     }
 }

@@ -17,7 +17,7 @@ mod settling;
 use throng_protocol::ids::ClientMessageId;
 
 use crate::history::{Answer, Ask, BodyHash, Client, Event, Host, Op, Phase, Sub, What};
-use crate::invariants::HEARD_US;
+use crate::invariants::EDGE_LAG_US;
 use crate::workload::known::Known;
 use crate::workload::player::Player;
 use crate::world;
@@ -56,7 +56,7 @@ pub struct Workload {
     subs: u32,
     settling: bool,
     /// Since when all clients have been idle, in microseconds.
-    rests_us: Option<u64>,
+    idle_since_us: Option<u64>,
     /// When the latest leader of any shard was elected, in microseconds.
     elected_us: u64,
 }
@@ -89,7 +89,7 @@ impl Workload {
             ops: 0,
             subs: 0,
             settling: false,
-            rests_us: None,
+            idle_since_us: None,
             elected_us: 0,
         }
     }
@@ -102,18 +102,18 @@ impl Workload {
 
     /// A client's next step. The driver starts it at once and, unless it is a wait, calls this again.
     pub fn next(&mut self, client: Client, now_us: u64) -> Step {
-        let looks_back = self.settling && self.has_rested(now_us);
+        let in_final_queries = self.settling && self.has_rested(now_us);
         let mentions_due = self.are_mentions_due(now_us);
         let mut numbers = Numbers {
             ops: &mut self.ops,
             subs: &mut self.subs,
         };
         let player = &mut self.players[usize::from(client.0)];
-        if looks_back {
-            player.looks_back = true;
+        if in_final_queries {
+            player.in_final_queries = true;
             let wait = player.settle(now_us, &self.known, &mut numbers);
             player
-                .look_back(&self.known, mentions_due, &mut numbers)
+                .start_final_query(&self.known, mentions_due, &mut numbers)
                 .unwrap_or(wait)
         } else if self.settling {
             player.settle(now_us, &self.known, &mut numbers)
@@ -125,11 +125,11 @@ impl Workload {
     /// Whether all clients have been idle for [`MOMENT_US`].
     fn has_rested(&mut self, now_us: u64) -> bool {
         let rested = self
-            .rests_us
+            .idle_since_us
             .is_some_and(|since_us| since_us + MOMENT_US <= now_us);
         if !rested {
-            self.rests_us = match self.said_all() {
-                Ok(()) => self.rests_us.or(Some(now_us)),
+            self.idle_since_us = match self.all_idle() {
+                Ok(()) => self.idle_since_us.or(Some(now_us)),
                 Err(_) => None,
             };
         }
@@ -139,8 +139,8 @@ impl Workload {
     /// Whether every mention of the run must have reached its inbox: outboxes deliver them asynchronously.
     fn are_mentions_due(&self, now_us: u64) -> bool {
         let delivered = self
-            .rests_us
-            .is_some_and(|since_us| since_us + HEARD_US <= now_us);
+            .idle_since_us
+            .is_some_and(|since_us| since_us + EDGE_LAG_US <= now_us);
         delivered && self.elected_us + RESENT_US <= now_us
     }
 
@@ -150,7 +150,7 @@ impl Workload {
             // The kick has reached all shards. The user's devices try to send, which must fail.
             let devices = self.players.iter_mut();
             for player in devices.filter(|player| player.client.user() == user) {
-                player.object(event.at_us, group);
+                player.send_after_kick(event.at_us, group);
             }
         }
         self.known.observe(event);
@@ -170,13 +170,13 @@ impl Workload {
         if !self.settling {
             return Err("faults still happen".to_owned());
         }
-        self.said_all()?;
+        self.all_idle()?;
         let mut players = self.players.iter();
-        players.try_for_each(|player| player.looked_back(&self.known))
+        players.try_for_each(|player| player.final_queries_done(&self.known))
     }
 
     /// Checks that no client has anything left to send or receive.
-    fn said_all(&self) -> Result<(), String> {
+    fn all_idle(&self) -> Result<(), String> {
         self.players
             .iter()
             .try_for_each(|player| player.settled(&self.known))

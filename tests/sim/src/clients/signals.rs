@@ -34,11 +34,11 @@ impl Driver {
     }
 
     /// Records each received signal with the number of the current connection.
-    pub(super) async fn hear(self, sdk: Sdk, mut signals: Signals) {
-        let (states, mut heard_over) = (sdk.state(), 0);
+    pub(super) async fn record_signals(self, sdk: Sdk, mut signals: Signals) {
+        let (states, mut last_connection) = (sdk.state(), 0);
         while let Some(signal) = signals.recv().await {
             if let State::Open { connection, .. } = &*states.borrow() {
-                heard_over = *connection;
+                last_connection = *connection;
             }
             let op = qualities::signal_of(&signal.body).filter(|_| signal.content_type == CONTENT_TYPE);
             self.record(What::Heard {
@@ -46,7 +46,7 @@ impl Driver {
                 group: Group::named(&signal.group),
                 channel: signal.channel.as_ref().and_then(Channel::named),
                 sender: User::named(&signal.sender),
-                connection: heard_over,
+                connection: last_connection,
             });
         }
     }

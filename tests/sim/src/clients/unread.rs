@@ -30,7 +30,7 @@ impl Driver {
             match sdk.list_changed(&mut list).await {
                 Ok(()) => {
                     if let Some(row) = list.get(&SECRET.group().id(), &SECRET.id()) {
-                        *self.leak.lock() = Some(told(row));
+                        *self.leak.lock() = Some(row_answer(row));
                     }
                     self.live.send_replace(list.clone());
                 }
@@ -54,7 +54,7 @@ impl Driver {
             return unnamed();
         };
         // No request was sent, so a missing row has no error code.
-        list.get(&group, &id).map_or(Answer::ABANDONED, told)
+        list.get(&group, &id).map_or(Answer::ABANDONED, row_answer)
     }
 
     /// Refreshes the list, and returns a channel's row.
@@ -66,11 +66,11 @@ impl Driver {
             true => Code::ChannelUnknown,
             false => Code::NotMember,
         };
-        Ok(list.get(&group, &id).map_or(Answer::refused(missing), told))
+        Ok(list.get(&group, &id).map_or(Answer::refused(missing), row_answer))
     }
 }
 
-fn told(row: &ListRow) -> Answer {
+fn row_answer(row: &ListRow) -> Answer {
     Answer::Unread {
         read: row.read.position.seq,
         head: row.head,
@@ -107,10 +107,10 @@ pub(super) async fn mark(
 pub(super) async fn unread(sdk: &Sdk, channel: Channel) -> Result<Answer, RequestError> {
     let (group, id) = channel.names();
     let found = sdk.unread(&group, None).await?;
-    let found = found.channels.into_iter().find(|told| told.channel == id);
-    Ok(found.map_or_else(unnamed, |told| Answer::Unread {
-        read: told.read.position.seq,
-        head: told.head,
-        count: told.unread,
+    let found = found.channels.into_iter().find(|row| row.channel == id);
+    Ok(found.map_or_else(unnamed, |row| Answer::Unread {
+        read: row.read.position.seq,
+        head: row.head,
+        count: row.unread,
     }))
 }

@@ -67,8 +67,8 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
     }
     for sighting in run.sightings().filter(|sighting| sighting.channel == PRIVATE) {
         let entry = sighting.entry;
-        let said_us = asked_us.get(&(entry.sender, entry.key));
-        if said_us.is_some_and(|said_us| is_out(sighting.client.user(), (*said_us, sighting.at_us))) {
+        let sent_us = asked_us.get(&(entry.sender, entry.key));
+        if sent_us.is_some_and(|sent_us| is_out(sighting.client.user(), (*sent_us, sighting.at_us))) {
             let text = format!(
                 "{} was shown {entry:?}, which was said while they had no access",
                 sighting.client
@@ -231,14 +231,14 @@ mod tests {
         for (decided, fine) in cases {
             let mut writes = story(decided);
             sent(&mut writes, D2, 1, false);
-            assert_eq!(writes.judged(check).is_ok(), fine, "{decided:?}");
+            assert_eq!(writes.check_with(check).is_ok(), fine, "{decided:?}");
             let mut repeats = story(decided);
             sent(&mut repeats, D2, 1, true);
-            assert_eq!(repeats.judged(check), Ok(()));
+            assert_eq!(repeats.check_with(check), Ok(()));
             let mut refused = story(decided);
             let op = refused.send_in(PRIVATE, D2, 1);
             refused.refused(D2, op, Code::ChannelUnknown.number(), false);
-            assert_eq!(refused.judged(refusals::check).is_err(), fine, "{decided:?}");
+            assert_eq!(refused.check_with(refusals::check).is_err(), fine, "{decided:?}");
         }
     }
 
@@ -260,7 +260,7 @@ mod tests {
             story.governed(Ask::Kick { group, user });
             story.exchange(D1, Ask::Join { group }, Answer::Done);
             sent(&mut story, D1, 2, false);
-            let violation = story.judged(check).expect_err("the place is gone");
+            let violation = story.check_with(check).expect_err("the place is gone");
             assert!(
                 violation.text.contains("ClientMessageId(2)"),
                 "{}",
@@ -283,12 +283,12 @@ mod tests {
                 decide(&mut story, Placing::LetIn(USER));
             }
             story.delivered(D1, 1, 0, seen(User(0), 1));
-            assert_eq!(story.judged(check).is_ok(), fine, "{out} {again}");
+            assert_eq!(story.check_with(check).is_ok(), fine, "{out} {again}");
         }
         for (decided, fine) in [(&[Placing::LetIn(USER)][..], true), (&[], false)] {
             let mut story = story(decided);
             story.paged_in(PRIVATE, D1, &[(seen(User(0), 1), MESSAGE)]);
-            assert_eq!(story.judged(check).is_ok(), fine);
+            assert_eq!(story.check_with(check).is_ok(), fine);
         }
     }
 
@@ -301,7 +301,7 @@ mod tests {
             let mut story = story(decided);
             let op = story.ask(D1, ask);
             story.answer(D1, op, Answer::Unread { read, head, count });
-            assert_eq!(story.judged(check).is_ok(), fine);
+            assert_eq!(story.check_with(check).is_ok(), fine);
         }
     }
 
@@ -314,7 +314,7 @@ mod tests {
             }
             story.subscribed(D1, 1, From::Start, (Start::FullFence, 3));
             story.event(Host::Client(D1), What::Dropped { sub: Sub(1) });
-            assert_eq!(story.judged(check).is_ok(), fine);
+            assert_eq!(story.check_with(check).is_ok(), fine);
         }
     }
 }

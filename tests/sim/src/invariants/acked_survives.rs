@@ -39,21 +39,21 @@ mod tests {
         let mut story = Story::new();
         story.sent(D1, 1);
         story.logged(&[seen(User(1), 1)]);
-        assert_eq!(story.judged(check), Ok(()));
+        assert_eq!(story.check_with(check), Ok(()));
     }
 
     #[test]
     fn an_acked_message_that_is_gone_or_replaced_is_a_violation() {
         let mut gone = Story::new();
         gone.sent(D1, 1);
-        assert!(gone.judged(check).is_err());
+        assert!(gone.check_with(check).is_err());
         let mut replaced = Story::new();
         replaced.sent(D1, 1);
         replaced.logged(&[seen(D0.user(), 1)]);
-        assert!(replaced.judged(check).is_err());
+        assert!(replaced.check_with(check).is_err());
         let mut other = Story::new();
         other.sent(D1, 1);
         other.logged(&[keyed(User(1), 1, 2)]);
-        assert!(other.judged(check).is_err());
+        assert!(other.check_with(check).is_err());
     }
 }

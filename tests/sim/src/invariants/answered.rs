@@ -32,21 +32,21 @@ mod tests {
     fn one_answer_each_is_fine() {
         let mut story = Story::new();
         story.sent(D1, 1);
-        assert_eq!(story.judged(check), Ok(()));
+        assert_eq!(story.check_with(check), Ok(()));
     }
 
     #[test]
     fn a_missing_or_second_answer_and_a_stray_delivery_are_violations() {
         let mut none = Story::new();
         none.send(D1, 1);
-        assert!(none.judged(check).is_err());
+        assert!(none.check_with(check).is_err());
         let mut two = Story::new();
         let op = two.send(D1, 1);
         two.acked(D1, op, 1, false);
         two.acked(D1, op, 1, false);
-        assert!(two.judged(check).is_err());
+        assert!(two.check_with(check).is_err());
         let mut nobody = Story::new();
         nobody.delivered(D1, 5, 0, seen(User(1), 1));
-        assert!(nobody.judged(check).is_err());
+        assert!(nobody.check_with(check).is_err());
     }
 }

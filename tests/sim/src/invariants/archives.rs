@@ -70,7 +70,7 @@ mod tests {
         archive(&mut story, true);
         let again = story.send(D1, 1);
         story.acked(D1, again, 1, true);
-        assert_eq!(story.judged(check), Ok(()));
+        assert_eq!(story.check_with(check), Ok(()));
         for (opened, fine) in [(false, false), (true, true)] {
             let mut story = Story::new();
             archive(&mut story, true);
@@ -78,7 +78,7 @@ mod tests {
                 archive(&mut story, false);
             }
             story.sent(D1, 1);
-            assert_eq!(story.judged(check).is_ok(), fine);
+            assert_eq!(story.check_with(check).is_ok(), fine);
         }
     }
 
@@ -89,7 +89,7 @@ mod tests {
             steps.iter().for_each(|step| archive(&mut story, *step));
             let op = story.send(D1, 1);
             story.refused(D1, op, ARCHIVED, false);
-            assert_eq!(story.judged(check).is_ok(), fine, "{steps:?}");
+            assert_eq!(story.check_with(check).is_ok(), fine, "{steps:?}");
         }
     }
 
@@ -99,7 +99,7 @@ mod tests {
         let op = overlaps.send(D1, 1);
         archive(&mut overlaps, true);
         overlaps.acked(D1, op, 1, false);
-        assert_eq!(overlaps.judged(check), Ok(()));
+        assert_eq!(overlaps.check_with(check), Ok(()));
         for code in [None, Some(ARCHIVED)] {
             let mut unknown = Story::new();
             let (channel, placing) = (C0, Placing::Archive(true));
@@ -110,7 +110,7 @@ mod tests {
                 None => unknown.acked(D1, op, 1, false),
                 Some(code) => unknown.refused(D1, op, code, false),
             }
-            assert_eq!(unknown.judged(check), Ok(()));
+            assert_eq!(unknown.check_with(check), Ok(()));
         }
     }
 }

@@ -49,22 +49,22 @@ mod tests {
     fn a_dense_and_ascending_log_is_fine() {
         let mut story = Story::new();
         story.logged(&[seen(User(1), 1), seen(User(2), 2)]);
-        assert_eq!(story.judged(check), Ok(()));
+        assert_eq!(story.check_with(check), Ok(()));
     }
 
     #[test]
     fn a_gap_a_repeated_timestamp_and_a_wrong_head_are_violations() {
         let mut gap = Story::new();
         gap.logged(&[seen(User(1), 1), seen(User(1), 3)]);
-        assert!(gap.judged(check).is_err());
+        assert!(gap.check_with(check).is_err());
         let mut still = Story::new();
         let (first, mut second) = (seen(User(1), 1), seen(User(1), 2));
         second.ts = first.ts;
         still.logged(&[first, second]);
-        assert!(still.judged(check).is_err());
+        assert!(still.check_with(check).is_err());
         let mut end = Story::new();
         end.logged(&[seen(User(1), 1)]);
         end.logs.replicas[1].channels[0].head = Seq(2);
-        assert!(end.judged(check).is_err());
+        assert!(end.check_with(check).is_err());
     }
 }

@@ -52,7 +52,7 @@ mod tests {
         ] {
             let mut story = Story::new();
             story.changed(D1, 5, (owner, 1), deed);
-            assert_eq!(story.judged(check).is_ok(), fine, "{owner} {deed:?}");
+            assert_eq!(story.check_with(check).is_ok(), fine, "{owner} {deed:?}");
         }
     }
 }

@@ -24,8 +24,8 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
             let before = changes.filter(|(acked_us, _)| *acked_us < asked.at_us);
             let newest = before.map(|(_, seq)| *seq).max().unwrap_or_default();
             // A withheld message has no version.
-            let told = shown.kind == 1 && shown.hole != qualities::WITHHELD;
-            if told && shown.version < newest {
+            let is_visible = shown.kind == 1 && shown.hole != qualities::WITHHELD;
+            if is_visible && shown.version < newest {
                 let text = format!(
                     "change {newest} of {} in {channel} was acked before the page was asked for, which shows {}",
                     entry.seq, shown.version
@@ -39,7 +39,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{D1, Story, spoken};
+    use super::super::story::{D1, Story, real_message};
     use super::*;
     use crate::changes::{Deed, Shown};
     use crate::history::User;
@@ -49,18 +49,18 @@ mod tests {
         for (version, fine) in [(5, true), (6, true), (0, false)] {
             let mut story = Story::new();
             story.changed(D1, 5, (User(1), 1), Deed::Modify);
-            let (seen, shown) = spoken(User(1), 1);
+            let (seen, shown) = real_message(User(1), 1);
             let version = Seq(version);
             story.paged(D1, &[(seen, Shown { version, ..shown })]);
-            assert_eq!(story.judged(check).is_ok(), fine, "{version}");
+            assert_eq!(story.check_with(check).is_ok(), fine, "{version}");
         }
     }
 
     #[test]
     fn a_page_read_before_a_change_need_not_include_it() {
         let mut story = Story::new();
-        story.paged(D1, &[spoken(User(1), 1)]);
+        story.paged(D1, &[real_message(User(1), 1)]);
         story.changed(D1, 5, (User(1), 1), Deed::Modify);
-        assert_eq!(story.judged(check), Ok(()));
+        assert_eq!(story.check_with(check), Ok(()));
     }
 }

@@ -95,7 +95,7 @@ fn versions(run: &Run, channel: Channel) -> Result<BTreeMap<Seq, Versions>, Viol
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{D1, Story, seen, spoken};
+    use super::super::story::{D1, Story, seen, real_message};
     use super::*;
     use crate::changes::Deed;
     use crate::history::{BodyHash, Seen, User};
@@ -103,7 +103,7 @@ mod tests {
     /// A story in which message 1 of user 1 is edited at seq 2 and recalled at seq 3, and the message at each version.
     fn story() -> (Story, Vec<(Seen, Shown)>) {
         let mut story = Story::new();
-        let (sent, first) = spoken(User(1), 1);
+        let (sent, first) = real_message(User(1), 1);
         let mut message = Message::new(workload::body(sent.key, 0));
         let (mut shown, mut stored) = (vec![(sent, first)], vec![(sent, first)]);
         for (seq, deed) in [(2, Deed::Modify), (3, Deed::Recall)] {
@@ -129,29 +129,29 @@ mod tests {
         (story, shown)
     }
 
-    fn judged(change: impl Fn(&mut Shown)) -> Result<(), Violation> {
+    fn verdict(change: impl Fn(&mut Shown)) -> Result<(), Violation> {
         let (mut story, shown) = story();
         for (seen, mut shown) in shown {
             change(&mut shown);
             story.paged(D1, &[(seen, shown)]);
         }
-        story.judged(check)
+        story.check_with(check)
     }
 
     #[test]
     fn the_content_of_a_message_must_match_its_reported_version() {
-        assert_eq!(judged(|_| {}), Ok(()));
-        assert!(judged(|shown| shown.content = BodyHash(9)).is_err());
+        assert_eq!(verdict(|_| {}), Ok(()));
+        assert!(verdict(|shown| shown.content = BodyHash(9)).is_err());
         assert!(
-            judged(|shown| shown.hole = 0).is_err(),
+            verdict(|shown| shown.hole = 0).is_err(),
             "a recall that does not show"
         );
         assert!(
-            judged(|shown| shown.version = Seq(0)).is_err(),
+            verdict(|shown| shown.version = Seq(0)).is_err(),
             "a change that has no version"
         );
         assert!(
-            judged(|shown| shown.version = Seq(8)).is_err(),
+            verdict(|shown| shown.version = Seq(8)).is_err(),
             "a version that is no change"
         );
     }
@@ -173,7 +173,7 @@ mod tests {
                 ..Shown::default()
             };
             story.paged(D1, &[(entry, shown)]);
-            assert_eq!(story.judged(check).is_ok(), fine, "{version}");
+            assert_eq!(story.check_with(check).is_ok(), fine, "{version}");
         }
     }
 }

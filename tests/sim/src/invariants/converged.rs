@@ -73,25 +73,25 @@ mod tests {
 
     #[test]
     fn a_run_passes_if_all_clients_have_reached_the_head() {
-        assert_eq!(good().judged(check), Ok(()));
+        assert_eq!(good().check_with(check), Ok(()));
     }
 
     #[test]
     fn a_client_that_lags_or_has_no_deliveries_is_a_violation() {
         let mut lags = good();
         lags.logged(&[seen(User(1), 4)]);
-        assert!(lags.judged(check).is_err());
+        assert!(lags.check_with(check).is_err());
         let mut gone = good();
         let sub = Sub(100 + 10 * u32::from(D1.0));
         gone.event(Host::Client(D1), What::Ended { sub, code: 302 });
-        assert!(gone.judged(check).is_err());
+        assert!(gone.check_with(check).is_err());
     }
 
     #[test]
     fn a_replica_that_lags_and_faults_that_never_stop_are_violations() {
         let mut lags = good();
         lags.logs.replicas[1].applied -= 1;
-        assert!(lags.judged(check).is_err());
-        assert!(super::super::story::Story::new().judged(check).is_err());
+        assert!(lags.check_with(check).is_err());
+        assert!(super::super::story::Story::new().check_with(check).is_err());
     }
 }

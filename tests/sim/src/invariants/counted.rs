@@ -61,7 +61,7 @@ mod tests {
             story.logged(&entries);
             let shown = Shown { counted, ..MESSAGE };
             story.paged(D1, &[(seen(User(1), 30), shown)]);
-            assert_eq!(story.judged(check).is_ok(), fine, "{counted}");
+            assert_eq!(story.check_with(check).is_ok(), fine, "{counted}");
         }
     }
 }

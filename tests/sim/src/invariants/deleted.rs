@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use throng_protocol::ids::{ClientMessageId, Epoch, Seq, Ts};
 
 use super::roles::{Switch, of};
-use super::{HEARD_US, Violation};
+use super::{EDGE_LAG_US, Violation};
 use crate::history::{Answer, Ask, BodyHash, Page, Seen, User};
 use crate::places::Placing;
 use crate::run::{Run, Stretch};
@@ -19,7 +19,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
         let deleted_since = |from_us: u64| there.is(false, false, (from_us, to_us));
         let wrong = match asked.answer() {
             Some(Answer::Acked { .. } | Answer::Page(_)) => deleted_since(from_us),
-            Some(Answer::Subscribed { .. }) => deleted_since(from_us.saturating_sub(HEARD_US)),
+            Some(Answer::Subscribed { .. }) => deleted_since(from_us.saturating_sub(EDGE_LAG_US)),
             _ => false,
         };
         if wrong {
@@ -27,9 +27,9 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
             return Err(Violation::at(asked.event, text));
         }
     }
-    let told = told(run);
-    nothing_mixed(run, &told)?;
-    nothing_old(run, &told)?;
+    let observed = observed(run);
+    nothing_mixed(run, &observed)?;
+    nothing_old(run, &observed)?;
     run.fleeting.iter().try_for_each(without_gaps)?;
     nothing_left(run)
 }
@@ -78,9 +78,9 @@ struct ShownEntry {
 }
 
 /// All entries of the channel in acks, pages and deliveries.
-fn told(run: &Run) -> Vec<ShownEntry> {
+fn observed(run: &Run) -> Vec<ShownEntry> {
     let identity = |seen: &Seen| (seen.sender, seen.key, seen.hash, seen.ts);
-    let mut told = Vec::new();
+    let mut observed = Vec::new();
     for asked in run.ops.values() {
         let (asked_us, known_us, event) = (asked.at_us, asked.answered_us(), asked.event);
         let entries = match (asked.ask, asked.answer()) {
@@ -103,7 +103,7 @@ fn told(run: &Run) -> Vec<ShownEntry> {
                 .collect(),
             _ => Vec::new(),
         };
-        told.extend(entries.into_iter().map(|(place, entry)| ShownEntry {
+        observed.extend(entries.into_iter().map(|(place, entry)| ShownEntry {
             event,
             asked_us,
             known_us,
@@ -112,24 +112,24 @@ fn told(run: &Run) -> Vec<ShownEntry> {
         }));
     }
     for stretch in &run.fleeting {
-        told.extend(stretch.deliveries.iter().map(|delivery| ShownEntry {
+        observed.extend(stretch.deliveries.iter().map(|delivery| ShownEntry {
             event: delivery.event,
             // The edge's view may be this old.
-            asked_us: stretch.asked_us.saturating_sub(HEARD_US),
+            asked_us: stretch.asked_us.saturating_sub(EDGE_LAG_US),
             known_us: delivery.at_us,
             place: (delivery.epoch, delivery.entry.seq),
             entry: identity(&delivery.entry),
         }));
     }
-    told
+    observed
 }
 
 /// Each position names one entry across all recreations, and the final log has every entry that was observed in its epoch.
-fn nothing_mixed(run: &Run, told: &[ShownEntry]) -> Result<(), Violation> {
+fn nothing_mixed(run: &Run, observed: &[ShownEntry]) -> Result<(), Violation> {
     let mut known: BTreeMap<(Epoch, Seq), Identity> = BTreeMap::new();
     for ShownEntry {
         event, place, entry, ..
-    } in told
+    } in observed
     {
         let first = known.entry(*place).or_insert(*entry);
         if first != entry {
@@ -159,9 +159,9 @@ fn nothing_mixed(run: &Run, told: &[ShownEntry]) -> Result<(), Violation> {
 }
 
 /// A request that starts after a deletion returns no entry from before it.
-fn nothing_old(run: &Run, told: &[ShownEntry]) -> Result<(), Violation> {
+fn nothing_old(run: &Run, observed: &[ShownEntry]) -> Result<(), Violation> {
     let mut since_us: BTreeMap<Epoch, u64> = BTreeMap::new();
-    for ShownEntry { place, known_us, .. } in told {
+    for ShownEntry { place, known_us, .. } in observed {
         let since = since_us.entry(place.0).or_insert(*known_us);
         *since = (*known_us).min(*since);
     }
@@ -175,7 +175,7 @@ fn nothing_old(run: &Run, told: &[ShownEntry]) -> Result<(), Violation> {
         place,
         entry,
         ..
-    } in told
+    } in observed
     {
         let since_us = since_us.get(&place.0).copied().unwrap_or_default();
         let over = |(from_us, to_us): &(u64, u64)| since_us < *from_us && to_us < asked_us;
@@ -221,8 +221,8 @@ fn nothing_left(run: &Run) -> Result<(), Violation> {
         .iter()
         .flat_map(|replica| &replica.remains.channels)
         .collect();
-    let mut told = newest.iter().flat_map(|replica| &replica.remains.told);
-    match told.find(|channel| !there.contains(channel)) {
+    let mut observed = newest.iter().flat_map(|replica| &replica.remains.told);
+    match observed.find(|channel| !there.contains(channel)) {
         None => Ok(()),
         Some(gone) => Err(Violation::in_logs(format!(
             "channel {gone} is gone, and is to be told of changes"
@@ -286,13 +286,13 @@ mod tests {
             let mut written = story();
             steps.iter().for_each(|step| place(&mut written, *step));
             sent(&mut written, 1, 1);
-            assert_eq!(written.judged(check).is_ok(), fine, "{steps:?}");
+            assert_eq!(written.check_with(check).is_ok(), fine, "{steps:?}");
             let mut refused = story();
             refused.join(D1);
             steps.iter().for_each(|step| place(&mut refused, *step));
             let op = refused.send_in(FLEETING, D1, 1);
             refused.refused(D1, op, Code::ChannelUnknown.number(), false);
-            assert_eq!(refused.judged(refusals::check).is_ok(), !fine, "{steps:?}");
+            assert_eq!(refused.check_with(refusals::check).is_ok(), !fine, "{steps:?}");
         }
     }
 
@@ -305,7 +305,7 @@ mod tests {
             place(&mut story, Placing::Create);
             sent(&mut story, 2, 2);
             paged(&mut story, key, epoch);
-            assert_eq!(story.judged(check).is_ok(), fine, "{key} {epoch}");
+            assert_eq!(story.check_with(check).is_ok(), fine, "{key} {epoch}");
         }
     }
 
@@ -315,25 +315,25 @@ mod tests {
             orphans: vec!["an entry".to_owned()],
             ..Remains::default()
         };
-        let told = Remains {
+        let observed = Remains {
             told: [ChannelNumber(9)].into(),
             ..Remains::default()
         };
         let busy = Remains {
             is_busy: true,
-            ..told.clone()
+            ..observed.clone()
         };
         for (remains, fine) in [
             (Remains::default(), true),
             (orphan, false),
-            (told, false),
+            (observed, false),
             (busy, true),
         ] {
             let mut story = story();
             for replica in &mut story.logs.replicas {
                 replica.remains = remains.clone();
             }
-            assert_eq!(story.judged(check).is_ok(), fine, "{remains:?}");
+            assert_eq!(story.check_with(check).is_ok(), fine, "{remains:?}");
         }
     }
 }

@@ -24,20 +24,20 @@ mod tests {
     use crate::dumps::Dump;
     use crate::dumps::testing::{at, dump, logs, replica};
 
-    fn judged(dump: Dump) -> Result<(), Violation> {
+    fn verdict(dump: Dump) -> Result<(), Violation> {
         let mut story = Story::new();
         story.logs = logs(vec![dump]);
-        story.judged(check)
+        story.check_with(check)
     }
 
     #[test]
     fn an_unreadable_or_inconsistent_replica_is_a_violation() {
-        assert_eq!(judged(dump(1, replica(&[1, 1, 2]))), Ok(()));
+        assert_eq!(verdict(dump(1, replica(&[1, 1, 2]))), Ok(()));
         let mut damaged = dump(1, replica(&[1]));
         damaged.found = Err("record 00 of table log is damaged".to_owned());
-        assert!(judged(damaged).is_err());
+        assert!(verdict(damaged).is_err());
         let mut ahead = replica(&[1, 1, 2]);
         ahead.applied = Some(at(2, 4));
-        assert!(judged(dump(1, ahead)).is_err());
+        assert!(verdict(dump(1, ahead)).is_err());
     }
 }

@@ -56,7 +56,7 @@ mod tests {
     /// The term, the candidate, and whether the candidate is known to have won.
     type Vote = (u64, u64, bool);
 
-    fn judged(votes: &[(u8, Option<Vote>)]) -> Result<(), Violation> {
+    fn verdict(votes: &[(u8, Option<Vote>)]) -> Result<(), Violation> {
         let mut story = Story::new();
         let dumps = votes.iter().map(|(at, vote)| {
             let mut replica = replica(&[]);
@@ -68,24 +68,24 @@ mod tests {
             dump(*at, replica)
         });
         story.logs = logs(dumps.collect());
-        story.judged(check)
+        story.check_with(check)
     }
 
     #[test]
     fn a_term_has_one_winner_and_a_node_one_vote_in_it() {
         assert_eq!(
-            judged(&[(1, Some((3, 1, true))), (2, Some((3, 1, true)))]),
+            verdict(&[(1, Some((3, 1, true))), (2, Some((3, 1, true)))]),
             Ok(())
         );
-        assert!(judged(&[(1, Some((3, 1, true))), (2, Some((3, 2, true)))]).is_err());
+        assert!(verdict(&[(1, Some((3, 1, true))), (2, Some((3, 2, true)))]).is_err());
         assert_eq!(
-            judged(&[(1, Some((3, 1, false))), (2, Some((3, 2, false)))]),
+            verdict(&[(1, Some((3, 1, false))), (2, Some((3, 2, false)))]),
             Ok(())
         );
-        assert!(judged(&[(1, Some((3, 1, false))), (1, Some((3, 2, false)))]).is_err());
+        assert!(verdict(&[(1, Some((3, 1, false))), (1, Some((3, 2, false)))]).is_err());
         // A node that voted for the loser may later follow the winner.
         assert_eq!(
-            judged(&[(1, Some((3, 1, false))), (1, Some((3, 2, true)))]),
+            verdict(&[(1, Some((3, 1, false))), (1, Some((3, 2, true)))]),
             Ok(())
         );
     }
@@ -93,11 +93,11 @@ mod tests {
     #[test]
     fn a_durable_term_never_decreases() {
         assert_eq!(
-            judged(&[(1, Some((3, 1, true))), (1, Some((4, 1, false)))]),
+            verdict(&[(1, Some((3, 1, true))), (1, Some((4, 1, false)))]),
             Ok(())
         );
-        assert!(judged(&[(1, Some((3, 1, true))), (1, Some((2, 1, true)))]).is_err());
-        assert!(judged(&[(1, Some((3, 1, true))), (1, None)]).is_err());
+        assert!(verdict(&[(1, Some((3, 1, true))), (1, Some((2, 1, true)))]).is_err());
+        assert!(verdict(&[(1, Some((3, 1, true))), (1, None)]).is_err());
     }
 
     #[test]
@@ -111,13 +111,13 @@ mod tests {
             });
             dump(1, replica)
         };
-        let judged = |lost| {
+        let verdict = |lost| {
             let mut story = Story::new();
             let later = Dump { lost, ..of(1) };
             story.logs = logs(vec![of(4), later]);
-            story.judged(check)
+            story.check_with(check)
         };
-        assert!(judged(0).is_err());
-        assert!(judged(1).is_ok());
+        assert!(verdict(0).is_err());
+        assert!(verdict(1).is_ok());
     }
 }

@@ -45,13 +45,13 @@ mod tests {
         let mut story = Story::new();
         story.kicked(User(1), 4);
         story.fence(User(1), FenceKind::Kick, 4, 0);
-        assert_eq!(story.judged(check), Ok(()));
+        assert_eq!(story.check_with(check), Ok(()));
         let mut folded = Story::new();
         folded.kicked(User(1), 4);
         for replica in &mut folded.logs.replicas {
             replica.fences[0].floor = 4;
         }
-        assert_eq!(folded.judged(check), Ok(()));
+        assert_eq!(folded.check_with(check), Ok(()));
     }
 
     #[test]
@@ -60,16 +60,16 @@ mod tests {
         story.kicked(User(1), 4);
         story.fence(User(1), FenceKind::Kick, 4, 0);
         story.logs.replicas[1].fences[0].fences.clear();
-        assert!(story.judged(check).is_err());
+        assert!(story.check_with(check).is_err());
         let mut mute = Story::new();
         mute.muted(User(1), 5_000, 4);
-        assert!(mute.judged(check).is_err());
+        assert!(mute.check_with(check).is_err());
     }
 
     #[test]
     fn an_unmute_needs_no_fence() {
         let mut story = Story::new();
         story.muted(User(1), 0, 4);
-        assert_eq!(story.judged(check), Ok(()));
+        assert_eq!(story.check_with(check), Ok(()));
     }
 }

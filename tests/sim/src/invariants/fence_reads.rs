@@ -93,20 +93,20 @@ mod tests {
 
     #[test]
     fn entries_before_the_fence_may_arrive_late_and_other_users_continue() {
-        assert_eq!(kicked().judged(check), Ok(()));
+        assert_eq!(kicked().check_with(check), Ok(()));
         let mut other = kicked();
         page(&mut other, D0);
-        assert_eq!(other.judged(check), Ok(()));
+        assert_eq!(other.check_with(check), Ok(()));
     }
 
     #[test]
     fn a_delivery_or_a_page_after_the_fence_is_a_violation() {
         let mut delivered = kicked();
         delivered.delivered(D1, 2, 1, seen(User(0), 2));
-        assert!(delivered.judged(check).is_err());
+        assert!(delivered.check_with(check).is_err());
         let mut read = kicked();
         page(&mut read, D2);
-        assert!(read.judged(check).is_err());
+        assert!(read.check_with(check).is_err());
     }
 
     #[test]
@@ -116,7 +116,7 @@ mod tests {
         page(&mut story, D1);
         story.subscribed(D2, 3, From::Head, (Start::Head, 1));
         story.delivered(D2, 3, 1, seen(User(0), 2));
-        assert_eq!(story.judged(check), Ok(()));
+        assert_eq!(story.check_with(check), Ok(()));
     }
 
     #[test]
@@ -126,7 +126,7 @@ mod tests {
             story.fence(user, FenceKind::Access, 3, 1);
             story.join(D1);
             story.delivered(D1, 2, 1, seen(User(0), 2));
-            story.judged(check)
+            story.check_with(check)
         };
         assert_eq!(put_out(User(1)), Ok(()));
         assert_eq!(put_out(world::APP), Ok(()));
@@ -138,12 +138,12 @@ mod tests {
         let mut story = kicked();
         story.join(D2);
         story.delivered(D1, 2, 1, seen(User(0), 2));
-        assert!(story.judged(check).is_err());
+        assert!(story.check_with(check).is_err());
         let mut anew = kicked();
         anew.join(D2);
         anew.subscribed(D2, 3, From::Start, (Start::Resumed, 0));
         anew.delivered(D2, 3, 0, seen(User(0), 1));
         anew.delivered(D2, 3, 1, seen(User(0), 2));
-        assert!(anew.judged(check).is_err());
+        assert!(anew.check_with(check).is_err());
     }
 }

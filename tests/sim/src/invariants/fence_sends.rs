@@ -72,14 +72,14 @@ mod tests {
 
     #[test]
     fn other_users_and_rejoined_users_may_send() {
-        assert_eq!(kicked(D0, false).judged(check), Ok(()));
-        assert_eq!(kicked(D1, true).judged(check), Ok(()));
+        assert_eq!(kicked(D0, false).check_with(check), Ok(()));
+        assert_eq!(kicked(D1, true).check_with(check), Ok(()));
     }
 
     #[test]
     fn a_message_of_a_kicked_user_is_a_violation_from_any_device() {
-        assert!(kicked(D1, false).judged(check).is_err());
-        assert!(kicked(D2, false).judged(check).is_err());
+        assert!(kicked(D1, false).check_with(check).is_err());
+        assert!(kicked(D2, false).check_with(check).is_err());
     }
 
     #[test]
@@ -91,7 +91,7 @@ mod tests {
             story.acked(D1, on_its_way, 1, false);
             story.fence(User(1), FenceKind::Kick, 4, place);
             story.logged(&[seen(User(1), 1)]);
-            assert_eq!(story.judged(check).is_ok(), fine);
+            assert_eq!(story.check_with(check).is_ok(), fine);
         }
     }
 
@@ -102,7 +102,7 @@ mod tests {
         story.acked(D1, again, 1, true);
         let refused = story.send(D1, 9);
         story.refused(D1, refused, NOT_MEMBER, false);
-        assert_eq!(story.judged(check), Ok(()));
+        assert_eq!(story.check_with(check), Ok(()));
     }
 
     #[test]
@@ -116,7 +116,7 @@ mod tests {
             }
             story.sent(D2, 1);
             story.logged(&[seen(User(1), 1)]);
-            assert_eq!(story.judged(check).is_ok(), fine);
+            assert_eq!(story.check_with(check).is_ok(), fine);
         }
     }
 }

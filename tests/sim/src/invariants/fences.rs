@@ -14,7 +14,7 @@ use crate::logs::{ChannelLog, Fence};
 use crate::run::{Asked, Run};
 
 /// The longest delay between an edge and the core, in milliseconds.
-const WAY_MS_MAX: u64 = 250;
+const DELAY_MS_MAX: u64 = 250;
 
 /// A fence, located in a channel's log.
 #[derive(Clone, Copy, Debug)]
@@ -144,7 +144,7 @@ pub(super) fn first_seen(run: &Run, channel: Channel) -> BTreeMap<Seq, (u64, usi
 
 /// An acked mute whose fence is on a channel's shard.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Silence {
+pub(super) struct MutePeriod {
     pub user: User,
     /// The fence's Raft index.
     pub index: u64,
@@ -167,13 +167,13 @@ fn sooner_ms(run: &Run) -> u64 {
     }
     // An edge ignores small offsets, and the delay to the core makes its measurement inexact.
     match u64::try_from(most) {
-        Ok(most) if most + WAY_MS_MAX > FOLLOWED_MS => most + WAY_MS_MAX,
+        Ok(most) if most + DELAY_MS_MAX > FOLLOWED_MS => most + DELAY_MS_MAX,
         _ => 0,
     }
 }
 
 /// The acked mutes of a channel's group.
-pub(super) fn silences(run: &Run, channel: Channel) -> Vec<Silence> {
+pub(super) fn mute_periods(run: &Run, channel: Channel) -> Vec<MutePeriod> {
     let Some(table) = run.logs.fences(channel) else {
         return Vec::new();
     };
@@ -204,7 +204,7 @@ pub(super) fn silences(run: &Run, channel: Channel) -> Vec<Silence> {
                     && other.may_have_happened()
                     && other.ends_us() >= asked.at_us
             });
-            found.push(Silence {
+            found.push(MutePeriod {
                 user: *user,
                 index: fence.index,
                 until: Ts::from_millis(until_ms.saturating_sub(sooner_ms)),

@@ -61,7 +61,7 @@ mod tests {
             let mut story = Story::new();
             story.sent(D1, 1);
             story.page(D2, (Anchor::Seq(Seq(9)), Direction::After), (1, head, &[]));
-            assert_eq!(story.judged(check).is_ok(), fine, "{head}");
+            assert_eq!(story.check_with(check).is_ok(), fine, "{head}");
         }
     }
 
@@ -79,7 +79,7 @@ mod tests {
         let page = ask(&mut story);
         story.sent(D1, 1);
         shown(&mut story, page, 0);
-        assert_eq!(story.judged(check), Ok(()));
+        assert_eq!(story.check_with(check), Ok(()));
     }
 
     #[test]
@@ -89,6 +89,6 @@ mod tests {
             let page = ask(&mut story);
             shown(&mut story, page, head);
         }
-        assert!(story.judged(check).is_err());
+        assert!(story.check_with(check).is_err());
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use throng_protocol::ids::Seq;
 
-use super::{HEARD_US, Violation};
+use super::{EDGE_LAG_US, Violation};
 use crate::changes::Shown;
 use crate::history::{Answer, Ask, Channel, Client, Host, What};
 use crate::run::{Run, Sighting};
@@ -32,8 +32,8 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
         let asked_us = asked.get(&sighting.event).copied().unwrap_or_default();
         let gone_us = gone.get(&(sighting.channel, message));
         let delivered = matches!(run.history.events()[sighting.event].what, What::Delivered { .. });
-        let heard_us = if delivered { HEARD_US } else { 0 };
-        if hole == 0 && gone_us.is_some_and(|gone_us| gone_us.saturating_add(heard_us) < asked_us) {
+        let lag_us = if delivered { EDGE_LAG_US } else { 0 };
+        if hole == 0 && gone_us.is_some_and(|gone_us| gone_us.saturating_add(lag_us) < asked_us) {
             return Err(found(&sighting, message));
         }
     }
@@ -80,7 +80,7 @@ fn asked_us(run: &Run) -> BTreeMap<usize, u64> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{C0, D1, D2, MESSAGE, Story, spoken};
+    use super::super::story::{C0, D1, D2, MESSAGE, Story, real_message};
     use super::*;
     use crate::changes::Deed;
     use crate::history::{From, Seen, Start, User};
@@ -88,7 +88,7 @@ mod tests {
     /// Message 1 of user 1 is recalled by entry 2.
     fn recalled() -> (Story, Seen) {
         let mut story = Story::new();
-        let (message, shown) = spoken(User(1), 1);
+        let (message, shown) = real_message(User(1), 1);
         story.stored(&[(message, shown)]);
         story.changed(D1, 2, (User(1), 1), Deed::Recall);
         (story, message)
@@ -99,7 +99,7 @@ mod tests {
         for (hole, fine) in [(1, true), (0, false)] {
             let (mut story, message) = recalled();
             story.paged(D2, &[(message, Shown { hole, ..MESSAGE })]);
-            assert_eq!(story.judged(check).is_ok(), fine);
+            assert_eq!(story.check_with(check).is_ok(), fine);
             let (mut story, _) = recalled();
             let change = Shown {
                 kind: 2,
@@ -107,34 +107,34 @@ mod tests {
                 hole,
                 ..MESSAGE
             };
-            story.paged(D2, &[(spoken(User(1), 3).0, change)]);
-            assert_eq!(story.judged(check).is_ok(), fine, "a change before it");
+            story.paged(D2, &[(real_message(User(1), 3).0, change)]);
+            assert_eq!(story.check_with(check).is_ok(), fine, "a change before it");
         }
     }
 
     #[test]
     fn a_delivery_is_dated_by_its_subscription_or_its_last_reconnect() {
         let follow = |story: &mut Story| story.subscribed(D2, 1, From::Start, (Start::Resumed, 0));
-        for (wait_us, fine) in [(HEARD_US, false), (0, true)] {
+        for (wait_us, fine) in [(EDGE_LAG_US, false), (0, true)] {
             let (mut later, message) = recalled();
             later.wait(wait_us);
             follow(&mut later);
             later.delivered(D2, 1, 0, message);
-            assert_eq!(later.judged(check).is_ok(), fine, "{wait_us}");
+            assert_eq!(later.check_with(check).is_ok(), fine, "{wait_us}");
         }
         for back in [false, true] {
             let mut story = Story::new();
-            let (message, shown) = spoken(User(1), 1);
+            let (message, shown) = real_message(User(1), 1);
             story.stored(&[(message, shown)]);
             follow(&mut story);
             story.changed(D1, 2, (User(1), 1), Deed::Recall);
-            story.wait(HEARD_US);
+            story.wait(EDGE_LAG_US);
             if back {
                 let (edge, connection) = (1, 1);
                 story.event(Host::Client(D2), What::Connected { edge, connection });
             }
             story.delivered(D2, 1, 0, message);
-            assert_eq!(story.judged(check).is_ok(), !back, "of channel {C0}");
+            assert_eq!(story.check_with(check).is_ok(), !back, "of channel {C0}");
         }
     }
 }

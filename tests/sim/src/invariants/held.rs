@@ -45,7 +45,7 @@ mod tests {
             story.delivered(D1, 1, 0, seen(User(1), 1));
             story.event(Host::Client(D1), What::Dropped { sub: Sub(1) });
             story.subscribed(D1, 2, From::Stored, (Start::Resumed, at));
-            assert_eq!(story.judged(check).is_ok(), fine, "{at}");
+            assert_eq!(story.check_with(check).is_ok(), fine, "{at}");
         }
     }
 }

@@ -15,7 +15,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
         let event = asked.answer_event();
         match (asked.ask, asked.answer()) {
             (Ask::Hidden { channel }, Some(Answer::Hidden(found))) => {
-                judge(run, asked, channel, found).map_err(|text| Violation::at(event, text))?;
+                check_answer(run, asked, channel, found).map_err(|text| Violation::at(event, text))?;
             }
             (Ask::Hide { channel, from, more }, Some(Answer::Refused { code, unknown: false }))
                 if *code == Code::TargetUnknown.number() =>
@@ -33,7 +33,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
     Ok(())
 }
 
-fn judge(run: &Run, asked: &Asked, channel: Channel, found: &[Seq]) -> Result<(), String> {
+fn check_answer(run: &Run, asked: &Asked, channel: Channel, found: &[Seq]) -> Result<(), String> {
     let user = asked.client.user();
     let must = hidden(run, (channel, user), |hide| {
         hide.answer() == Some(&Answer::Done) && hide.answered_us() < asked.at_us
@@ -41,9 +41,9 @@ fn judge(run: &Run, asked: &Asked, channel: Channel, found: &[Seq]) -> Result<()
     let may = hidden(run, (channel, user), |hide| {
         hide.may_have_happened() && hide.at_us <= asked.answered_us()
     });
-    let told: BTreeSet<Seq> = found.iter().copied().collect();
+    let reported: BTreeSet<Seq> = found.iter().copied().collect();
     let ascending = found.windows(2).all(|pair| pair[0] < pair[1]);
-    match ascending && must.is_subset(&told) && told.is_subset(&may) {
+    match ascending && must.is_subset(&reported) && reported.is_subset(&may) {
         true => Ok(()),
         false => Err(format!(
             "{} is told that {found:?} of {channel} are hidden; {must:?} are, and at most {may:?}",
@@ -85,11 +85,11 @@ mod tests {
         story.answer(client, op, answer);
     }
 
-    fn is_fine(mut story: Story, client: Client, told: &[u64]) -> bool {
+    fn is_fine(mut story: Story, client: Client, reported: &[u64]) -> bool {
         let op = story.ask(client, Ask::Hidden { channel: C0 });
-        let told = told.iter().copied().map(Seq).collect();
-        story.answer(client, op, Answer::Hidden(told));
-        story.judged(check).is_ok()
+        let reported = reported.iter().copied().map(Seq).collect();
+        story.answer(client, op, Answer::Hidden(reported));
+        story.check_with(check).is_ok()
     }
 
     #[test]
@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn a_hide_with_an_unknown_outcome_may_apply_and_a_refused_one_must_not() {
-        for (unknown, told, fine) in [
+        for (unknown, reported, fine) in [
             (true, vec![4, 5], true),
             (true, vec![], true),
             (false, vec![], true),
@@ -120,7 +120,7 @@ mod tests {
             let mut story = Story::new();
             let code = UNAVAILABLE;
             hide(&mut story, D1, Answer::Refused { code, unknown });
-            assert_eq!(is_fine(story, D2, &told), fine, "{unknown} {told:?}");
+            assert_eq!(is_fine(story, D2, &reported), fine, "{unknown} {reported:?}");
         }
     }
 
@@ -131,7 +131,7 @@ mod tests {
             story.sent(D0, there);
             let (code, unknown) = (Code::TargetUnknown.number(), false);
             hide(&mut story, D1, Answer::Refused { code, unknown });
-            assert_eq!(story.judged(check).is_ok(), fine);
+            assert_eq!(story.check_with(check).is_ok(), fine);
         }
     }
 }

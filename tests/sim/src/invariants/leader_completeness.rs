@@ -40,26 +40,26 @@ mod tests {
     use crate::dumps::testing::{at, dump, logs, replica};
 
     /// One node has committed entries of the terms 1, 1 and 2. Another has entries of `terms`, and has purged the first `purged`.
-    fn judged(terms: &[u64], purged: usize) -> Result<(), Violation> {
+    fn verdict(terms: &[u64], purged: usize) -> Result<(), Violation> {
         let mut committed = replica(&[1, 1, 2]);
         committed.committed = Some(at(2, 3));
         let mut other = replica(terms);
         other.purged = other.log.drain(..purged).next_back().map(|entry| entry.at);
         let mut story = Story::new();
         story.logs = logs(vec![dump(1, committed), dump(2, other)]);
-        story.judged(check)
+        story.check_with(check)
     }
 
     #[test]
     fn a_log_with_a_later_term_must_have_all_committed_entries() {
-        assert_eq!(judged(&[1, 1, 2, 3], 0), Ok(()));
-        assert_eq!(judged(&[1, 1, 2, 3], 3), Ok(()));
-        assert!(judged(&[1, 1, 3, 3], 0).is_err(), "entry 3 is another");
+        assert_eq!(verdict(&[1, 1, 2, 3], 0), Ok(()));
+        assert_eq!(verdict(&[1, 1, 2, 3], 3), Ok(()));
+        assert!(verdict(&[1, 1, 3, 3], 0).is_err(), "entry 3 is another");
         assert!(
-            judged(&[1, 3], 0).is_err(),
+            verdict(&[1, 3], 0).is_err(),
             "entry 2 was overwritten, entry 3 is missing"
         );
-        assert!(judged(&[1, 1, 1, 1, 3], 0).is_err());
+        assert!(verdict(&[1, 1, 1, 1, 3], 0).is_err());
     }
 
     #[test]
@@ -69,14 +69,14 @@ mod tests {
             committed.committed = Some(at(3, 2));
             let mut story = Story::new();
             story.logs = logs(vec![dump(1, committed), dump(2, replica(other))]);
-            assert_eq!(story.judged(check).is_ok(), fine, "{other:?}");
+            assert_eq!(story.check_with(check).is_ok(), fine, "{other:?}");
         }
     }
 
     #[test]
     fn a_log_without_a_later_term_may_lack_committed_entries() {
-        assert_eq!(judged(&[], 0), Ok(()));
-        assert_eq!(judged(&[1], 0), Ok(()));
-        assert_eq!(judged(&[1, 1, 1], 0), Ok(()));
+        assert_eq!(verdict(&[], 0), Ok(()));
+        assert_eq!(verdict(&[1], 0), Ok(()));
+        assert_eq!(verdict(&[1, 1, 1], 0), Ok(()));
     }
 }

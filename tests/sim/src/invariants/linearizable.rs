@@ -42,11 +42,11 @@ fn history(run: &Run, channel: Channel) -> Result<ChannelHistory, Violation> {
         operations.extend(again(asked, &timed));
         operations.push(timed);
     }
-    let news = log
+    let notices = log
         .entries
         .iter()
         .filter(|stored| stored.seen.sender == world::APP);
-    operations.extend(news.map(|stored| told(stored.seen)));
+    operations.extend(notices.map(|stored| notice_send(stored.seen)));
     Ok(ChannelHistory {
         log: log.entries.iter().map(|stored| entry(stored.seen)).collect(),
         operations,
@@ -56,12 +56,12 @@ fn history(run: &Run, channel: Channel) -> Result<ChannelHistory, Violation> {
 }
 
 /// Models a notice that the cluster appends by itself as a send with an unknown outcome, at any time.
-fn told(news: Seen) -> Timed {
+fn notice_send(notices: Seen) -> Timed {
     Timed {
         start: 0,
         end: u64::MAX,
         operation: Operation::Send {
-            entry: entry(news),
+            entry: entry(notices),
             outcome: Outcome::Unknown,
         },
     }
@@ -174,7 +174,7 @@ mod tests {
             story.logged(&[seen(D1.user(), 1)]);
             story.sent(D1, 1);
             page(&mut story, head);
-            assert_eq!(story.judged(check).is_ok(), fine, "{head}");
+            assert_eq!(story.check_with(check).is_ok(), fine, "{head}");
         }
     }
 
@@ -182,11 +182,11 @@ mod tests {
     fn a_lost_acked_message_and_an_invented_one_are_not_linearizable() {
         let mut story = Story::new();
         story.sent(D1, 1);
-        assert!(story.judged(check).is_err());
+        assert!(story.check_with(check).is_err());
         let mut story = Story::new();
         story.logged(&[seen(D1.user(), 1)]);
         page(&mut story, 1);
-        assert!(story.judged(check).is_err());
+        assert!(story.check_with(check).is_err());
     }
 
     #[test]
@@ -206,7 +206,7 @@ mod tests {
             };
             story.answer(D0, op, fenced);
             story.sent(D1, 1);
-            assert_eq!(story.judged(check).is_ok(), fine);
+            assert_eq!(story.check_with(check).is_ok(), fine);
         }
     }
 
@@ -216,6 +216,6 @@ mod tests {
         story.join(D1);
         let op = story.send(D1, 1);
         story.refused(D1, op, NOT_MEMBER, false);
-        assert!(story.judged(check).is_err());
+        assert!(story.check_with(check).is_err());
     }
 }

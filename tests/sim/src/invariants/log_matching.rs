@@ -35,7 +35,7 @@ mod tests {
     use super::*;
     use crate::dumps::testing::{at, dump, logs, replica};
 
-    fn judged(
+    fn verdict(
         second: &[u64],
         change: impl Fn(&mut throng_raft_store::inspect::Replica),
     ) -> Result<(), Violation> {
@@ -43,15 +43,15 @@ mod tests {
         let mut other = replica(second);
         change(&mut other);
         story.logs = logs(vec![dump(1, replica(&[1, 1, 2, 3])), dump(2, other)]);
-        story.judged(check)
+        story.check_with(check)
     }
 
     #[test]
     fn logs_that_have_diverged_share_no_later_entry() {
-        assert_eq!(judged(&[1, 1, 2, 3], |_| ()), Ok(()));
-        assert_eq!(judged(&[1, 1, 1, 4], |_| ()), Ok(()));
+        assert_eq!(verdict(&[1, 1, 2, 3], |_| ()), Ok(()));
+        assert_eq!(verdict(&[1, 1, 1, 4], |_| ()), Ok(()));
         assert!(
-            judged(&[1, 1, 1, 3], |_| ()).is_err(),
+            verdict(&[1, 1, 1, 3], |_| ()).is_err(),
             "entry 4 of term 3 stands behind two entries"
         );
         let purged = |term| {
@@ -60,13 +60,13 @@ mod tests {
                 other.purged = Some(at(term, 3));
             }
         };
-        assert_eq!(judged(&[1, 1, 2, 3], purged(2)), Ok(()));
-        assert!(judged(&[1, 1, 2, 3], purged(1)).is_err());
+        assert_eq!(verdict(&[1, 1, 2, 3], purged(2)), Ok(()));
+        assert!(verdict(&[1, 1, 2, 3], purged(1)).is_err());
     }
 
     #[test]
     fn an_index_and_a_term_determine_the_payload() {
-        let other = judged(&[1, 1, 2], |other| {
+        let other = verdict(&[1, 1, 2], |other| {
             other.log[1].payload = bytes::Bytes::from_static(b"x")
         });
         assert!(other.is_err());

@@ -31,19 +31,19 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
         else {
             continue;
         };
-        let told: BTreeMap<(Channel, Seq), u8> = found
+        let reported: BTreeMap<(Channel, Seq), u8> = found
             .iter()
             .map(|mention| ((mention.channel, mention.seq), mention.how))
             .collect();
         let event = asked.answer_event();
-        if told.len() != found.len() {
+        if reported.len() != found.len() {
             let text = format!("{} was told of a mention twice: {found:?}", asked.client);
             return Err(Violation::at(event, text));
         }
         let model = Model::new(run, group, asked.client.user(), asked.span());
-        judge(&messages, &model, &told).map_err(|text| Violation::at(event, text))?;
+        check_answer(&messages, &model, &reported).map_err(|text| Violation::at(event, text))?;
     }
-    news(run, &messages, &edits)
+    check_incremental(run, &messages, &edits)
 }
 
 /// A message with mentions. If an edit has changed them, it counts as sent by that edit.
@@ -54,7 +54,7 @@ struct Message {
     sender: User,
     key: ClientMessageId,
     /// Its options after all edits.
-    said: SimQualities,
+    options: SimQualities,
     /// It was recalled or deleted.
     gone: bool,
     /// The time of its first request.
@@ -80,13 +80,13 @@ fn messages(run: &Run, edits: &Edits) -> Result<Vec<Message>, Violation> {
         for stored in &log(run, channel)?.entries {
             let (sender, key) = (stored.seen.sender, stored.seen.key);
             let edits = edits.of_message(channel, stored.seen.seq);
-            let (said, (at, by)) = as_edited(
+            let (options, (at, by)) = as_edited(
                 qualities::of(channel, (sender, key)),
                 (stored.seen.seq, (sender, key)),
                 edits,
             );
             let send = sends.get(&(channel, by.0, by.1));
-            if let (1, true, Some(send)) = (stored.shown.kind, mentions(&said), send) {
+            if let (1, true, Some(send)) = (stored.shown.kind, mentions(&options), send) {
                 let stored_at_once = matches!(send.answer(), Some(Answer::Acked { repeat: false, .. }));
                 let known_us = seen.get(&at).map_or(u64::MAX, |(at_us, _)| *at_us);
                 messages.push(Message {
@@ -94,7 +94,7 @@ fn messages(run: &Run, edits: &Edits) -> Result<Vec<Message>, Violation> {
                     seq: stored.seen.seq,
                     sender,
                     key,
-                    said,
+                    options,
                     gone: stored.shown.hole != 0,
                     asked_us: send.at_us,
                     known_us,
@@ -107,26 +107,26 @@ fn messages(run: &Run, edits: &Edits) -> Result<Vec<Message>, Violation> {
 }
 
 /// The entry that set a message's mentions: its seq, sender and idempotency key.
-type Saying = (Seq, (User, ClientMessageId));
+type Source = (Seq, (User, ClientMessageId));
 
 /// Applies edits to a message's mentions, and also returns the last entry that changed them.
-fn as_edited(mut said: SimQualities, mut saying: Saying, edits: &[Edit]) -> (SimQualities, Saying) {
+fn as_edited(mut options: SimQualities, mut source: Source, edits: &[Edit]) -> (SimQualities, Source) {
     for edit in edits {
-        if is_wide(&said) || said.users != edit.users {
-            (said.all, said.role, said.crew) = (false, false, false);
-            said.users.clone_from(&edit.users);
-            saying = (edit.seq, (edit.by, edit.key));
+        if is_wide(&options) || options.users != edit.users {
+            (options.all, options.role, options.crew) = (false, false, false);
+            options.users.clone_from(&edit.users);
+            source = (edit.seq, (edit.by, edit.key));
         }
     }
-    (said, saying)
+    (options, source)
 }
 
-fn is_wide(said: &SimQualities) -> bool {
-    said.all || said.role || said.crew
+fn is_wide(options: &SimQualities) -> bool {
+    options.all || options.role || options.crew
 }
 
-fn mentions(said: &SimQualities) -> bool {
-    is_wide(said) || !said.users.is_empty()
+fn mentions(options: &SimQualities) -> bool {
+    is_wide(options) || !options.users.is_empty()
 }
 
 /// Bounds on the start of a state that still holds; `u64::MAX` where no request or answer supports one.
@@ -238,33 +238,33 @@ impl Model {
 
     /// The ways in which a message may mention the user: each with its bit of [`Mention::how`], and since when it applies.
     fn ways(&self, message: &Message) -> Vec<(u8, Begun)> {
-        let said = &message.said;
+        let options = &message.options;
         let readable = qualities::is_for(message.channel, message.sender, message.key, self.user);
         let is_open = message.channel != PRIVATE || self.may_enter;
         if message.gone || message.sender == self.user || !readable || !is_open {
             return Vec::new();
         }
-        let named = said.users.contains(&self.user);
+        let named = options.users.contains(&self.user);
         let ways = [
-            (said.all, 1, Begun::ALWAYS),
-            (said.role, 2, self.role),
-            (said.crew, 4, self.crew),
+            (options.all, 1, Begun::ALWAYS),
+            (options.role, 2, self.role),
+            (options.crew, 4, self.crew),
             (named, 8, Begun::ALWAYS),
         ];
-        let ways = ways.into_iter().filter(|(is_said, ..)| *is_said);
+        let ways = ways.into_iter().filter(|(is_set, ..)| *is_set);
         ways.map(|(_, bit, since)| (bit, since.and(self.member)))
             .collect()
     }
 }
 
-fn judge(messages: &[Message], model: &Model, told: &BTreeMap<(Channel, Seq), u8>) -> Result<(), String> {
+fn check_answer(messages: &[Message], model: &Model, reported: &BTreeMap<(Channel, Seq), u8>) -> Result<(), String> {
     let mut known = 0;
     for message in messages
         .iter()
         .filter(|message| message.channel.group() == model.group)
     {
         let place = (message.channel, message.seq);
-        let how = told.get(&place).copied().unwrap_or(0);
+        let how = reported.get(&place).copied().unwrap_or(0);
         known += usize::from(how != 0);
         let ways = model.ways(message);
         let may = ways
@@ -283,10 +283,10 @@ fn judge(messages: &[Message], model: &Model, told: &BTreeMap<(Channel, Seq), u8
             ));
         }
     }
-    match known == told.len() {
+    match known == reported.len() {
         true => Ok(()),
         false => Err(format!(
-            "{} is told of what mentions nobody: {told:?}",
+            "{} is told of what mentions nobody: {reported:?}",
             model.user
         )),
     }
@@ -295,7 +295,7 @@ fn judge(messages: &[Message], model: &Model, told: &BTreeMap<(Channel, Seq), u8
 /// The mentions that a device has read incrementally in a group.
 #[derive(Debug, Default)]
 struct Read<'a> {
-    told: BTreeSet<(Channel, Seq)>,
+    reported: BTreeSet<(Channel, Seq)>,
     /// The last answer had no more pages, so the next one has only new mentions.
     caught_up: bool,
     /// The last query, if it confirmed that nothing is left.
@@ -304,7 +304,7 @@ struct Read<'a> {
 
 /// Checks the incremental reads, which race with sends, recalls and revocations: no mention comes twice, and a device that has read to the
 /// end has received all that remain.
-fn news(run: &Run, messages: &[Message], edits: &Edits) -> Result<(), Violation> {
+fn check_incremental(run: &Run, messages: &[Message], edits: &Edits) -> Result<(), Violation> {
     let mut read: BTreeMap<_, Read<'_>> = BTreeMap::new();
     for asked in run.ops.values() {
         let (Ask::Mentions { group, whole: false }, Some(Answer::Mentioned { found, more })) =
@@ -317,8 +317,8 @@ fn news(run: &Run, messages: &[Message], edits: &Edits) -> Result<(), Violation>
         read.caught_up = !more;
         // An edit can mention a user again.
         let twice = |mention: &&Mention| {
-            let told = !read.told.insert((mention.channel, mention.seq));
-            told && edits.of_message(mention.channel, mention.seq).is_empty()
+            let reported = !read.reported.insert((mention.channel, mention.seq));
+            reported && edits.of_message(mention.channel, mention.seq).is_empty()
         };
         if let Some(mention) = found.iter().find(twice) {
             let text = format!("{} was told of {mention:?} before", asked.client);
@@ -337,7 +337,7 @@ fn news(run: &Run, messages: &[Message], edits: &Edits) -> Result<(), Violation>
             let must = ways
                 .iter()
                 .any(|(_, since)| message.prompt && since.latest_us < message.asked_us);
-            if must && !read.told.contains(&(message.channel, message.seq)) {
+            if must && !read.reported.contains(&(message.channel, message.seq)) {
                 let text = format!("{client} has read all news and was never told of {message:?}");
                 return Err(Violation::at(last.event, text));
             }

@@ -1,7 +1,7 @@
 //! After a mute's fence, no message of the user has a timestamp before the mute's end, unless another mute or unmute may have replaced it.
 //! Leaving and rejoining does not lift a mute.
 
-use super::fences::{first_seen, silences};
+use super::fences::{first_seen, mute_periods};
 use super::{Violation, log};
 use crate::run::Run;
 use crate::world;
@@ -10,16 +10,16 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
     for channel in world::channels() {
         let log = log(run, channel)?;
         let seen = first_seen(run, channel);
-        for silence in silences(run, channel) {
-            for stored in log.behind(log.place(silence.index)) {
+        for period in mute_periods(run, channel) {
+            for stored in log.behind(log.place(period.index)) {
                 let Some((at_us, event)) = seen.get(&stored.seen.seq) else {
                     continue;
                 };
                 // A muted user may still recall and delete.
                 let speaks = !matches!(stored.shown.kind, 3 | 4);
-                let silenced = speaks && stored.seen.sender == silence.user && stored.seen.ts < silence.until;
-                if silenced && *at_us < silence.next_us {
-                    let text = format!("{:?} of {channel} lies within {silence:?}", stored.seen);
+                let is_muted = speaks && stored.seen.sender == period.user && stored.seen.ts < period.until;
+                if is_muted && *at_us < period.next_us {
+                    let text = format!("{:?} of {channel} lies within {period:?}", stored.seen);
                     return Err(Violation::at(*event, text));
                 }
             }
@@ -47,7 +47,7 @@ mod tests {
     fn a_message_from_the_end_of_the_mute_on_is_fine() {
         let mut story = muted(seen(User(1), 2).ts.millis());
         story.sent(D2, 2);
-        assert_eq!(story.judged(check), Ok(()));
+        assert_eq!(story.check_with(check), Ok(()));
     }
 
     #[test]
@@ -55,7 +55,7 @@ mod tests {
         let mut story = muted(seen(User(1), 2).ts.millis() + 1);
         story.join(D2);
         story.sent(D2, 2);
-        assert!(story.judged(check).is_err());
+        assert!(story.check_with(check).is_err());
     }
 
     #[test]
@@ -63,7 +63,7 @@ mod tests {
         let mut story = muted(9_000);
         story.muted(User(1), 0, 5);
         story.sent(D1, 2);
-        assert_eq!(story.judged(check), Ok(()));
+        assert_eq!(story.check_with(check), Ok(()));
     }
 
     #[test]
@@ -74,7 +74,7 @@ mod tests {
             story.event(Host::Edge(1), What::Clock { jump_ms });
             story.join(D2);
             story.sent(D2, 2);
-            assert_eq!(story.judged(check).is_ok(), fits, "{jump_ms}");
+            assert_eq!(story.check_with(check).is_ok(), fits, "{jump_ms}");
         }
     }
 }

@@ -38,7 +38,7 @@ mod tests {
             story.delivered(D1, 1, 0, seen(User(1), 1));
             story.delivered(D1, 1, 1, seen(User(1), 2));
             story.delivered(D1, 1, 2, seen(User(1), again));
-            assert_eq!(story.judged(check).is_ok(), fine, "{again}");
+            assert_eq!(story.check_with(check).is_ok(), fine, "{again}");
         }
     }
 
@@ -47,6 +47,6 @@ mod tests {
         let mut story = Story::new();
         story.subscribed(D1, 1, From::Head, (Start::Head, 4));
         story.delivered(D1, 1, 3, seen(User(1), 4));
-        assert!(story.judged(check).is_err());
+        assert!(story.check_with(check).is_err());
     }
 }

@@ -42,7 +42,7 @@ mod tests {
         for (prev, seq) in entries {
             story.delivered(D1, 1, *prev, seen(User(1), *seq));
         }
-        story.judged(check)
+        story.check_with(check)
     }
 
     #[test]

@@ -43,7 +43,7 @@ mod tests {
         let mut story = Story::new();
         story.send(D1, 7);
         story.logged(&[keyed(User(1), 1, 7)]);
-        assert_eq!(story.judged(check), Ok(()));
+        assert_eq!(story.check_with(check), Ok(()));
     }
 
     #[test]
@@ -52,11 +52,11 @@ mod tests {
             let mut story = Story::new();
             story.send(D1, 7);
             story.logged(&[keyed(user, 1, key)]);
-            assert!(story.judged(check).is_err());
+            assert!(story.check_with(check).is_err());
         }
         let mut body = Story::new();
         body.send_body(D2, 7, 70);
         body.logged(&[keyed(User(1), 1, 7)]);
-        assert!(body.judged(check).is_err());
+        assert!(body.check_with(check).is_err());
     }
 }

@@ -42,18 +42,18 @@ mod tests {
     fn keys_of_different_senders_are_different_messages() {
         let mut story = Story::new();
         story.logged(&[keyed(User(1), 1, 7), keyed(User(2), 2, 7), keyed(User(1), 3, 8)]);
-        assert_eq!(story.judged(check), Ok(()));
+        assert_eq!(story.check_with(check), Ok(()));
     }
 
     #[test]
     fn a_second_entry_of_a_key_is_a_violation_within_the_window_only() {
         let mut story = Story::new();
         story.logged(&[keyed(User(1), 1, 7), keyed(User(2), 2, 9), keyed(User(1), 3, 7)]);
-        assert!(story.judged(check).is_err());
+        assert!(story.check_with(check).is_err());
         let mut late = Story::new();
         let mut again = keyed(User(1), 2, 7);
         again.ts = Ts::from_millis(again.ts.millis() + IDEMPOTENCY_WINDOW_MS + 1);
         late.logged(&[keyed(User(1), 1, 7), again]);
-        assert_eq!(late.judged(check), Ok(()));
+        assert_eq!(late.check_with(check), Ok(()));
     }
 }

@@ -34,7 +34,7 @@ mod tests {
             let shard = ShardId(shard);
             story.event(Host::Core(node), What::LeaderChanged { shard, term, node });
         }
-        story.judged(check)
+        story.check_with(check)
     }
 
     #[test]

@@ -59,7 +59,7 @@ mod tests {
             (Anchor::Seq(Seq(1)), Direction::After),
             (1, 2, &[seen(User(2), 2)]),
         );
-        assert_eq!(story.judged(check), Ok(()));
+        assert_eq!(story.check_with(check), Ok(()));
     }
 
     #[test]
@@ -67,23 +67,23 @@ mod tests {
         let mut delivered = logged();
         delivered.subscribed(D1, 1, From::Start, (Start::Resumed, 0));
         delivered.delivered(D1, 1, 0, keyed(User(1), 1, 9));
-        assert!(delivered.judged(check).is_err());
+        assert!(delivered.check_with(check).is_err());
         let mut read = logged();
         read.page(
             D1,
             (Anchor::Seq(Seq(1)), Direction::After),
             (1, 2, &[seen(User(1), 2)]),
         );
-        assert!(read.judged(check).is_err());
+        assert!(read.check_with(check).is_err());
     }
 
     #[test]
     fn a_replica_with_another_entry_is_found_and_a_shorter_one_is_not() {
         let mut short = logged();
         short.logs.replicas[2].channels[0].entries.pop();
-        assert_eq!(short.judged(check), Ok(()));
+        assert_eq!(short.check_with(check), Ok(()));
         let mut other = logged();
         other.logs.replicas[0].channels[0].entries[1].seen = seen(User(3), 2);
-        assert!(other.judged(check).is_err());
+        assert!(other.check_with(check).is_err());
     }
 }

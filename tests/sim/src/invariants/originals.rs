@@ -60,7 +60,7 @@ mod tests {
             let op = story.ask(D1, Ask::Original { channel, at });
             let entries: Vec<_> = given.iter().map(|seq| seen(User(1), *seq)).collect();
             story.answer(D1, op, Answer::Page(page(0, 2, &entries)));
-            assert_eq!(story.judged(check).is_ok(), fine, "{given:?} {ended}");
+            assert_eq!(story.check_with(check).is_ok(), fine, "{given:?} {ended}");
         }
     }
 }

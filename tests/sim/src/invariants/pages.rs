@@ -20,7 +20,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
             continue;
         };
         let log = log(run, channel)?;
-        judge(log, page, (anchor, direction)).map_err(|why| {
+        check_page(log, page, (anchor, direction)).map_err(|why| {
             let event = asked.answer_event();
             let text = format!(
                 "{} asked {channel} for {direction:?} {anchor} and got {page:?}: {why}",
@@ -38,7 +38,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
     Ok(())
 }
 
-fn judge(log: &ChannelLog, page: &Page, (anchor, direction): (Seq, Direction)) -> Result<(), &'static str> {
+fn check_page(log: &ChannelLog, page: &Page, (anchor, direction): (Seq, Direction)) -> Result<(), &'static str> {
     // The entries `first..=last` lie in the requested direction.
     let (first, last) = match direction {
         Direction::After => (anchor.next(), page.head),
@@ -84,7 +84,7 @@ mod tests {
         story.logged(&entries);
         let page: Vec<_> = seqs.iter().map(|seq| seen(User(1), *seq)).collect();
         story.page(D1, (Anchor::Seq(Seq(anchor)), direction), (prev, head, &page));
-        story.judged(check).is_ok()
+        story.check_with(check).is_ok()
     }
 
     #[test]

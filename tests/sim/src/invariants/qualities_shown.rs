@@ -60,7 +60,7 @@ mod tests {
             let mut story = Story::new();
             story.stored(&[(entry, shown)]);
             story.paged(D1, &[(entry, shown)]);
-            assert_eq!(story.judged(check).is_ok(), fine, "{hole} {beside:?}");
+            assert_eq!(story.check_with(check).is_ok(), fine, "{hole} {beside:?}");
         }
     }
 }

@@ -23,7 +23,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
     for channel in world::channels() {
         let entries = &log(run, channel)?.entries;
         let news = entries.iter().filter(|stored| stored.seen.sender == world::APP);
-        let told: BTreeSet<ClientMessageId> = news.map(|stored| stored.seen.key).collect();
+        let notice_keys: BTreeSet<ClientMessageId> = news.map(|stored| stored.seen.key).collect();
         let messages = entries.iter().filter(|stored| stored.shown.kind == 1);
         let quoted: BTreeSet<(Channel, Seq)> = messages
             .filter_map(|stored| quotes::of(channel, stored.seen.key))
@@ -34,12 +34,12 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
             let of_original = changes.get(original).into_iter().flatten();
             right.extend(of_original.map(|version| quotes::news(*original, *version)));
             let last = changes.get(original).and_then(|of_original| of_original.last());
-            if let Some(last) = last.filter(|last| !told.contains(&quotes::news(*original, **last))) {
+            if let Some(last) = last.filter(|last| !notice_keys.contains(&quotes::news(*original, **last))) {
                 let text = format!("{channel} quotes {original:?} and does not tell of its change {last}");
                 return Err(Violation::in_logs(text));
             }
         }
-        if !told.is_subset(&right) {
+        if !notice_keys.is_subset(&right) {
             let text = format!("{channel} tells of a change to what it does not quote, or of none there is");
             return Err(Violation::in_logs(text));
         }
@@ -58,15 +58,15 @@ fn is_for_all(run: &Run, channel: Channel, seq: Seq) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{D1, Story, seen, spoken};
+    use super::super::story::{D1, Story, seen, real_message};
     use super::*;
     use crate::changes::{Deed, Shown};
     use crate::history::{Seen, User};
 
     /// Channel 0 has a message that is edited at seq 2. Channel 1 quotes it, and has a notice for each of `versions`.
-    fn judged(versions: &[u64]) -> Result<(), Violation> {
+    fn verdict(versions: &[u64]) -> Result<(), Violation> {
         let mut story = Story::new();
-        let (sent, first) = spoken(User(1), 1);
+        let (sent, first) = real_message(User(1), 1);
         let change = story.changed(D1, 2, (User(1), 1), Deed::Modify);
         let entry = Seen {
             hash: change.identity(),
@@ -105,13 +105,13 @@ mod tests {
             entries.push((news, shown));
         }
         story.stored_in(Channel(1), &entries);
-        story.judged(check)
+        story.check_with(check)
     }
 
     #[test]
     fn a_missing_or_spurious_notice_about_a_quoted_message_is_a_violation() {
-        assert_eq!(judged(&[2]), Ok(()));
-        assert!(judged(&[]).is_err(), "it is not told");
-        assert!(judged(&[2, 3]).is_err(), "there is no such change");
+        assert_eq!(verdict(&[2]), Ok(()));
+        assert!(verdict(&[]).is_err(), "it is not told");
+        assert!(verdict(&[2, 3]).is_err(), "there is no such change");
     }
 }

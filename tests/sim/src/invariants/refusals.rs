@@ -81,7 +81,7 @@ fn reason(run: &Run, asked: &Asked, code: u16) -> Result<(), &'static str> {
         }
     }
     if code == Code::ChannelUnknown.number()
-        && (deleted::may_lack(run, asked.ask, asked.span()) || has_not_heard(run, asked))
+        && (deleted::may_lack(run, asked.ask, asked.span()) || access_list_is_pending(run, asked))
     {
         return Ok(());
     }
@@ -111,7 +111,7 @@ fn reason(run: &Run, asked: &Asked, code: u16) -> Result<(), &'static str> {
 }
 
 /// Whether a send to the secret channel may precede its access list: the change was reported as pending, and no send was acked yet.
-fn has_not_heard(run: &Run, asked: &Asked) -> bool {
+fn access_list_is_pending(run: &Run, asked: &Asked) -> bool {
     let is_secret = |ask| matches!(ask, Ask::Send { channel, .. } if channel == world::SECRET);
     let lets_in = |ask| {
         matches!(
@@ -193,46 +193,46 @@ mod tests {
     fn not_member_needs_a_kick_or_a_leave_since_the_join() {
         let mut stranger = Story::new();
         refused(&mut stranger, NOT_MEMBER);
-        assert_eq!(stranger.judged(check), Ok(()));
+        assert_eq!(stranger.check_with(check), Ok(()));
         let mut member = Story::new();
         member.join(D1);
         refused(&mut member, NOT_MEMBER);
-        assert!(member.judged(check).is_err());
+        assert!(member.check_with(check).is_err());
         let mut kicked = Story::new();
         kicked.join(D1);
         kicked.kicked(User(1), 3);
         refused(&mut kicked, NOT_MEMBER);
-        assert_eq!(kicked.judged(check), Ok(()));
+        assert_eq!(kicked.check_with(check), Ok(()));
         let mut back = Story::new();
         back.kicked(User(1), 3);
         back.join(D2);
         refused(&mut back, NOT_MEMBER);
-        assert!(back.judged(check).is_err());
+        assert!(back.check_with(check).is_err());
     }
 
     #[test]
     fn a_conflict_needs_another_message_of_the_key() {
         let mut none = Story::new();
         refused(&mut none, 401);
-        assert!(none.judged(check).is_err());
+        assert!(none.check_with(check).is_err());
         let mut other = Story::new();
         other.send_body(D2, 7, 70);
         refused(&mut other, 401);
-        assert_eq!(other.judged(check), Ok(()));
+        assert_eq!(other.check_with(check), Ok(()));
     }
 
     #[test]
     fn muted_needs_a_mute_and_unavailable_needs_nothing() {
         let mut never = Story::new();
         refused(&mut never, MUTED);
-        assert!(never.judged(check).is_err());
+        assert!(never.check_with(check).is_err());
         let mut muted = Story::new();
         muted.muted(User(1), 9_000, 3);
         refused(&mut muted, MUTED);
-        assert_eq!(muted.judged(check), Ok(()));
+        assert_eq!(muted.check_with(check), Ok(()));
         let mut unavailable = Story::new();
         refused(&mut unavailable, UNAVAILABLE);
-        assert_eq!(unavailable.judged(check), Ok(()));
+        assert_eq!(unavailable.check_with(check), Ok(()));
     }
 
     #[test]
@@ -240,7 +240,7 @@ mod tests {
         for code in [300, 301, 303, 308, 105, 402] {
             let mut story = Story::new();
             refused(&mut story, code);
-            assert!(story.judged(check).is_err(), "{code}");
+            assert!(story.check_with(check).is_err(), "{code}");
         }
     }
 
@@ -267,7 +267,7 @@ mod tests {
             );
             let op = story.send_in(channel, D0, 1);
             story.refused(D0, op, Code::ChannelUnknown.number(), false);
-            assert_eq!(story.judged(check).is_ok(), may_be_unknown);
+            assert_eq!(story.check_with(check).is_ok(), may_be_unknown);
         }
     }
 }

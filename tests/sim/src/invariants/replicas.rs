@@ -30,13 +30,13 @@ mod tests {
 
     #[test]
     fn records_may_differ_only_at_different_applied_indexes() {
-        assert_eq!(Story::new().judged(check), Ok(()));
+        assert_eq!(Story::new().check_with(check), Ok(()));
         let mut behind = Story::new();
         behind.logs.replicas[2].records += 1;
         behind.logs.replicas[2].applied -= 1;
-        assert_eq!(behind.judged(check), Ok(()));
+        assert_eq!(behind.check_with(check), Ok(()));
         let mut different = Story::new();
         different.logs.replicas[2].records += 1;
-        assert!(different.judged(check).is_err());
+        assert!(different.check_with(check).is_err());
     }
 }

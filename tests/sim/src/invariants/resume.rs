@@ -25,7 +25,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
                 seq: log.until(ts),
             }),
         };
-        judge(stretch, start, asked).map_err(|why| {
+        check_start(stretch, start, asked).map_err(|why| {
             let text = format!(
                 "{} asked for {} {from:?} and was told {start:?} behind {:?}: {why}",
                 stretch.client, stretch.channel, stretch.at
@@ -40,7 +40,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
     Ok(())
 }
 
-fn judge(stretch: &Stretch, start: Start, asked: Option<Position>) -> Result<(), &'static str> {
+fn check_start(stretch: &Stretch, start: Start, asked: Option<Position>) -> Result<(), &'static str> {
     match (start, asked) {
         // The history does not have the stored position; `held` checks it.
         (_, None) if stretch.from == Some(From::Stored) => Ok(()),
@@ -70,7 +70,7 @@ mod tests {
         let mut story = Story::new();
         story.logged(&[seen(User(1), 1), seen(User(1), 2), seen(User(1), 3)]);
         story.subscribed(D1, 1, from, (start, at));
-        story.judged(check).is_ok()
+        story.check_with(check).is_ok()
     }
 
     #[test]

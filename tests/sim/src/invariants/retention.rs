@@ -34,9 +34,9 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
         if channel != RETAINED {
             continue;
         }
-        let judged = judge_page(asked.ask, page)
+        let verdict = check_page(asked.ask, page)
             .and_then(|()| not_too_early(&rules, &entries, (page.oldest, page.head), asked.answered_us()));
-        judged.map_err(|why| {
+        verdict.map_err(|why| {
             let event = asked.answer_event();
             Violation::at(event, format!("{} was given {page:?}: {why}", asked.client))
         })?;
@@ -55,12 +55,12 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
         }
     }
     for stretch in &run.retained {
-        judge_stretch(run, log, stretch)?;
+        check_stretch(run, log, stretch)?;
     }
     let last = run.history.events().last();
     let ended_us = last.map_or(0, |event| event.at_us) + QUIET_US;
     // Notices about quoted messages do not count towards the limit.
-    let head = Seq(log.head.0 - news(log));
+    let head = Seq(log.head.0 - notices(log));
     let end = not_too_early(&rules, &entries, (log.oldest, head), ended_us);
     end.map_err(|why| Violation::in_logs(format!("{RETAINED} begins with {}: {why}", log.oldest)))?;
     all_gone(run, log)
@@ -92,23 +92,23 @@ fn entries(run: &Run, log: &ChannelLog) -> Result<BTreeMap<Seq, Identity>, Viola
         );
         return Err(Violation::in_logs(text));
     }
-    let mut told = Vec::new();
+    let mut observed = Vec::new();
     for ((channel, user, key), hash, asked) in run.all_sends() {
         if let (RETAINED, Some(Answer::Acked { seq, ts, .. })) = (channel, asked.answer()) {
-            told.push((asked.event, *seq, (user, key, hash, *ts)));
+            observed.push((asked.event, *seq, (user, key, hash, *ts)));
         }
     }
     for (asked, _, page) in run.all_pages().filter(|(_, channel, _)| *channel == RETAINED) {
-        told.extend(
+        observed.extend(
             page.entries
                 .iter()
                 .map(|seen| (asked.event, seen.seq, identity(seen))),
         );
     }
     for delivery in run.retained.iter().flat_map(|stretch| &stretch.deliveries) {
-        told.push((delivery.event, delivery.entry.seq, identity(&delivery.entry)));
+        observed.push((delivery.event, delivery.entry.seq, identity(&delivery.entry)));
     }
-    for (event, seq, entry) in told {
+    for (event, seq, entry) in observed {
         let first = match seq > log.head {
             true => None,
             false => Some(*known.entry(seq).or_insert(entry)),
@@ -137,7 +137,7 @@ fn keys_stay_used(run: &Run) -> Result<(), Violation> {
 }
 
 /// A page is a contiguous range of retained entries next to its anchor.
-fn judge_page(ask: Ask, page: &Page) -> Result<(), &'static str> {
+fn check_page(ask: Ask, page: &Page) -> Result<(), &'static str> {
     if page.oldest > page.head.next() {
         return Err("the log begins behind its end");
     }
@@ -183,7 +183,7 @@ fn judge_page(ask: Ask, page: &Page) -> Result<(), &'static str> {
 }
 
 /// A stretch has no gaps, and starts at the requested position unless retention, a fence or a lagging edge explains another.
-fn judge_stretch(run: &Run, log: &ChannelLog, stretch: &Stretch) -> Result<(), Violation> {
+fn check_stretch(run: &Run, log: &ChannelLog, stretch: &Stretch) -> Result<(), Violation> {
     let mut last = stretch.at.seq;
     for delivery in &stretch.deliveries {
         if delivery.entry.seq != last.next() || delivery.prev != last {
@@ -225,7 +225,7 @@ fn judge_stretch(run: &Run, log: &ChannelLog, stretch: &Stretch) -> Result<(), V
 }
 
 /// The number of retained notices about quoted messages, which do not count towards the limit.
-fn news(log: &ChannelLog) -> u64 {
+fn notices(log: &ChannelLog) -> u64 {
     let kept = log.entries.iter().filter(|stored| stored.seen.seq >= log.oldest);
     kept.filter(|stored| stored.shown.kind == EntryKind::Quoted.number())
         .count() as u64
@@ -267,7 +267,7 @@ fn all_gone(run: &Run, log: &ChannelLog) -> Result<(), Violation> {
             matches!(other.answer(), Some(Answer::Fenced { .. })) && other.answered_us() < last.at_us;
         other.op == last.op || is_over
     });
-    if alone && log.oldest.0.saturating_add(entries) <= log.head.0 - news(log) {
+    if alone && log.oldest.0.saturating_add(entries) <= log.head.0 - notices(log) {
         let text = format!(
             "{RETAINED} keeps {entries} entries, and has {} to {}",
             log.oldest, log.head
@@ -312,15 +312,15 @@ mod tests {
 
     #[test]
     fn removing_too_many_or_too_few_entries_is_a_violation() {
-        assert_eq!(story(&[], 1).judged(check), Ok(()));
-        assert_eq!(story(&[number(3)], 4).judged(check), Ok(()));
-        assert!(story(&[], 2).judged(check).is_err(), "nobody let it go");
-        assert!(story(&[number(3)], 5).judged(check).is_err(), "one too many");
+        assert_eq!(story(&[], 1).check_with(check), Ok(()));
+        assert_eq!(story(&[number(3)], 4).check_with(check), Ok(()));
+        assert!(story(&[], 2).check_with(check).is_err(), "nobody let it go");
+        assert!(story(&[number(3)], 5).check_with(check).is_err(), "one too many");
         assert!(
-            story(&[number(2), number(4)], 4).judged(check).is_err(),
+            story(&[number(2), number(4)], 4).check_with(check).is_err(),
             "two were enough before there were any"
         );
-        assert_eq!(story(&[KEPT], 1).judged(check), Ok(()));
+        assert_eq!(story(&[KEPT], 1).check_with(check), Ok(()));
         let mut left = story(&[KEPT], 1);
         for replica in &mut left.logs.replicas {
             let log = &mut replica.channels[usize::from(RETAINED.0)];
@@ -332,7 +332,7 @@ mod tests {
             log.entries.extend(more);
             log.head = Seq(9);
         }
-        assert!(left.judged(check).is_err(), "a ninth entry is left");
+        assert!(left.check_with(check).is_err(), "a ninth entry is left");
     }
 
     #[test]
@@ -340,7 +340,7 @@ mod tests {
         for (seq, fine) in [(1, true), (6, false)] {
             let mut story = story(&[number(3)], 4);
             sent(&mut story, 1, seq);
-            assert_eq!(story.judged(check).is_ok(), fine, "{seq}");
+            assert_eq!(story.check_with(check).is_ok(), fine, "{seq}");
         }
     }
 
@@ -374,7 +374,7 @@ mod tests {
                 shown: (first..=6).map(|_| shown).collect(),
             };
             story.answer(D0, op, Answer::Page(page));
-            assert_eq!(story.judged(check).is_ok(), fine, "{oldest} {first} {shown:?}");
+            assert_eq!(story.check_with(check).is_ok(), fine, "{oldest} {first} {shown:?}");
         }
     }
 
@@ -397,7 +397,7 @@ mod tests {
             if first <= 6 {
                 story.delivered(D0, 1, first - 1, seen(User(1), first));
             }
-            assert_eq!(story.judged(check).is_ok(), fine, "{start:?} {at:?} {first}");
+            assert_eq!(story.check_with(check).is_ok(), fine, "{start:?} {at:?} {first}");
         }
         for (to, fine) in [(3, true), (4, false)] {
             let mut story = story(&[number(3)], 4);
@@ -407,7 +407,7 @@ mod tests {
             story.answer(D0, op, Answer::Subscribed { start, at, head });
             let (from, to) = (at, position(to));
             story.event(Host::Client(D0), What::Reset { sub, from, to });
-            assert_eq!(story.judged(check).is_ok(), fine, "{to:?}");
+            assert_eq!(story.check_with(check).is_ok(), fine, "{to:?}");
         }
     }
 }

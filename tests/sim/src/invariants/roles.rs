@@ -138,7 +138,7 @@ mod tests {
             .find(|user| *user != D1.user())
             .unwrap_or(D0.user());
         story.changed(D1, 5, (owner, 1), Deed::Recall);
-        story.judged(change_rights::check).is_err()
+        story.check_with(change_rights::check).is_err()
     }
 
     #[test]

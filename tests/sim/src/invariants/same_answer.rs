@@ -29,7 +29,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
         }
     }
     for (key, acks) in &acks {
-        judge(acks).map_err(|(event, why)| Violation::at(event, format!("{key:?}: {why}")))?;
+        check_acks(acks).map_err(|(event, why)| Violation::at(event, format!("{key:?}: {why}")))?;
     }
     Ok(())
 }
@@ -47,7 +47,7 @@ struct Ack {
     event: usize,
 }
 
-fn judge(acks: &[Ack]) -> Result<(), (usize, String)> {
+fn check_acks(acks: &[Ack]) -> Result<(), (usize, String)> {
     let Some(first) = acks.iter().min_by_key(|ack| ack.answered_us) else {
         return Ok(());
     };
@@ -87,7 +87,7 @@ mod tests {
         story.acked(D1, first, 1, false);
         let later = story.send(D1, 7);
         story.acked(D1, later, 1, true);
-        assert_eq!(story.judged(check), Ok(()));
+        assert_eq!(story.check_with(check), Ok(()));
     }
 
     #[test]
@@ -98,7 +98,7 @@ mod tests {
             story.acked(D1, first, 1, false);
             let again = story.send(D2, 7);
             story.acked(D2, again, place, repeat);
-            assert!(story.judged(check).is_err(), "{place} {repeat}");
+            assert!(story.check_with(check).is_err(), "{place} {repeat}");
         }
     }
 
@@ -108,11 +108,11 @@ mod tests {
         let (one, two) = (firsts.send(D1, 7), firsts.send(D2, 7));
         firsts.acked(D1, one, 1, false);
         firsts.acked(D2, two, 1, false);
-        assert!(firsts.judged(check).is_err());
+        assert!(firsts.check_with(check).is_err());
         let mut bodies = Story::new();
         let (one, two) = (bodies.send_body(D1, 7, 70), bodies.send_body(D1, 7, 71));
         bodies.acked(D1, one, 1, false);
         bodies.acked(D1, two, 1, true);
-        assert!(bodies.judged(check).is_err());
+        assert!(bodies.check_with(check).is_err());
     }
 }

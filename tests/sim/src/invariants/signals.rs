@@ -11,14 +11,14 @@ use crate::{qualities, world};
 
 /// The longest latency of a signal. The sender's edge tries to forward it for 1.5 s, and it waits up to 2 s each at the core and at the
 /// recipient's edge. In addition, a connection may hang for 5 s before it times out, and the client may stop reading.
-const WAY_US: u64 = 12_000_000;
+const LATENCY_MAX_US: u64 = 12_000_000;
 
 /// The longest that an edge takes to learn of an unsubscribe: the client may pause for 1.5 s, and its connection may hang for 5 s.
 const LEAVING_US: u64 = 7_000_000;
 
 /// A signal as a client received it.
 #[derive(Debug, Clone, Copy)]
-struct Heard {
+struct Received {
     event: usize,
     at_us: u64,
     client: Client,
@@ -52,7 +52,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
                 sender,
                 connection,
             } => {
-                let heard = Heard {
+                let received = Received {
                     event,
                     at_us: at.at_us,
                     client,
@@ -65,11 +65,11 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
                 let Some(asked) = asked else {
                     return Err(Violation::at(
                         event,
-                        format!("{client} hears what nobody sent: {heard:?}"),
+                        format!("{client} hears what nobody sent: {received:?}"),
                     ));
                 };
-                judge(run, asked, &heard, from.get(&asked.op).copied()).map_err(|why| {
-                    let text = format!("{client} hears {asked:?} as {heard:?}: {why}");
+                check_receipt(run, asked, &received, from.get(&asked.op).copied()).map_err(|why| {
+                    let text = format!("{client} hears {asked:?} as {received:?}: {why}");
                     Violation::at(event, text)
                 })?;
                 if !known.insert((client, connection, asked.op)) {
@@ -83,60 +83,60 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
             _ => {}
         }
     }
-    passed_on(run)?;
-    nowhere(run)
+    check_senders(run)?;
+    check_not_stored(run)
 }
 
-fn judge(run: &Run, asked: &Asked, heard: &Heard, from: Option<u32>) -> Result<(), &'static str> {
+fn check_receipt(run: &Run, asked: &Asked, received: &Received, from: Option<u32>) -> Result<(), &'static str> {
     let Ask::Signal {
         group, channel, to, ..
     } = asked.ask
     else {
         return Err("that is no signal");
     };
-    let hearer = heard.client.user();
-    if (heard.group, heard.channel, heard.sender) != (Some(group), channel, Some(asked.client.user())) {
+    let recipient = received.client.user();
+    if (received.group, received.channel, received.sender) != (Some(group), channel, Some(asked.client.user())) {
         return Err("it was another");
     }
-    if to.is_some_and(|user| user != hearer) {
+    if to.is_some_and(|user| user != recipient) {
         return Err("it is for another");
     }
-    if heard.client == asked.client && from == Some(heard.connection) && asked.at_us > started_us(run, heard)
+    if received.client == asked.client && from == Some(received.connection) && asked.at_us > started_us(run, received)
     {
         return Err("it sent this itself");
     }
-    if heard.at_us > asked.at_us + WAY_US {
+    if received.at_us > asked.at_us + LATENCY_MAX_US {
         return Err("it comes far too late");
     }
     // A signal to one user without a channel needs no subscription, only membership.
     match (to, channel) {
-        (Some(_), None) if is_out(run, group, hearer, (asked.at_us, heard.at_us)) => {
+        (Some(_), None) if is_out(run, group, recipient, (asked.at_us, received.at_us)) => {
             return Err("the user was no member");
         }
         (Some(_), None) => {}
-        _ if !follows(run, (group, channel), (asked, heard)) => {
+        _ if !follows(run, (group, channel), (asked, received)) => {
             return Err("it follows nothing that this is for");
         }
         _ => {}
     }
-    match out_since(run, group, hearer, heard.at_us) {
+    match out_since(run, group, recipient, received.at_us) {
         Some(since_us) if since_us < asked.at_us => Err("the user had been removed before"),
         _ => Ok(()),
     }
 }
 
 /// Whether the recipient may have been subscribed to the signal's channel, or to any of its group, while it was in transit.
-fn follows(run: &Run, (group, channel): (Group, Option<Channel>), (asked, heard): (&Asked, &Heard)) -> bool {
+fn follows(run: &Run, (group, channel): (Group, Option<Channel>), (asked, received): (&Asked, &Received)) -> bool {
     let of = |followed: Channel| match channel {
         Some(channel) => followed == channel,
         None => followed.group() == group,
     };
     let then = |asked_us: u64, ended_us: u64| {
-        asked_us <= heard.at_us && ended_us.saturating_add(LEAVING_US) >= asked.at_us
+        asked_us <= received.at_us && ended_us.saturating_add(LEAVING_US) >= asked.at_us
     };
     let stretches = run.stretches.iter().chain(&run.retained).chain(&run.fleeting);
     let listed = stretches.into_iter().any(|stretch| {
-        stretch.client == heard.client && of(stretch.channel) && then(stretch.asked_us, stretch.ended_us)
+        stretch.client == received.client && of(stretch.channel) && then(stretch.asked_us, stretch.ended_us)
     });
     // A subscription that the client abandoned may still have started at its edge.
     let given_up = |ask: &Asked| match (ask.ask, ask.answer()) {
@@ -147,7 +147,7 @@ fn follows(run: &Run, (group, channel): (Group, Option<Channel>), (asked, heard)
         || run
             .ops
             .values()
-            .any(|ask| ask.client == heard.client && given_up(ask) && then(ask.at_us, ask.answered_us()))
+            .any(|ask| ask.client == received.client && given_up(ask) && then(ask.at_us, ask.answered_us()))
 }
 
 /// Whether a user was certainly not a member throughout a span: they never joined, or a departure completed before the span and no join can
@@ -168,10 +168,10 @@ fn is_out(run: &Run, group: Group, user: User, (from_us, to_us): (u64, u64)) -> 
 }
 
 /// The time of the client's last crash before it received the signal; 0 if there was none.
-fn started_us(run: &Run, heard: &Heard) -> u64 {
-    let events = run.history.events()[..heard.event].iter().rev();
+fn started_us(run: &Run, received: &Received) -> u64 {
+    let events = run.history.events()[..received.event].iter().rev();
     let mut crashes =
-        events.filter(|event| event.host == Host::Client(heard.client) && event.what == What::Crash);
+        events.filter(|event| event.host == Host::Client(received.client) && event.what == What::Crash);
     crashes.next().map_or(0, |crash| crash.at_us)
 }
 
@@ -189,7 +189,7 @@ fn out_since(run: &Run, group: Group, user: User, at_us: u64) -> Option<u64> {
 }
 
 /// A kicked user's signals are not accepted.
-fn passed_on(run: &Run) -> Result<(), Violation> {
+fn check_senders(run: &Run) -> Result<(), Violation> {
     for asked in run.ops.values() {
         let Ask::Signal { group, .. } = asked.ask else {
             continue;
@@ -205,7 +205,7 @@ fn passed_on(run: &Run) -> Result<(), Violation> {
 }
 
 /// No signal is stored in a log or received as an entry.
-fn nowhere(run: &Run) -> Result<(), Violation> {
+fn check_not_stored(run: &Run) -> Result<(), Violation> {
     let signals: BTreeSet<u64> = run
         .ops
         .values()
@@ -268,7 +268,7 @@ mod tests {
         (story, op)
     }
 
-    fn hears(story: &mut Story, client: Client, op: Option<Op>, connection: u32) {
+    fn receives(story: &mut Story, client: Client, op: Option<Op>, connection: u32) {
         let what = What::Heard {
             op,
             group: Some(GROUP),
@@ -279,39 +279,39 @@ mod tests {
         story.event(Host::Client(client), what);
     }
 
-    fn is_fine(to: Option<User>, tell: impl Fn(&mut Story, Op)) -> bool {
+    fn is_fine(to: Option<User>, play: impl Fn(&mut Story, Op)) -> bool {
         let (mut story, op) = sent(to);
-        tell(&mut story, op);
-        story.judged(check).is_ok()
+        play(&mut story, op);
+        story.check_with(check).is_ok()
     }
 
     #[test]
     fn a_signal_may_reach_only_its_recipients_and_once_per_session() {
-        assert!(is_fine(None, |story, op| hears(story, D1, Some(op), 1)));
-        assert!(is_fine(Some(D1.user()), |story, op| hears(
+        assert!(is_fine(None, |story, op| receives(story, D1, Some(op), 1)));
+        assert!(is_fine(Some(D1.user()), |story, op| receives(
             story,
             D1,
             Some(op),
             1
         )));
-        assert!(!is_fine(Some(User(3)), |story, op| hears(story, D1, Some(op), 1)));
+        assert!(!is_fine(Some(User(3)), |story, op| receives(story, D1, Some(op), 1)));
         for (again, fine) in [(1, false), (2, true)] {
-            let heard = is_fine(None, |story, op| {
-                hears(story, D1, Some(op), 1);
-                hears(story, D1, Some(op), again);
+            let received = is_fine(None, |story, op| {
+                receives(story, D1, Some(op), 1);
+                receives(story, D1, Some(op), again);
             });
-            assert_eq!(heard, fine, "{again}");
+            assert_eq!(received, fine, "{again}");
         }
     }
 
     #[test]
     fn invented_echoed_and_unsubscribed_signals_are_violations() {
-        assert!(!is_fine(None, |story, _| hears(story, D1, None, 1)));
-        assert!(!is_fine(None, |story, _| hears(story, D1, Some(Op(99)), 1)));
-        assert!(!is_fine(None, |story, op| hears(story, D2, Some(op), 1)));
+        assert!(!is_fine(None, |story, _| receives(story, D1, None, 1)));
+        assert!(!is_fine(None, |story, _| receives(story, D1, Some(Op(99)), 1)));
+        assert!(!is_fine(None, |story, op| receives(story, D2, Some(op), 1)));
         let itself = |story: &mut Story, op| {
             story.subscribed(D0, 2, From::Head, (Start::Head, 0));
-            hears(story, D0, Some(op), 0);
+            receives(story, D0, Some(op), 0);
         };
         assert!(!is_fine(None, itself));
     }
@@ -341,7 +341,7 @@ mod tests {
                 connection: 1,
             };
             story.event(Host::Client(D1), what);
-            assert_eq!(story.judged(check).is_ok(), fine, "{joins} {kicked}");
+            assert_eq!(story.check_with(check).is_ok(), fine, "{joins} {kicked}");
         }
     }
 
@@ -356,8 +356,8 @@ mod tests {
                 story.join(D1);
             }
             let op = story.ask(D0, signal(None));
-            hears(&mut story, D1, Some(op), 1);
-            assert_eq!(story.judged(check).is_ok(), fine, "{back}");
+            receives(&mut story, D1, Some(op), 1);
+            assert_eq!(story.check_with(check).is_ok(), fine, "{back}");
             let mut sends = Story::new();
             sends.kicked(D1.user(), 3);
             if back {
@@ -365,7 +365,7 @@ mod tests {
             }
             let op = sends.ask(D1, signal(None));
             sends.answer(D1, op, Answer::Done);
-            assert_eq!(sends.judged(check).is_ok(), fine, "{back}");
+            assert_eq!(sends.check_with(check).is_ok(), fine, "{back}");
         }
     }
 
@@ -376,6 +376,6 @@ mod tests {
         entry.hash = BodyHash::of(&qualities::signal_body(op));
         entry.key = ClientMessageId(0);
         story.logged(&[entry]);
-        assert!(story.judged(check).is_err());
+        assert!(story.check_with(check).is_err());
     }
 }

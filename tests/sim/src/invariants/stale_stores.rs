@@ -36,18 +36,18 @@ mod tests {
     use super::super::story::Story;
     use super::*;
 
-    fn judged(events: Vec<What>) -> Result<(), Violation> {
+    fn verdict(events: Vec<What>) -> Result<(), Violation> {
         let mut story = Story::new();
         events
             .into_iter()
             .for_each(|what| story.event(Host::Core(1), what));
-        story.judged(check)
+        story.check_with(check)
     }
 
     #[test]
     fn a_missed_and_a_false_detection_are_violations() {
-        assert_eq!(judged(vec![What::DiskRestored, What::DeclaredStale]), Ok(()));
-        assert!(judged(vec![What::DiskRestored]).is_err());
-        assert!(judged(vec![What::DeclaredStale]).is_err());
+        assert_eq!(verdict(vec![What::DiskRestored, What::DeclaredStale]), Ok(()));
+        assert!(verdict(vec![What::DiskRestored]).is_err());
+        assert!(verdict(vec![What::DeclaredStale]).is_err());
     }
 }

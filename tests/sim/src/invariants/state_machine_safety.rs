@@ -48,10 +48,10 @@ mod tests {
     use super::*;
     use crate::dumps::testing::{at, dump, logs, replica};
 
-    fn judged(one: Replica, two: Replica) -> Result<(), Violation> {
+    fn verdict(one: Replica, two: Replica) -> Result<(), Violation> {
         let mut story = Story::new();
         story.logs = logs(vec![dump(1, one), dump(2, two)]);
-        story.judged(check)
+        story.check_with(check)
     }
 
     fn applied(terms: &[u64], upto: u64, value: &'static [u8]) -> Replica {
@@ -64,14 +64,14 @@ mod tests {
     #[test]
     fn the_state_at_an_applied_index_is_the_same_on_all_replicas() {
         assert_eq!(
-            judged(applied(&[1, 1], 2, b"a"), applied(&[1, 1], 2, b"a")),
+            verdict(applied(&[1, 1], 2, b"a"), applied(&[1, 1], 2, b"a")),
             Ok(())
         );
         assert_eq!(
-            judged(applied(&[1, 1], 2, b"a"), applied(&[1, 1], 1, b"b")),
+            verdict(applied(&[1, 1], 2, b"a"), applied(&[1, 1], 1, b"b")),
             Ok(())
         );
-        assert!(judged(applied(&[1, 1], 2, b"a"), applied(&[1, 1], 2, b"b")).is_err());
+        assert!(verdict(applied(&[1, 1], 2, b"a"), applied(&[1, 1], 2, b"b")).is_err());
     }
 
     #[test]
@@ -81,8 +81,8 @@ mod tests {
             replica.committed = committed;
             replica
         };
-        assert_eq!(judged(applied(&[1, 1], 2, b"a"), behind(Some(at(1, 1)))), Ok(()));
-        assert!(judged(applied(&[1, 1], 2, b"a"), behind(Some(at(2, 2)))).is_err());
+        assert_eq!(verdict(applied(&[1, 1], 2, b"a"), behind(Some(at(1, 1)))), Ok(()));
+        assert!(verdict(applied(&[1, 1], 2, b"a"), behind(Some(at(2, 2)))).is_err());
     }
 
     #[test]
@@ -90,6 +90,6 @@ mod tests {
         let mut stale = replica(&[1, 2]);
         stale.applied = Some(at(3, 9));
         stale.generation = 1;
-        assert_eq!(judged(applied(&[1, 1], 2, b"a"), stale), Ok(()));
+        assert_eq!(verdict(applied(&[1, 1], 2, b"a"), stale), Ok(()));
     }
 }

@@ -47,7 +47,7 @@ pub(super) const MESSAGE: Shown = Shown {
 };
 
 /// The message at `seq`, sent by `user` with the key `seq` and the workload's real body for that key.
-pub(super) fn spoken(user: User, seq: u64) -> (Seen, Shown) {
+pub(super) fn real_message(user: User, seq: u64) -> (Seen, Shown) {
     let first = crate::workload::body(ClientMessageId(seq), 0);
     let hash = BodyHash::of(&first);
     let shown = Message::new(first).shown();
@@ -206,7 +206,7 @@ impl Story {
         (owner, target): (User, u64),
         deed: Deed,
     ) -> Changing {
-        let (message, _) = spoken(owner, target);
+        let (message, _) = real_message(owner, target);
         let change = Changing {
             target: position(target),
             owner,
@@ -407,7 +407,7 @@ impl Story {
     }
 
     /// Checks the story against one invariant.
-    pub fn judged(self, invariant: Check) -> Result<(), Violation> {
+    pub fn check_with(self, invariant: Check) -> Result<(), Violation> {
         invariant(&self.run())
     }
 }

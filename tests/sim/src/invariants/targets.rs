@@ -48,13 +48,13 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
                 log: log(run, channel)?,
                 from,
             };
-            let judged = match (way, answer) {
+            let verdict = match (way, answer) {
                 (Way::Places, Answer::Page(page)) => reading.places(page),
                 (Way::Changes, Answer::Page(page)) => reading.changes(page),
                 (Way::Versions, Answer::Versions(blocks)) => reading.versions(blocks),
                 _ => Ok(()),
             };
-            judged.map_err(|why| {
+            verdict.map_err(|why| {
                 let event = asked.answer_event();
                 let text = format!("{} read {channel} from {from} on by {way:?}: {why}", asked.client);
                 Violation::at(event, text)
@@ -92,16 +92,16 @@ impl Reading<'_> {
     }
 
     fn changes(&self, page: &Page) -> Result<(), String> {
-        let told = page.entries.iter().zip(&page.shown);
-        let told: BTreeMap<Seq, Seq> = told.map(|(entry, shown)| (entry.seq, shown.version)).collect();
+        let reported = page.entries.iter().zip(&page.shown);
+        let reported: BTreeMap<Seq, Seq> = reported.map(|(entry, shown)| (entry.seq, shown.version)).collect();
         let foreign = |seq: &&Seq| self.log.at(**seq).is_some_and(|stored| !self.may_read(stored));
-        if let Some(seq) = told.keys().find(foreign) {
+        if let Some(seq) = reported.keys().find(foreign) {
             return Err(format!("it tells that {seq} has changed, which is for others"));
         }
         // A page covers nothing after its last entry.
-        let last = told.keys().next_back().copied().unwrap_or(self.from);
+        let last = reported.keys().next_back().copied().unwrap_or(self.from);
         for (target, version) in self.changed_before() {
-            if (self.from..=last).contains(&target) && told.get(&target).is_none_or(|told| *told < version) {
+            if (self.from..=last).contains(&target) && reported.get(&target).is_none_or(|reported| *reported < version) {
                 return Err(format!("change {version} of {target} is not told"));
             }
         }
@@ -116,10 +116,10 @@ impl Reading<'_> {
             ));
         }
         let of_first = Block::of(self.from);
-        let told = blocks.iter().find(|(block, _)| *block == of_first.0);
-        let told = told.map_or(Seq(0), |(_, version)| *version);
+        let reported = blocks.iter().find(|(block, _)| *block == of_first.0);
+        let reported = reported.map_or(Seq(0), |(_, version)| *version);
         let mut missed = self.changed_before();
-        match missed.find(|(target, version)| Block::of(*target) == of_first && *version > told) {
+        match missed.find(|(target, version)| Block::of(*target) == of_first && *version > reported) {
             Some((target, version)) => Err(format!("change {version} of {target} is not told")),
             None => Ok(()),
         }
@@ -153,7 +153,7 @@ fn is_for(log: &ChannelLog, channel: Channel, stored: &Stored, reader: User) -> 
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{Story, spoken};
+    use super::super::story::{Story, real_message};
     use super::*;
     use crate::changes::{Deed, Shown};
     use crate::history::{Client, Seen};
@@ -164,53 +164,53 @@ mod tests {
     /// A targeted message, and clients of its sender, of a recipient and of another user.
     fn message() -> (Seen, Shown, [Client; 3]) {
         let of = |user: User| world::clients().find(|client| client.user() == user);
-        let told = (1..).find_map(|key| {
-            let said = qualities::of(qualities::FOR_SOME, (SENDER, ClientMessageId(key)));
-            let target = said.targets.iter().find(|user| **user != SENDER)?;
-            let other = world::users().find(|user| *user != SENDER && !said.targets.contains(user))?;
+        let reported = (1..).find_map(|key| {
+            let options = qualities::of(qualities::FOR_SOME, (SENDER, ClientMessageId(key)));
+            let target = options.targets.iter().find(|user| **user != SENDER)?;
+            let other = world::users().find(|user| *user != SENDER && !options.targets.contains(user))?;
             Some((key, [of(SENDER)?, of(*target)?, of(other)?]))
         });
-        let (key, clients) = told.expect("some message is for some");
-        let (seen, shown) = spoken(SENDER, key);
+        let (key, clients) = reported.expect("some message is for some");
+        let (seen, shown) = real_message(SENDER, key);
         (seen, shown, clients)
     }
 
-    fn judged(client: usize, shown: impl Fn(Shown) -> Shown) -> Result<(), Violation> {
+    fn verdict(client: usize, shown: impl Fn(Shown) -> Shown) -> Result<(), Violation> {
         let (seen, whole, clients) = message();
         let mut story = Story::new();
         story.stored_in(qualities::FOR_SOME, &[(seen, whole)]);
         story.paged_in(qualities::FOR_SOME, clients[client], &[(seen, shown(whole))]);
-        story.judged(check)
+        story.check_with(check)
     }
 
     #[test]
     fn recipients_must_see_the_message_and_other_users_a_placeholder() {
         let nothing = |_| qualities::withheld(0);
         for client in 0..2 {
-            assert_eq!(judged(client, |whole| whole), Ok(()));
-            assert!(judged(client, nothing).is_err());
+            assert_eq!(verdict(client, |whole| whole), Ok(()));
+            assert!(verdict(client, nothing).is_err());
         }
-        assert_eq!(judged(2, nothing), Ok(()));
-        assert!(judged(2, |whole| whole).is_err());
+        assert_eq!(verdict(2, nothing), Ok(()));
+        assert!(verdict(2, |whole| whole).is_err());
         let version = |_| Shown {
             version: Seq(9),
             ..qualities::withheld(0)
         };
-        assert!(judged(2, version).is_err(), "it tells that there was a change");
+        assert!(verdict(2, version).is_err(), "it tells that there was a change");
     }
 
     /// Checks a client's answer to a read of a log with only a targeted message and its edit.
     fn read(client: usize, way: Way, answer: Answer) -> Result<(), Violation> {
         let (seen, whole, clients) = message();
         let (channel, from, change) = (qualities::FOR_SOME, seen.seq, seen.seq.next());
-        let (by, mut as_shown) = spoken(SENDER, change.0);
+        let (by, mut as_shown) = real_message(SENDER, change.0);
         (as_shown.kind, as_shown.target) = (2, from);
         let mut story = Story::new();
         story.stored_in(channel, &[(seen, whole), (by, as_shown)]);
         story.changed_in(channel, clients[0], change.0, (SENDER, from.0), Deed::Modify);
         let op = story.ask(clients[client], Ask::Read { channel, way, from });
         story.answer(clients[client], op, answer);
-        story.judged(check)
+        story.check_with(check)
     }
 
     /// A page with the entries at these offsets: 0 for the message, and 1 for its edit.
@@ -235,17 +235,17 @@ mod tests {
             ..whole
         };
         let nothing = |_| qualities::withheld(0);
-        let told = || Answer::Versions(vec![(0, change)]);
+        let reported = || Answer::Versions(vec![(0, change)]);
         for client in 0..2 {
             assert_eq!(read(client, Way::Changes, page(&[0], changed)), Ok(()));
             assert!(read(client, Way::Changes, page(&[], changed)).is_err());
-            assert_eq!(read(client, Way::Versions, told()), Ok(()));
+            assert_eq!(read(client, Way::Versions, reported()), Ok(()));
             assert!(read(client, Way::Versions, Answer::Versions(vec![])).is_err());
         }
         assert_eq!(read(2, Way::Changes, page(&[], nothing)), Ok(()));
         assert!(read(2, Way::Changes, page(&[0], nothing)).is_err());
         assert_eq!(read(2, Way::Versions, Answer::Versions(vec![])), Ok(()));
-        assert!(read(2, Way::Versions, told()).is_err());
+        assert!(read(2, Way::Versions, reported()).is_err());
         assert_eq!(read(2, Way::Places, page(&[0, 1], nothing)), Ok(()));
         assert!(
             read(2, Way::Places, page(&[1], nothing)).is_err(),
@@ -260,7 +260,7 @@ mod tests {
             let mut story = Story::new();
             let channel = qualities::FOR_SOME;
             story.changed_in(channel, client, 9, (SENDER, seen.seq.0), Deed::Set(1));
-            assert_eq!(story.judged(check).is_ok(), fine, "{client}");
+            assert_eq!(story.check_with(check).is_ok(), fine, "{client}");
         }
     }
 }

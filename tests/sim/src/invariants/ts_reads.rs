@@ -60,7 +60,7 @@ mod tests {
         let page: Vec<_> = seqs.iter().map(|seq| seen(User(1), *seq)).collect();
         let prev = seqs.first().map_or(0, |first| first - 1);
         story.page(D1, (Anchor::Ts(ts), direction), (prev, 4, &page));
-        story.judged(check).is_ok()
+        story.check_with(check).is_ok()
     }
 
     #[test]

@@ -30,16 +30,16 @@ struct UnreadAnswer<'a> {
 }
 
 pub(super) fn check(run: &Run) -> Result<(), Violation> {
-    for told in all(run) {
-        let event = told.asked.answer_event();
-        let judged = told.judge_places(run).and_then(|()| {
-            let log = log(run, told.channel).map_err(|violation| violation.text)?;
-            told.judge_count(run, &log.entries)
+    for reported in all(run) {
+        let event = reported.asked.answer_event();
+        let verdict = reported.check_positions(run).and_then(|()| {
+            let log = log(run, reported.channel).map_err(|violation| violation.text)?;
+            reported.check_count(run, &log.entries)
         });
-        judged.map_err(|text| {
+        verdict.map_err(|text| {
             Violation::at(
                 event,
-                format!("{} of {}: {text}", told.asked.client, told.channel),
+                format!("{} of {}: {text}", reported.asked.client, reported.channel),
             )
         })?;
     }
@@ -93,7 +93,7 @@ impl UnreadAnswer<'_> {
         other.may_have_happened() && other.at_us <= self.asked.answered_us()
     }
 
-    fn judge_places(&self, run: &Run) -> Result<(), String> {
+    fn check_positions(&self, run: &Run) -> Result<(), String> {
         let (mut least, mut most, mut acked) = (Seq(0), Seq(0), Seq(0));
         let (mut again, mut is_again) = (BTreeSet::new(), false);
         for other in run.ops.values() {
@@ -150,7 +150,7 @@ impl UnreadAnswer<'_> {
         }
     }
 
-    fn judge_count(&self, run: &Run, entries: &[Stored]) -> Result<(), String> {
+    fn check_count(&self, run: &Run, entries: &[Stored]) -> Result<(), String> {
         let of = (self.channel, self.user());
         let gone = self.removed(run, |change| match change.answer() {
             Some(Answer::Acked { seq, .. }) => {
@@ -190,9 +190,9 @@ impl UnreadAnswer<'_> {
     /// Whether an entry counts as unread for the user, unless it is removed or hidden.
     fn counts(&self, stored: &Stored) -> bool {
         let (sender, user) = (stored.seen.sender, self.user());
-        let said = qualities::of(self.channel, (sender, stored.seen.key));
-        let is_for = said.targets.is_empty() || said.targets.contains(&user);
-        stored.shown.kind == 1 && sender != user && is_for && !said.uncounted
+        let options = qualities::of(self.channel, (sender, stored.seen.key));
+        let is_for = options.targets.is_empty() || options.targets.contains(&user);
+        stored.shown.kind == 1 && sender != user && is_for && !options.uncounted
     }
 
     /// The targets of those recalls and deletions that `which` selects.
@@ -212,11 +212,11 @@ impl UnreadAnswer<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{C0, D0, D1, D2, Story, seen, spoken};
+    use super::super::story::{C0, D0, D1, D2, Story, seen, real_message};
     use super::*;
     use crate::history::Client;
 
-    fn told(story: &mut Story, client: Client, read: u64, head: u64, count: u64) {
+    fn reported(story: &mut Story, client: Client, read: u64, head: u64, count: u64) {
         let op = story.ask(client, Ask::Unread { channel: C0 });
         let (read, head) = (Seq(read), Seq(head));
         story.answer(client, op, Answer::Unread { read, head, count });
@@ -237,8 +237,8 @@ mod tests {
             let op = story.ask(D1, Ask::MarkUnread { channel, upto });
             story.answer(D1, op, Answer::ReadUpTo(upto));
             marked(&mut story, D2, 7);
-            told(&mut story, D1, read, 20, 0);
-            assert_eq!(story.judged(check).is_ok(), fine, "{read}");
+            reported(&mut story, D1, read, 20, 0);
+            assert_eq!(story.check_with(check).is_ok(), fine, "{read}");
         }
     }
 
@@ -247,10 +247,10 @@ mod tests {
         let mut story = Story::new();
         let entries: Vec<_> = (1..=20).map(|seq| seen(User(1), seq)).collect();
         story.logged(&entries);
-        told(&mut story, D0, 0, 0, 0);
+        reported(&mut story, D0, 0, 0, 0);
         let counts = |seq: &u64| {
-            let said = qualities::of(C0, (User(1), seen(User(1), *seq).key));
-            !said.uncounted && said.targets.is_empty()
+            let options = qualities::of(C0, (User(1), seen(User(1), *seq).key));
+            !options.uncounted && options.targets.is_empty()
         };
         (story, (1..=20).filter(counts).count() as u64)
     }
@@ -261,14 +261,14 @@ mod tests {
         assert!(all > 5 && all < 20, "some count and some do not: {all}");
         for (count, fine) in [(all, true), (all - 1, false), (all + 1, false), (0, false)] {
             let (mut story, _) = written();
-            told(&mut story, D0, 0, 20, count);
-            assert_eq!(story.judged(check).is_ok(), fine, "{count} of {all}");
+            reported(&mut story, D0, 0, 20, count);
+            assert_eq!(story.check_with(check).is_ok(), fine, "{count} of {all}");
         }
         // A user's own messages never count.
         for (count, fine) in [(0, true), (1, false)] {
             let (mut story, _) = written();
-            told(&mut story, D2, 0, 20, count);
-            assert_eq!(story.judged(check).is_ok(), fine, "{count}");
+            reported(&mut story, D2, 0, 20, count);
+            assert_eq!(story.check_with(check).is_ok(), fine, "{count}");
         }
     }
 
@@ -278,8 +278,8 @@ mod tests {
             let (mut story, _) = written();
             marked(&mut story, D1, 7);
             marked(&mut story, D1, 4);
-            told(&mut story, D2, read, 20, 0);
-            assert_eq!(story.judged(check).is_ok(), fine, "{read}");
+            reported(&mut story, D2, read, 20, 0);
+            assert_eq!(story.check_with(check).is_ok(), fine, "{read}");
         }
     }
 
@@ -297,7 +297,7 @@ mod tests {
             let op = story.ask(D0, ask);
             let head = Seq(head);
             story.answer(D0, op, Answer::Unread { read, head, count });
-            assert_eq!(story.judged(check).is_ok(), fine, "{count} up to {head}");
+            assert_eq!(story.check_with(check).is_ok(), fine, "{count} up to {head}");
         }
     }
 
@@ -305,10 +305,10 @@ mod tests {
     fn a_count_must_cover_all_entries_acked_before_its_request() {
         for (head, fine) in [(20, true), (19, false)] {
             let mut story = Story::new();
-            story.logged(&[spoken(User(1), 20).0]);
+            story.logged(&[real_message(User(1), 20).0]);
             story.sent(D1, 20);
-            told(&mut story, D2, 0, head, 0);
-            assert_eq!(story.judged(check).is_ok(), fine, "{head}");
+            reported(&mut story, D2, 0, head, 0);
+            assert_eq!(story.check_with(check).is_ok(), fine, "{head}");
         }
     }
 }

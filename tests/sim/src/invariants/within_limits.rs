@@ -161,7 +161,7 @@ mod tests {
             story.wait(wait_us);
             story.event(Host::World, what.clone());
             story.sent(D0, 2);
-            assert_eq!(story.judged(check).is_ok(), is_fine, "{wait_us} {what:?}");
+            assert_eq!(story.check_with(check).is_ok(), is_fine, "{wait_us} {what:?}");
         }
     }
 
@@ -172,9 +172,9 @@ mod tests {
         story.sent(Client(5), 2);
         story.sent(D0, 3);
         story.sent(D0, 4);
-        assert_eq!(story.judged(check), Ok(()));
+        assert_eq!(story.check_with(check), Ok(()));
         let mut story = limited(Kind::SlowMode);
         story.sent(D2, 2);
-        assert!(story.judged(check).is_err());
+        assert!(story.check_with(check).is_err());
     }
 }

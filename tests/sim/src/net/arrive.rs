@@ -10,7 +10,7 @@ use super::{Flow, HostId, Network, State, Us};
 /// The most unread datagrams of a link. The oldest are dropped first.
 const DATAGRAMS_MAX: usize = 16;
 /// The listen backlog of a port.
-const KNOCKS_MAX: usize = 1_024;
+const BACKLOG_MAX: usize = 1_024;
 
 impl State {
     pub(super) fn arrive(&mut self, host: HostId, timed: Timed) {
@@ -22,9 +22,9 @@ impl State {
         };
         if sides[me as usize].is_none() {
             return match kind {
-                Kind::Knock(flow, names) => self.knocked(host, link, (flow, names), at),
-                Kind::Unknown => {}
-                _ => self.deny(host, link, me),
+                Kind::ClientHello(flow, names) => self.on_client_hello(host, link, (flow, names), at),
+                Kind::StatelessReset => {}
+                _ => self.send_stateless_reset(host, link, me),
             };
         }
         let Some(side) = self.side(link, me) else { return };
@@ -34,12 +34,12 @@ impl State {
         if let Some(closed) = side.ended().cloned() {
             // After a local close, repeat the close for a peer that has missed it.
             if closed == LinkClosed::Local && kind.is_acknowledged() {
-                let (code, reason) = side.said.clone();
+                let (code, reason) = side.close_frame.clone();
                 self.send(link, me, Kind::Close(code, reason));
             }
             return;
         }
-        side.heard = at;
+        side.last_received = at;
         if kind.is_acknowledged() && !side.ack_due {
             side.ack_due = true;
             self.acks.push((link, me));
@@ -48,18 +48,18 @@ impl State {
     }
 
     /// Responds to a packet of an unknown link with a stateless reset, if the port is listening, as after a restart.
-    fn deny(&mut self, host: HostId, link: LinkId, me: End) {
+    fn send_stateless_reset(&mut self, host: HostId, link: LinkId, me: End) {
         let other = self.side(link, me.other()).map(|other| other.remote);
         let listens = other.is_some_and(|addr| {
             let ports = &self.hosts[host.0].ports;
             ports.get(&addr.port()).is_some_and(|port| port.listens)
         });
         if listens {
-            self.send(link, me, Kind::Unknown);
+            self.send(link, me, Kind::StatelessReset);
         }
     }
 
-    fn knocked(&mut self, host: HostId, link: LinkId, (flow, names): (Flow, Vec<String>), at: Us) {
+    fn on_client_hello(&mut self, host: HostId, link: LinkId, (flow, names): (Flow, Vec<String>), at: Us) {
         let Some((from, to)) = self.side(link, End::Near).map(|near| (near.local, near.remote)) else {
             return;
         };
@@ -67,13 +67,13 @@ impl State {
         let Some(port) = port.filter(|port| port.listens && !port.closed) else {
             return;
         };
-        if port.knocks.len() >= KNOCKS_MAX {
+        if port.backlog.len() >= BACKLOG_MAX {
             return;
         }
         let mut side = Side::new(End::Far, host, to, from, port.flow, at);
-        side.learn(flow);
+        side.set_peer_flow(flow);
         side.names = names;
-        port.knocks.push_back(link);
+        port.backlog.push_back(link);
         port.waiting.wake(&mut self.due);
         if let Some(sides) = self.links.get_mut(&link) {
             sides[End::Far as usize] = Some(side);
@@ -86,23 +86,23 @@ impl State {
             return;
         };
         match kind {
-            Kind::Welcome(flow, names) if side.phase == Phase::Knocking => {
-                side.learn(flow);
+            Kind::ServerHello(flow, names) if side.phase == Phase::Connecting => {
+                side.set_peer_flow(flow);
                 side.names = names;
                 side.phase = Phase::Open;
                 side.waiting.wake(due);
-                self.send(link, me, Kind::Done);
+                self.send(link, me, Kind::HandshakeDone);
             }
-            Kind::Refused if side.phase == Phase::Knocking => side.end(LinkClosed::Refused, at, due),
+            Kind::Refused if side.phase == Phase::Connecting => side.end(LinkClosed::Refused, at, due),
             Kind::Close(code, reason) => side.end(LinkClosed::Peer { code, reason }, at, due),
-            Kind::Unknown => {
+            Kind::StatelessReset => {
                 let closed = LinkClosed::Lost("the peer has restarted".to_owned());
                 side.end(closed, at, due);
             }
-            Kind::Knock(..) | Kind::Welcome(..) | Kind::Refused | Kind::Ping | Kind::Ack => {}
+            Kind::ClientHello(..) | Kind::ServerHello(..) | Kind::Refused | Kind::Ping | Kind::Ack => {}
             other => {
                 // Any later packet proves that the peer has completed the handshake.
-                if side.phase == Phase::Welcoming {
+                if side.phase == Phase::Accepting {
                     side.phase = Phase::Open;
                     side.waiting.wake(due);
                 }
@@ -119,7 +119,7 @@ impl State {
         match kind {
             Kind::Piece(stream, number, piece) => self.take_piece(link, me, stream, number, piece),
             Kind::Reset(stream, code, sent) => {
-                meet(side, stream, due);
+                register_stream(side, stream, due);
                 if let Some(receiving) = side.recvs.get_mut(&stream)
                     && receiving.reset.is_none()
                     && !receiving.finished
@@ -133,7 +133,7 @@ impl State {
                 }
             }
             Kind::Stop(stream, code) => {
-                meet(side, stream, due);
+                register_stream(side, stream, due);
                 if let Some(sending) = side.sends.get_mut(&stream)
                     && !sending.is_over()
                 {
@@ -150,7 +150,7 @@ impl State {
                     sending.watchers.wake(due);
                 }
             }
-            Kind::Allow(stream, on_link) => {
+            Kind::Credit(stream, on_link) => {
                 side.allowed = side.allowed.max(on_link);
                 if let Some((stream, bytes)) = stream
                     && let Some(sending) = side.sends.get_mut(&stream)
@@ -177,7 +177,7 @@ impl State {
         let Some(side) = links.get_mut(&link).and_then(|sides| sides[me as usize].as_mut()) else {
             return;
         };
-        meet(side, stream, due);
+        register_stream(side, stream, due);
         let Some(receiving) = side.recvs.get_mut(&stream) else {
             return;
         };
@@ -210,14 +210,14 @@ impl State {
         });
         if on_stream.is_some() || on_link - side.announced >= window / 8 {
             side.announced = on_link;
-            self.send(link, me, Kind::Allow(on_stream, on_link));
+            self.send(link, me, Kind::Credit(on_stream, on_link));
         }
     }
 }
 
 /// Registers a stream that the peer may have opened, and wakes the tasks that wait for one.
-fn meet(side: &mut Side, stream: StreamId, due: &mut Vec<std::task::Waker>) {
-    side.meet(stream);
+fn register_stream(side: &mut Side, stream: StreamId, due: &mut Vec<std::task::Waker>) {
+    side.register_stream(stream);
     side.waiting.wake(due);
 }
 

@@ -39,11 +39,11 @@ pub(crate) struct StreamId {
 #[derive(Debug, Clone)]
 pub(super) enum Kind {
     /// The first flight of a handshake, with the names in the certificate.
-    Knock(Flow, Vec<String>),
+    ClientHello(Flow, Vec<String>),
     /// The listener's response, with the names in its certificate.
-    Welcome(Flow, Vec<String>),
+    ServerHello(Flow, Vec<String>),
     /// The last flight of a handshake.
-    Done,
+    HandshakeDone,
     /// The listener rejects the connection.
     Refused,
     Piece(StreamId, u64, Piece),
@@ -53,13 +53,13 @@ pub(super) enum Kind {
     /// The receiver has all data of a finished stream.
     Complete(StreamId),
     /// Flow-control credit: the new absolute byte limits of a stream, if any, and of the link.
-    Allow(Option<(StreamId, u64)>, u64),
+    Credit(Option<(StreamId, u64)>, u64),
     Datagram(Bytes),
     Ping,
     Ack,
     Close(u32, String),
     /// A stateless reset: the response to a packet of an unknown link.
-    Unknown,
+    StatelessReset,
 }
 
 impl Kind {
@@ -67,18 +67,18 @@ impl Kind {
     pub fn is_reliable(&self) -> bool {
         !matches!(
             self,
-            Self::Refused | Self::Datagram(_) | Self::Ping | Self::Ack | Self::Close(..) | Self::Unknown
+            Self::Refused | Self::Datagram(_) | Self::Ping | Self::Ack | Self::Close(..) | Self::StatelessReset
         )
     }
 
     /// Whether it belongs to the handshake, whose packets are retransmitted slowly.
     pub fn is_handshake(&self) -> bool {
-        matches!(self, Self::Knock(..) | Self::Welcome(..) | Self::Done)
+        matches!(self, Self::ClientHello(..) | Self::ServerHello(..) | Self::HandshakeDone)
     }
 
     /// Whether the receiver acknowledges it.
     pub fn is_acknowledged(&self) -> bool {
-        !matches!(self, Self::Ack | Self::Close(..) | Self::Unknown | Self::Refused)
+        !matches!(self, Self::Ack | Self::Close(..) | Self::StatelessReset | Self::Refused)
     }
 }
 

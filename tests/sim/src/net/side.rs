@@ -15,11 +15,11 @@ use super::{Flow, HostId, Us};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Phase {
     /// Has sent the first flight, and awaits the response.
-    Knocking,
+    Connecting,
     /// Has received the first flight, which the endpoint has not accepted yet.
-    Knocked,
+    Incoming,
     /// Has accepted, and awaits the last flight of the handshake.
-    Welcoming,
+    Accepting,
     Open,
     Ended(LinkClosed),
 }
@@ -34,14 +34,14 @@ pub(super) struct Side {
     /// The local transport parameters.
     pub flow: Flow,
     /// The peer's transport parameters.
-    pub theirs: Flow,
+    pub peer_flow: Flow,
     /// The names in the peer's certificate.
     pub names: Vec<String>,
-    pub heard: Us,
-    pub spoke: Us,
+    pub last_received: Us,
+    pub last_sent: Us,
     pub ended_at: Us,
     /// The code and reason of a local close, which are repeated to a peer that has missed them.
-    pub said: (u32, String),
+    pub close_frame: (u32, String),
     pub ack_due: bool,
     pub sends: BTreeMap<StreamId, Sending>,
     pub recvs: BTreeMap<StreamId, Receiving>,
@@ -70,17 +70,17 @@ impl Side {
             local,
             remote,
             phase: if end == End::Near {
-                Phase::Knocking
+                Phase::Connecting
             } else {
-                Phase::Knocked
+                Phase::Incoming
             },
             flow,
-            theirs: flow,
+            peer_flow: flow,
             names: Vec::new(),
-            heard: now,
-            spoke: now,
+            last_received: now,
+            last_sent: now,
             ended_at: 0,
-            said: (0, String::new()),
+            close_frame: (0, String::new()),
             ack_due: false,
             sends: BTreeMap::new(),
             recvs: BTreeMap::new(),
@@ -98,9 +98,9 @@ impl Side {
     }
 
     /// Adopts the peer's transport parameters from the handshake.
-    pub fn learn(&mut self, theirs: Flow) {
-        self.theirs = theirs;
-        self.allowed = theirs.link_window;
+    pub fn set_peer_flow(&mut self, peer_flow: Flow) {
+        self.peer_flow = peer_flow;
+        self.allowed = peer_flow.link_window;
     }
 
     pub fn ended(&self) -> Option<&LinkClosed> {
@@ -137,9 +137,9 @@ impl Side {
         open.sort_unstable();
         open.dedup();
         let allowed = if one_way {
-            self.theirs.one_way_max
+            self.peer_flow.one_way_max
         } else {
-            self.theirs.two_way_max
+            self.peer_flow.two_way_max
         };
         if open.len() as u64 >= allowed {
             return None;
@@ -151,7 +151,7 @@ impl Side {
             number: *number,
         };
         *number += 1;
-        self.sends.insert(id, Sending::new(self.theirs.window_of(id)));
+        self.sends.insert(id, Sending::new(self.peer_flow.window_of(id)));
         if !one_way {
             self.recvs.insert(id, Receiving::new(self.flow.stream_window));
         }
@@ -159,7 +159,7 @@ impl Side {
     }
 
     /// Registers a stream that the peer has opened, and all lower-numbered ones of its kind.
-    pub fn meet(&mut self, id: StreamId) {
+    pub fn register_stream(&mut self, id: StreamId) {
         let known = self.known[usize::from(id.one_way)];
         if id.opener == self.end || id.number < known {
             return;
@@ -171,7 +171,7 @@ impl Side {
             if id.one_way {
                 self.one_way.push_back(id);
             } else {
-                self.sends.insert(id, Sending::new(self.theirs.stream_window));
+                self.sends.insert(id, Sending::new(self.peer_flow.stream_window));
                 self.two_way.push_back(id);
             }
         }

@@ -46,10 +46,10 @@ impl Pair {
         task: impl Future<Output = T> + Send + 'static,
     ) -> Arc<Mutex<Option<T>>> {
         let cell = Arc::new(Mutex::new(None));
-        let told = Arc::clone(&cell);
+        let slot = Arc::clone(&cell);
         self.hosts[host].spawn(async move {
             let done = task.await;
-            *told.lock() = Some(done);
+            *slot.lock() = Some(done);
         });
         cell
     }

@@ -87,24 +87,24 @@ struct Script<'a> {
 fn run(options: Options, findings: &mut Findings) -> Result<()> {
     let mut script = Script::start(options, findings)?;
     script.testbed.run_for(6 * SECOND);
-    script.judge("steady", &EXACT);
+    script.end_phase("steady", &EXACT);
 
     for jump_ms in [CLOCK_STEP_MS, CLOCK_STEP_MS, -CLOCK_LEAP_MS] {
         script.jump(jump_ms);
         script.testbed.run_for(2 * SECOND);
     }
     script.jump(CLOCK_LEAP_MS);
-    script.judge("clock jumps", &EXACT);
+    script.end_phase("clock jumps", &EXACT);
 
     // Both ends of the link still commit through the third node, which is debited by both.
     script.testbed.cut(0, 1);
     script.testbed.run_for(6 * SECOND);
-    script.judge("one link cut", &faulty(2.0, 0.0));
+    script.end_phase("one link cut", &faulty(2.0, 0.0));
     script.heal()?;
 
     script.testbed.isolate(script.testbed.cores[0].host.id);
     script.testbed.run_for(4 * SECOND);
-    script.judge("one node isolated", &faulty(1.0, 1.0));
+    script.end_phase("one node isolated", &faulty(1.0, 1.0));
     script.heal()?;
 
     script.testbed.crash_core(0);
@@ -113,7 +113,7 @@ fn run(options: Options, findings: &mut Findings) -> Result<()> {
     script.testbed.await_ready()?;
     script.testbed.spread_leaders()?;
     script.testbed.run_for(3 * SECOND);
-    script.judge("leader killed and restarted", &faulty(1.0, 1.0));
+    script.end_phase("leader killed and restarted", &faulty(1.0, 1.0));
     Ok(())
 }
 
@@ -161,14 +161,14 @@ impl<'a> Script<'a> {
         self.testbed.spread_leaders()?;
         // Links resume at their next retransmission.
         self.testbed.run_for(2 * SECOND);
-        self.judge("healing", &faulty(2.0, 0.0));
+        self.end_phase("healing", &faulty(2.0, 0.0));
         self.testbed.run_for(6 * SECOND);
-        self.judge("healed", &HEALED);
+        self.end_phase("healed", &HEALED);
         Ok(())
     }
 
     /// Ends a phase and begins the next.
-    fn judge(&mut self, phase: &str, bounds: &Bounds) {
+    fn end_phase(&mut self, phase: &str, bounds: &Bounds) {
         let now = self.testbed.net.now();
         let seconds = Duration::from_micros(now - std::mem::replace(&mut self.began, now)).as_secs_f64();
         let allowance = f64::from(std::mem::take(&mut self.tokens)) + f64::from(LIMIT.rate) * seconds;

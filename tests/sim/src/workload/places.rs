@@ -41,7 +41,7 @@ impl Player {
     }
 
     /// Deletes [`world::FLEETING`], and schedules its recreation.
-    pub(super) fn make_anew(&mut self, now_us: u64, numbers: &mut Numbers<'_>) -> Step {
+    pub(super) fn recreate(&mut self, now_us: u64, numbers: &mut Numbers<'_>) -> Step {
         let until_us = now_us + self.rng.random_range(DELETED_US);
         self.later(until_us, world::FLEETING, Placing::Create);
         self.decide(world::FLEETING, Placing::Delete, numbers)
@@ -127,7 +127,7 @@ impl Player {
     fn later(&mut self, due_us: u64, channel: Channel, placing: Placing) {
         // The real id is allocated when the step is due.
         let step = Step::Ask(Op(0), Ask::Place { channel, placing });
-        self.again.push_back((due_us, step));
+        self.deferred.push_back((due_us, step));
     }
 
     /// Performs the next operation that the run needs in order to settle, such as reopening a channel.

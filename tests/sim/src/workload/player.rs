@@ -55,19 +55,19 @@ pub(super) struct Player {
     pub in_flight: BTreeMap<Op, Ask>,
     pub following: BTreeMap<Sub, Following>,
     /// Deferred steps and retries, with their due times.
-    pub again: VecDeque<(u64, Step)>,
+    pub deferred: VecDeque<(u64, Step)>,
     /// The groups that the client believes it is not a member of, with the time at which it will rejoin.
     pub out: BTreeMap<Group, u64>,
     /// The last position that it reached in each channel.
     held: BTreeMap<Channel, Position>,
     /// The channels to resume from the local store after a restart.
     restarted: Vec<Channel>,
-    pub spoken: Vec<Channel>,
+    pub sent_final: Vec<Channel>,
     /// The time of its last refused subscription.
     pub refused_us: u64,
-    /// Whether the final queries have begun. `looked_back` holds the completed ones.
-    pub looks_back: bool,
-    looked_back: Vec<Ask>,
+    /// Whether the final queries have begun. `completed_queries` holds the completed ones.
+    pub in_final_queries: bool,
+    completed_queries: Vec<Ask>,
     /// The mentions query whose last answer had no more pages.
     caught_up: Option<Ask>,
 }
@@ -82,14 +82,14 @@ impl Player {
             burst: 0,
             in_flight: BTreeMap::new(),
             following: BTreeMap::new(),
-            again: VecDeque::new(),
+            deferred: VecDeque::new(),
             out: joins.map(|group| (group, 0)).collect(),
             held: BTreeMap::new(),
             restarted: Vec::new(),
-            spoken: Vec::new(),
+            sent_final: Vec::new(),
             refused_us: 0,
-            looks_back: false,
-            looked_back: Vec::new(),
+            in_final_queries: false,
+            completed_queries: Vec::new(),
             caught_up: None,
             rng,
         };
@@ -100,9 +100,9 @@ impl Player {
     }
 
     /// Takes a deferred step that is due.
-    pub fn due_again(&mut self, now_us: u64, numbers: &mut Numbers<'_>) -> Option<Step> {
-        let place = self.again.iter().position(|(due_us, _)| *due_us <= now_us)?;
-        let (_, step) = self.again.remove(place)?;
+    pub fn take_due(&mut self, now_us: u64, numbers: &mut Numbers<'_>) -> Option<Step> {
+        let place = self.deferred.iter().position(|(due_us, _)| *due_us <= now_us)?;
+        let (_, step) = self.deferred.remove(place)?;
         match step {
             Step::Ask(_, ask) => Some(self.ask(numbers, ask)),
             other => Some(other),
@@ -120,11 +120,11 @@ impl Player {
     }
 
     pub fn next(&mut self, now_us: u64, known: &mut Known, numbers: &mut Numbers<'_>) -> Step {
-        if let Some(step) = self.due_again(now_us, numbers) {
+        if let Some(step) = self.take_due(now_us, numbers) {
             return step;
         }
         let wake_us = self
-            .again
+            .deferred
             .iter()
             .map(|(due_us, _)| *due_us)
             .min()
@@ -162,7 +162,7 @@ impl Player {
                 return self.moderate(known, numbers);
             }
             if self.rng.random_bool(0.12) {
-                return self.govern(numbers);
+                return self.change_role(numbers);
             }
             if self.rng.random_bool(0.06) {
                 return self.archive(now_us, numbers);
@@ -171,14 +171,14 @@ impl Player {
                 return self.retain(numbers);
             }
             if self.rng.random_bool(0.06) {
-                return self.make_anew(now_us, numbers);
+                return self.recreate(now_us, numbers);
             }
             if self.rng.random_bool(0.15) {
                 return self.admit(now_us, numbers);
             }
         }
         if self.rng.random_bool(qualities::SHARE) {
-            return self.regard(known, numbers);
+            return self.pick_extra(known, numbers);
         }
         match self.rng.random_range(0..100) {
             0..12 => self.subscribe(known, numbers),
@@ -233,18 +233,18 @@ impl Player {
         let hash = BodyHash::of(&body(key, 0));
         // The real id is allocated when the step is due.
         let step = Step::Ask(Op(0), Ask::Send { channel, key, hash });
-        self.again.push_back((now_us, step));
+        self.deferred.push_back((now_us, step));
     }
 
     /// Schedules a send in a group from which the user was just kicked.
-    pub fn object(&mut self, now_us: u64, group: Group) {
+    pub fn send_after_kick(&mut self, now_us: u64, group: Group) {
         let channels: Vec<Channel> = group.channels().collect();
         if let Some(channel) = channels.choose(&mut self.rng) {
             self.send_soon(now_us, *channel);
         }
     }
 
-    pub fn last_word(&mut self, numbers: &mut Numbers<'_>, channel: Channel) -> Step {
+    pub fn send_final(&mut self, numbers: &mut Numbers<'_>, channel: Channel) -> Step {
         let key = ClientMessageId(self.rng.random());
         self.send_as(numbers, channel, key, 0)
     }
@@ -319,7 +319,7 @@ impl Player {
     }
 
     /// Assigns or removes the moderator role, or changes its permissions.
-    fn govern(&mut self, numbers: &mut Numbers<'_>) -> Step {
+    fn change_role(&mut self, numbers: &mut Numbers<'_>) -> Step {
         let user = self.member();
         let group = self.channel().group();
         let roll = self.rng.random_range(0..10);
@@ -363,8 +363,8 @@ impl Player {
             return From::Stored;
         }
         let held = self.held.get(&channel).copied();
-        let told = known.entries(channel).choose(&mut self.rng).copied();
-        match (self.rng.random_range(0..10), held, told) {
+        let recent = known.entries(channel).choose(&mut self.rng).copied();
+        match (self.rng.random_range(0..10), held, recent) {
             (0..4, Some(position), _) => From::Position(position),
             (0..6, _, Some((epoch, Seen { seq, .. }))) => From::Position(Position { epoch, seq }),
             (6..8, _, Some((_, Seen { ts, .. }))) => From::Ts(self.beside(ts)),
@@ -380,15 +380,15 @@ impl Player {
 
     fn page(&mut self, known: &Known, numbers: &mut Numbers<'_>) -> Step {
         let channel = self.any_channel();
-        let told = known.entries(channel).choose(&mut self.rng).copied();
-        if let Some((epoch, Seen { seq, .. })) = told
+        let recent = known.entries(channel).choose(&mut self.rng).copied();
+        if let Some((epoch, Seen { seq, .. })) = recent
             && channel != world::FLEETING
             && self.rng.random_bool(0.25)
         {
             let at = Position { epoch, seq };
             return self.ask(numbers, Ask::Original { channel, at });
         }
-        let anchor = match told {
+        let anchor = match recent {
             Some((_, Seen { ts, .. })) if self.rng.random_bool(0.3) => Anchor::Ts(self.beside(ts)),
             Some((_, Seen { seq, .. })) if self.rng.random_bool(0.8) => Anchor::Seq(seq),
             _ => Anchor::Seq(Seq(0)),
@@ -478,7 +478,7 @@ impl Player {
             self.following.remove(&sub);
             self.refused_us = at_us;
         }
-        self.has_looked(ask, answer, known);
+        self.record_final_answer(ask, answer, known);
         match (ask, answer) {
             (Ask::Join { group }, Answer::Done) => {
                 self.out.remove(&group);
@@ -523,9 +523,9 @@ impl Player {
     fn retry(&mut self, at_us: u64, ask: Ask, answer: &Answer) {
         let due_us = at_us + self.rng.random_range(RETRY_US);
         if matches!(answer, Answer::Refused { unknown: true, .. }) && self.rng.random_bool(0.5) {
-            self.again.push_back((due_us, Step::DropConnection));
+            self.deferred.push_back((due_us, Step::DropConnection));
         }
         // The real id is allocated when the step is due.
-        self.again.push_back((due_us, Step::Ask(Op(0), ask)));
+        self.deferred.push_back((due_us, Step::Ask(Op(0), ask)));
     }
 }

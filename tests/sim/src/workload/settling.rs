@@ -13,7 +13,7 @@ impl Player {
     /// A client's next step after the faults. It waits for each request other than a send or a change, so that a slowly recovering cluster
     /// is not flooded.
     pub(super) fn settle(&mut self, now_us: u64, known: &Known, numbers: &mut Numbers<'_>) -> Step {
-        if let Some(step) = self.due_again(now_us, numbers) {
+        if let Some(step) = self.take_due(now_us, numbers) {
             return step;
         }
         let wait = Step::Wait(now_us + LOOK_US);
@@ -38,10 +38,10 @@ impl Player {
             }
             return self.follow(numbers, channel, From::Start);
         }
-        match world::all_channels().find(|channel| !self.spoken.contains(channel)) {
+        match world::all_channels().find(|channel| !self.sent_final.contains(channel)) {
             Some(channel) => {
-                self.spoken.push(channel);
-                self.last_word(numbers, channel)
+                self.sent_final.push(channel);
+                self.send_final(numbers, channel)
             }
             None => wait,
         }
@@ -59,7 +59,7 @@ impl Player {
         if let Some((op, ask)) = self.in_flight.first_key_value() {
             return Err(format!("{client} waits for the answer to {op:?}, {ask:?}"));
         }
-        if let Some((_, step)) = self.again.front() {
+        if let Some((_, step)) = self.deferred.front() {
             return Err(format!("{client} has yet to do {step:?} again"));
         }
         if let Some(group) = self.out.keys().next() {
@@ -69,7 +69,7 @@ impl Player {
             return Err(format!("{channel} waits for {placing:?}"));
         }
         for channel in world::all_channels() {
-            if !self.spoken.contains(&channel) {
+            if !self.sent_final.contains(&channel) {
                 return Err(format!("{client} has not said its last word in {channel}"));
             }
             let reached = self

@@ -254,7 +254,7 @@ fn the_final_queries_for_mentions_wait_until_all_mentions_are_due() {
         (sends.max().unwrap(), queries.min().unwrap())
     };
     let (sent_us, queried_us) = times_us(2_000);
-    assert!(queried_us >= sent_us + HEARD_US, "{sent_us} {queried_us}");
+    assert!(queried_us >= sent_us + EDGE_LAG_US, "{sent_us} {queried_us}");
     let elected_ms = queried_us / 1_000 - 100;
     assert!(times_us(elected_ms).1 >= elected_ms * 1_000 + RESENT_US);
 }

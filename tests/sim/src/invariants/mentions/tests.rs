@@ -10,13 +10,13 @@ const CREW: u8 = 4;
 const NAMED: u8 = 8;
 
 /// A key for which the creator's message has options that satisfy `is`.
-fn said(is: impl Fn(&SimQualities) -> bool) -> u64 {
+fn key_with(is: impl Fn(&SimQualities) -> bool) -> u64 {
     let key = (1..).find(|key| is(&qualities::of(C0, (world::CREATOR, ClientMessageId(*key)))));
     key.expect("some message is so")
 }
 
 /// The creator sends a message with `key`, which is stored as entry 1.
-fn says(story: &mut Story, key: u64, gone: bool) {
+fn send_as_creator(story: &mut Story, key: u64, gone: bool) {
     let op = story.send(D0, key);
     story.acked(D0, op, 1, false);
     let shown = Shown {
@@ -26,33 +26,33 @@ fn says(story: &mut Story, key: u64, gone: bool) {
     story.stored(&[(keyed(world::CREATOR, 1, key), shown)]);
 }
 
-fn asks(story: &mut Story, client: Client, whole: bool, told: &[(u64, u8)]) {
+fn asks(story: &mut Story, client: Client, whole: bool, reported: &[(u64, u8)]) {
     let op = story.ask(client, Ask::Mentions { group: GROUP, whole });
     let mention = |(seq, how): &(u64, u8)| Mention {
         channel: C0,
         seq: Seq(*seq),
         how: *how,
     };
-    let found = told.iter().map(mention).collect();
+    let found = reported.iter().map(mention).collect();
     story.answer(client, op, Answer::Mentioned { found, more: false });
 }
 
-fn is_fine(mut story: Story, told: &[(u64, u8)]) -> bool {
-    asks(&mut story, D1, true, told);
-    story.judged(check).is_ok()
+fn is_fine(mut story: Story, reported: &[(u64, u8)]) -> bool {
+    asks(&mut story, D1, true, reported);
+    story.check_with(check).is_ok()
 }
 
 #[test]
 fn a_member_gets_exactly_the_mentions_of_everyone_and_of_their_name() {
-    let named = |said: &SimQualities| said.users == [D1.user()];
-    let other = |said: &SimQualities| !said.all && !said.users.is_empty() && !said.users.contains(&D1.user());
+    let named = |options: &SimQualities| options.users == [D1.user()];
+    let other = |options: &SimQualities| !options.all && !options.users.is_empty() && !options.users.contains(&D1.user());
     let story = |key| {
         let mut story = Story::new();
         story.join(D1);
-        says(&mut story, key, false);
+        send_as_creator(&mut story, key, false);
         story
     };
-    for (key, how) in [(said(|said| said.all), ALL), (said(named), NAMED)] {
+    for (key, how) in [(key_with(|options| options.all), ALL), (key_with(named), NAMED)] {
         assert!(is_fine(story(key), &[(1, how)]));
         assert!(!is_fine(story(key), &[]), "it is missing");
         assert!(!is_fine(story(key), &[(1, how), (1, how)]), "it comes twice");
@@ -62,24 +62,24 @@ fn a_member_gets_exactly_the_mentions_of_everyone_and_of_their_name() {
             "there is no such message"
         );
     }
-    assert!(is_fine(story(said(other)), &[]));
-    assert!(!is_fine(story(said(other)), &[(1, NAMED)]));
+    assert!(is_fine(story(key_with(other)), &[]));
+    assert!(!is_fine(story(key_with(other)), &[(1, NAMED)]));
 }
 
 #[test]
 fn a_mention_does_not_apply_to_a_user_who_joined_or_rejoined_later() {
-    let key = said(|said| said.all);
+    let key = key_with(|options| options.all);
     let mut later = Story::new();
-    says(&mut later, key, false);
+    send_as_creator(&mut later, key, false);
     later.join(D1);
     assert!(is_fine(later, &[]));
-    for told in [vec![], vec![(1, ALL)]] {
+    for reported in [vec![], vec![(1, ALL)]] {
         let mut away = Story::new();
         away.join(D1);
-        says(&mut away, key, false);
+        send_as_creator(&mut away, key, false);
         away.kicked(D1.user(), 3);
         away.join(D2);
-        assert_eq!(is_fine(away, &told), told.is_empty());
+        assert_eq!(is_fine(away, &reported), reported.is_empty());
     }
 }
 
@@ -98,22 +98,22 @@ fn a_role_or_user_group_must_be_held_from_the_send_until_the_query() {
     };
     let enlist = Ask::Enlist { group: GROUP, user };
     for (key, how, before, after, fine) in [
-        (said(|said| said.role), ROLE, Some(give), None, true),
-        (said(|said| said.role), ROLE, None, Some(give), false),
-        (said(|said| said.role), ROLE, Some(give), Some(take), false),
-        (said(|said| said.crew), CREW, Some(enlist), None, true),
-        (said(|said| said.crew), CREW, None, Some(enlist), false),
-        (said(|said| said.crew), CREW, Some(give), None, false),
+        (key_with(|options| options.role), ROLE, Some(give), None, true),
+        (key_with(|options| options.role), ROLE, None, Some(give), false),
+        (key_with(|options| options.role), ROLE, Some(give), Some(take), false),
+        (key_with(|options| options.crew), CREW, Some(enlist), None, true),
+        (key_with(|options| options.crew), CREW, None, Some(enlist), false),
+        (key_with(|options| options.crew), CREW, Some(give), None, false),
     ] {
-        for told in [vec![(1, how)], vec![]] {
+        for reported in [vec![(1, how)], vec![]] {
             let mut story = Story::new();
             story.join(D1);
             before.into_iter().for_each(|ask| story.governed(ask));
-            says(&mut story, key, false);
+            send_as_creator(&mut story, key, false);
             after.into_iter().for_each(|ask| story.governed(ask));
             assert_eq!(
-                is_fine(story, &told),
-                fine != told.is_empty(),
+                is_fine(story, &reported),
+                fine != reported.is_empty(),
                 "{how} {before:?} {after:?}"
             );
         }
@@ -122,11 +122,11 @@ fn a_role_or_user_group_must_be_held_from_the_send_until_the_query() {
 
 #[test]
 fn a_recalled_message_has_no_mentions() {
-    for told in [vec![], vec![(1, ALL)]] {
+    for reported in [vec![], vec![(1, ALL)]] {
         let mut story = Story::new();
         story.join(D1);
-        says(&mut story, said(|said| said.all), true);
-        assert_eq!(is_fine(story, &told), told.is_empty());
+        send_as_creator(&mut story, key_with(|options| options.all), true);
+        assert_eq!(is_fine(story, &reported), reported.is_empty());
     }
 }
 
@@ -135,12 +135,12 @@ fn incremental_reads_must_return_each_mention_exactly_once() {
     let story = |pages: &[&[(u64, u8)]]| {
         let mut story = Story::new();
         story.join(D1);
-        says(&mut story, said(|said| said.all), false);
+        send_as_creator(&mut story, key_with(|options| options.all), false);
         let (last, before) = pages.split_last().expect("a page");
         before.iter().for_each(|page| asks(&mut story, D1, false, page));
         story.liveness();
         asks(&mut story, D1, false, last);
-        story.judged(check).is_ok()
+        story.check_with(check).is_ok()
     };
     assert!(story(&[&[(1, ALL)], &[]]));
     assert!(story(&[&[], &[(1, ALL)]]));
@@ -152,7 +152,7 @@ fn incremental_reads_must_return_each_mention_exactly_once() {
 #[test]
 fn an_edit_replaces_the_mentions() {
     let bob = 1 << D1.user().0;
-    for (bits, told, fine) in [
+    for (bits, reported, fine) in [
         (bob, vec![(1, NAMED)], true),
         (bob, vec![(1, ALL)], false),
         (bob, vec![], false),
@@ -161,7 +161,7 @@ fn an_edit_replaces_the_mentions() {
     ] {
         let mut story = Story::new();
         story.join(D1);
-        says(&mut story, said(|said| said.all), false);
+        send_as_creator(&mut story, key_with(|options| options.all), false);
         let change = story.changed(D0, 2, (world::CREATOR, 1), Deed::Mention(bits));
         let entry = Seen {
             hash: change.identity(),
@@ -173,6 +173,6 @@ fn an_edit_replaces_the_mentions() {
             ..Shown::default()
         };
         story.stored(&[(entry, of_message)]);
-        assert_eq!(is_fine(story, &told), fine, "{bits} {told:?}");
+        assert_eq!(is_fine(story, &reported), fine, "{bits} {reported:?}");
     }
 }

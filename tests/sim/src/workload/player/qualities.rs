@@ -28,7 +28,7 @@ const AGAIN_MAX: Seq = Seq(4);
 const READS: [Seq; 2] = [Seq(5), Seq(3)];
 
 impl Player {
-    pub(super) fn regard(&mut self, known: &Known, numbers: &mut Numbers<'_>) -> Step {
+    pub(super) fn pick_extra(&mut self, known: &Known, numbers: &mut Numbers<'_>) -> Step {
         match self.rng.random_range(0..24) {
             14 => {
                 let channel = LISTED[self.rng.random_range(0..LISTED.len())];
@@ -112,7 +112,7 @@ impl Player {
 
     /// The next of the final queries: hidden messages, unread counts, the list, and last the user's mentions (all of them on one
     /// device, and the new ones on each).
-    fn looks_back(&self, known: &Known) -> Option<Ask> {
+    fn next_final_query(&self, known: &Known) -> Option<Ask> {
         let of_group = |group: Group| {
             let speaks = self.client.twin().is_none_or(|twin| self.client < twin);
             let wholes = speaks.then_some(true);
@@ -127,7 +127,7 @@ impl Player {
             .chain(listed)
             .chain(self.lives(known))
             .chain(world::groups().flat_map(of_group));
-        asks.find(|ask| !self.looked_back.contains(ask))
+        asks.find(|ask| !self.completed_queries.contains(ask))
     }
 
     /// The rows that a live list must reach without a request.
@@ -156,35 +156,35 @@ impl Player {
     }
 
     /// Sends the next of the final queries. Those for mentions wait until all mentions are due.
-    pub fn look_back(
+    pub fn start_final_query(
         &mut self,
         known: &Known,
         mentions_due: bool,
         numbers: &mut Numbers<'_>,
     ) -> Option<Step> {
-        let ask = self.looks_back(known).filter(|_| self.in_flight.is_empty());
+        let ask = self.next_final_query(known).filter(|_| self.in_flight.is_empty());
         let ask = ask.filter(|ask| mentions_due || !matches!(ask, Ask::Mentions { .. }))?;
         Some(self.ask(numbers, ask))
     }
 
     /// Checks that the client has completed its final queries. The error names the next one.
-    pub fn looked_back(&self, known: &Known) -> Result<(), String> {
-        let left = self.looks_back(known);
+    pub fn final_queries_done(&self, known: &Known) -> Result<(), String> {
+        let left = self.next_final_query(known);
         left.map_or(Ok(()), |ask| {
             Err(format!("{} has yet to ask for {ask:?}", self.client))
         })
     }
 
     /// Records the answer to a final query.
-    pub(super) fn has_looked(&mut self, ask: Ask, answer: &Answer, known: &Known) {
-        if self.looks_back {
+    pub(super) fn record_final_answer(&mut self, ask: Ask, answer: &Answer, known: &Known) {
+        if self.in_final_queries {
             let of_reading = matches!(ask, Ask::Unread { .. } | Ask::MarkRead { .. });
             if of_reading && matches!(answer, Answer::Refused { .. }) {
                 // Cluster version 1 has no read positions or lists. Skip these queries, since each would wait for its deadline.
                 let reads = HIDES.iter().flat_map(|channel| reads(*channel));
                 let listed = LISTED.map(|channel| Ask::Listed { channel });
                 let lives = self.lives(known);
-                self.looked_back.extend(reads.chain(listed).chain(lives));
+                self.completed_queries.extend(reads.chain(listed).chain(lives));
             }
             let done = match (ask, answer) {
                 (Ask::Mentions { whole, .. }, Answer::Mentioned { found, more }) => {
@@ -200,15 +200,15 @@ impl Player {
                 }
                 (_, answer) => matches!(answer, Answer::Hidden(_)),
             };
-            self.looked_back.extend(done.then_some(ask));
+            self.completed_queries.extend(done.then_some(ask));
         }
     }
 
     /// Reads a range that starts at or shortly before a recent message, by a random [`Way`].
     fn read(&mut self, channel: Channel, known: &Known, numbers: &mut Numbers<'_>) -> Step {
-        let told = known.entries(channel);
-        let told = told.choose(&mut self.rng).map_or(1, |(_, seen)| seen.seq.0);
-        let from = Seq(told.saturating_sub(self.rng.random_range(0..20)).max(1));
+        let recent = known.entries(channel);
+        let recent = recent.choose(&mut self.rng).map_or(1, |(_, seen)| seen.seq.0);
+        let from = Seq(recent.saturating_sub(self.rng.random_range(0..20)).max(1));
         let way = match self.rng.random_range(0..3) {
             0 => Way::Places,
             1 => Way::Changes,

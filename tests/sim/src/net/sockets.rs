@@ -26,7 +26,7 @@ const BAD_CERTIFICATE: u8 = 42;
 pub struct HeldPort {
     net: Network,
     host: HostId,
-    life: u64,
+    boot_count: u64,
     port: Mutex<u16>,
 }
 
@@ -42,7 +42,7 @@ pub struct Knock {
 pub struct LinkHandle {
     net: Network,
     host: HostId,
-    life: u64,
+    boot_count: u64,
     id: LinkId,
     end: End,
 }
@@ -55,9 +55,9 @@ fn down() -> LinkClosed {
 }
 
 impl State {
-    fn lives(&self, host: HostId, life: u64) -> bool {
+    fn is_live(&self, host: HostId, boot_count: u64) -> bool {
         let host = &self.hosts[host.0];
-        host.up && host.life == life
+        host.up && host.boot_count == boot_count
     }
 
     fn close(&mut self, link: LinkId, end: End, code: u32, reason: &str) {
@@ -72,7 +72,7 @@ impl State {
         if side.ended().is_some() {
             return;
         }
-        side.said = (code, reason.to_owned());
+        side.close_frame = (code, reason.to_owned());
         side.end(LinkClosed::Local, now, due);
         self.send(link, end, Kind::Close(code, reason.to_owned()));
     }
@@ -88,8 +88,8 @@ impl HeldPort {
         names: Vec<String>,
     ) -> std::io::Result<Self> {
         net.with(|state| {
-            let life = state.hosts[host.0].life;
-            if !state.lives(host, life) {
+            let boot_count = state.hosts[host.0].boot_count;
+            if !state.is_live(host, boot_count) {
                 return Err(std::io::ErrorKind::NetworkDown.into());
             }
             let there = &mut state.hosts[host.0];
@@ -105,7 +105,7 @@ impl HeldPort {
             Ok(Self {
                 net: net.clone(),
                 host,
-                life,
+                boot_count,
                 port: Mutex::new(number),
             })
         })
@@ -120,7 +120,7 @@ impl HeldPort {
         let mut port = self.port.lock();
         let before = self.address_of(*port);
         let number = self.net.with(|state| {
-            if !state.lives(self.host, self.life) {
+            if !state.is_live(self.host, self.boot_count) {
                 return *port;
             }
             let there = &mut state.hosts[self.host.0];
@@ -160,7 +160,7 @@ impl HeldPort {
     fn knock(&self, to: SocketAddr) -> Option<LinkHandle> {
         let local = self.address();
         self.net.with(|state| {
-            if !state.lives(self.host, self.life) {
+            if !state.is_live(self.host, self.boot_count) {
                 return None;
             }
             let now = state.now();
@@ -170,7 +170,7 @@ impl HeldPort {
             let id = LinkId(state.next_link);
             let side = Side::new(End::Near, self.host, local, to, flow, now);
             state.links.insert(id, [Some(side), None]);
-            state.send(id, End::Near, Kind::Knock(flow, names));
+            state.send(id, End::Near, Kind::ClientHello(flow, names));
             Some(self.handle(id, End::Near))
         })
     }
@@ -179,7 +179,7 @@ impl HeldPort {
         LinkHandle {
             net: self.net.clone(),
             host: self.host,
-            life: self.life,
+            boot_count: self.boot_count,
             id,
             end,
         }
@@ -193,7 +193,7 @@ impl HeldPort {
     fn poll_accept(&self, context: &Context<'_>) -> Poll<Option<Knock>> {
         let number = *self.port.lock();
         self.net.with(|state| {
-            if !state.lives(self.host, self.life) {
+            if !state.is_live(self.host, self.boot_count) {
                 return Poll::Ready(None);
             }
             loop {
@@ -201,7 +201,7 @@ impl HeldPort {
                 let Some(port) = port.filter(|port| !port.closed) else {
                     return Poll::Ready(None);
                 };
-                let Some(id) = port.knocks.pop_front() else {
+                let Some(id) = port.backlog.pop_front() else {
                     port.waiting.add(context);
                     return Poll::Pending;
                 };
@@ -230,7 +230,7 @@ impl HeldPort {
     pub(crate) fn close(&self, code: u32, reason: &str) {
         let local = self.address();
         self.net.with(|state| {
-            if !state.lives(self.host, self.life) {
+            if !state.is_live(self.host, self.boot_count) {
                 return;
             }
             if let Some(port) = state.hosts[self.host.0].ports.get_mut(&local.port()) {
@@ -254,7 +254,7 @@ impl Drop for HeldPort {
         self.close(0, "");
         let number = *self.port.lock();
         self.net.with(|state| {
-            if state.lives(self.host, self.life) {
+            if state.is_live(self.host, self.boot_count) {
                 state.hosts[self.host.0].ports.remove(&number);
             }
         });
@@ -268,9 +268,9 @@ impl Knock {
         link.change(|state| {
             let host = state.side(link.id, link.end)?.local.port();
             let port = state.hosts[link.host.0].ports.get(&host)?;
-            let welcome = Kind::Welcome(port.flow, port.names.clone());
+            let welcome = Kind::ServerHello(port.flow, port.names.clone());
             let side = state.side(link.id, link.end)?;
-            side.phase = Phase::Welcoming;
+            side.phase = Phase::Accepting;
             state.send(link.id, link.end, welcome);
             Some(())
         });
@@ -294,7 +294,7 @@ impl Knock {
 impl LinkHandle {
     fn change<T>(&self, work: impl FnOnce(&mut State) -> Option<T>) -> Option<T> {
         self.net.with(|state| {
-            if !state.lives(self.host, self.life) {
+            if !state.is_live(self.host, self.boot_count) {
                 return None;
             }
             work(state)
@@ -302,7 +302,7 @@ impl LinkHandle {
     }
 
     /// Polls this end with a closure: pending while it returns `None`, and an error once the link has ended.
-    fn look<T>(
+    fn poll_side<T>(
         &self,
         context: &Context<'_>,
         look: impl FnOnce(&mut Side) -> Option<T>,
@@ -324,11 +324,11 @@ impl LinkHandle {
     /// Waits for the end of the handshake; returns the names in the other end's certificate.
     async fn settled(&self) -> Result<Vec<String>, LinkClosed> {
         let open = |side: &mut Side| (side.phase == Phase::Open).then(|| side.names.clone());
-        poll_fn(|context| self.look(context, open)).await
+        poll_fn(|context| self.poll_side(context, open)).await
     }
 
     pub(crate) async fn open(&self, one_way: bool) -> Result<StreamId, LinkClosed> {
-        poll_fn(|context| self.look(context, |side| side.open(one_way))).await
+        poll_fn(|context| self.poll_side(context, |side| side.open(one_way))).await
     }
 
     pub(crate) async fn accept(&self, one_way: bool) -> Result<StreamId, LinkClosed> {
@@ -339,16 +339,16 @@ impl LinkHandle {
                 side.two_way.pop_front()
             }
         };
-        poll_fn(|context| self.look(context, next)).await
+        poll_fn(|context| self.poll_side(context, next)).await
     }
 
     pub(crate) async fn datagram(&self) -> Result<Bytes, LinkClosed> {
-        poll_fn(|context| self.look(context, |side| side.datagrams.pop_front())).await
+        poll_fn(|context| self.poll_side(context, |side| side.datagrams.pop_front())).await
     }
 
     pub(crate) async fn closed(&self) -> LinkClosed {
         let never = |_: &mut Side| None::<LinkClosed>;
-        match poll_fn(|context| self.look(context, never)).await {
+        match poll_fn(|context| self.poll_side(context, never)).await {
             Ok(closed) | Err(closed) => closed,
         }
     }
