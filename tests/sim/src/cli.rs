@@ -273,7 +273,7 @@ fn many(args: &Args) -> ExitCode {
     let wall = began.elapsed();
     println!("{counts}");
     println!(
-        "{:.1} s on the wall, {:.2} s of processor a seed",
+        "{:.1} s of wall time, {:.2} s of CPU time per seed",
         wall.as_secs_f64(),
         seconds(cpu_ms) / seconds(args.seeds * 1_000).max(1.0)
     );
@@ -289,7 +289,7 @@ fn many(args: &Args) -> ExitCode {
     exit(failed == 0 && missing.is_empty())
 }
 
-#[expect(clippy::cast_precision_loss, reason = "a figure for people")]
+#[expect(clippy::cast_precision_loss, reason = "only printed")]
 fn seconds(ms: u64) -> f64 {
     ms as f64 / 1_000.0
 }

@@ -9,7 +9,7 @@
 
 #![expect(
     unsafe_code,
-    reason = "replacing a function of the C library means defining one by its name and its pointers"
+    reason = "overriding a libc function needs an unmangled symbol and raw pointers"
 )]
 
 use std::sync::atomic::{AtomicU64, Ordering};

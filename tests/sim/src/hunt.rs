@@ -102,7 +102,7 @@ impl fmt::Display for Hunt {
                     self.seeds
                 )
             }
-            (None, None) if self.given_up => write!(f, "{name}: not found in the time that there was"),
+            (None, None) if self.given_up => write!(f, "{name}: not found before the deadline"),
             (None, None) => write!(f, "{name}: not found in {} seeds", self.seeds),
         }?;
         match (drill, self.in_drill) {
@@ -238,7 +238,7 @@ pub fn all(mistakes: &[Mistake], effort: &Effort) -> bool {
     };
     std::thread::scope(|scope| (0..workers).for_each(|_| drop(scope.spawn(work))));
     let [found, missed, left] = [found, missed, left].map(AtomicUsize::into_inner);
-    println!("{:.1} s on the wall", began.elapsed().as_secs_f64());
+    println!("{:.1} s of wall time", began.elapsed().as_secs_f64());
     println!("{found} found, {missed} missed, {left} without time");
     missed + left == 0
 }
@@ -302,7 +302,7 @@ mod tests {
         let hunt = one(MISTAKE, &effort);
         assert!(hunt.given_up && !hunt.found_as_intended());
         assert!(
-            hunt.to_string().ends_with("not found in the time that there was"),
+            hunt.to_string().ends_with("not found before the deadline"),
             "{hunt}"
         );
         assert!(!all(MISTAKES, &effort));

@@ -129,7 +129,7 @@ pub fn named(name: &str) -> Result<Mistake, String> {
     let found = MISTAKES.iter().copied().find(|mistake| mistake.name == name);
     found.ok_or_else(|| {
         let names: Vec<&str> = MISTAKES.iter().map(|mistake| mistake.name).collect();
-        format!("no mistake is called `{name}`; there are {}", names.join(", "))
+        format!("unknown injected bug `{name}`; expected one of {}", names.join(", "))
     })
 }
 
@@ -139,7 +139,7 @@ pub fn choose(name: &str) -> io::Result<()> {
         return Ok(());
     }
     Err(io::Error::other(format!(
-        "this build holds no mistakes, `{name}` least of all"
+        "cannot enable `{name}`: this build contains no injected bugs"
     )))
 }
 
@@ -183,7 +183,7 @@ fn build() -> io::Result<PathBuf> {
         .current_dir(&root)
         .status()?;
     if !status.success() {
-        return Err(io::Error::other("the build with mistakes failed"));
+        return Err(io::Error::other("the build with injected bugs failed"));
     }
     Ok(folder
         .join(profile)

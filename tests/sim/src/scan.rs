@@ -106,7 +106,7 @@ fn fences(found: &inspect::Replica) -> Result<Vec<GroupFences>, String> {
             let user = User::named(&record.user);
             fences.push(Fence {
                 version,
-                user: user.ok_or_else(|| format!("a fence for {}, who is not of this world", record.user))?,
+                user: user.ok_or_else(|| format!("a fence for {}, who is an unknown user", record.user))?,
                 kind: kind(record.kind)?,
                 index: record.index,
             });
@@ -128,7 +128,7 @@ fn kind(kind: cluster::FenceKind) -> Result<FenceKind, String> {
         cluster::FenceKind::Mute => Ok(FenceKind::Mute),
         cluster::FenceKind::Rights => Ok(FenceKind::Rights),
         cluster::FenceKind::Access | cluster::FenceKind::Channel(_) => Ok(FenceKind::Access),
-        other => Err(format!("a fence of a kind that is not known here: {other:?}")),
+        other => Err(format!("a fence of an unknown kind: {other:?}")),
     }
 }
 
@@ -140,7 +140,7 @@ fn channel(found: &inspect::Replica, log: &LogRecord) -> Result<Option<ChannelLo
     let number = log.info.number;
     let tail_key = keys::tail(number);
     let tail = found.state.iter().find(|(key, _)| key[..] == tail_key[..]);
-    let (key, value) = tail.ok_or_else(|| format!("channel {channel} has no end"))?;
+    let (key, value) = tail.ok_or_else(|| format!("channel {channel} has no tail record"))?;
     let tail = TailRecord::decode(key, value).map_err(|error| error.to_string())?;
     let mut changed = BTreeMap::new();
     for (key, value) in &found.state {
@@ -156,7 +156,7 @@ fn channel(found: &inspect::Replica, log: &LogRecord) -> Result<Option<ChannelLo
         };
         let entry = EntryRecord::decode(key, value).map_err(|error| error.to_string())?;
         let sender = User::named(&entry.sender)
-            .ok_or_else(|| format!("a message of {}, who is not of this world", entry.sender))?;
+            .ok_or_else(|| format!("a message of {}, who is an unknown user", entry.sender))?;
         let changed = changed.get(&seq).cloned().unwrap_or_default();
         if entry.kind == cluster::EntryKind::Message && seq >= tail.oldest {
             bytes += entry.body.len() as u64;

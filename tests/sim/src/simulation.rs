@@ -219,7 +219,7 @@ impl Simulation {
         let made = self.wait_for(made, SETUP_MAX);
         self.setup.crash();
         let made =
-            made.ok_or_else(|| format!("the groups were not made within {} s", SETUP_MAX / 1_000_000))?;
+            made.ok_or_else(|| format!("the groups were not created within {} s", SETUP_MAX / 1_000_000))?;
         made.map_err(|error| error.to_string())
     }
 
@@ -362,7 +362,7 @@ impl Simulation {
         let mut edges =
             edges.filter_map(|edge| edge.unready().map(|reason| format!("edge {}: {reason}", edge.id)));
         let exchanged = self.exchange.as_ref().map(|exchange| exchange.place);
-        let exchanged = exchanged.map(|place| format!("core {} is still exchanged", self.cores[place].id));
+        let exchanged = exchanged.map(|place| format!("core {} is still being replaced", self.cores[place].id));
         unready
             .next()
             .or(exchanged)

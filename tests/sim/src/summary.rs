@@ -139,7 +139,7 @@ impl Counts {
         let mut missing: Vec<String> = means
             .into_iter()
             .filter(|(_, sum, mean)| *sum < mean * seeds)
-            .map(|(what, sum, mean)| format!("{sum} {what} in {seeds} seeds, fewer than {mean} a seed"))
+            .map(|(what, sum, mean)| format!("{sum} {what} in {seeds} seeds, fewer than {mean} per seed"))
             .collect();
         for (what, sum) in [("fence", self.fences_in_flight), ("snapshot", self.snapshots)] {
             if sum == 0 {
@@ -150,7 +150,7 @@ impl Counts {
             missing.push("no seed had an edge far from the core".to_owned());
         }
         if self.rises == 0 {
-            missing.push("no seed had a level that rose".to_owned());
+            missing.push("no seed raised the cluster version".to_owned());
         }
         if self.rate_limited == 0 {
             missing.push("no seed had a request refused by a rate limit".to_owned());
@@ -190,7 +190,7 @@ impl fmt::Display for Counts {
             f,
             "operations {}, acks {} ({} repeats), deliveries {}, crashes {}, partitions {}, leader changes {}, \
              snapshots {}, purges {}, fences {} ({} with sends in flight), clock jumps {}, disk faults {}, \
-             far edges {}, rises of the level {}, exchanged nodes {}, rate-limited requests {}",
+             far edges {}, version upgrades {}, replaced nodes {}, rate-limited requests {}",
             self.operations,
             self.acked,
             self.repeats,
@@ -270,7 +270,7 @@ mod tests {
         assert_eq!((counts.operations, counts.acked, counts.crashes), (3, 1, 1));
         assert_eq!(
             counts.leader_changes, 1,
-            "the first leader and one elected again are none"
+            "neither the first leader nor a re-election counts"
         );
         assert_eq!(counts.fences_in_flight, 1, "the second kick met no send");
     }

@@ -21,7 +21,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
                     && !asked.contains(&(channel, seen.sender, seen.key, seen.hash.0))
                 {
                     let text = format!(
-                        "node {} has {seen:?} in {channel}, which nobody sent",
+                        "node {} has {seen:?} in {channel}, which no client sent",
                         replica.node
                     );
                     return Err(Violation::in_logs(text));

@@ -171,7 +171,7 @@ fn a_one_way_cut_times_out_first_at_the_end_that_receives_nothing() {
     assert!(near.lock().is_none(), "not before the idle timeout");
     pair.run(2_000_000);
     assert_eq!(near.lock().as_ref().unwrap().0, LinkClosed::TimedOut);
-    assert!(far.lock().is_none(), "the other end has heard probes until now");
+    assert!(far.lock().is_none(), "the other end has received pings until now");
     pair.run(6_000_000);
     assert_eq!(far.lock().as_ref().unwrap().0, LinkClosed::TimedOut);
 }
@@ -184,7 +184,7 @@ fn a_crash_is_silent_and_a_restarted_host_resets_unknown_links() {
     pair.hosts[1].crash();
     drop(far);
     pair.run(2_000_000);
-    assert!(closed.lock().is_none(), "a host that has crashed says no word");
+    assert!(closed.lock().is_none(), "a crashed host sends nothing");
     let now = pair.now;
     pair.hosts[1].boot(now).unwrap();
     let listener = pair.listen(Role::Cluster);
