@@ -50,7 +50,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
         let of_secret = matches!(asked.ask, Ask::Live { channel: SECRET, .. });
         if of_secret && is_listed && asked.client.user() != world::CREATOR {
             let text = format!(
-                "the list that {} keeps current names {SECRET}, which only the creator gets into",
+                "the live list of {} has {SECRET}, to which only the creator has access",
                 asked.client
             );
             return Err(Violation::at(asked.event, text));
@@ -59,7 +59,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
         let of_live = matches!(asked.ask, Ask::Live { channel: PRIVATE, .. });
         if of_live && is_listed && is_out(asked.client.user(), (0, asked.answered_us())) {
             let text = format!(
-                "{} was never in {PRIVATE}, and the list that is kept current names it",
+                "{} was never in {PRIVATE}, and has it in the live list",
                 asked.client
             );
             return Err(Violation::at(asked.event, text));
@@ -70,7 +70,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
         let sent_us = asked_us.get(&(entry.sender, entry.key));
         if sent_us.is_some_and(|sent_us| is_out(sighting.client.user(), (*sent_us, sighting.at_us))) {
             let text = format!(
-                "{} was shown {entry:?}, which was said while they had no access",
+                "{} was shown {entry:?}, which was sent while they had no access",
                 sighting.client
             );
             return Err(Violation::at(sighting.event, text));
@@ -87,7 +87,7 @@ fn nothing_kept_back(run: &Run) -> Result<(), Violation> {
             || departures(run, stretch.channel.group(), user).any(|end| end.at_us <= stretch.began_us);
         if stretch.start == Some(Start::FullFence) && !was_out() {
             let text = format!(
-                "{user} was never out of the group, and {:?} begins behind a fence",
+                "{user} was never out of the group, and {:?} starts after a fence",
                 stretch.sub
             );
             return Err(Violation::at(stretch.event, text));

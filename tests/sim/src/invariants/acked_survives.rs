@@ -17,7 +17,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
             });
             if !same {
                 let text = format!(
-                    "{user} was told that {key} is entry {seq} of {channel}, epoch {epoch}, {ts:?}; \
+                    "{user} got an ack for {key} as entry {seq} of {channel}, epoch {epoch}, {ts:?}; \
                      the log (epoch {}, head {}) has {stored:?} there",
                     log.epoch, log.head
                 );

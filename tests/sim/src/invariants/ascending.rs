@@ -32,7 +32,7 @@ fn ascends(log: &ChannelLog) -> Result<(), String> {
     }
     if last != (log.head, log.last_ts) {
         return Err(format!(
-            "it ends with {last:?} and says {:?}",
+            "it ends with {last:?}, but its tail record has {:?}",
             (log.head, log.last_ts)
         ));
     }

@@ -10,7 +10,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
         let is_acked = matches!(asked.answer(), Some(Answer::Acked { .. }));
         let by_role = || !roles::certainly_not(run, channel.group(), user, since_first(run, asked));
         if is_acked && !change.is_allowed_for(user) && !by_role() {
-            let text = format!("{} was let do {change:?}", asked.client);
+            let text = format!("{} was allowed to make {change:?}", asked.client);
             return Err(Violation::at(asked.answer_event(), text));
         }
     }

@@ -82,7 +82,7 @@ fn versions(run: &Run, channel: Channel) -> Result<BTreeMap<Seq, Versions>, Viol
         let deed = asked.get(&(channel, seen.sender, seen.key));
         let (Some(message), Some(deed)) = (messages.get_mut(&target), deed) else {
             let text = format!(
-                "entry {} of {channel} changes {target}, which nobody asked for",
+                "entry {} of {channel} changes {target}, which no client requested",
                 seen.seq
             );
             return Err(Violation::in_logs(text));

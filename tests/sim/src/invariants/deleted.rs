@@ -180,7 +180,7 @@ fn nothing_old(run: &Run, observed: &[ShownEntry]) -> Result<(), Violation> {
         let since_us = since_us.get(&place.0).copied().unwrap_or_default();
         let over = |(from_us, to_us): &(u64, u64)| since_us < *from_us && to_us < asked_us;
         if deleted.iter().any(over) {
-            let text = format!("{entry:?} was shown, which went with the {FLEETING} before");
+            let text = format!("{entry:?} was shown, which was deleted with an earlier {FLEETING}");
             return Err(Violation::at(*event, text));
         }
     }
@@ -225,7 +225,7 @@ fn nothing_left(run: &Run) -> Result<(), Violation> {
     match observed.find(|channel| !there.contains(channel)) {
         None => Ok(()),
         Some(gone) => Err(Violation::in_logs(format!(
-            "channel {gone} is gone, and is to be told of changes"
+            "channel {gone} is deleted, but still registered for notices"
         ))),
     }
 }

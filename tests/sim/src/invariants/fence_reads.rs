@@ -26,7 +26,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
                     (of_user(stretch.client), stretch.at.seq < placed.place, across)
                 {
                     let text = format!(
-                        "{} began behind {} of {channel} and was given {} behind {placed:?}",
+                        "{} started after {} of {channel} and received {} after {placed:?}",
                         stretch.client, stretch.at.seq, delivery.entry.seq
                     );
                     return Err(Violation::at(delivery.event, text));
@@ -36,7 +36,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
                 let out = sighting.at_us < placed.back_us && sighting.entry.seq > placed.place;
                 if of_user(sighting.client) && out {
                     let text = format!(
-                        "{} was shown {} of {channel}, which is behind {placed:?}",
+                        "{} was shown {} of {channel}, which is after {placed:?}",
                         sighting.client, sighting.entry.seq
                     );
                     return Err(Violation::at(sighting.event, text));

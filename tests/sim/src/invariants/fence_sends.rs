@@ -22,7 +22,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
                     continue;
                 };
                 if stored.seen.sender == placed.fence.user && *at_us < placed.back_us {
-                    let text = format!("{:?} of {channel} lies behind {placed:?}", stored.seen);
+                    let text = format!("{:?} of {channel} is after {placed:?}", stored.seen);
                     return Err(Violation::at(*event, text));
                 }
             }

@@ -18,7 +18,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
             && stretch.at > before
         {
             let text = format!(
-                "{} had {before:?} of {} and went on behind {:?}",
+                "{} had {before:?} of {} and resumed after {:?}",
                 stretch.client, stretch.channel, stretch.at
             );
             return Err(Violation::at(stretch.event, text));

@@ -23,7 +23,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
                 let seen = first_seen(run, channel);
                 let there = |seq: Seq| seen.get(&seq).is_some_and(|(at_us, _)| *at_us < asked.at_us);
                 if there(Seq(from.0 + u64::from(more))) {
-                    let text = format!("{} may not hide what is there: {:?}", asked.client, asked.ask);
+                    let text = format!("{} was refused hiding an existing entry: {:?}", asked.client, asked.ask);
                     return Err(Violation::at(event, text));
                 }
             }
@@ -46,7 +46,7 @@ fn check_answer(run: &Run, asked: &Asked, channel: Channel, found: &[Seq]) -> Re
     match ascending && must.is_subset(&reported) && reported.is_subset(&may) {
         true => Ok(()),
         false => Err(format!(
-            "{} is told that {found:?} of {channel} are hidden; {must:?} are, and at most {may:?}",
+            "{} got {found:?} as the hidden entries of {channel}; expected at least {must:?} and at most {may:?}",
             asked.client
         )),
     }

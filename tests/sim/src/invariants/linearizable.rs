@@ -23,7 +23,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
             Verdict::Violated(why) => return Err(Violation::in_logs(format!("{channel}: {why}"))),
             Verdict::Unknown(why) => {
                 return Err(Violation::in_logs(format!(
-                    "{channel} could not be judged: {why}"
+                    "{channel} could not be checked: {why}"
                 )));
             }
         }

@@ -18,7 +18,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
                 .or_insert((entry, before, dump.node));
             if first != entry || (term.is_some() && before.is_some() && term != before) {
                 let text = format!(
-                    "shard {}: node {} has {first:?} behind term {term:?}, node {} has {entry:?} behind term {before:?}",
+                    "shard {}: node {} has {first:?} after term {term:?}, node {} has {entry:?} after term {before:?}",
                     dump.shard, node, dump.node
                 );
                 return Err(Violation::at_dump(dump, text));
@@ -52,7 +52,7 @@ mod tests {
         assert_eq!(verdict(&[1, 1, 1, 4], |_| ()), Ok(()));
         assert!(
             verdict(&[1, 1, 1, 3], |_| ()).is_err(),
-            "entry 4 of term 3 stands behind two entries"
+            "entry 4 of term 3 has two different predecessors"
         );
         let purged = |term| {
             move |other: &mut throng_raft_store::inspect::Replica| {

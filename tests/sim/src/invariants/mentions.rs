@@ -37,7 +37,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
             .collect();
         let event = asked.answer_event();
         if reported.len() != found.len() {
-            let text = format!("{} was told of a mention twice: {found:?}", asked.client);
+            let text = format!("{} received a mention twice: {found:?}", asked.client);
             return Err(Violation::at(event, text));
         }
         let model = Model::new(run, group, asked.client.user(), asked.span());
@@ -279,14 +279,14 @@ fn check_answer(messages: &[Message], model: &Model, reported: &BTreeMap<(Channe
         if how & !may != 0 || must & !how != 0 {
             let user = model.user;
             return Err(format!(
-                "{user} is told by {how:04b} of the mention {place:?}; it is {must:04b}, at most {may:04b}, by {message:?}"
+                "{user} got the mention {place:?} as {how:04b}; expected at least {must:04b} and at most {may:04b} for {message:?}"
             ));
         }
     }
     match known == reported.len() {
         true => Ok(()),
         false => Err(format!(
-            "{} is told of what mentions nobody: {reported:?}",
+            "{} received a message that has no mentions: {reported:?}",
             model.user
         )),
     }
@@ -321,7 +321,7 @@ fn check_incremental(run: &Run, messages: &[Message], edits: &Edits) -> Result<(
             reported && edits.of_message(mention.channel, mention.seq).is_empty()
         };
         if let Some(mention) = found.iter().find(twice) {
-            let text = format!("{} was told of {mention:?} before", asked.client);
+            let text = format!("{} has already received {mention:?}", asked.client);
             return Err(Violation::at(asked.event, text));
         }
     }
@@ -338,7 +338,7 @@ fn check_incremental(run: &Run, messages: &[Message], edits: &Edits) -> Result<(
                 .iter()
                 .any(|(_, since)| message.prompt && since.latest_us < message.asked_us);
             if must && !read.reported.contains(&(message.channel, message.seq)) {
-                let text = format!("{client} has read all news and was never told of {message:?}");
+                let text = format!("{client} has read all mentions and never received {message:?}");
                 return Err(Violation::at(last.event, text));
             }
         }

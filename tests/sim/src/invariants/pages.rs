@@ -50,11 +50,11 @@ fn check_page(log: &ChannelLog, page: &Page, (anchor, direction): (Seq, Directio
         return if first > last {
             Ok(())
         } else {
-            Err("it is empty and there is something")
+            Err("it is empty although there are entries")
         };
     };
     if seqs.windows(2).any(|pair| pair[1] != pair[0].next()) {
-        return Err("entries are missing between its own");
+        return Err("it has a gap");
     }
     let nearest = match direction {
         Direction::After => *begin == first && *end <= last,
@@ -64,10 +64,10 @@ fn check_page(log: &ChannelLog, page: &Page, (anchor, direction): (Seq, Directio
         return Err("it does not begin beside its anchor");
     }
     if page.prev.next() != *begin {
-        return Err("it names another entry before its first");
+        return Err("its `prev` is wrong");
     }
     if page.head > log.head || page.epoch != log.epoch {
-        return Err("its end of the log is beyond the log");
+        return Err("its head or epoch does not match the log");
     }
     Ok(())
 }

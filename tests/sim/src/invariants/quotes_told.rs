@@ -35,12 +35,12 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
             right.extend(of_original.map(|version| quotes::news(*original, *version)));
             let last = changes.get(original).and_then(|of_original| of_original.last());
             if let Some(last) = last.filter(|last| !notice_keys.contains(&quotes::news(*original, **last))) {
-                let text = format!("{channel} quotes {original:?} and does not tell of its change {last}");
+                let text = format!("{channel} quotes {original:?} and has no notice of its change {last}");
                 return Err(Violation::in_logs(text));
             }
         }
         if !notice_keys.is_subset(&right) {
-            let text = format!("{channel} tells of a change to what it does not quote, or of none there is");
+            let text = format!("{channel} has a notice for an unquoted message or a nonexistent change");
             return Err(Violation::in_logs(text));
         }
     }
@@ -111,7 +111,7 @@ mod tests {
     #[test]
     fn a_missing_or_spurious_notice_about_a_quoted_message_is_a_violation() {
         assert_eq!(verdict(&[2]), Ok(()));
-        assert!(verdict(&[]).is_err(), "it is not told");
+        assert!(verdict(&[]).is_err(), "the notice is missing");
         assert!(verdict(&[2, 3]).is_err(), "there is no such change");
     }
 }

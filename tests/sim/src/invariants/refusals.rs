@@ -66,12 +66,12 @@ fn reason(run: &Run, asked: &Asked, code: u16) -> Result<(), &'static str> {
             Some(Code::Forbidden | Code::TargetGone | Code::ExpansionFull) if !readable => {
                 return Err("there is no such message for them");
             }
-            Some(Code::Forbidden) if change.is_allowed_for(user) => return Err("they may"),
+            Some(Code::Forbidden) if change.is_allowed_for(user) => return Err("they have the permission"),
             Some(Code::Forbidden) if roles::certainly(run, group, user, asked.span()) => {
                 return Err("they have a role that lets them");
             }
             Some(Code::TargetGone) if !was_ended(run, channel, &change, asked) => {
-                return Err("nobody has recalled or deleted it");
+                return Err("it was neither recalled nor deleted");
             }
             Some(Code::Forbidden | Code::TargetGone) => return Ok(()),
             Some(Code::TargetUnknown) if retention::is_gone(run, channel, change.target.seq) => return Ok(()),
@@ -88,7 +88,7 @@ fn reason(run: &Run, asked: &Asked, code: u16) -> Result<(), &'static str> {
     if code == Code::ChannelUnknown.number() && names_private(asked.ask) {
         let lets_in = access::Access::of(run, user).certainly(asked.span());
         return match lets_in && certainly_member(run, group, user, asked) {
-            true => Err("they get into the private channel"),
+            true => Err("they have access to the private channel"),
             false => Ok(()),
         };
     }
@@ -105,7 +105,7 @@ fn reason(run: &Run, asked: &Asked, code: u16) -> Result<(), &'static str> {
             | Code::OutOfOrder
             | Code::MalformedFrame
             | Code::MessageTooLarge,
-        ) => Err("nothing was wrong with it"),
+        ) => Err("the request was valid"),
         _ => Ok(()),
     }
 }

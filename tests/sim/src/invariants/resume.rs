@@ -27,13 +27,13 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
         };
         check_start(stretch, start, asked).map_err(|why| {
             let text = format!(
-                "{} asked for {} {from:?} and was told {start:?} behind {:?}: {why}",
+                "{} asked for {} {from:?} and got {start:?} after {:?}: {why}",
                 stretch.client, stretch.channel, stretch.at
             );
             Violation::at(stretch.event, text)
         })?;
         if stretch.at.epoch != log.epoch || stretch.at.seq > log.head {
-            let text = format!("{:?} began behind {:?}, beyond the log", stretch.sub, stretch.at);
+            let text = format!("{:?} started after {:?}, beyond the log", stretch.sub, stretch.at);
             return Err(Violation::at(stretch.event, text));
         }
     }
@@ -45,7 +45,7 @@ fn check_start(stretch: &Stretch, start: Start, asked: Option<Position>) -> Resu
         // The history does not have the stored position; `held` checks it.
         (_, None) if stretch.from == Some(From::Stored) => Ok(()),
         (Start::Head, None) => Ok(()),
-        (_, None) => Err("whoever holds nothing begins at the head"),
+        (_, None) => Err("a client without a position starts at the head"),
         (Start::Head, Some(_)) => Err("a position was held"),
         (Start::Resumed, Some(asked)) if asked == stretch.at => Ok(()),
         (Start::Resumed, Some(_)) => Err("that is not the position asked for"),
@@ -54,7 +54,7 @@ fn check_start(stretch: &Stretch, start: Start, asked: Option<Position>) -> Resu
         (Start::FullAhead, Some(_)) => Err("the position asked for is not ahead of it"),
         (Start::FullEpoch, Some(_)) => Err("the log was never rebuilt"),
         (Start::FullFence, Some(asked)) if asked <= stretch.at => Ok(()),
-        (Start::FullFence, Some(_)) => Err("a fence does not take deliveries back"),
+        (Start::FullFence, Some(_)) => Err("a fence never moves the start backwards"),
         (Start::FullRetention, Some(_)) => Err("the channels of these worlds keep everything"),
     }
 }

@@ -50,7 +50,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
     }
     for (asked, _, page) in run.originals().filter(|(_, channel, _)| *channel == RETAINED) {
         if page.entries.iter().any(|entry| entry.seq < page.oldest) {
-            let text = format!("{} was shown what is gone: {page:?}", asked.client);
+            let text = format!("{} was shown a removed entry: {page:?}", asked.client);
             return Err(Violation::at(asked.event, text));
         }
     }
@@ -139,11 +139,11 @@ fn keys_stay_used(run: &Run) -> Result<(), Violation> {
 /// A page is a contiguous range of retained entries next to its anchor.
 fn check_page(ask: Ask, page: &Page) -> Result<(), &'static str> {
     if page.oldest > page.head.next() {
-        return Err("the log begins behind its end");
+        return Err("its oldest entry is after its head");
     }
     let seqs: Vec<Seq> = page.entries.iter().map(|entry| entry.seq).collect();
     if seqs.windows(2).any(|pair| pair[1] != pair[0].next()) {
-        return Err("entries are missing between its own");
+        return Err("it has a gap");
     }
     if seqs
         .first()
@@ -154,7 +154,7 @@ fn check_page(ask: Ask, page: &Page) -> Result<(), &'static str> {
     let of_gone = |shown: &&crate::changes::Shown| shown.target != Seq(0) && shown.target < page.oldest;
     let is_hole = |shown: &crate::changes::Shown| shown.hole == GONE && shown.content == BodyHash::of(b"");
     if !page.shown.iter().filter(of_gone).all(is_hole) {
-        return Err("it shows something of a message that is gone");
+        return Err("it has content of a removed message");
     }
     let Ask::Page {
         anchor: Anchor::Seq(anchor),
@@ -216,7 +216,7 @@ fn check_stretch(run: &Run, log: &ChannelLog, stretch: &Stretch) -> Result<(), V
     };
     if !fine {
         let text = format!(
-            "{} asked for {RETAINED} from {:?} and was told {:?} behind {}; it begins with {} in the end",
+            "{} asked for {RETAINED} from {:?} and got {:?} after {}; the final log begins with {}",
             stretch.client, stretch.from, stretch.start, stretch.at.seq, log.oldest
         );
         return Err(Violation::at(stretch.event, text));
@@ -314,7 +314,7 @@ mod tests {
     fn removing_too_many_or_too_few_entries_is_a_violation() {
         assert_eq!(story(&[], 1).check_with(check), Ok(()));
         assert_eq!(story(&[number(3)], 4).check_with(check), Ok(()));
-        assert!(story(&[], 2).check_with(check).is_err(), "nobody let it go");
+        assert!(story(&[], 2).check_with(check).is_err(), "no retention was set");
         assert!(story(&[number(3)], 5).check_with(check).is_err(), "one too many");
         assert!(
             story(&[number(2), number(4)], 4).check_with(check).is_err(),

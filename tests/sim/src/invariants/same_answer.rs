@@ -59,7 +59,7 @@ fn check_acks(acks: &[Ack]) -> Result<(), (usize, String)> {
             ));
         }
         if !ack.repeat && ack.asked_us > first.answered_us {
-            let why = "a retry of an acked message was told that it is the first".to_owned();
+            let why = "a retry of an acked message was not marked as a repeat".to_owned();
             return Err((ack.event, why));
         }
     }
@@ -67,7 +67,7 @@ fn check_acks(acks: &[Ack]) -> Result<(), (usize, String)> {
     match firsts[..] {
         [_, second, ..] => Err((
             second.event,
-            "two attempts were told that they are the first".to_owned(),
+            "two acks were not marked as repeats".to_owned(),
         )),
         _ => Ok(()),
     }

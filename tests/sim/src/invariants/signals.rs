@@ -65,16 +65,16 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
                 let Some(asked) = asked else {
                     return Err(Violation::at(
                         event,
-                        format!("{client} hears what nobody sent: {received:?}"),
+                        format!("{client} received a signal that no client sent: {received:?}"),
                     ));
                 };
                 check_receipt(run, asked, &received, from.get(&asked.op).copied()).map_err(|why| {
-                    let text = format!("{client} hears {asked:?} as {received:?}: {why}");
+                    let text = format!("{client} received {asked:?} as {received:?}: {why}");
                     Violation::at(event, text)
                 })?;
                 if !known.insert((client, connection, asked.op)) {
                     let text = format!(
-                        "{client} hears {:?} twice over connection {connection}",
+                        "{client} received {:?} twice over connection {connection}",
                         asked.ask
                     );
                     return Err(Violation::at(event, text));
@@ -92,14 +92,14 @@ fn check_receipt(run: &Run, asked: &Asked, received: &Received, from: Option<u32
         group, channel, to, ..
     } = asked.ask
     else {
-        return Err("that is no signal");
+        return Err("that operation is not a signal");
     };
     let recipient = received.client.user();
     if (received.group, received.channel, received.sender) != (Some(group), channel, Some(asked.client.user())) {
-        return Err("it was another");
+        return Err("its group, channel or sender differs");
     }
     if to.is_some_and(|user| user != recipient) {
-        return Err("it is for another");
+        return Err("it is for another user");
     }
     if received.client == asked.client && from == Some(received.connection) && asked.at_us > started_us(run, received)
     {
@@ -115,7 +115,7 @@ fn check_receipt(run: &Run, asked: &Asked, received: &Received, from: Option<u32
         }
         (Some(_), None) => {}
         _ if !follows(run, (group, channel), (asked, received)) => {
-            return Err("it follows nothing that this is for");
+            return Err("it has no matching subscription");
         }
         _ => {}
     }

@@ -37,7 +37,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
         if let (Ask::Change { channel, change, .. }, Some(Answer::Acked { .. })) = (asked.ask, asked.answer())
             && !qualities::is_for(channel, change.owner, change.key, asked.client.user())
         {
-            let text = format!("{} was let change what is for others: {change:?}", asked.client);
+            let text = format!("{} was allowed to change a message targeted at others: {change:?}", asked.client);
             return Err(Violation::at(asked.event, text));
         }
         if let (Ask::Read { channel, way, from }, Some(answer)) = (asked.ask, asked.answer()) {
@@ -85,7 +85,7 @@ impl Reading<'_> {
         for stored in asked_for.iter().take_while(|stored| stored.seen.seq <= last) {
             let seq = stored.seen.seq;
             if !self.may_read(stored) && page.entries.iter().all(|entry| entry.seq != seq) {
-                return Err(format!("{seq} is left out, which tells what it is"));
+                return Err(format!("{seq} is omitted, which reveals its kind"));
             }
         }
         Ok(())
@@ -96,13 +96,13 @@ impl Reading<'_> {
         let reported: BTreeMap<Seq, Seq> = reported.map(|(entry, shown)| (entry.seq, shown.version)).collect();
         let foreign = |seq: &&Seq| self.log.at(**seq).is_some_and(|stored| !self.may_read(stored));
         if let Some(seq) = reported.keys().find(foreign) {
-            return Err(format!("it tells that {seq} has changed, which is for others"));
+            return Err(format!("it reveals that {seq} has changed, which is for others"));
         }
         // A page covers nothing after its last entry.
         let last = reported.keys().next_back().copied().unwrap_or(self.from);
         for (target, version) in self.changed_before() {
             if (self.from..=last).contains(&target) && reported.get(&target).is_none_or(|reported| *reported < version) {
-                return Err(format!("change {version} of {target} is not told"));
+                return Err(format!("change {version} of {target} is missing"));
             }
         }
         Ok(())
@@ -112,7 +112,7 @@ impl Reading<'_> {
         let foreign = |version: Seq| self.log.at(version).is_some_and(|change| !self.may_read(change));
         if let Some((block, version)) = blocks.iter().find(|(_, version)| foreign(*version)) {
             return Err(format!(
-                "block {block} is told to have changed at {version}, which is for others"
+                "block {block} is reported as changed at {version}, which is for others"
             ));
         }
         let of_first = Block::of(self.from);
@@ -120,7 +120,7 @@ impl Reading<'_> {
         let reported = reported.map_or(Seq(0), |(_, version)| *version);
         let mut missed = self.changed_before();
         match missed.find(|(target, version)| Block::of(*target) == of_first && *version > reported) {
-            Some((target, version)) => Err(format!("change {version} of {target} is not told")),
+            Some((target, version)) => Err(format!("change {version} of {target} is missing")),
             None => Ok(()),
         }
     }
@@ -170,7 +170,7 @@ mod tests {
             let other = world::users().find(|user| *user != SENDER && !options.targets.contains(user))?;
             Some((key, [of(SENDER)?, of(*target)?, of(other)?]))
         });
-        let (key, clients) = reported.expect("some message is for some");
+        let (key, clients) = reported.expect("some message is targeted");
         let (seen, shown) = real_message(SENDER, key);
         (seen, shown, clients)
     }
@@ -196,7 +196,7 @@ mod tests {
             version: Seq(9),
             ..qualities::withheld(0)
         };
-        assert!(verdict(2, version).is_err(), "it tells that there was a change");
+        assert!(verdict(2, version).is_err(), "it reveals a change");
     }
 
     /// Checks a client's answer to a read of a log with only a targeted message and its edit.

@@ -133,7 +133,7 @@ impl UnreadAnswer<'_> {
             // The first mark wins, but the order of concurrent ones is unknown.
         } else if is_again {
             return Err(format!(
-                "read up to {read}, and the user wanted to read what comes after one of {again:?}"
+                "read up to {read}, but the user marked the channel as unread after one of {again:?}"
             ));
         } else if !again.is_empty() {
             // A mark as unread may or may not have taken effect.

@@ -60,7 +60,7 @@ impl Player {
             return Err(format!("{client} waits for the answer to {op:?}, {ask:?}"));
         }
         if let Some((_, step)) = self.deferred.front() {
-            return Err(format!("{client} has yet to do {step:?} again"));
+            return Err(format!("{client} has yet to perform {step:?}"));
         }
         if let Some(group) = self.out.keys().next() {
             return Err(format!("{client} is not back in {group}"));
@@ -70,7 +70,7 @@ impl Player {
         }
         for channel in world::all_channels() {
             if !self.sent_final.contains(&channel) {
-                return Err(format!("{client} has not said its last word in {channel}"));
+                return Err(format!("{client} has not sent its final message to {channel}"));
             }
             let reached = self
                 .following

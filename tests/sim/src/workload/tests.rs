@@ -106,7 +106,7 @@ impl Perfect {
         loop {
             match self.workload.next(client, at_us) {
                 Step::Wait(until_us) => {
-                    assert!(until_us > at_us, "a wait that is over would never end");
+                    assert!(until_us > at_us, "a wait in the past would spin forever");
                     return;
                 }
                 Step::Ask(op, ask) => {

@@ -12,7 +12,7 @@ const NAMED: u8 = 8;
 /// A key for which the creator's message has options that satisfy `is`.
 fn key_with(is: impl Fn(&SimQualities) -> bool) -> u64 {
     let key = (1..).find(|key| is(&qualities::of(C0, (world::CREATOR, ClientMessageId(*key)))));
-    key.expect("some message is so")
+    key.expect("some key matches")
 }
 
 /// The creator sends a message with `key`, which is stored as entry 1.
@@ -146,7 +146,7 @@ fn incremental_reads_must_return_each_mention_exactly_once() {
     assert!(story(&[&[], &[(1, ALL)]]));
     assert!(!story(&[&[(1, ALL)], &[(1, ALL)]]), "it comes twice");
     assert!(!story(&[&[], &[]]), "it never comes");
-    assert!(story(&[&[]]), "there may be news behind the older ones");
+    assert!(story(&[&[]]), "new mentions may follow the older ones");
 }
 
 #[test]
