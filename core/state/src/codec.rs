@@ -7,24 +7,23 @@ use serde::de::DeserializeOwned;
 use throng_protocol::encoding;
 use throng_protocol::model::Level;
 
-/// Bytes are not what they should be.
+/// Why stored bytes could not be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
-    /// There are no bytes, not even a version.
+    /// Even the version byte is missing.
     #[error("the input is empty")]
     Empty,
-    /// Another build wrote it.
+    /// The version byte is not one of this type's versions, as when a newer build wrote it.
     #[error("unsupported encoding version {found}; this build supports {known}")]
     Version {
-        /// The version found.
         found: u8,
         /// The newest version that this build reads.
         known: u8,
     },
-    /// The bytes after the version are not what the version says.
+    /// The payload does not match the encoding that the version byte names.
     #[error("malformed encoding: {0}")]
     Malformed(String),
-    /// It ends before its bytes do.
+    /// This many bytes follow a complete value.
     #[error("{0} trailing bytes")]
     LeftOver(usize),
 }

@@ -40,31 +40,26 @@ use crate::format::Stored as _;
 /// A command to one shard; the outer variant is the plane of the shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// To the meta shard.
     Meta(MetaCommand),
-    /// To a management shard.
     Management(ManagementCommand),
-    /// To a message shard.
     Message(MessageCommand),
-    /// To a session shard.
     Session(SessionCommand),
-    /// To any shard: takes a higher level over, of which everything after this command is. Answer: `Done`, also for a level that the
-    /// shard has already. Proposed only when every node can do what the level is.
+    /// To any shard: raises its cluster version (`level`) for all later commands. Reply: `Done`, also if the shard is at that version or
+    /// above. Proposed only when every node supports the version.
     Raise {
-        /// The number of the level.
         level: u16,
     },
-    /// To any shard: changes nothing, and makes every replica compute a [digest](crate::digest) of its state at this entry. Answer:
+    /// To any shard: changes nothing, and makes every replica compute a [digest](crate::digest) of its state at this entry. Reply:
     /// [`Digesting`](crate::reply::Reply::Digesting).
     Digest,
     /// To any shard but meta: a step of a user erasure.
     Erase(crate::erasure::Step),
-    /// About events and webhooks.
+    /// To a management or message shard: events and webhooks.
     Events(EventsCommand),
 }
 
 impl Command {
-    /// The level that introduced the command. It is proposed only from that level on.
+    /// The cluster version that introduced the command. Except for `Raise`, it is proposed only to shards at that version or above.
     pub fn since(&self) -> Level {
         self.spec().since
     }

@@ -14,16 +14,13 @@ use crate::outcome::{Outcome, Stop};
 use crate::record::{DeviceRecord, SignOutRecord, TokenClaim};
 use crate::{Reply, View, keys, query};
 
-/// A change of one user's devices. Answer: `Done`.
+/// A change of one user's devices. Reply: `Done`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeviceCommand {
-    /// The app.
     pub app: AppId,
-    /// The user.
     pub user: UserNumber,
     /// The leader's clock when it proposed this, Unix milliseconds.
     pub proposed_ms: u64,
-    /// The change.
     pub change: DeviceChange,
 }
 
@@ -58,7 +55,7 @@ pub struct Registration {
     pub device: Device,
     /// The shard that records the owner of its push token; `None` exactly if it has no token.
     pub registry: Option<ShardId>,
-    /// When the session's login token was issued, Unix milliseconds; `None` for the app itself.
+    /// When the session's login token was issued, Unix milliseconds; `None` for the app's back end.
     pub issued_ms: Option<u64>,
 }
 

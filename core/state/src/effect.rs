@@ -11,14 +11,14 @@ use crate::keys::Key;
 use crate::record::Record;
 use crate::reply::Reply;
 
-/// What must be done after a command was applied. Tests assert these lists.
+/// An output of `apply`, which the caller carries out. Tests assert on these lists.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
     /// Write a record.
     Put {
         /// The record's key inside the shard.
         key: Key,
-        /// The record, its version byte first.
+        /// The encoded record, beginning with its version byte.
         value: Bytes,
     },
     /// Remove a record; it may be absent.
@@ -26,30 +26,23 @@ pub enum Effect {
         /// The record's key inside the shard.
         key: Key,
     },
-    /// Answer whoever proposed the command; exactly one per command. Every replica produces it,
-    /// the one that proposed uses it. Encoded as a `Reply`, see the `reply` module.
+    /// The encoded [`Reply`] to the proposer; exactly one per command. Every replica computes it, but only the proposer uses it.
     Reply(Bytes),
-    /// A channel's log grew; feeds of it can be read up to `head`.
+    /// Wakes a channel's feeds: its log has grown to `head`, or was opened, trimmed by retention or deleted.
     Advanced {
-        /// The channel.
         channel: ChannelNumber,
-        /// Its last entry.
+        /// The last entry of the log.
         head: Seq,
     },
-    /// A group has a new fence; feeds of its channels must tell it.
+    /// A group has a new fence, which the feeds of its channels must deliver.
     Fenced {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
     },
-    /// Which channels of a group there are has changed, or who gets into them.
+    /// The channel lists of some of a group's members are outdated, for example by a change of access.
     Listed {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
-        /// For whom, and how.
         change: ListChange,
     },
     /// An outbox record was added; the leader sends it until it is acknowledged.
@@ -62,30 +55,29 @@ pub enum Effect {
     Digest,
 }
 
-/// What changes in the lists of a group's members apart from what comes to channels that they are in.
+/// A change of members' channel lists, other than new entries in their channels.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ListChange {
-    /// Something for whoever has one of these [marks](throng_protocol::cluster::Whom::mark).
+    /// Affects the users who match one of these [marks](throng_protocol::cluster::Whom::mark).
     For(Vec<u64>),
-    /// Something that may be another for each.
+    /// May affect every member, each in a different way.
     ForAll,
-    /// A public channel is gone, with the log of this epoch.
+    /// A public channel was deleted; its log had this epoch.
     Gone(ChannelId, Epoch),
     /// A change on a management shard.
     Managed(Affected),
 }
 
-/// One outbox record: what this shard must tell another.
+/// Identifies a record in one of this shard's outboxes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outgoing {
-    /// The number of the record in this shard's outbox to `target`: dense per target, from 1.
+    /// Its sequence number, counted per target from 1 without gaps.
     pub number: u64,
-    /// The shard it is for.
+    /// The receiving shard.
     pub target: ShardId,
 }
 
-/// The effects of one command, as its handler collects them. Handlers return their reply, so that
-/// there is exactly one.
+/// Collects the effects of one command. Handlers return their reply instead of adding it, so that there is exactly one.
 #[derive(Debug)]
 pub(crate) struct Effects {
     level: Level,
@@ -93,16 +85,16 @@ pub(crate) struct Effects {
 }
 
 impl Effects {
-    /// None yet, of a command to a shard of a level.
+    /// An empty list for a shard at cluster version `level`.
     pub(crate) fn at(level: Level) -> Self {
         Self {
             level,
-            // A message has six.
+            // A plain append has six effects.
             effects: Vec::with_capacity(8),
         }
     }
 
-    /// The level of the shard.
+    /// The shard's cluster version.
     pub(crate) fn level(&self) -> Level {
         self.level
     }
@@ -122,7 +114,7 @@ impl Effects {
         });
     }
 
-    /// Says what changes in the lists of a group's members. On the first level nobody has lists.
+    /// Records a change of members' channel lists. Does nothing at cluster version 1, which has no lists.
     pub(crate) fn listed(&mut self, app: &AppId, group: &GroupId, change: ListChange) {
         if self.level.tracks_lists() {
             self.effects.push(Effect::Listed {
@@ -138,7 +130,7 @@ impl Effects {
         self.listed(app, group, ListChange::Managed(affected));
     }
 
-    /// Asks for anything else.
+    /// Adds an effect for which there is no other method.
     pub(crate) fn push(&mut self, effect: Effect) {
         self.effects.push(effect);
     }
@@ -148,12 +140,12 @@ impl Effects {
         &self.effects
     }
 
-    /// The list without a reply, for what is no command.
+    /// The effects without a reply, for handlers within a batch and for disaster recovery.
     pub(crate) fn into_changes(self) -> Vec<Effect> {
         self.effects
     }
 
-    /// The complete list.
+    /// Appends the reply, and returns all effects.
     pub(crate) fn finish(mut self, reply: &Reply) -> Vec<Effect> {
         self.effects.push(Effect::Reply(reply.encode()));
         self.effects

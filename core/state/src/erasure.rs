@@ -38,11 +38,9 @@ use crate::{ApplyError, Reply, View, codec, devices, keys, management, message, 
 /// A user who is being erased.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Subject {
-    /// The app.
     pub app: AppId,
     /// The user's name.
     pub user: UserId,
-    /// The user's number.
     pub number: UserNumber,
     /// Whether the user's messages are deleted too.
     pub messages: bool,
@@ -63,10 +61,9 @@ pub enum Task {
     Scrub,
 }
 
-/// One bounded step of a task. Answer: [`Reply::Erased`].
+/// One bounded step of a task. Reply: [`Reply::Erased`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Step {
-    /// The task.
     pub task: Task,
     /// The users; they share one scan.
     pub subjects: Vec<Subject>,
@@ -113,20 +110,17 @@ impl Checkpoint {
 pub struct JobRef {
     /// The digest of the name.
     pub digest: NameDigest,
-    /// The user's number.
     pub number: UserNumber,
     /// As in [`Subject`]. A job that was extended to messages meanwhile does not match.
     pub messages: bool,
 }
 
-/// A change of the jobs on the meta shard. Answer: `Done`.
+/// A change of the jobs on the meta shard. Reply: `Done`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JobCommand {
     /// Creates a job, or extends an earlier erasure of the same user to messages.
     Begin {
-        /// The app.
         app: AppId,
-        /// The user.
         user: UserId,
         /// The user's number; `None` for that of the last erasure under the name.
         number: Option<UserNumber>,
@@ -137,7 +131,6 @@ pub enum JobCommand {
     },
     /// Compare-and-swap of the checkpoint of some jobs.
     Advance {
-        /// The jobs.
         jobs: Vec<JobRef>,
         /// Jobs at another checkpoint are skipped.
         from: Checkpoint,

@@ -73,7 +73,7 @@
 //! | 0x50 | message    |                              | `ClockRecord`           | the monotonic shard clock |
 //! | 0x51 | message    | channel u64, user number u64, seq u64 | `ExceptionRecord` | per-user corrections of unread counts |
 //! | 0x52 | message    | channel u64, user number u64, level u8, range u64 | `SumsRecord` | removed messages and mentions of everybody, summed up for a user or (0) for all |
-//! | 0x53 | message    | channel u64, audience, seq u64 | `MentioningRecord` | messages that mention somebody and count as unread |
+//! | 0x53 | message    | channel u64, audience, seq u64 | `MentioningRecord` | the index of unread mentions |
 //! | 0x54 | message    | channel u64                  | `UpgradedRecord`        | log heads at the upgrade to cluster version 2 |
 //! | 0x55 | message    |                              | `RecountRecord`         | backfill progress of the unread index |
 //! | 0x56 | message    | app, group                   | `RosterRecord`          | members and channels of capped groups |
@@ -158,20 +158,17 @@ pub use push::*;
 pub use rate_limits::*;
 pub use session::*;
 
-/// What people count of what a cluster holds.
+/// The kinds of records that are counted in reports for operators.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Counted {
-    /// A user of an app.
     User,
-    /// A group.
     Group,
-    /// A channel.
     Channel,
     /// A message, or a change to one.
     Entry,
 }
 
-/// What the record of a key stands for, if people count that.
+/// The kind of a key's record; `None` if it is not counted.
 pub fn counted(key: &[u8]) -> Option<Counted> {
     match *key.first()? {
         USER => Some(Counted::User),
@@ -255,7 +252,7 @@ pub(crate) const FORGOTTEN_CHANNEL: u8 = 0x8d;
 const FORGETTING: u8 = 0x8e;
 const LEVEL: u8 = 0xf0;
 
-/// The key of a record. Those of messages have no memory of their own, so that nothing waits for it where keys are compared.
+/// The key of a record. The keys of a plain send fit inline, so comparing them needs no pointer chasing.
 pub type Key = SmallVec<[u8; 36]>;
 
 /// A key under construction.
@@ -299,19 +296,19 @@ impl Parts {
         self.0
     }
 
-    /// An end of a range.
+    /// The key as a bound of a range.
     fn bytes(self) -> Bytes {
         Bytes::copy_from_slice(&self.0)
     }
 }
 
-/// Keys after one and up to another, as a range.
+/// The half-open range of the keys above `after`, up to and including `last`.
 fn behind(after: &[u8], last: &[u8]) -> (Bytes, Bytes) {
     let next = |key: &[u8]| Bytes::from([key, &[0]].concat());
     (next(after), next(last))
 }
 
-/// All that is to be removed from a shard, as ranges: those of its management and of its logs.
+/// The two key ranges of the purge queue: the records keyed by group, and those keyed by channel.
 pub fn all_doomed() -> [(Bytes, Bytes); 2] {
     [DOOMED, DOOMED_LOG].map(|tag| (Parts::new(tag).bytes(), Parts::new(tag + 1).bytes()))
 }
@@ -324,7 +321,7 @@ pub fn mention_index(key: &[u8]) -> Option<u64> {
     }
 }
 
-/// The level of the shard.
+/// The shard's cluster version.
 pub fn level() -> Key {
     Key::from_slice(&[LEVEL])
 }
@@ -334,12 +331,12 @@ pub fn outgoing(target: ShardId, number: u64) -> Key {
     Parts::new(OUTGOING).u32(target.0).u64(number).done()
 }
 
-/// All records of outboxes that were not acknowledged, as a range.
+/// The unacknowledged records of all outboxes, as a range.
 pub fn all_outgoing() -> (Bytes, Bytes) {
     (Parts::new(OUTGOING).bytes(), Parts::new(OUTGOING + 1).bytes())
 }
 
-/// The outbox towards one shard: the last numbers issued and acknowledged.
+/// The outbox to one shard: the last numbers issued and acknowledged.
 pub fn outbox(target: ShardId) -> Key {
     Parts::new(OUTBOX).u32(target.0).done()
 }
@@ -349,7 +346,7 @@ pub fn outboxes() -> (Bytes, Bytes) {
     (Parts::new(OUTBOX).bytes(), Parts::new(OUTBOX + 1).bytes())
 }
 
-/// A group's share of the outbox towards one shard.
+/// A group's share of the outbox to one shard.
 pub fn outbox_share(app: &AppId, group: &GroupId, target: ShardId) -> Key {
     Parts::of_group(OUTBOX_SHARE, app, group).u32(target.0).done()
 }
@@ -391,14 +388,14 @@ pub(crate) fn inbox_source(key: &[u8]) -> Option<ShardId> {
     }
 }
 
-/// The group of a key that begins with one; `None` for any other key.
+/// The app and group at the start of a key; `None` if it does not start with two valid names.
 pub(crate) fn group_of(key: &[u8]) -> Option<(AppId, GroupId)> {
     let mut names = key.get(1..)?.split(|byte| *byte == 0);
     let mut name = || std::str::from_utf8(names.next()?).ok();
     Some((AppId::new(name()?).ok()?, GroupId::new(name()?).ok()?))
 }
 
-/// The table of a key; 0 for none.
+/// The table tag of a key; 0 for an empty key.
 pub(crate) fn table(key: &[u8]) -> u8 {
     key.first().copied().unwrap_or_default()
 }
@@ -407,7 +404,7 @@ pub(crate) fn table(key: &[u8]) -> u8 {
 mod tests {
     use super::*;
 
-    /// The ends of a range as keys.
+    /// Converts the bounds of a range to keys.
     fn range((from, to): (Bytes, Bytes)) -> (Key, Key) {
         (Key::from_slice(&from), Key::from_slice(&to))
     }

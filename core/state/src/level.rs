@@ -7,17 +7,17 @@ use crate::outcome::Outcome;
 use crate::record::{LevelRecord, corrupt, read as read_record};
 use crate::{ApplyError, Reply, View, keys};
 
-/// The level of a shard.
+/// The shard's cluster version; 1 if none is stored.
 pub(crate) fn read(view: &dyn View) -> Result<Level, ApplyError> {
     let key = keys::level();
     let Some(LevelRecord { level }) = read_record(view, &key)? else {
         return Ok(Level::FIRST);
     };
-    // To go on would be to decide otherwise than replicas that know it.
+    // Continuing would diverge from replicas that support this version.
     Level::new(level).ok_or_else(|| corrupt(&key, format!("this build does not know level {level}")))
 }
 
-/// Takes a higher level over. One that this build does not know stops the replica, as others take it over.
+/// Raises the shard's cluster version. An unknown version stops the replica: refusing it would diverge from replicas that accept it.
 pub(crate) fn raise(index: u64, from: Level, to: u16, effects: &mut Effects) -> Outcome {
     if to > from.number() {
         let level = Level::new(to).ok_or_else(|| ApplyError::Command {

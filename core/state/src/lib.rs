@@ -42,28 +42,24 @@ use limits::Bounds;
 use outcome::Stop;
 use throng_protocol::placement::Plane;
 
-/// Why a command could not be applied. A refusal that the proposer should hear of is not an error
-/// but a reply; this is a store that cannot be read, or a record or command that cannot be decoded,
-/// and the replica stops.
+/// Why a command could not be applied: the store is unreadable, or a record or command cannot be decoded. It stops the replica. A refusal
+/// is not an error, but a [`Reply`].
 #[derive(Debug, thiserror::Error)]
 pub enum ApplyError {
-    /// The view could not be read.
     #[error(transparent)]
     View(#[from] ViewError),
-    /// A command in the log is of a version or shape this build does not know.
+    /// A command in the log cannot be decoded, is for another plane, or needs a newer build.
     #[error("command at index {index} cannot be decoded: {reason}")]
     Command {
         /// The log index of the command.
         index: u64,
-        /// What is wrong with it.
         reason: String,
     },
-    /// A record in the state is of a version or shape this build does not know.
+    /// A stored record cannot be decoded, is missing, or violates an invariant.
     #[error("record {key} cannot be decoded: {reason}")]
     Record {
         /// The record's key, in hexadecimal.
         key: String,
-        /// What is wrong with it.
         reason: String,
     },
 }
@@ -76,7 +72,7 @@ pub fn apply(plane: Plane, view: &dyn View, index: u64, command: &[u8]) -> Resul
     apply_within(&Bounds::default(), plane, view, index, command)
 }
 
-/// [`apply`] with other bounds. All replicas must have the same ones, so only tests have others.
+/// [`apply`] with custom bounds, for tests only: all replicas of a shard must use the same ones.
 #[doc(hidden)]
 pub fn apply_within(
     bounds: &Bounds,
@@ -126,7 +122,7 @@ pub fn apply_within(
             };
             events::apply(&at, plane, command, &mut effects)
         }
-        // Refusing would be a decision that a build with more commands takes differently.
+        // Stop instead of refusing: a build that supports this command here would apply it, and the replicas would diverge.
         _ => {
             return Err(unreadable(format!(
                 "the command is not valid on a shard of plane {plane:?}"

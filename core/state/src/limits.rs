@@ -4,8 +4,8 @@
 pub use throng_protocol::cluster::LEADERS_APART_MS;
 use throng_protocol::limits::IDEMPOTENCY_WINDOW_MS;
 
-/// Most records that wait in the outbox towards one shard. Past it the cause is refused as
-/// unavailable: the target has been away for long, and its backlog must not grow without end.
+/// Most pending records in the outbox to one shard. Beyond it, commands that need the outbox are refused as unavailable, so that a long
+/// outage of the target cannot grow the backlog without bound.
 pub const OUTBOX_PENDING_MAX: u64 = 10_000;
 
 /// Most records of one group in an outbox of a management shard: half, so that one group cannot block the changes of others.
@@ -14,12 +14,12 @@ pub const OUTBOX_GROUP_MAX: u64 = OUTBOX_PENDING_MAX / 2;
 /// The part of [`OUTBOX_GROUP_MAX`] that only group deletion and user erasure may use.
 pub const OUTBOX_GROUP_RESERVE: u64 = 100;
 
-/// Most records that wait for a shard when a message quotes one of its messages. More than for anything else: a shard
-/// that is away delays news of what is quoted, and not the messages that quote.
+/// The outbox bound for records about cross-channel quotes. It is above [`OUTBOX_PENDING_MAX`], so that an unavailable shard delays notices
+/// of changed originals, but does not block the messages that quote them.
 pub const QUOTES_PENDING_MAX: u64 = 100_000;
 
-/// Most other channels that hear of the changes of one message they quote; each costs an entry there. In further
-/// ones its changes show when it is read.
+/// Most quoting channels that are notified when a message changes; each notice costs an entry there. Other channels see the change only
+/// when they read the original.
 pub const QUOTED_CHANNELS_MAX: usize = 100;
 
 /// Most outbox records one acknowledgement deletes; bounds the work of one command.
@@ -28,7 +28,7 @@ pub const OUTBOX_ACKED_MAX: u64 = 1_000;
 /// Most user numbers in one lease; a mistaken lease wastes at most this many.
 pub const LEASE_NUMBERS_MAX: u32 = 1_000_000;
 
-/// Most leased ranges a management shard keeps in stock.
+/// Most leased ranges that a management shard holds at once.
 pub const NUMBER_RANGES_MAX: usize = 16;
 
 /// Most token keys of an app: the current, the next, and slack for rotation.
@@ -40,7 +40,7 @@ pub const PAST_NODES_MAX: usize = 1_024;
 /// Ids of removed keys that an app remembers, of each kind: years of weekly rotations.
 pub const REMOVED_KEYS_MAX: usize = 256;
 
-/// Most keys of the Server API of an app: one for each of its back ends, each twice while it is rotated.
+/// Most Server API keys of an app: one per back end, and two during its rotation.
 pub const API_KEYS_MAX: usize = 64;
 
 /// Shortest secret of an HS256 key in bytes: as long as its hash (RFC 7518 §3.2).
@@ -49,77 +49,69 @@ pub const HS256_SECRET_BYTES_MIN: usize = 32;
 /// Longest key material in bytes.
 pub const KEY_BYTES_MAX: usize = 1_024;
 
-/// Milliseconds by which a sender's idea of the server's clock may be ahead of the log's time. A
-/// first attempt further ahead is refused, and idempotency records outlive the window by as much,
-/// so that a retry that is not too old always finds its record.
+/// How far a sender's estimate of the server's clock may be ahead of the log's time, in milliseconds. A first attempt further ahead is
+/// refused. Idempotency records outlive the window by this much, so a retry within the window always finds its record.
 pub const CLOCK_SLACK_MS: u64 = 10 * 60 * 1_000;
 
-/// Milliseconds an idempotency record is valid for on the first level.
+/// The lifetime of an idempotency record at cluster version 1, in milliseconds.
 pub const SENT_VALID_MS: u64 = IDEMPOTENCY_WINDOW_MS + CLOCK_SLACK_MS;
 
-/// The most milliseconds that a shard takes for time when the clock of its leader goes forward at once. Little beside the window, and
-/// more than passes between two times that a leader tells a shard in which nobody writes.
+/// The most that one forward step of a leader's clock advances the shard clock, in milliseconds. It is small compared with the idempotency
+/// window, and longer than the interval at which a leader reports the time to an idle shard.
 pub const LEAP_MS: u64 = 60 * 60 * 1_000;
 
-/// The same from the second level on, by the time that the shard has lived: four leaps take nothing from the window.
+/// The lifetime of an idempotency record on the shard clock, from cluster version 2 on. The window survives four clock jumps.
 pub const KEY_VALID_MS: u64 = SENT_VALID_MS + 4 * LEAP_MS;
 
-/// Milliseconds after which a shard stores anew how long it has lived: one more record a minute, and not one a message.
+/// The interval at which the shard clock is stored, in milliseconds: one extra write per minute instead of one per message.
 pub const CLOCK_STORED_MS: u64 = 60 * 1_000;
 
-/// Most expired idempotency records one append removes. Two a message shrink any backlog, and the
-/// work of one command stays bounded.
+/// Most expired idempotency records that one append removes. An append adds only one, so any backlog shrinks, with bounded work.
 pub const EXPIRED_PER_APPEND_MAX: u32 = 2;
 
-/// Most entries that one sweep removes or whose idempotency records it does: each is read, with its body.
+/// Most entries that one retention pass removes, or whose idempotency records it expires. Each is read with its body.
 pub const SWEPT_ENTRIES_MAX: u32 = 256;
 
-/// Most records beside messages that one sweep looks at in each table. Above what a single message can have, so that
-/// every sweep comes forward.
+/// Most records that one retention pass scans in each side table of a channel. A single message has fewer, so every pass makes progress.
 pub const SWEPT_RECORDS_MAX: usize = 1_000;
 
-/// Most channels of one sweep: quiet ones have a few old entries each.
+/// Most channels in one retention pass. They are batched because a quiet channel has only a few expired entries.
 pub const SWEPT_CHANNELS_MAX: usize = 16;
 
-/// Most fences of a group that a message shard keeps: past it the oldest fold into a floor, below
-/// which grants must be renewed. Feeds begin with the table of fences, so it bounds their first
-/// event to 300 KiB and what an edge holds per channel to about as much.
+/// Most fences that a message shard keeps per group. Older ones are folded into the floor, below which grants must be renewed. A feed
+/// starts with the fence table, so this bounds its first event, and an edge's memory per channel, to about 300 KiB.
 pub const FENCES_PER_GROUP_MAX: u64 = 10_000;
 
-/// Most fences that one new fence folds into the floor: a table that is over its bound shrinks, and
-/// the work of one command stays bounded.
+/// Most old fences that a new one folds into the floor, so that an oversized table shrinks with bounded work per command.
 pub const FENCES_FOLDED_MAX: usize = 2;
 
-/// Most mentions of a user by name that are kept for each of the user's groups; the oldest go first. As many as an
-/// inbox of Matrix or RongCloud holds of anything, and far more than anybody reads.
+/// Most mentions by name that are kept per user and group; the oldest are evicted. It matches the inbox sizes of Matrix and RongCloud, and
+/// is far more than a user reads.
 pub const MENTIONS_KEPT_MAX: u64 = 10_000;
 
-/// Most mentions over that bound that a new one removes: too many become fewer, and the work of one command stays
-/// bounded.
+/// Most old mentions that a new one evicts, so that an oversized inbox shrinks with bounded work per command.
 pub const MENTIONS_DROPPED_MAX: usize = 2;
 
-/// Most records that wait for a session shard when a message that mentioned its users is taken back. Beyond it the
-/// recall is made all the same, and the mention stays: it leads to the hole that the message left.
+/// The outbox bound for removing a mention from inboxes. Beyond it a recall still succeeds, but the mention stays and points to the
+/// message's hole.
 pub const UNMENTIONS_PENDING_MAX: u64 = 100_000;
 
-/// Most changes that are looked at for one answer about the versions of blocks, one more block aside: some ten
-/// milliseconds. It is reached where thousands of changes are for others than the reader, who asks on.
+/// Most changes that one query for block versions examines, plus the rest of a block: about 10 ms. It is reached only if thousands of
+/// changes are targeted at other users, and the reader then requests the next page.
 pub const VERSIONS_LOOKED_MAX: usize = 10_000;
 
-/// Most records that are looked at for one page of mentions: a member whom few of them mean gets a short page, and asks
-/// on.
+/// Most records examined for one page of mentions. If few of them apply to the member, the page is short and has a continuation.
 pub const MENTIONS_LOOKED_MAX: usize = 1_000;
 
-/// Most messages that are looked at to count those that mention somebody: some ten milliseconds, and more than anybody has to read. More
-/// are told as so many.
+/// Most index entries that a mention count scans per user, role or user group: about 10 ms. The count saturates there.
 pub const MENTIONS_COUNTED_MAX: usize = 10_000;
 
 /// The most unread messages of a channel that are read because they mention both everybody and users by name: a few milliseconds. Older
 /// ones count as mentions of everybody only.
 pub const MIXED_MENTIONS_COUNTED_MAX: usize = 1_000;
 
-/// Most changes of a message that are looked at to tell whether it had been removed before: who reacts to a message does so now, and it is
-/// rarely removed after that.
+/// Most changes of one message that a query or an erasure follows back, for example to find an earlier recall. Reactions cluster around the
+/// time of sending, and a removal rarely follows many of them.
 pub const CHANGES_LOOKED_MAX: usize = 100;
 
 /// Fences read in one scan for a list update.
@@ -133,12 +125,12 @@ pub const LAST_LOOKED_MAX: usize = 100;
 /// 2 KB each. A whole access list fits. Access that depends on an evicted interval counts as interrupted at its end.
 pub const ACCESS_SPANS_MAX: usize = 128;
 
-/// Most channels that are looked at while a shard waits, when a member asks which there are: a group may have ten thousand
-/// that the member is not in.
+/// Most channels that one query for a member's channels examines, during which the shard applies nothing. A group may have 10,000 that the
+/// member cannot access.
 pub const CHANNELS_LOOKED_MAX: usize = 500;
 
 /// Index entries after which a page of members ends, full or not: a few milliseconds. Entries of former members, and of members with
-/// other roles than a private channel's, add nobody to the page.
+/// other roles than a private channel's, add no member to the page.
 pub const MEMBER_INDEX_READS_MAX: usize = 1_000;
 
 /// The same for a page of a push round, which has more members.
@@ -166,10 +158,10 @@ pub const INBOX_GROUP_ROWS_MAX: usize = 1_000;
 /// Batches whose inbox tombstones one command purges. Most have a single one.
 pub const INBOX_EXPIRY_RECORDS_MAX: usize = 32;
 
-/// Most records that one purge removes of what was deleted: with the largest bodies it reads some 13 MiB.
+/// Most records in one scan of a log's purge: about 13 MiB with the largest bodies.
 pub const PURGED_MAX: usize = 100;
 
-/// Scans of [`PURGED_MAX`] records in one purge from the third level on: 1,000 records, or 500 messages with their idempotency
+/// Scans of [`PURGED_MAX`] records in one purge from cluster version 3 on: 1,000 records, or 500 messages with their idempotency
 /// records, in a few milliseconds.
 pub const PURGED_SCANS_MAX: usize = 10;
 
@@ -188,13 +180,13 @@ pub const FORGOTTEN_CHANNELS_MAX: usize = 500;
 /// Most unfinished deletions that are searched for those of one group: a few milliseconds.
 pub const DELETIONS_LOOKED_MAX: usize = 1_000;
 
-/// Most messages from before the second level that one command records as unread: they are read whole, as a purge does.
+/// Most messages that one command backfills into the unread index. As in a purge, they are read with their bodies.
 pub const RECOUNTED_MAX: usize = 100;
 
-/// Most logs that one command looks at for such messages: most have none, and their ends are short.
+/// Most log tails that one backfill command scans. Tails are small, and most logs need no backfill.
 pub const RECOUNTED_LOGS_MAX: usize = 500;
 
-/// Most marks of users whom earlier versions of a message have mentioned. Past it everybody may be one.
+/// Most marks that a message keeps of the audiences that its earlier versions mentioned. Beyond it, one mark stands for everybody.
 pub const MENTIONED_BEFORE_MAX: usize = 64;
 
 /// The directory records that one step of a search by number reads: a few milliseconds, during which the shard applies nothing.
@@ -203,20 +195,19 @@ pub const DIRECTORY_SEARCH_RECORDS: usize = 10_000;
 /// The most removed mentions that a message remembers: twice as many as it can have. From then on, its edits notify nobody.
 pub const FORMER_MENTIONS_MAX: usize = 2 * throng_protocol::limits::MENTIONS_MAX;
 
-/// Most records that one command removes of what a group had, some 100 bytes each: ten million members are gone after 5,000 steps
-/// of some 20 ms, and a group of hundreds at once.
+/// Most records of a deleted group that one command purges, about 100 bytes each. Ten million members take 5,000 steps of about 20 ms, and
+/// a group of hundreds takes one.
 pub const PURGED_SMALL_MAX: usize = 2_000;
 
-/// Memberships that one command records by user, some 50 bytes each: those of ten million members take 5,000 steps of some 20 ms.
+/// Memberships that one command backfills into the index by user, about 50 bytes each. Ten million take 5,000 steps of about 20 ms.
 pub const MEMBERSHIPS_PER_STEP: usize = 2_000;
 
-/// Messages of a log that one record says to be hidden or not: a bit each, so that it has some 150 bytes at most, and one
-/// request that hides what is on a screen writes one or two.
+/// Log positions per bitmap of hidden messages. A record then has at most about 150 bytes, and hiding one screen of messages writes one or
+/// two.
 pub const HIDDEN_BLOCK_SEQS: u64 = 1_024;
 
-/// Most blocks of a channel with messages that one user has hidden; the oldest go first, and what was hidden there shows
-/// again. Whoever hides something every day among a thousand messages comes there after 27 years, and a program that hides
-/// all it can keeps 1.5 MB a channel.
+/// Most bitmaps of hidden messages per user and channel. The oldest are evicted, and their messages become visible again. A user who fills
+/// a new block every day reaches it after 27 years, and a bot that hides everything stores 1.5 MB per channel.
 pub const HIDDEN_BLOCKS_MAX: u64 = 10_000;
 
 /// Most unfinished erasures. The coordinator reads them all to choose its next batch.
@@ -244,7 +235,7 @@ pub const FLUSHED_OUTBOXES_MAX: usize = 1_024;
 /// further behind fires its watches on that shard.
 pub const PROFILE_CHANGES_MAX: usize = 16_384;
 
-/// Bounds that tests make small, to come to them. Everything else applies with the default.
+/// Limits that tests lower in order to reach them. Production always uses the defaults.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Bounds {
     /// [`FENCES_PER_GROUP_MAX`].
@@ -253,8 +244,8 @@ pub struct Bounds {
     pub mentions_kept: u64,
     /// [`HIDDEN_BLOCKS_MAX`].
     pub hidden_blocks: u64,
-    /// Whether apps may keep entries for a shorter time, and fewer, than
-    /// [`Retention::check`](throng_protocol::cluster::Retention::check) lets them.
+    /// Whether to accept retention policies that [`Retention::check`](throng_protocol::cluster::Retention::check) rejects as too short or
+    /// too small.
     pub short_retentions: bool,
 }
 
@@ -269,11 +260,10 @@ impl Default for Bounds {
     }
 }
 
-/// Bits of a channel number below the shard that issued it.
+/// The low bits of a channel number, which hold the counter. The bits above hold the id of the issuing shard.
 pub const CHANNEL_COUNTER_BITS: u32 = 40;
 
-/// Entries a page reads from the store at a time, so that a page of large bodies does not load
-/// many times its size.
+/// Entries that a page reads per scan, so that a page of large bodies does not load many times its own size.
 pub const PAGE_SCAN_ENTRIES: usize = 16;
 
 /// The latest expiry of a notification setting: ten years ahead, so that a time in microseconds is caught.

@@ -176,7 +176,7 @@ fn execute(view: &dyn View, bounds: &Bounds, command: &Command, effects: &mut Ef
     }
 }
 
-/// Takes a higher level over, and begins to record memberships by user: a small shard has all of them at once.
+/// Raises the shard's cluster version, and runs the first backfill step of the membership index, which completes it on a small shard.
 pub(crate) fn raise(view: &dyn View, index: u64, to: u16, effects: &mut Effects) -> Outcome {
     let from = effects.level();
     let reply = level::raise(index, from, to, effects)?;

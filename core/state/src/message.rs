@@ -39,16 +39,15 @@ use crate::limits::Bounds;
 use crate::outcome::Outcome;
 use crate::{View, outbox, purge};
 
-/// Where a command is applied.
+/// The context in which a command is applied.
 #[derive(Clone, Copy)]
 pub(crate) struct At<'a> {
-    /// The state before it.
+    /// The state before the command.
     pub(crate) view: &'a dyn View,
-    /// Its log index.
+    /// The command's Raft log index.
     pub(crate) index: u64,
-    /// What the state is bounded by.
     pub(crate) bounds: &'a Bounds,
-    /// The shard's level.
+    /// The shard's cluster version.
     pub(crate) level: Level,
 }
 

@@ -33,210 +33,172 @@ use crate::record::{
 };
 use crate::{ApplyError, Effect, Outgoing, Reply, View, keys};
 
-/// What one shard tells another.
+/// The payload of an outbox record: a message from one shard to another.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Delivery {
-    /// To a message shard: begin the log of a channel.
+    /// To a message shard: create a channel's log.
     OpenChannel {
-        /// The channel.
         #[serde(with = "encoding::ChannelInfo")]
         info: ChannelInfo,
-        /// The incarnation its log begins with.
+        /// The initial epoch of the log.
         epoch: Epoch,
-        /// For the group's first channel on the shard: the version of the group's last fence. The
-        /// shard was told of none before, so it must take no grant from below. 0 otherwise.
+        /// For the group's first channel on the shard, the version of the group's last fence: the shard has received no fences, so it must
+        /// reject older grants. Otherwise 0.
         floor: u64,
-        /// The version of the group that made it as a private one; 0 for a public one.
+        /// For a private channel, the group version that created it; 0 for a public one.
         private: u64,
     },
-    /// To each message shard with channels of a group: a right is gone.
+    /// To each message shard of a group: a right was revoked.
     Fence {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
-        /// The fence.
         #[serde(with = "encoding::Fence")]
         fence: Fence,
-        /// Whom it touches, by name.
+        /// The name of the fenced user; the app's name if the fence affects everybody.
         user: UserId,
         /// When the change was proposed, Unix milliseconds.
         at_ms: u64,
     },
-    /// To the message shard of a channel: members may not write to it any more, or may again.
+    /// To a channel's message shard: the channel was archived or unarchived.
     Archive {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
-        /// The channel.
         channel: ChannelNumber,
-        /// Whether it is archived.
         archived: bool,
-        /// The version of the group that the change made.
+        /// The group version that the change produced.
         version: u64,
     },
-    /// To each message shard with channels of a group: a role has lost permissions, so grants of a lower version do
-    /// not count for acting.
+    /// To each message shard of a group: a role has lost permissions or a limit was lowered, so older grants are stale for actions.
     Rights {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
-        /// The version of the group that the change made.
+        /// The group version that the change produced.
         version: u64,
     },
-    /// To the message shard of a message: another channel quotes it, and must hear of its changes.
+    /// To the shard of a message: registers another channel that quotes it, and must be notified of its changes.
     Quotes {
-        /// The app.
         app: AppId,
         /// The group of both channels.
         group: GroupId,
-        /// The message: its channel and its place there.
+        /// The channel and position of the quoted message.
         original: (ChannelNumber, Position),
         /// The channel that quotes it.
         channel: ChannelNumber,
         /// The shard of that channel.
         shard: ShardId,
     },
-    /// To a message shard: a message that channels of it quote has changed.
+    /// To the shard of quoting channels: the quoted message has changed.
     Quoted {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
-        /// The message.
+        /// The quoted message.
         #[serde(with = "As::<encoding::Quote>")]
         original: KeptQuote,
-        /// Its last change.
+        /// The seq of its last change.
         version: Seq,
         /// When that was proposed, Unix milliseconds.
         at_ms: u64,
         /// The channels that quote it.
         channels: Vec<ChannelNumber>,
     },
-    /// To the message shard of a channel: how long its entries are kept.
+    /// To a channel's message shard: its new retention policy.
     Retain {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
-        /// The channel.
         channel: ChannelNumber,
-        /// How long.
         #[serde(with = "encoding::Retention")]
         retention: Retention,
-        /// The version of the group that the change made.
+        /// The group version that the change produced.
         version: u64,
     },
-    /// To a session shard: a message mentions users of it by name.
+    /// To a session shard: a message mentions some of its users by name.
     Mention {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
-        /// The message. It names no users.
+        /// The record to store, with an empty list of mentioned users.
         mention: Box<MentionRecord>,
-        /// The users.
+        /// The mentioned users on this shard.
         users: Vec<UserId>,
-        /// Users whom it mentioned before it was modified, and does not any more.
+        /// The users whose mention an edit has removed.
         no_longer: Vec<UserId>,
     },
-    /// To a session shard: a message that mentioned users of it does so no more, or is gone.
+    /// To a session shard: removes a message from these users' mention inboxes.
     Unmention {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
-        /// The message: its channel and its place there.
+        /// The channel and position of the message.
         message: (ChannelNumber, Position),
-        /// The users.
         users: Vec<UserId>,
     },
-    /// To the message shard of a channel: who gets in, apart from the members on its list.
+    /// To a channel's message shard: whether it is private, and the roles and user groups on its access list.
     Access {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
-        /// The channel.
         channel: ChannelNumber,
-        /// The version of the group that made it private; 0 for a public one.
+        /// The group version at which it became private; 0 for a public channel.
         private: u64,
         /// Roles and user groups on its list, ascending.
         badges: Vec<Badge>,
-        /// The version of the group that the change made.
+        /// The group version that the change produced.
         version: u64,
-        /// Whether somebody may lose access by it.
+        /// Whether a member may lose access, which requires a fence for the whole channel.
         loses: bool,
         /// When the change was proposed, Unix milliseconds.
         at_ms: u64,
     },
-    /// To the message shard of a channel: members who are on its access list from now on.
+    /// To a channel's message shard: adds members to its access list.
     LetIn {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
-        /// The channel.
         channel: ChannelNumber,
         /// The members, each with the version at which the membership began.
         members: Vec<(UserNumber, u64)>,
-        /// The version of the group that the change made.
+        /// The group version that the change produced.
         version: u64,
     },
-    /// To the message shard of a channel: a user who is not on its access list any more.
+    /// To a channel's message shard: removes a user from its access list.
     PutOut {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
-        /// The channel.
         channel: ChannelNumber,
-        /// What that is for the user.
+        /// The access fence for that user.
         #[serde(with = "encoding::Fence")]
         fence: Fence,
-        /// The user, by name.
         user: UserId,
         /// When the change was proposed, Unix milliseconds.
         at_ms: u64,
     },
-    /// To the message shard of a channel: it is deleted.
+    /// To a channel's message shard: deletes the channel.
     Delete {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
-        /// The channel.
         channel: ChannelNumber,
-        /// The version of the group that the change made.
+        /// The group version that the change produced.
         version: u64,
     },
-    /// To the message shard of messages: channels quote them no more, and need no news of them.
+    /// To the shard of quoted messages: unregisters channels that no longer quote them.
     Unquotes {
-        /// Each channel with a message that it quoted: that one's channel, and its place there.
+        /// Each item is the quoting channel, the original's channel, and the original's position.
         quotes: Vec<(ChannelNumber, ChannelNumber, Position)>,
     },
-    /// To each message shard with channels of a group: it is deleted.
+    /// To each message shard of a group: deletes the group.
     DeleteGroup {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
-        /// Its channels there.
+        /// The group's channels on the receiving shard.
         channels: Vec<ChannelNumber>,
-        /// The version of the group that the change made, its last.
+        /// The group's last version, which the deletion produced.
         version: u64,
     },
-    /// Between session shards, from the third level on: the ownership of push tokens. A stored record has one message; a delivery
+    /// Between session shards, from cluster version 3 on: the ownership of push tokens. A stored record has one message; a delivery
     /// has those of [consecutive records](crate::query::coalesce), under the number of the first.
     Tokens(Vec<TokenMessage>),
-    /// To each message shard with channels of a capped group, from the third level on.
+    /// To each message shard with channels of a capped group, from cluster version 3 on.
     Roster(RosterUpdate),
 }
 
 impl Delivery {
-    /// The level that introduced the delivery.
+    /// The cluster version that introduced the delivery.
     #[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
     pub(crate) fn since(&self) -> Level {
         match self {
@@ -259,8 +221,8 @@ impl Delivery {
         }
     }
 
-    /// The group whose members may do more or less by it, and the version that the change made; `None` for news of
-    /// another kind.
+    /// The group and the version of the management change behind this delivery; `None` for `OpenChannel` and for deliveries of other
+    /// planes.
     pub(crate) fn change(&self) -> Option<(&AppId, &GroupId, u64)> {
         match self {
             Self::Fence {
@@ -299,24 +261,24 @@ impl Delivery {
         }
     }
 
-    /// The delivery as it travels from a shard of a level, opaque to the wire.
+    /// Encodes the delivery for a shard at cluster version `level`. The cluster wire carries it as opaque bytes.
     pub fn encode(&self, level: Level) -> Bytes {
         self.write(level)
     }
 
-    /// Reads a delivery that came over the wire.
+    /// Decodes a delivery from the cluster wire.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         Self::read(bytes)
     }
 }
 
-/// The name under which a fence that touches everybody is kept: the app's.
+/// The app's name as a user name. It stands for user number 0, as in a fence that affects everybody.
 pub(crate) fn everybody(app: &AppId) -> Result<UserId, ApplyError> {
     // Names of apps and of users have the same limits.
     UserId::new(app.as_str()).map_err(|error| corrupt(&keys::app(app), error.to_string()))
 }
 
-/// The next place in the outbox towards a target.
+/// A reservation of the next sequence number in the outbox to one target.
 #[derive(Debug)]
 pub(crate) struct Slot {
     target: ShardId,
@@ -325,13 +287,13 @@ pub(crate) struct Slot {
     share: Option<(keys::Key, OutboxShareRecord)>,
 }
 
-/// Takes the next place in the outbox towards `target`; `None` when too many records wait there.
-/// At most once per target and command: a second one would read the same place.
+/// Reserves the next slot in the outbox to `target`; `None` if the outbox is full. Call it at most once per target and view: a second call
+/// would return the same slot.
 pub(crate) fn reserve(view: &dyn View, target: ShardId) -> Result<Option<Slot>, ApplyError> {
     reserve_within(view, target, OUTBOX_PENDING_MAX)
 }
 
-/// [`reserve`] with a bound of its own.
+/// [`reserve`] with another bound on pending records.
 pub(crate) fn reserve_within(
     view: &dyn View,
     target: ShardId,
@@ -346,7 +308,7 @@ pub(crate) fn reserve_within(
 }
 
 impl Slot {
-    /// Commits a delivery with the command that causes it; returns its place.
+    /// Writes the outbox record, which commits atomically with the command that caused it.
     pub(crate) fn fill(mut self, delivery: Delivery, effects: &mut Effects) -> Outgoing {
         self.outbox.last += 1;
         let number = self.outbox.last;
@@ -364,7 +326,7 @@ impl Slot {
     }
 }
 
-/// Stops where a record of another shard's outbox is not to be taken now: it was before, or earlier ones are missing.
+/// Stops the command unless `number` is the next record from `source`. A duplicate is answered `Done`, and a gap `OutOfOrder`.
 pub(crate) fn await_turn(view: &dyn View, source: ShardId, number: u64) -> Outcome<()> {
     if number == 0 {
         return Err(Stop::refused(Code::InvalidField, "outbox numbers begin at 1"));
@@ -379,18 +341,18 @@ pub(crate) fn await_turn(view: &dyn View, source: ShardId, number: u64) -> Outco
     Ok(())
 }
 
-/// Takes note, with its effect, that a record of another shard's outbox was taken.
+/// Stores `number` as the last record applied from `source`, in the same commit as its effects.
 pub(crate) fn taken(source: ShardId, number: u64, effects: &mut Effects) -> Reply {
     effects.put(keys::inbox(source), &InboxRecord { last: number });
     Reply::Done
 }
 
-/// Deletes what a target has committed, as much as fits into one command.
+/// Deletes the records that a target has committed, at most [`OUTBOX_ACKED_MAX`] per command.
 pub(crate) fn acknowledge(view: &dyn View, target: ShardId, through: u64, effects: &mut Effects) -> Outcome {
     let mut outbox = read_outbox(view, target)?;
     if through > outbox.last {
-        // The target knows a future of this shard: one of them lost its state. Going on would drop
-        // records as repeats.
+        // The target has records that this shard never issued, so one of them has lost state. Continuing would make the target drop new
+        // records as duplicates.
         let text = format!(
             "shard {target} has {through}, but only {} were sent to it",
             outbox.last
@@ -411,7 +373,7 @@ pub(crate) fn acknowledge(view: &dyn View, target: ShardId, through: u64, effect
     Ok(Reply::OutboxAcked { through })
 }
 
-/// The outbox towards a shard; an empty one if nothing was ever sent there.
+/// The outbox to a shard; an empty one if nothing was ever sent there.
 pub(crate) fn read_outbox(view: &dyn View, target: ShardId) -> Result<OutboxRecord, ApplyError> {
     let key = keys::outbox(target);
     let outbox = read(view, &key)?.unwrap_or(OutboxRecord { last: 0, acked: 0 });

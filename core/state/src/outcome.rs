@@ -4,13 +4,13 @@ use throng_protocol::code::Code;
 
 use crate::{ApplyError, Reply, ViewError};
 
-/// What a handler comes to: its reply, or why the command stops.
+/// The result of a handler: its reply, or the reason why the command stops early.
 pub(crate) type Outcome<T = Reply> = Result<T, Stop>;
 
-/// What a question about somebody's rights is answered: what was asked for, or the refusal that a command would get.
+/// The result of an authorizing query: the requested value, or the refusal that a command would get.
 pub type Verdict<T> = Result<T, Reply>;
 
-/// The verdict of a handler, for a question that writes nothing.
+/// Converts a handler's outcome into the result of a read-only query.
 pub(crate) fn verdict<T>(outcome: Outcome<T>) -> Result<Verdict<T>, ApplyError> {
     match outcome {
         Ok(value) => Ok(Ok(value)),
@@ -19,12 +19,12 @@ pub(crate) fn verdict<T>(outcome: Outcome<T>) -> Result<Verdict<T>, ApplyError> 
     }
 }
 
-/// Why a command stops. Whatever it had collected to be written is dropped.
+/// Why a command stops early. The effects that it has collected are discarded.
 #[derive(Debug)]
 pub(crate) enum Stop {
-    /// Whoever proposed it is answered so: it is refused, or there is nothing to do.
+    /// The proposer gets this reply: the command is refused, or is a no-op.
     Answer(Box<Reply>),
-    /// It cannot be applied, and the replica stops.
+    /// The command cannot be applied, and the replica stops.
     Failure(ApplyError),
 }
 
@@ -34,7 +34,7 @@ impl Stop {
         Self::with(Reply::refused(code, text))
     }
 
-    /// Answers the command without doing anything.
+    /// Ends the command with this reply and no effects.
     pub(crate) fn with(reply: Reply) -> Self {
         Self::Answer(Box::new(reply))
     }

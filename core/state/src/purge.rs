@@ -13,12 +13,12 @@ use crate::outcome::Outcome;
 use crate::record::{DoomedRecord, EntryRecord, FenceRecord, Record};
 use crate::{ApplyError, Reply, View, keys};
 
-/// Notes records that nothing refers to any more, under a key that no other note has.
+/// Queues unreachable key ranges for purging. `key` must be unique in the queue.
 pub(crate) fn doom(key: Key, ranges: Vec<(Bytes, Bytes)>, effects: &mut Effects) {
     effects.put(key, &DoomedRecord { ranges, group: None });
 }
 
-/// Notes what a channel of a group had.
+/// Queues all records of a deleted channel.
 pub(crate) fn doom_log(channel: ChannelNumber, app: &AppId, group: &GroupId, effects: &mut Effects) {
     let doomed = DoomedRecord {
         ranges: keys::of_channel(channel, effects.level()),
@@ -27,7 +27,7 @@ pub(crate) fn doom_log(channel: ChannelNumber, app: &AppId, group: &GroupId, eff
     effects.put(keys::doomed_log(channel), &doomed);
 }
 
-/// Notes the fences of a group up to its last version.
+/// Queues the fences of a deleted group, up to its last version.
 pub(crate) fn doom_fences(app: &AppId, group: &GroupId, version: u64, effects: &mut Effects) {
     let doomed = DoomedRecord {
         ranges: vec![keys::fences_through(app, group, version)],
@@ -36,7 +36,8 @@ pub(crate) fn doom_fences(app: &AppId, group: &GroupId, version: u64, effects: &
     effects.put(keys::doomed(app, group, version), &doomed);
 }
 
-/// Removes records of which none is an entry or refers to one, at most `most`; what is left of the ranges stays in them.
+/// Deletes at most `most` records from the end of the list of ranges, with their index entries, and pops finished ranges. The ranges must
+/// not hold log entries, which need more cleanup.
 pub(crate) fn remove(
     view: &dyn View,
     ranges: &mut Vec<(Bytes, Bytes)>,
@@ -67,7 +68,7 @@ pub(crate) fn remove(
     Ok(())
 }
 
-/// Removes the next of what management has left, at most [`PURGED_SMALL_MAX`]. Where nothing is, it records the next memberships by user.
+/// One purge step of a management shard, of at most [`PURGED_SMALL_MAX`] records. With an empty queue, it backfills the membership index.
 pub(crate) fn purge_small(view: &dyn View, effects: &mut Effects) -> Outcome {
     let Some((key, value)) = first(view)? else {
         let more = effects.level().indexes_memberships() && membership::record_next(view, effects)?;
@@ -79,7 +80,7 @@ pub(crate) fn purge_small(view: &dyn View, effects: &mut Effects) -> Outcome {
     Ok(Reply::Purged { more: true })
 }
 
-/// Notes what is left, if anything is.
+/// Stores a queue record with its remaining ranges, or deletes it if none is left.
 fn note(key: Bytes, doomed: &DoomedRecord, effects: &mut Effects) {
     if doomed.ranges.is_empty() {
         effects.delete(key);
@@ -88,7 +89,7 @@ fn note(key: Bytes, doomed: &DoomedRecord, effects: &mut Effects) {
     }
 }
 
-/// Removes the next of what logs have left, within a [`Budget`]. Where nothing is, it records what counts as unread in logs from before.
+/// One purge step of a message shard, within a [`Budget`]. With an empty queue, it backfills the unread index.
 pub(crate) fn purge(at: &At<'_>, effects: &mut Effects) -> Outcome {
     let view = at.view;
     let Some(first) = first(view)? else {
@@ -103,7 +104,7 @@ pub(crate) fn purge(at: &At<'_>, effects: &mut Effects) -> Outcome {
     if at.level.scrubs_channels() {
         (budget.records, budget.bytes) = (PURGED_SCANS_MAX * PURGED_MAX, PURGED_BYTES_MAX);
         let [_, (from, to)] = keys::all_doomed();
-        // The notes of fences come first, and are taken one at a time: their ranges overlap.
+        // Queue records for fences sort first. They are processed one at a time, because their ranges overlap.
         if notes[0].0 >= from {
             notes = view.scan(&from, &to, PURGED_LOGS_MAX)?;
         }
@@ -133,7 +134,7 @@ impl Budget {
     }
 }
 
-/// Removes records of a note's ranges; what is left of the ranges stays in the note.
+/// Deletes records in a queue record's ranges within the budget, and leaves the unfinished ranges in it.
 fn remove_of_log(
     view: &dyn View,
     doomed: &mut DoomedRecord,
@@ -172,7 +173,7 @@ fn remove_of_log(
     Ok(())
 }
 
-/// The first note.
+/// The key and value of the first record in the purge queue.
 pub(crate) fn first(view: &dyn View) -> Result<Option<(Bytes, Bytes)>, ApplyError> {
     for (from, to) in keys::all_doomed() {
         if let Some(found) = view.scan(&from, &to, 1)?.pop() {

@@ -93,13 +93,12 @@ pub use reads::{channel_read, draft, read_all};
 pub use references::{SelectedReferences, has_journal, references};
 pub use unread::{has_changed, unread};
 
-/// The level of the shard.
+/// The shard's cluster version.
 pub fn level(view: &dyn View) -> Result<Level, ApplyError> {
     crate::level::read(view)
 }
 
-/// Whether a shard has something left for purges: something deleted is to be removed still, or something from before the second level is
-/// to be recorded.
+/// Whether a `Purge` command would find work: queued deletions, or an unfinished backfill after the upgrade to cluster version 2.
 pub fn is_doomed(view: &dyn View, plane: Plane) -> Result<bool, ApplyError> {
     if purge::first(view)?.is_some() {
         return Ok(true);

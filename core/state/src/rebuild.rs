@@ -82,7 +82,7 @@ impl Recovery {
     }
 }
 
-/// From one shard to another.
+/// The source and target shard of an outbox.
 type Way = (ShardId, ShardId);
 
 /// Whether an id is that of a message shard that the map lacks: one that was added after the meta shard was saved.
@@ -95,7 +95,7 @@ fn skip_ahead(number: u64) -> u64 {
     number + (MAP_VERSIONS.saturating_sub(number) / 16).min(MAP_STEP_MAX)
 }
 
-/// What is left of a cluster, as far as its shards have to agree about it.
+/// The result of the first pass: the parts of the surviving state that must be consistent across shards.
 #[derive(Debug, Clone, Default)]
 pub struct Remains {
     map: Option<ClusterMap>,
@@ -109,7 +109,7 @@ pub struct Remains {
     rosters: Rosters,
     outboxes: BTreeMap<Way, OutboxRecord>,
     inboxes: BTreeMap<Way, u64>,
-    /// Groups that management knows, and those that message shards know.
+    /// The groups that management shards know (`managed`), and those that message shards know.
     managed: BTreeSet<(AppId, GroupId)>,
     heard_of: BTreeSet<(AppId, GroupId)>,
     /// The version at which each existing group was created.
@@ -121,7 +121,7 @@ pub struct Remains {
 }
 
 impl Remains {
-    /// Takes a record of a shard into account. The meta shard comes first.
+    /// Adds a record of a shard. The records of the meta shard must come first.
     pub fn add(&mut self, shard: ShardId, key: &[u8], value: &[u8]) -> Result<(), ApplyError> {
         self.channels.add(shard, key, value)?;
         self.rosters.add(key, value)?;
@@ -213,7 +213,7 @@ impl Remains {
         self.placement.replicas.is_some() && shard.plane != Plane::Meta && !voters.contains(&node)
     }
 
-    /// Takes a command into account that a shard's log holds and that is not applied yet: the newest messages may be among these alone.
+    /// Adds a command that is in a shard's log but not applied yet, because the newest messages may exist only there.
     pub fn add_command(&mut self, command: &[u8]) -> Result<(), DecodeError> {
         let sent = match Command::decode(command)? {
             Command::Message(MessageCommand::Append(message)) => message.proposed_ms,
@@ -237,7 +237,7 @@ impl Remains {
         self.newest_ms
     }
 
-    /// How many changes a shard has told another that are missing there: of rights, access and mentions.
+    /// The number of acknowledged outbox records that their targets have lost, such as changes of rights, access and mentions.
     pub fn untold(&self) -> u64 {
         let lost = self.outboxes.iter().map(|(way, outbox)| {
             let last = self.inboxes.get(way).copied().unwrap_or_default();
@@ -305,7 +305,7 @@ impl Remains {
     }
 }
 
-/// How a cluster goes on.
+/// The plan of a recovery, which rewrites the records in the second pass.
 #[derive(Debug, Clone)]
 pub struct Rebuild {
     map: ClusterMap,
@@ -331,7 +331,7 @@ pub struct Rebuild {
 }
 
 impl Rebuild {
-    /// The map from now on.
+    /// The map of the recovered cluster.
     pub fn map(&self) -> &ClusterMap {
         &self.map
     }
@@ -352,7 +352,7 @@ impl Rebuild {
         self.generation
     }
 
-    /// Has both ends of each way between shards agree on what was told.
+    /// Makes the sender and the receiver of each outbox agree on the delivered records.
     fn reconcile(&mut self) {
         for ((source, target), outbox) in &mut self.outboxes {
             // Session shards send only messages about push tokens, whose owners are decided anew.
@@ -384,7 +384,7 @@ impl Rebuild {
         }
     }
 
-    /// What becomes of a record of a shard of a level.
+    /// The effects that rewrite one record of a shard at cluster version `level`.
     pub fn record(
         &mut self,
         level: Level,
@@ -408,7 +408,7 @@ impl Rebuild {
                     put.delete(key);
                 }
             }
-            // A shard may ask again with the number of a request that was answered to another one.
+            // Otherwise a shard could reuse a request id, and get a range that it has already issued.
             keys::LEASE => put.delete(key),
             // Push restarts at the head: its positions belong to the old logs, and a backup's messages were pushed long ago.
             keys::PUSH_PROGRESS | keys::PUSH_ROUNDS => put.delete(key),
@@ -436,7 +436,7 @@ impl Rebuild {
             keys::DEVICE | keys::TOKEN_OWNER => self.tokens.rewrite(key, value, put)?,
             keys::INBOX_BLOCK => self.inbox_block(key, value, put)?,
             keys::GROUP_SETTINGS => self.group_settings(key, value, put)?,
-            // The floor stands for all of them.
+            // The new floor covers all fences.
             keys::FENCE | keys::FENCED_USER => put.delete(key),
             // Outbox records may be dropped below. The remaining ones count towards no quota.
             keys::OUTBOX_SHARE => put.delete(key),
@@ -458,7 +458,7 @@ impl Rebuild {
         Ok(effects.into_changes())
     }
 
-    /// A group, there or gone, goes on from a version and an epoch that nobody can have heard of.
+    /// Moves a group or its tombstone to the new version and epoch, which no edge or client can have seen.
     fn group(&self, key: &[u8], value: &[u8], effects: &mut Effects) -> Result<(), ApplyError> {
         let (version, epoch) = (self.version, self.epoch);
         if keys::table(key) == keys::GONE_GROUP {
@@ -493,7 +493,7 @@ impl Rebuild {
         Ok(())
     }
 
-    /// Has what waits to be told say the numbers of from now on. Tells whether there are any.
+    /// Adapts a pending delivery to the new versions and epochs. Returns whether it was rewritten.
     fn raise(&self, delivery: &mut Delivery) -> bool {
         match delivery {
             Delivery::OpenChannel {
@@ -534,7 +534,7 @@ impl Rebuild {
         true
     }
 
-    /// Nothing that members were granted before counts: whoever was removed by a command that is lost here may still hold it.
+    /// Fence bounds that void all earlier grants. A user whose removal was lost may still hold one.
     fn all_void(&self) -> FencesRecord {
         FencesRecord {
             floor: self.version,
@@ -545,7 +545,7 @@ impl Rebuild {
         }
     }
 
-    /// What a shard has besides, whatever was there before: what it has told others and heard of them, and what only others know.
+    /// The records that a shard gets in addition to its rewritten ones: counters, outbox positions, and state derived from other shards.
     pub fn added(&self, level: Level, shard: ShardId) -> Vec<Effect> {
         let mut effects = Effects::at(self.rosters.level(shard, level));
         if effects.level() > level {
@@ -568,7 +568,7 @@ impl Rebuild {
             of.is_some_and(|of| of.id == shard)
         };
         for (app, group) in self.unmanaged.iter().filter(|(app, group)| is_of(app, group)) {
-            // One that is made anew under the name goes on from there.
+            // A new group of this name continues from the tombstone's version and epoch.
             let (version, epoch) = (self.version, self.epoch);
             effects.put(keys::gone_group(app, group), &GoneGroupRecord { version, epoch });
         }

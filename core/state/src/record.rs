@@ -54,38 +54,38 @@ use crate::limits::HIDDEN_BLOCK_SEQS;
 use crate::outbox::Delivery;
 use crate::{ApplyError, View, codec};
 
-/// A type that is stored under a key of its own. [`format`](crate::format) says how.
+/// A type that is stored under a key of its own, in the encoding that [`format`](crate::format) defines.
 pub trait Record: Stored {
-    /// The record as a shard of a level keeps it.
+    /// Encodes the record for a shard at cluster version `level`.
     fn encode(&self, level: Level) -> Bytes {
         self.write(level)
     }
 
-    /// Reads what is stored under `key`.
+    /// Decodes a value. `key` only serves the error message.
     fn decode(key: &[u8], value: &[u8]) -> Result<Self, ApplyError> {
         Self::read(value).map_err(|error| corrupt(key, error.to_string()))
     }
 }
 
-/// The record under a key.
+/// Reads and decodes the record under a key.
 pub fn read<R: Record>(view: &dyn View, key: &[u8]) -> Result<Option<R>, ApplyError> {
     let mut found = None;
     view.show(key, &mut |value| found = Some(R::decode(key, value)))?;
     found.transpose()
 }
 
-/// The record under a key that another record says is there.
+/// Reads a record that must exist. A missing one is corruption.
 pub(crate) fn read_present<R: Record>(view: &dyn View, key: &[u8]) -> Result<R, ApplyError> {
     read(view, key)?.ok_or_else(|| corrupt(key, "the record is missing".to_owned()))
 }
 
-/// The error for a record that is not what it must be.
+/// The error for a record that is undecodable or violates an invariant.
 pub(crate) fn corrupt(key: &[u8], reason: String) -> ApplyError {
     let key = key.iter().map(|byte| format!("{byte:02x}")).collect();
     ApplyError::Record { key, reason }
 }
 
-/// One more than a stored count. A count at its end is a damaged record: none is ever reached.
+/// Increments a stored counter. No counter reaches `u64::MAX` in practice, so an overflow is corruption.
 pub(crate) fn one_more(key: &[u8], count: u64) -> Result<u64, ApplyError> {
     count
         .checked_add(1)
@@ -96,57 +96,54 @@ pub(crate) fn one_more(key: &[u8], count: u64) -> Result<u64, ApplyError> {
 /// of a channel.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListedRecord {
-    /// The version at which the membership began: another one of the same user is not meant.
+    /// The group version at which the membership began. The entry does not apply to a later membership of the user.
     pub since: u64,
-    /// When management put the member there, Unix milliseconds; 0 on the first level, and on other shards.
+    /// When the member was put on the access list, Unix milliseconds; 0 for user groups, on message shards, and at cluster version 1.
     #[serde(with = "Since::<2>")]
     pub at_ms: u64,
 }
 
 impl ListedRecord {
-    /// Of a membership, whenever it was listed.
+    /// An entry without a time, for the membership that began at `since`.
     pub(crate) fn of(since: u64) -> Self {
         Self { since, at_ms: 0 }
     }
 }
 
-/// Any shard: records that nothing refers to any more, and that are removed in steps.
+/// Management and message: an item of the purge queue, with unreachable records that are deleted incrementally.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DoomedRecord {
-    /// Ranges of keys.
+    /// The half-open key ranges that are left.
     pub ranges: Vec<(Bytes, Bytes)>,
-    /// The group, if entries are among them: messages that mention many have a record each beside its logs.
+    /// The group, if the ranges hold entries or fences. Their mention records and per-user fence records are keyed by it.
     pub group: Option<(AppId, GroupId)>,
 }
 
-/// Message: a message that mentions more than single users. Session: one that mentions a user by name.
+/// Message: a wide mention, or one by name that was not sent to inboxes. Session: a mention of one user by name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MentionRecord {
-    /// The channel.
     pub channel: ChannelId,
-    /// Its number.
+    /// The channel's number.
     pub number: ChannelNumber,
-    /// The message's place there.
     pub position: Position,
-    /// Its time stamp.
+    /// When the message was sent, or when an edit set these mentions.
     pub ts: Ts,
-    /// Who sent it; 0 for the app itself.
+    /// 0 for the app.
     pub sender_number: UserNumber,
     /// The sender's name when it was sent.
     pub sender: UserId,
-    /// Whom it mentions; on a session shard the user alone.
+    /// On a session shard, the only user that it names is the inbox's owner.
     #[serde(with = "As::<encoding::Mentions>")]
     pub mentions: KeptMentions,
 }
 
-/// Any shard: what it must tell another.
+/// Any shard: an unacknowledged outbox record.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OutgoingRecord {
-    /// What it tells.
     pub delivery: Delivery,
 }
 
-/// Any shard: its outbox towards one target. Records `acked + 1 ..= last` are stored.
+/// Any shard: its outbox to one target. Records `acked + 1 ..= last` are stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OutboxRecord {
     /// The last number issued.
@@ -164,16 +161,15 @@ pub struct OutboxShareRecord {
     pub pending: u64,
 }
 
-/// Any shard: what it has of one source's outbox.
+/// Any shard: its position in the outbox of one source shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InboxRecord {
     /// The last number received.
     pub last: u64,
 }
 
-/// Any shard: its level, once it is above the first.
+/// Any shard: its cluster version; absent at version 1.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LevelRecord {
-    /// Its number.
     pub level: u16,
 }

@@ -19,45 +19,41 @@ use crate::effect::Outgoing;
 /// The version written before every reply.
 const VERSION: u8 = 1;
 
-/// The answer to one command.
+/// The result of one command, for its proposer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
-    /// To commands that only succeed.
+    /// The command succeeded, and has no result.
     Done,
-    /// The command changed nothing, and this is why.
+    /// The command was refused, and changed nothing.
     Refused {
-        /// The code for whoever asked.
+        /// The error code for the client.
         code: Code,
-        /// What happened, for people.
+        /// A human-readable explanation.
         text: String,
     },
     /// To `Bootstrap`.
     Bootstrapped {
-        /// Whether this command did it; `false` when the cluster had begun before.
+        /// `false` if the cluster was already bootstrapped.
         first: bool,
     },
     /// To `LeaseNumbers`: the range `start..end`.
     Leased {
-        /// The first number.
         start: u64,
-        /// The number after the last.
         end: u64,
     },
     /// To `RegisterUser`.
     User(UserNumber),
-    /// To `RegisterUser` of an unknown user while the shard has no numbers: lease a range, add it,
-    /// propose again.
+    /// To `RegisterUser` and `RegisterUsers`, if the shard has too few free numbers. The proposer must lease and add a range, and retry.
     NumbersExhausted,
     /// To `CreateGroup`.
     Group {
-        /// The version of the group's management state.
+        /// The group's version.
         version: u64,
         /// Whether this command created it.
         created: bool,
     },
     /// To `CreateChannel`.
     Channel {
-        /// The channel.
         #[serde(with = "encoding::ChannelInfo")]
         info: ChannelInfo,
         /// Whether this command created it.
@@ -65,15 +61,14 @@ pub enum Reply {
     },
     /// To `Join` and `Leave`.
     Membership {
-        /// The version of the group's management state.
+        /// The group's version.
         version: u64,
         /// Whether this command changed it.
         changed: bool,
     },
     /// To `OutboxAcked`.
     OutboxAcked {
-        /// Records are gone up to here; less than was acknowledged when that was too much for one
-        /// command: propose again.
+        /// The last deleted record. If it is below the acknowledged number, the command reached its limit and must be proposed again.
         through: u64,
     },
     /// To `Deliver`, when earlier records are missing; nothing was done.
@@ -83,54 +78,48 @@ pub enum Reply {
     },
     /// To `Append`.
     Appended {
-        /// The channel's epoch.
         epoch: Epoch,
         /// The message's position.
         seq: Seq,
-        /// Its time stamp.
         ts: Ts,
         /// Whether an earlier attempt appended it.
         repeat: bool,
     },
-    /// To `Kick` and `Mute`, and to changes of roles and access.
+    /// To `Kick` and `Mute`, and to most changes of a group's roles, access and settings.
     Fenced {
-        /// The version of the group's management state that the change made.
+        /// The group version that the change produced.
         version: u64,
-        /// Whether this command made it; `false` for a repeat.
+        /// `false` for a retry or a no-op.
         changed: bool,
-        /// The outbox records that tell the message shards, by target; none for a repeat, whose
-        /// records may wait still.
+        /// The outbox records for the message shards, by target. Empty for a retry, although the original's records may still be pending.
         sent: Vec<Outgoing>,
     },
-    /// To `Append` and `Change`: the grant is older than a fence that touches its user. Nothing was done.
+    /// To `Append` and `Change`: the grant predates a revocation, and must be renewed. Nothing was written.
     GrantStale,
     /// To `JoinAll`.
     Joined {
-        /// How many of the users were no members before.
+        /// The number of users who were added.
         joined: u32,
     },
     /// To `Change`.
     Changed {
-        /// The channel's epoch.
         epoch: Epoch,
         /// The change's position.
         seq: Seq,
-        /// Its time stamp.
         ts: Ts,
         /// Whether an earlier attempt appended it.
         repeat: bool,
         /// The last change of the target before it; 0 for none.
         before: Seq,
     },
-    /// To `Append` and `Change`: the channel is private, and what the grant says is not on its access list. Nothing was
-    /// done.
+    /// To `Append` and `Change`: the channel is private, and the grant does not match its access list. Nothing was written.
     NoAccess,
-    /// To `Purge`.
+    /// To `Purge` and other incremental deletions.
     Purged {
-        /// Whether there was something to remove: propose again.
+        /// Whether work may be left, so that the command must be proposed again.
         more: bool,
     },
-    /// To `Read`, in its order: the places that hold.
+    /// To `Read`: the resulting position for each report, in order.
     Read(Vec<ReadUpTo>),
     /// To `Digest`.
     Digesting {
@@ -166,7 +155,6 @@ pub enum Reply {
 }
 
 impl Reply {
-    /// A refusal.
     pub(crate) fn refused(code: Code, text: impl Into<String>) -> Self {
         Self::Refused {
             code,

@@ -93,7 +93,7 @@ pub(crate) fn apply(
     }
 }
 
-/// Takes one outbox record of another shard.
+/// Applies an outbox record about mentions, exactly once.
 fn deliver(
     view: &dyn View,
     index: u64,

@@ -17,9 +17,7 @@ pub struct MapView {
     pub plane: Plane,
     /// The index of the last command.
     pub index: u64,
-    /// Its bounds.
     pub bounds: Bounds,
-    /// The records.
     pub records: BTreeMap<Key, Bytes>,
 }
 
@@ -34,7 +32,7 @@ impl MapView {
         }
     }
 
-    /// Applies the next command and carries its effects out; returns them.
+    /// Applies the next command and its writes, and returns all its effects.
     pub fn apply(&mut self, command: &[u8]) -> Result<Vec<Effect>, ApplyError> {
         let effects = apply_within(&self.bounds, self.plane, &*self, self.index + 1, command)?;
         self.index += 1;
@@ -89,7 +87,7 @@ impl MapView {
     }
 
     fn range(&self, from: &[u8], to: &[u8]) -> impl DoubleEndedIterator<Item = (Bytes, Bytes)> {
-        // An empty range of a map is a panic, of a view it is empty.
+        // `BTreeMap::range` panics on an inverted range, whereas a view must return nothing.
         let to = to.max(from);
         self.records
             .range::<[u8], _>((Bound::Included(from), Bound::Excluded(to)))

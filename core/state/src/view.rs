@@ -13,7 +13,7 @@ pub trait View {
     /// The value of a key.
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, ViewError>;
 
-    /// Shows the value of a key, if it has one, to whoever only looks at it. `to` must not ask the view.
+    /// Passes the value of a key, if there is one, to `to`, which lets a store avoid a copy. `to` must not call the view.
     fn show(&self, key: &[u8], to: &mut dyn FnMut(&[u8])) -> Result<(), ViewError> {
         if let Some(value) = self.get(key)? {
             to(&value);
@@ -21,8 +21,8 @@ pub trait View {
         Ok(())
     }
 
-    /// [`Self::get`] for a key that ends in a number of eight bytes, is not asked for again soon, and mostly has a greater number than all
-    /// before it.
+    /// [`Self::get`] for a key that ends in a big-endian `u64`, is rarely read twice, and is usually above all stored keys with its prefix.
+    /// A store can then answer from the cached last key.
     fn get_growing(&self, key: &[u8]) -> Result<Option<Bytes>, ViewError> {
         self.get(key)
     }
@@ -33,8 +33,8 @@ pub trait View {
     /// At most `limit` records with `from <= key < to`, descending.
     fn scan_back(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<(Bytes, Bytes)>, ViewError>;
 
-    /// Shows the last of the records whose keys are a prefix and a number of eight bytes, as [`Self::show`] does. The highest number is
-    /// no record's.
+    /// Like [`Self::show`], for the last record whose key is `prefix` and a big-endian `u64`. A record with the number `u64::MAX` is not
+    /// found.
     fn show_last_numbered(&self, prefix: &[u8], to: &mut dyn FnMut(&[u8], &[u8])) -> Result<(), ViewError> {
         let [from, end] = [0, u64::MAX].map(|number| [prefix, &number.to_be_bytes()].concat());
         if let Some((key, value)) = self.scan_back(&from, &end, 1)?.pop() {

@@ -7,18 +7,16 @@ use throng_protocol::ids::{AppId, GroupId, ShardId, UserId, UserNumber};
 /// A command about a group's kind, or about a pair of users.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CappedCommand {
-    /// The app.
     pub app: AppId,
     /// The group; for a pair, the name of its chat.
     pub group: GroupId,
-    /// The change.
     pub change: CappedChange,
 }
 
 /// The content of a [`CappedCommand`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CappedChange {
-    /// `CreateGroup` with a cap. Answer: [`Group`](crate::reply::Reply::Group).
+    /// `CreateGroup` with a cap. Reply: [`Group`](crate::reply::Reply::Group).
     Create {
         /// The creator.
         user: UserId,
@@ -27,11 +25,10 @@ pub enum CappedChange {
         /// The cap.
         members_max: u32,
     },
-    /// Sets or removes the cap. Answer: `Done`.
+    /// Sets or removes the cap. Reply: `Done`.
     SetCap(Option<u32>),
-    /// Creates or finds a direct chat. Answer: [`Channel`](crate::reply::Reply::Channel).
+    /// Creates or finds a direct chat. Reply: [`Channel`](crate::reply::Reply::Channel).
     OpenDirect {
-        /// The users.
         pair: UserPair,
         /// Whether the first user requests it, not the app.
         by_user: bool,
@@ -40,9 +37,8 @@ pub enum CappedChange {
         /// The message shard for a new chat's log.
         target: ShardId,
     },
-    /// Sets or lifts a block. Answer: `Done`.
+    /// Sets or lifts a block. Reply: `Done`.
     SetBlock {
-        /// The users.
         pair: UserPair,
         /// Whether the block is to exist.
         blocked: bool,

@@ -13,22 +13,19 @@ use crate::events::Stream;
 /// A command to a management or message shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum EventsCommand {
-    /// Applies another command and records its events. Answer: that of the cause.
+    /// Applies another command and records its events. Reply: that of the cause.
     Record(Box<RecordEvents>),
-    /// Removes the oldest references of a stream. Answer: [`Purged`](crate::reply::Reply::Purged).
+    /// Removes the oldest references of a stream. Reply: [`Purged`](crate::reply::Reply::Purged).
     Trim {
-        /// The stream.
         stream: Stream,
         /// References from this time on stay, Unix milliseconds.
         before_ms: u64,
     },
-    /// Changes a webhook. Answer: [`Webhook`](crate::reply::Reply::Webhook).
+    /// Changes a webhook. Reply: [`Webhook`](crate::reply::Reply::Webhook).
     Webhook {
-        /// The app.
         app: AppId,
-        /// The webhook.
+        /// The webhook's name.
         name: String,
-        /// The change.
         change: WebhookChange,
     },
 }
@@ -49,7 +46,6 @@ pub struct RecordEvents {
     pub streams: Vec<Stream>,
     /// The leader's clock when it proposed this, Unix milliseconds.
     pub proposed_ms: u64,
-    /// The command.
     pub cause: Cause,
 }
 

@@ -10,14 +10,14 @@ pub type InboxKey = Option<(UserNumber, GroupId)>;
 /// A change of the inboxes on a session shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum InboxCommand {
-    /// Stores references, unless the watermark is not the expected one. Answer: `Done` in both cases.
+    /// Stores references, unless the watermark is not the expected one. Reply: `Done` in both cases.
     Store {
         /// The references.
         batch: ReferenceBatch,
         /// The leader's clock when it proposed this, Unix milliseconds.
         proposed_ms: u64,
     },
-    /// Purges the oldest tombstones that are due. Answer: `Purged`.
+    /// Purges the oldest tombstones that are due. Reply: `Purged`.
     Expire {
         /// The leader's clock when it proposed this, Unix milliseconds.
         proposed_ms: u64,

@@ -15,217 +15,176 @@ use crate::Reply;
 /// A command to a management shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ManagementCommand {
-    /// Gives a user a number, once. Answer: [`Reply::User`], or [`Reply::NumbersExhausted`] when a range must be
+    /// Assigns a number to a user, or returns the existing one. Reply: [`Reply::User`], or [`Reply::NumbersExhausted`] if a range must be
     /// leased first.
     RegisterUser {
-        /// The app.
         app: AppId,
-        /// The user.
         user: UserId,
     },
-    /// Adds a range leased from meta to this shard's stock. A range that does not lie after all
-    /// earlier ones is ignored, so that no number is issued twice. Answer: `Done`.
+    /// Adds a range leased from the meta shard to this shard's free user numbers. A range that was added before is ignored, so that no
+    /// number is issued twice. Reply: `Done`.
     AddNumberRange {
-        /// The first number.
+        /// Inclusive.
         start: u64,
-        /// The number after the last.
+        /// Exclusive.
         end: u64,
     },
-    /// Creates a group; its creator is the first member. Answer: [`Reply::Group`].
+    /// Creates a group; its creator is the first member. Reply: [`Reply::Group`].
     CreateGroup {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
         /// The creator.
         user: UserId,
         /// The creator's number.
         number: UserNumber,
     },
-    /// Creates a channel; a member who asks for one that exists gets it. Answer: [`Reply::Channel`].
+    /// Creates a channel, or returns the existing one if the caller has access to it. Reply: [`Reply::Channel`].
     CreateChannel {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
-        /// The channel.
         channel: ChannelId,
-        /// Who asks, a member; `None` for the app itself.
+        /// The requesting member; `None` for the app's back end.
         by: Option<UserNumber>,
-        /// The management shard this command is for; part of the channel's number.
+        /// The management shard that applies this command. Its id becomes part of the channel number.
         issuer: ShardId,
         /// The message shard that will hold the channel's log.
         target: ShardId,
-        /// Whether a new one is private, with nobody on its access list.
+        /// Whether to create the channel as private, with an empty access list.
         private: bool,
-        /// Limits as the leader is configured, for a group that has none of its own.
+        /// The leader's configured limits, which apply where the group sets none.
         #[serde(with = "encoding::GroupLimits")]
         configured: GroupLimits,
     },
-    /// Makes a user a member. Answer: [`Reply::Membership`].
+    /// Adds a user to a group. Reply: [`Reply::Membership`].
     Join {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
-        /// The user.
         user: UserId,
-        /// The user's number.
         number: UserNumber,
-        /// The leader's clock when it proposed this, Unix milliseconds; 0 on the first level.
+        /// The leader's clock when it proposed this, Unix milliseconds; 0 at cluster version 1.
         #[serde(with = "Since::<2>")]
         proposed_ms: u64,
     },
-    /// Ends a membership, with a fence. Answer: [`Reply::Membership`].
+    /// Ends a membership, with a fence. Reply: [`Reply::Membership`].
     Leave {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
-        /// The user's number.
         number: UserNumber,
         /// The leader's clock when it proposed this, Unix milliseconds.
         proposed_ms: u64,
     },
-    /// A target shard has committed outbox records. Answer: [`Reply::OutboxAcked`].
+    /// Deletes outbox records that their target shard has committed. Reply: [`Reply::OutboxAcked`].
     OutboxAcked {
-        /// The shard that has them.
         target: ShardId,
-        /// The last one it has.
+        /// The number of the last record that the target has committed.
         through: u64,
     },
-    /// Ends a membership against the member's will. Answer: [`Reply::Fenced`].
+    /// Removes a member from a group, with a fence. Reply: [`Reply::Fenced`].
     Kick {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
-        /// Who is kicked.
+        /// The member to kick.
         user: UserId,
         /// That user's number.
         number: UserNumber,
-        /// Who asks; `None` for the app itself.
+        /// The requesting member; `None` for the app's back end.
         by: Option<UserNumber>,
-        /// The version at which the membership began that is to end; `None` for whichever there is.
+        /// The group version at which the membership to end began; `None` for the current membership.
         since: Option<u64>,
         /// The leader's clock when it proposed this, Unix milliseconds.
         proposed_ms: u64,
     },
-    /// Takes the right to send away, or gives it back. Answer: [`Reply::Fenced`].
+    /// Mutes or unmutes a member. Reply: [`Reply::Fenced`].
     Mute {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
-        /// Who is muted.
+        /// The member to mute.
         user: UserId,
         /// That user's number.
         number: UserNumber,
-        /// Until when, Unix milliseconds; 0 gives the right back.
+        /// The end of the mute, Unix milliseconds; 0 unmutes.
         until_ms: u64,
-        /// Who asks; `None` for the app itself.
+        /// The requesting member; `None` for the app's back end.
         by: Option<UserNumber>,
         /// The leader's clock when it proposed this, Unix milliseconds.
         proposed_ms: u64,
     },
-    /// Makes many users members. Answer: [`Reply::Joined`].
+    /// Adds many users to a group. Reply: [`Reply::Joined`].
     JoinAll {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
         /// The users with their numbers.
         members: Vec<(UserId, UserNumber)>,
-        /// The leader's clock when it proposed this, Unix milliseconds; 0 on the first level.
+        /// The leader's clock when it proposed this, Unix milliseconds; 0 at cluster version 1.
         #[serde(with = "Since::<2>")]
         proposed_ms: u64,
     },
-    /// Ends writing to a channel by members, or lets it go on. Answer: [`Reply::Fenced`].
+    /// Makes a channel read-only for members, or writable again. Reply: [`Reply::Fenced`].
     ArchiveChannel {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
-        /// The channel.
         channel: ChannelId,
-        /// Whether it is to be archived.
         archived: bool,
-        /// The member who asks, with the permission `manage`; `None` for the app itself.
+        /// The requesting member, who needs the permission `manage`; `None` for the app's back end.
         by: Option<UserNumber>,
     },
-    /// Changes the roles of a group. Answer: [`Reply::Fenced`].
+    /// Changes the roles of a group. Reply: [`Reply::Fenced`].
     Roles {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
-        /// What changes.
         change: RoleChange,
     },
-    /// Says how long the entries of a channel are kept. Answer: [`Reply::Fenced`].
+    /// Sets a channel's retention policy. Reply: [`Reply::Fenced`].
     SetRetention(SetRetention),
-    /// Changes who gets into channels of a group. Answer: [`Reply::Fenced`].
+    /// Changes access lists, user groups or join rules, or deletes a channel or the group. Reply: [`Reply::Fenced`].
     Access {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
-        /// What changes.
         #[serde(with = "encoding::AccessChange")]
         change: AccessChange,
         /// The leader's clock when it proposed this, Unix milliseconds.
         proposed_ms: u64,
-        /// The member who asks, with the permission `manage`; `None` for the app itself.
+        /// The requesting member, who needs the permission `manage`; `None` for the app's back end.
         by: Option<UserNumber>,
     },
-    /// Removes some of what was deleted before. Answer: [`Reply::Purged`].
+    /// Purges the next batch of deleted records, or else backfills the membership index. Reply: [`Reply::Purged`].
     Purge,
-    /// Sets all limits of a group. Answer: [`Reply::Fenced`].
+    /// Sets all limits of a group. Reply: [`Reply::Fenced`].
     SetLimits {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
-        /// The limits.
         #[serde(with = "encoding::GroupLimits")]
         limits: GroupLimits,
     },
-    /// Updates a user's profile. Answer: [`Reply::Profile`].
+    /// Updates a user's profile. Reply: [`Reply::Profile`].
     SetProfile(SetProfile),
-    /// Updates the title and topic of a group or a channel. Answer: [`Reply::Profile`].
+    /// Updates the title and topic of a group or a channel. Reply: [`Reply::Profile`].
     SetHeading(SetHeading),
-    /// Sets or removes the default notification level of a group or a channel. Answer: `Done`.
+    /// Sets or removes the default notification level of a group or a channel. Reply: `Done`.
     SetNotifyDefault(SetNotifyDefault),
-    /// Changes the progress of push, or a group's push policy. Answer: [`Reply::Push`].
+    /// Changes the progress of push, or a group's push policy. Reply: [`Reply::Push`].
     Push(PushCommand),
-    /// Sets the interval between a group's list updates. Answer: [`Reply::Fenced`].
+    /// Sets the interval between a group's list updates. Reply: [`Reply::Fenced`].
     SetListInterval {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
-        /// The interval.
         seconds: u8,
     },
-    /// Replaces the delivery settings of a group or a channel. Answer: `Done`.
+    /// Replaces the delivery settings of a group or a channel. Reply: `Done`.
     SetDelivery(SetDelivery),
-    /// Sets whether a group's members may query each other's presence. Answer: `Done`.
+    /// Sets whether a group's members may query each other's presence. Reply: `Done`.
     SetPresence {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
-        /// Whether they may.
         visible: bool,
     },
-    /// `RegisterUser` for many users: all get a number, or none. Answer: [`Reply::Users`].
+    /// `RegisterUser` for many users: all get a number, or none. Reply: [`Reply::Users`].
     RegisterUsers {
-        /// The app.
         app: AppId,
         /// The users, at most [`MEMBERS_PAGE_MAX`](throng_protocol::cluster::MEMBERS_PAGE_MAX).
         users: Vec<UserId>,
     },
-    /// Kicks many members, all or none. Answer: [`Reply::Removed`].
+    /// Kicks many members, all or none. Reply: [`Reply::Removed`].
     Remove(RemoveMembers),
     /// Changes a cap, a direct chat or a block.
     Capped(CappedCommand),
@@ -283,9 +242,7 @@ impl ManagementCommand {
 /// A bulk removal by the app. Users who are not members are ignored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemoveMembers {
-    /// The app.
     pub app: AppId,
-    /// The group.
     pub group: GroupId,
     /// At most [`MEMBERS_PAGE_MAX`](throng_protocol::cluster::MEMBERS_PAGE_MAX) users, with their numbers.
     pub members: Vec<(UserId, UserNumber)>,
@@ -298,85 +255,68 @@ pub struct RemoveMembers {
 /// New delivery settings of a group or a channel.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetDelivery {
-    /// The app.
     pub app: AppId,
-    /// The group.
     pub group: GroupId,
     /// The channel; `None` for the group.
     pub channel: Option<ChannelId>,
-    /// The settings.
     pub settings: DeliverySettings,
 }
 
 /// An update of a user's profile, on the shard of the user's directory entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetProfile {
-    /// The app.
     pub app: AppId,
-    /// The user.
     pub user: UserId,
     /// The user's number; the directory must still have it under that name.
     pub number: UserNumber,
-    /// The update.
     pub update: UserProfileUpdate,
 }
 
 /// An update of the title and topic of a group or a channel.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetHeading {
-    /// The app.
     pub app: AppId,
-    /// The group.
     pub group: GroupId,
     /// The channel; `None` for the group.
     pub channel: Option<ChannelId>,
-    /// The member who writes, with the permission `manage`; `None` for the app itself.
+    /// The requesting member, who needs the permission `manage`; `None` for the app's back end.
     pub by: Option<UserNumber>,
-    /// The update.
     pub update: HeadingUpdate,
 }
 
-/// How long the entries of a channel are to be kept.
+/// A new retention policy for a channel.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetRetention {
-    /// The app.
     pub app: AppId,
-    /// The group.
     pub group: GroupId,
-    /// The channel.
     pub channel: ChannelId,
-    /// How long.
     #[serde(with = "encoding::Retention")]
     pub retention: Retention,
-    /// The member who asks, with the permission `manage`; `None` for the app itself.
+    /// The requesting member, who needs the permission `manage`; `None` for the app's back end.
     pub by: Option<UserNumber>,
 }
 
 /// A change of the roles of a group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RoleChange {
-    /// Makes a role, or gives it other permissions.
+    /// Creates a role, or replaces its permissions.
     Put {
-        /// The role.
         role: RoleId,
-        /// What it lets do.
         #[serde(with = "encoding::Permissions")]
         permissions: Permissions,
     },
-    /// Removes a role.
+    /// Deletes a role.
     Remove {
-        /// The role.
         role: RoleId,
         /// The leader's clock when it proposed this, Unix milliseconds.
         proposed_ms: u64,
     },
-    /// Gives a member these roles and no others.
+    /// Replaces a member's roles.
     Assign {
         /// The member.
         user: UserId,
         /// The member's number.
         number: UserNumber,
-        /// The roles.
         roles: Vec<RoleId>,
         /// The leader's clock when it proposed this, Unix milliseconds.
         proposed_ms: u64,

@@ -15,37 +15,35 @@ use crate::outbox::Delivery;
 /// A command to a message shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MessageCommand {
-    /// An outbox record of another shard. Answer: `Done`, also for one seen before; [`Reply::OutOfOrder`]
-    /// for one that comes too early.
+    /// Applies an outbox record of another shard. Reply: `Done`, also for a duplicate; [`Reply::OutOfOrder`] if earlier records are
+    /// missing.
     Deliver {
-        /// The shard whose outbox it is from.
+        /// The sending shard.
         source: ShardId,
-        /// Its number there, among those for this shard.
+        /// The record's sequence number in the source's outbox to this shard.
         number: u64,
-        /// What it says.
         delivery: Delivery,
     },
-    /// Appends a message to a channel's log. Answer: [`Reply::Appended`].
+    /// Appends a message to a channel's log. Reply: [`Reply::Appended`].
     Append(AppendMessage),
-    /// Appends a change to a message of a channel's log, and makes it. Answer: [`Reply::Changed`].
+    /// Appends a change entry to a channel's log, and applies it to its target message. Reply: [`Reply::Changed`].
     Change(ChangeMessage),
-    /// A target shard has committed outbox records. Answer: [`Reply::OutboxAcked`].
+    /// Deletes outbox records that their target shard has committed. Reply: [`Reply::OutboxAcked`].
     OutboxAcked {
-        /// The shard that has them.
         target: ShardId,
-        /// The last one it has.
+        /// The number of the last record that the target has committed.
         through: u64,
     },
-    /// Removes what channels keep no longer. Answer: `Done`.
+    /// A retention pass: removes expired entries, and advances the shard clock. Reply: `Done`.
     Sweep {
         /// The channels, at most [`SWEPT_CHANNELS_MAX`](crate::limits::SWEPT_CHANNELS_MAX).
         channels: Vec<ChannelNumber>,
         /// The leader's clock when it proposed this, Unix milliseconds.
         proposed_ms: u64,
     },
-    /// Removes some of what was deleted before. Answer: [`Reply::Purged`].
+    /// Purges the next batch of deleted records, or else backfills the unread index. Reply: [`Reply::Purged`].
     Purge,
-    /// Removes the next journal records. Answer: [`Reply::Purged`].
+    /// Removes the next journal records. Reply: [`Reply::Purged`].
     TrimJournal {
         /// All session shards have the references up to here.
         through: throng_protocol::cluster::inbox::JournalPosition,
@@ -70,46 +68,44 @@ impl MessageCommand {
     }
 }
 
-/// A message to append, with what the leader knows of it.
+/// A message to append, with the sender's grant and the leader's time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AppendMessage {
-    /// The channel.
     pub channel: ChannelNumber,
-    /// What the sender's grant says; the leader has verified its seal and age.
+    /// The claims of the sender's grant, whose seal and age the leader has verified.
     #[serde(with = "encoding::GrantClaims")]
     pub claims: GrantClaims,
-    /// The sender's key.
+    /// The idempotency key.
     pub client_message_id: ClientMessageId,
-    /// When the sender first tried, Unix milliseconds of the server's clock as the sender knows it.
+    /// When the sender first tried to send it, by the sender's estimate of the server's clock, Unix milliseconds.
     pub first_attempt_ms: u64,
     /// The leader's clock when it proposed this, Unix milliseconds.
     pub proposed_ms: u64,
     /// The body, opaque.
     pub body: Bytes,
-    /// What it is beside its body.
+    /// The message options.
     #[serde(with = "As::<encoding::MessageOptions>")]
     pub qualities: Option<Box<KeptQualities>>,
-    /// The expansion it begins with.
+    /// The initial key-value extensions.
     pub expansion: Vec<(String, String)>,
 }
 
-/// A change to append, with what the leader knows of whoever makes it.
+/// A change of a message, with its author's grant and the leader's time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeMessage {
-    /// The channel.
     pub channel: ChannelNumber,
-    /// As of a message; the leader makes those of the app itself.
+    /// As in [`AppendMessage`]. The server creates the claims for a change by the app's back end.
     #[serde(with = "encoding::GrantClaims")]
     pub claims: GrantClaims,
-    /// The sender's key.
+    /// The idempotency key.
     pub client_message_id: ClientMessageId,
-    /// As of a message.
+    /// As in [`AppendMessage`].
     pub first_attempt_ms: u64,
-    /// As of a message.
+    /// The leader's clock when it proposed this, Unix milliseconds.
     pub proposed_ms: u64,
     /// The message to change.
     pub target: Position,
-    /// What becomes of it; the leader has checked its limits.
+    /// The edit, recall, deletion or update of extensions.
     #[serde(with = "As::<encoding::Change>")]
     pub change: KeptChange,
 }

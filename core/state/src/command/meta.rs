@@ -17,9 +17,8 @@ use crate::Reply;
 /// A key that seals grants, shared by all core nodes through the meta shard.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterKey {
-    /// Which key; a grant names it.
+    /// The key id, by which a grant refers to the key.
     pub id: u32,
-    /// The secret.
     pub secret: [u8; 32],
 }
 
@@ -35,7 +34,7 @@ impl fmt::Debug for ClusterKey {
 /// A command to the meta shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MetaCommand {
-    /// Begins a cluster. Does nothing if it has begun. Answer: [`Reply::Bootstrapped`].
+    /// Initializes a cluster, unless it has a map already. Reply: [`Reply::Bootstrapped`].
     Bootstrap {
         /// The first map.
         #[serde(with = "encoding::ClusterMap")]
@@ -43,83 +42,71 @@ pub enum MetaCommand {
         /// The first key that seals grants.
         cluster_key: ClusterKey,
     },
-    /// Registers an app or replaces its keys. Answer: `Done`.
+    /// Registers an app or replaces its keys. Reply: `Done`.
     PutApp {
-        /// The app.
         app: AppId,
-        /// Its keys; none locks the app out.
+        /// Its token verification keys. Without any, no user of the app can log in.
         #[serde(with = "As::<Vec<encoding::AppKey>>")]
         keys: Vec<AppKey>,
     },
-    /// Leases a range of user numbers to a management shard. Answer: [`Reply::Leased`].
+    /// Leases a range of user numbers to a management shard. Reply: [`Reply::Leased`].
     LeaseNumbers {
         /// The management shard.
         shard: ShardId,
-        /// How many numbers.
         count: u32,
-        /// The request, from [`query::number_stock`]; asking again with the same one returns the
-        /// same range, a smaller one is refused.
+        /// The request id, from [`query::number_stock`]. A retry of the last id gets the same range, and an older id is refused.
         ///
         /// [`query::number_stock`]: crate::query::number_stock
         request: u64,
     },
-    /// Replaces the map by one of a higher version. Answer: `Done`.
+    /// Replaces the map by one of a higher version. Reply: `Done`.
     PutMap {
         /// The new map.
         #[serde(with = "encoding::ClusterMap")]
         map: ClusterMap,
     },
-    /// Adds a key to those an app uses the Server API with. Answer: `Done`.
+    /// Adds a Server API key to an app. Reply: `Done`.
     AddApiKey {
         /// The app; must be registered.
         app: AppId,
-        /// The key.
         #[serde(with = "encoding::ApiKey")]
         key: ApiKey,
     },
-    /// Removes a key from those. Answer: `Done`.
+    /// Removes a Server API key. Reply: `Done`.
     RemoveApiKey {
-        /// The app.
         app: AppId,
         /// The id of the key.
         kid: String,
     },
-    /// Records that a backup was completed. Answer: `Done`.
+    /// Records that a backup was completed. Reply: `Done`.
     RecordBackup {
         /// The leader's clock when it proposed this, Unix milliseconds.
         proposed_ms: u64,
     },
     /// Changes the jobs that erase users.
     Erasure(crate::erasure::JobCommand),
-    /// Creates or deletes an app, or adds or removes one of its keys. Answer: [`Reply::App`].
+    /// Creates or deletes an app, or adds or removes one of its keys. Reply: [`Reply::App`].
     ChangeApp {
-        /// The app.
         app: AppId,
-        /// The change.
         change: throng_protocol::cluster::AppChange,
     },
-    /// Updates an app's settings. Answer: [`Reply::Profile`].
+    /// Updates an app's settings. Reply: [`Reply::Profile`].
     SetAppSettings {
-        /// The app.
         app: AppId,
-        /// The update.
         update: AppSettingsUpdate,
     },
-    /// Changes an app's rate limits, all or none. Answer: `Done`.
+    /// Changes an app's rate limits, all or none. Reply: `Done`.
     ChangeRateLimits {
-        /// The app.
         app: AppId,
         /// The changes, applied in order.
         changes: Vec<RuleChange>,
     },
-    /// Changes an app's push policy or pauses. Answer: [`Reply::Push`].
+    /// Changes an app's push policy or pauses. Reply: [`Reply::Push`].
     ChangePush {
-        /// The app.
         app: AppId,
-        /// The change.
         change: AppPushChange,
     },
-    /// Like `PutMap`, and replaces the placement record too. Answer: `Done`.
+    /// Like `PutMap`, and replaces the placement record too. Reply: `Done`.
     PutPlacement {
         /// The new map.
         #[serde(with = "encoding::ClusterMap")]
@@ -127,7 +114,7 @@ pub enum MetaCommand {
         /// Its placement record.
         placement: Box<Placement>,
     },
-    /// Issues the generation of a new replica's member id. Answer: `Generation`.
+    /// Issues the generation of a new replica's member id. Reply: `Generation`.
     NextGeneration {
         /// The replica's shard.
         shard: ShardId,

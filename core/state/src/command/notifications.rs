@@ -8,13 +8,11 @@ use throng_protocol::notify::NotifyLevel;
 /// Sets or removes the default notification level of a group or a channel.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetNotifyDefault {
-    /// The app.
     pub app: AppId,
-    /// The group.
     pub group: GroupId,
     /// The channel; `None` for the group.
     pub channel: Option<ChannelId>,
-    /// The member who writes, with the permission `manage`; `None` for the app itself.
+    /// The requesting member, who needs the permission `manage`; `None` for the app's back end.
     pub by: Option<UserNumber>,
     /// The new default.
     pub level: Option<NotifyLevel>,
@@ -23,9 +21,7 @@ pub struct SetNotifyDefault {
 /// Changes a user's notification settings.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeNotifySettings {
-    /// The app.
     pub app: AppId,
-    /// The user's number.
     pub number: UserNumber,
     /// The change. The leader has validated quiet hours, because only it has the time zone database.
     pub change: NotifyChange,

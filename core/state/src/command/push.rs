@@ -7,15 +7,13 @@ use throng_protocol::push::{ProgressUpdate, PushPolicy};
 /// A change of a management shard's push state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PushCommand {
-    /// Starts a new generation, which fences off the updates of earlier workers. Answer: `Claimed`.
+    /// Starts a new generation, which fences off the updates of earlier workers. Reply: `Claimed`.
     Claim,
-    /// Stores progress. Answer: `Saved`.
+    /// Stores progress. Reply: `Saved`.
     Save(ProgressUpdate),
-    /// Replaces a group's overrides. Answer: `Policy`.
+    /// Replaces a group's overrides. Reply: `Policy`.
     SetPolicy {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
         /// The overrides.
         policy: Box<PushPolicy>,
@@ -25,9 +23,9 @@ pub enum PushCommand {
 /// A change of an app's push state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AppPushChange {
-    /// Replaces the policy. Answer: `Policy`.
+    /// Replaces the policy. Reply: `Policy`.
     SetPolicy(Box<PushPolicy>),
-    /// Pauses or resumes pushes. Resuming the app resumes all its providers. Answer: `Apps`.
+    /// Pauses or resumes pushes. Resuming the app resumes all its providers. Reply: `Apps`.
     Pause {
         /// One provider; `None` for the app.
         provider: Option<String>,

@@ -15,24 +15,19 @@ use crate::outbox::Delivery;
 /// A command to a session shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SessionCommand {
-    /// An outbox record of another shard. Answers as [`MessageCommand::Deliver`](super::MessageCommand::Deliver).
+    /// Applies an outbox record of another shard, like [`MessageCommand::Deliver`](super::MessageCommand::Deliver).
     Deliver {
-        /// The shard whose outbox it is from.
+        /// The sending shard.
         source: ShardId,
-        /// Its number there, among those for this shard.
+        /// The record's sequence number in the source's outbox to this shard.
         number: u64,
-        /// What it says.
         delivery: Delivery,
     },
-    /// Hides messages of a channel from a user. Answer: `Done`, whether or not they were hidden before.
+    /// Hides messages of a channel from a user. Reply: `Done`, whether or not they were hidden before.
     Hide {
-        /// The app.
         app: AppId,
-        /// The user.
         user: UserId,
-        /// The channel.
         channel: ChannelNumber,
-        /// The incarnation of its log.
         epoch: Epoch,
         /// The messages, at most [`HIDDEN_SEQS_MAX`](throng_protocol::limits::HIDDEN_SEQS_MAX).
         seqs: Vec<Seq>,
@@ -40,52 +35,45 @@ pub enum SessionCommand {
         #[serde(with = "Since::<3>")]
         inbox: InboxKey,
     },
-    /// Takes note up to where users have read channels. Answer: [`Read`]. From the second level on.
+    /// Updates users' read positions. Reply: [`Read`]. From cluster version 2 on.
     ///
     /// [`Read`]: crate::reply::Reply::Read
     Read {
-        /// Up to where, at most [`READS_MAX`](throng_protocol::cluster::READS_MAX).
+        /// At most [`READS_MAX`](throng_protocol::cluster::READS_MAX).
         reads: Vec<UserRead>,
     },
-    /// Takes note that a user has read everything that there was at a moment. Answer: `Done`. From the second level on.
+    /// Marks all of a user's channels as read. Reply: `Done`. From cluster version 2 on.
     ReadAll {
-        /// The app.
         app: AppId,
-        /// The user.
         user: UserId,
-        /// How far each message shard had come then, ascending by shard.
+        /// The log index of each message shard up to which entries count as read, ascending by shard.
         shards: Vec<(ShardId, u64)>,
     },
-    /// Changes what a user keeps of a channel in the list of all channels. Answer: `Done`. From the second level on.
+    /// Changes a user's pin, hidden flag or draft for a channel. Reply: `Done`. From cluster version 2 on.
     Keep {
-        /// The app.
         app: AppId,
-        /// The user.
         user: UserId,
-        /// The channel.
         channel: ChannelNumber,
-        /// The change.
         change: KeepChange,
         /// Locates the row in the user's inbox.
         #[serde(with = "Since::<3>")]
         inbox: InboxKey,
     },
-    /// Removes drafts and pins of deleted channels. Answer: [`Purged`]. From the third level on.
+    /// Removes drafts and pins of deleted channels. Reply: [`Purged`]. From cluster version 3 on.
     ///
     /// [`Purged`]: crate::reply::Reply::Purged
     Forget(ForgetStep),
-    /// Changes a user's devices. From the third level on.
+    /// Changes a user's devices. From cluster version 3 on.
     Device(crate::devices::DeviceCommand),
-    /// As [`MessageCommand::OutboxAcked`](super::MessageCommand::OutboxAcked). From the third level on.
+    /// As [`MessageCommand::OutboxAcked`](super::MessageCommand::OutboxAcked). From cluster version 3 on.
     OutboxAcked {
-        /// The shard that has the records.
         target: ShardId,
-        /// The last one it has.
+        /// The number of the last record that the target has committed.
         through: u64,
     },
-    /// Changes a user's notification settings. Answer: `Done`.
+    /// Changes a user's notification settings. Reply: `Done`.
     ChangeNotifySettings(ChangeNotifySettings),
-    /// Changes users' inboxes. From the third level on.
+    /// Changes users' inboxes. From cluster version 3 on.
     Inbox(InboxCommand),
 }
 
@@ -114,31 +102,27 @@ impl SessionCommand {
 pub enum ForgetStep {
     /// Removes the next records of deleted channels, and rejects later writes for them.
     Channels {
-        /// The channels.
         channels: Vec<ChannelNumber>,
         /// The message shard that lists them, and the position in its list that is reached once nothing of them is left.
         source: Option<(ShardId, u64)>,
     },
-    /// Indexes the next records from before the third level.
+    /// Indexes the next records from before cluster version 3.
     Index,
     /// The leader has checked the channels of all indexed records, and removed the records of deleted ones.
     Checked,
 }
 
-/// Up to where a user has read a channel.
+/// A device's report of a user's read position in a channel.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UserRead {
-    /// The app.
     pub app: AppId,
-    /// The user.
     pub user: UserId,
-    /// The channel.
     pub channel: ChannelNumber,
     /// The last entry that was read.
     pub position: Position,
-    /// How often the user had marked messages as unread again, for all that the device knew.
+    /// How often the user has marked messages as unread, as far as the device knows.
     pub generation: u32,
-    /// Whether the user marks what comes after it as unread again.
+    /// Whether this is a "mark as unread" of the entries after `position`.
     pub back: bool,
     /// Locates the row in the user's inbox.
     #[serde(with = "Since::<3>")]

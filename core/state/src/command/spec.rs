@@ -11,7 +11,7 @@ use throng_protocol::model::Level;
 /// The declaration of one command.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Spec<'a> {
-    /// The level that introduced it.
+    /// The cluster version that introduced it.
     pub since: Level,
     pub payer: Payer<'a>,
     pub priority: Priority,

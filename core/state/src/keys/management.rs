@@ -17,7 +17,7 @@ pub fn user(app: &AppId, user: &UserId) -> Key {
 /// The users of an app with a greater name, as a range.
 pub fn users_after(app: &AppId, after: Option<&UserId>) -> (Bytes, Bytes) {
     let start = Parts::new(USER).name(app.as_str());
-    // No name begins with a byte of this value: it is not UTF-8.
+    // No name begins with 0xff, which is not valid UTF-8.
     let end = Bytes::from([&start.0[..], &[0xff]].concat());
     let after = after.map(|after| Bytes::from([&user(app, after)[..], &[0]].concat()));
     (after.unwrap_or_else(|| start.bytes()), end)
@@ -31,7 +31,6 @@ pub fn user_name(key: &[u8]) -> Option<&str> {
     }
 }
 
-/// A group.
 pub fn group(app: &AppId, group: &GroupId) -> Key {
     Parts::of_group(GROUP, app, group).done()
 }
@@ -39,7 +38,7 @@ pub fn group(app: &AppId, group: &GroupId) -> Key {
 /// Groups of an app with a greater name, as a range.
 pub fn groups_after(app: &AppId, after: Option<&GroupId>) -> (Bytes, Bytes) {
     let start = Parts::new(GROUP).name(app.as_str());
-    // No name begins with a byte of this value: it is not UTF-8.
+    // No name begins with 0xff, which is not valid UTF-8.
     let end = [&start.0[..], &[0xff]].concat();
     let from = match after {
         Some(after) => Bytes::from([&group(app, after)[..], &[0]].concat()),
@@ -56,12 +55,12 @@ pub fn group_name(key: &[u8]) -> Option<&str> {
     }
 }
 
-/// A group that was deleted.
+/// The tombstone of a deleted group.
 pub fn gone_group(app: &AppId, group: &GroupId) -> Key {
     Parts::of_group(GONE_GROUP, app, group).done()
 }
 
-/// All that a group has beside its own record, as ranges: not the shards that hear of its fences.
+/// The ranges of a group's members, channels, ledgers, roles, access lists and user groups. Its [`group_shards`] are not among them.
 pub fn of_group(app: &AppId, group: &GroupId) -> Vec<(Bytes, Bytes)> {
     [
         MEMBER,
@@ -81,7 +80,7 @@ pub fn of_group(app: &AppId, group: &GroupId) -> Vec<(Bytes, Bytes)> {
 /// All records of a group in a table, as a range.
 pub(super) fn within_group(table: u8, app: &AppId, group: &GroupId) -> (Bytes, Bytes) {
     let start = Parts::of_group(table, app, group).0;
-    // Names of groups end with a zero byte: what follows the prefix is of this group up to the next prefix of its length.
+    // The prefix ends with the name's zero terminator, so replacing that by 1 gives the exclusive upper bound.
     let mut end = start.clone();
     if let Some(last) = end.last_mut() {
         *last = 1;
@@ -108,7 +107,7 @@ pub fn channel(app: &AppId, group: &GroupId, channel: &ChannelId) -> Key {
 
 /// All channels of a group, as a range.
 pub fn channels(app: &AppId, group: &GroupId) -> (Bytes, Bytes) {
-    // No name begins with a byte of this value: it is not UTF-8.
+    // No name begins with 0xff, which is not valid UTF-8.
     let end = [&Parts::of_group(CHANNEL, app, group).0[..], &[0xff]].concat();
     (Parts::of_group(CHANNEL, app, group).bytes(), Bytes::from(end))
 }
@@ -124,7 +123,7 @@ pub fn channel_counter() -> Key {
     Parts::new(CHANNEL_COUNTER).done()
 }
 
-/// What fences have taken from a user of a group.
+/// The rights that fences have revoked from a user in a group.
 pub fn ledger(app: &AppId, group: &GroupId, number: UserNumber) -> Key {
     Parts::of_group(LEDGER, app, group).u64(number.0).done()
 }
@@ -142,19 +141,18 @@ pub fn group_shards(app: &AppId, group: &GroupId) -> (Bytes, Bytes) {
     (first, Bytes::from(behind))
 }
 
-/// A role of a group.
 pub fn role(app: &AppId, group: &GroupId, role: &RoleId) -> Key {
     role_named(app, group, role.as_str())
 }
 
-/// A role of a group, by a name that is valid.
+/// Like [`role`], for a name that is known to be valid.
 pub(crate) fn role_named(app: &AppId, group: &GroupId, role: &str) -> Key {
     Parts::of_group(ROLE, app, group).name(role).done()
 }
 
 /// All roles of a group, as a range.
 pub fn roles(app: &AppId, group: &GroupId) -> (Bytes, Bytes) {
-    // No name begins with a byte of this value: it is not UTF-8.
+    // No name begins with 0xff, which is not valid UTF-8.
     let end = [&Parts::of_group(ROLE, app, group).0[..], &[0xff]].concat();
     (Parts::of_group(ROLE, app, group).bytes(), Bytes::from(end))
 }
@@ -188,7 +186,7 @@ pub fn access_histories(app: &AppId, group: &GroupId) -> (Bytes, Bytes) {
     within_group(ACCESS_HISTORY, app, group)
 }
 
-/// A member on the access list of a channel, at its management.
+/// An entry of a channel's access list, on the management shard.
 pub fn listed(app: &AppId, group: &GroupId, channel: ChannelNumber, number: UserNumber) -> Key {
     let start = Parts::of_group(LISTED, app, group);
     start.u64(channel.0).u64(number.0).done()
@@ -205,7 +203,6 @@ pub fn listed_after(
     behind(&key(after), &key(UserNumber(u64::MAX)))
 }
 
-/// A user group.
 pub fn user_group(app: &AppId, group: &GroupId, user_group: &UserGroupId) -> Key {
     let start = Parts::of_group(USER_GROUP, app, group);
     start.name(user_group.as_str()).done()
@@ -213,7 +210,7 @@ pub fn user_group(app: &AppId, group: &GroupId, user_group: &UserGroupId) -> Key
 
 /// All user groups of a group, as a range.
 pub fn user_groups(app: &AppId, group: &GroupId) -> (Bytes, Bytes) {
-    // No name begins with a byte of this value: it is not UTF-8.
+    // No name begins with 0xff, which is not valid UTF-8.
     let end = [&Parts::of_group(USER_GROUP, app, group).0[..], &[0xff]].concat();
     (Parts::of_group(USER_GROUP, app, group).bytes(), Bytes::from(end))
 }
@@ -252,12 +249,12 @@ pub fn listed_number(key: &[u8]) -> Option<UserNumber> {
     }
 }
 
-/// What a change of a group has left to be removed.
+/// The purge queue's record for the change that produced a group version.
 pub fn doomed(app: &AppId, group: &GroupId, version: u64) -> Key {
     Parts::of_group(DOOMED, app, group).u64(version).done()
 }
 
-/// All that changes of a group have left to be removed, as a range.
+/// All purge queue records that are keyed by a group, as a range.
 pub fn doomed_of(app: &AppId, group: &GroupId) -> (Bytes, Bytes) {
     within_group(DOOMED, app, group)
 }
@@ -304,13 +301,13 @@ impl From<GroupKind> for MembershipIndex {
     }
 }
 
-/// A group that a user is a member of, by the user.
+/// An entry of the index from users to their groups.
 pub fn membership(index: MembershipIndex, app: &AppId, group: &GroupId, number: UserNumber) -> Key {
     let of_user = Parts::new(index as u8).u64(number.0);
     of_user.name(app.as_str()).name(group.as_str()).done()
 }
 
-/// The key of [`membership`] that belongs to one of [`member`] in a super group; `None` for any other key.
+/// The [`membership`] key for a [`member`] key, assuming a super group; `None` for any other key.
 pub fn membership_of(member: &[u8]) -> Option<Key> {
     match member {
         [MEMBER, parts @ ..] => {
@@ -321,7 +318,7 @@ pub fn membership_of(member: &[u8]) -> Option<Key> {
     }
 }
 
-/// Groups of an app with a greater name that a user is a member of, as a range.
+/// A user's groups in an app with names after `after`, as a range.
 pub fn memberships_after(
     index: MembershipIndex,
     app: &AppId,
@@ -329,7 +326,7 @@ pub fn memberships_after(
     after: Option<&GroupId>,
 ) -> (Bytes, Bytes) {
     let start = Parts::new(index as u8).u64(number.0).name(app.as_str());
-    // No name begins with a byte of this value: it is not UTF-8.
+    // No name begins with 0xff, which is not valid UTF-8.
     let end = [&start.0[..], &[0xff]].concat();
     let from = match after {
         Some(after) => Bytes::from([&membership(index, app, after, number)[..], &[0]].concat()),
@@ -338,10 +335,10 @@ pub fn memberships_after(
     (from, Bytes::from(end))
 }
 
-/// The group's name of a key of [`membership`]; `None` for any other key.
+/// The group name in a key of [`membership`]; `None` for any other key.
 pub fn membership_group(key: &[u8]) -> Option<&str> {
     match key {
-        // Names hold no zero byte, and numbers do.
+        // Skip the user number first: unlike names, it may contain zero bytes.
         [MEMBERSHIP | CAPPED_MEMBERSHIP | DIRECT_MEMBERSHIP, parts @ .., 0] => {
             let names = parts.get(8..)?;
             std::str::from_utf8(names.rsplit(|byte| *byte == 0).next()?).ok()
@@ -350,7 +347,7 @@ pub fn membership_group(key: &[u8]) -> Option<&str> {
     }
 }
 
-/// How far memberships from before the second level are recorded by user.
+/// The backfill progress of the membership index.
 pub fn memberships() -> Key {
     Parts::new(MEMBERSHIPS).done()
 }

@@ -14,7 +14,7 @@ pub fn tail(channel: ChannelNumber) -> Key {
     Parts::new(TAIL).u64(channel.0).done()
 }
 
-/// The ends of all logs of channels with a greater number, as a range.
+/// The tails of all channels with a greater number, as a range.
 pub fn tails_after(channel: ChannelNumber) -> (Bytes, Bytes) {
     let from = [&tail(channel)[..], &[0]].concat();
     (Bytes::from(from), Parts::new(TAIL + 1).bytes())
@@ -28,12 +28,12 @@ pub fn tail_channel(key: &[u8]) -> Option<ChannelNumber> {
     }
 }
 
-/// Where the log of a channel ended when its shard rose to the second level.
+/// The head of a channel's log when its shard was upgraded to cluster version 2.
 pub fn upgraded(channel: ChannelNumber) -> Key {
     Parts::new(UPGRADED).u64(channel.0).done()
 }
 
-/// How far messages from before that are recorded as unread.
+/// The backfill progress of the unread index.
 pub fn recount() -> Key {
     Parts::new(RECOUNT).done()
 }
@@ -53,7 +53,7 @@ pub fn sent(channel: ChannelNumber, sender: UserNumber, id: ClientMessageId) -> 
     Parts::new(SENT).u64(channel.0).u64(sender.0).u64(id.0).done()
 }
 
-/// The ends of a group's fences.
+/// The bounds of a group's fence history.
 pub fn fences(app: &AppId, group: &GroupId) -> Key {
     Parts::of_group(FENCES, app, group).done()
 }
@@ -68,21 +68,20 @@ pub fn fenced_user(app: &AppId, group: &GroupId, number: UserNumber) -> Key {
     Parts::of_group(FENCED_USER, app, group).u64(number.0).done()
 }
 
-/// What changes have made of a message.
+/// The change state of a message: its version, hole and number of extensions.
 pub fn changed(channel: ChannelNumber, seq: Seq) -> Key {
     Parts::new(CHANGED).u64(channel.0).u64(seq.0).done()
 }
 
-/// A key of a message's expansion.
+/// One key-value extension of a message.
 pub fn expansion(channel: ChannelNumber, seq: Seq, key: &str) -> Key {
     Parts::new(EXPANSION).u64(channel.0).u64(seq.0).name(key).done()
 }
 
-/// The keys of a message's expansion after one, in the order of their bytes, as a range; all of them after
-/// the empty one.
+/// A message's extensions with keys after `after` in byte order, as a range; all of them if `after` is empty.
 pub fn expansion_after(channel: ChannelNumber, seq: Seq, after: &str) -> (Bytes, Bytes) {
     let start = Parts::new(EXPANSION).u64(channel.0).u64(seq.0);
-    // No key begins with a byte of this value: it is not UTF-8.
+    // No key begins with 0xff, which is not valid UTF-8.
     let to = [&start.0[..], &[0xff]].concat();
     let from = match after {
         "" => start.bytes(),
@@ -97,7 +96,7 @@ pub fn quotes(channel: ChannelNumber, of: ChannelNumber, original: Position) -> 
     start.u32(original.epoch.0).u64(original.seq.0).done()
 }
 
-/// The quoting channel of a key of [`quotes`], the channel of the original and its place there; `None` for any other key.
+/// The quoting channel, the original's channel and the original's position in a key of [`quotes`]; `None` for any other key.
 pub(crate) fn unquoted(key: &[u8]) -> Option<(ChannelNumber, ChannelNumber, Position)> {
     let parts = key.strip_prefix(&[QUOTES]).filter(|parts| parts.len() == 28)?;
     let number = |at: usize| Some(u64::from_be_bytes(parts.get(at..at + 8)?.try_into().ok()?));
@@ -128,7 +127,7 @@ pub fn quoting_channel(key: &[u8]) -> Option<ChannelNumber> {
     }
 }
 
-/// A channel that does not keep everything.
+/// Marks a channel that retention passes must examine.
 pub fn retained(channel: ChannelNumber) -> Key {
     Parts::new(RETAINED).u64(channel.0).done()
 }
@@ -147,21 +146,21 @@ pub fn retained_channel(key: &[u8]) -> Option<ChannelNumber> {
     }
 }
 
-/// A message that mentions many, by the log index at which it was stored.
+/// A mention that is stored with the group's logs, by the log index that wrote it.
 pub fn mention(app: &AppId, group: &GroupId, index: u64) -> Key {
     Parts::of_group(MENTION, app, group).u64(index).done()
 }
 
-/// The tables that hold what a message has beside its entry. Their keys begin with its channel and its position.
+/// The side tables of messages. Their keys begin with the channel number and the seq.
 pub(crate) const BESIDE_MESSAGES: [u8; 3] = [CHANGED, EXPANSION, QUOTED_BY];
 
-/// What one of those tables has of the messages `from..to`, as a range.
+/// The records of the messages `from..to` in one side table, as a range.
 pub(crate) fn beside(table: u8, channel: ChannelNumber, from: Seq, to: Seq) -> (Bytes, Bytes) {
     let start = |seq: Seq| Parts::new(table).u64(channel.0).u64(seq.0).bytes();
     (start(from), start(to))
 }
 
-/// The message that a key of one of those tables is of; `None` for any other key.
+/// The seq in a key of a side table; `None` for any other key.
 pub(crate) fn beside_seq(key: &[u8]) -> Option<Seq> {
     let of_table = BESIDE_MESSAGES.contains(key.first()?);
     let seq = key.get(9..17).filter(|_| of_table)?;
@@ -181,17 +180,17 @@ pub fn block_number(key: &[u8]) -> Option<Block> {
     }
 }
 
-/// A member on the access list of a channel, where its log is.
+/// An entry of a channel's access list, on the message shard.
 pub fn let_in(channel: ChannelNumber, number: UserNumber) -> Key {
     Parts::new(LET_IN).u64(channel.0).u64(number.0).done()
 }
 
-/// What a deleted channel has left to be removed.
+/// The purge queue's record for a deleted channel.
 pub fn doomed_log(channel: ChannelNumber) -> Key {
     Parts::new(DOOMED_LOG).u64(channel.0).done()
 }
 
-/// All tables that a channel on a shard of a level may have many records in, as ranges.
+/// A channel's key ranges in the tables that a purge must clear. Which tables exist depends on the cluster version.
 pub fn of_channel(channel: ChannelNumber, level: Level) -> Vec<(Bytes, Bytes)> {
     let first: &[u8] = &[ENTRY, SENT, EXPANSION, CHANGED, QUOTES, QUOTED_BY, LET_IN, BLOCK];
     let later: &[u8] = match level.counts_unread() {
@@ -214,7 +213,7 @@ pub fn fences_through(app: &AppId, group: &GroupId, version: u64) -> (Bytes, Byt
     (start(0), start(version.saturating_add(1)))
 }
 
-/// How long a message shard has lived.
+/// The monotonic shard clock.
 pub fn clock() -> Key {
     Key::from_slice(&[CLOCK])
 }
@@ -227,7 +226,7 @@ pub fn fence_version(key: &[u8]) -> Option<u64> {
     }
 }
 
-/// The key of an expansion that a key of [`expansion`] is for; `None` for any other key.
+/// The extension's name in a key of [`expansion`]; `None` for any other key.
 pub fn expansion_key(key: &[u8]) -> Option<&str> {
     match key {
         [EXPANSION, parts @ .., 0] => std::str::from_utf8(parts.get(16..)?).ok(),
@@ -235,7 +234,7 @@ pub fn expansion_key(key: &[u8]) -> Option<&str> {
     }
 }
 
-/// The position of a key of [`entry`] or [`changed`]; `None` for any other key.
+/// The seq in a key of [`entry`] or [`changed`]; `None` for any other key.
 pub fn entry_seq(key: &[u8]) -> Option<Seq> {
     match key {
         [ENTRY | CHANGED, parts @ ..] if parts.len() == 16 => {
@@ -245,17 +244,17 @@ pub fn entry_seq(key: &[u8]) -> Option<Seq> {
     }
 }
 
-/// A message that counts as unread for a user otherwise than for everybody.
+/// A message's correction of one user's unread count.
 pub fn exception(channel: ChannelNumber, user: UserNumber, seq: Seq) -> Key {
     Parts::new(EXCEPTION).u64(channel.0).u64(user.0).u64(seq.0).done()
 }
 
-/// What all of them for a user have in common: the place follows.
+/// The key prefix of a user's exceptions in a channel; only the seq follows it.
 pub fn exceptions(channel: ChannelNumber, user: UserNumber) -> Key {
     Parts::new(EXCEPTION).u64(channel.0).u64(user.0).done()
 }
 
-/// Those of a user after a place, as a range.
+/// A user's exceptions after a seq, as a range.
 pub fn exceptions_after(channel: ChannelNumber, user: UserNumber, after: Seq) -> (Bytes, Bytes) {
     behind(
         &exception(channel, user, after),
@@ -263,7 +262,7 @@ pub fn exceptions_after(channel: ChannelNumber, user: UserNumber, after: Seq) ->
     )
 }
 
-/// The place of a key of [`exception`]; `None` for any other key.
+/// The seq in a key of [`exception`]; `None` for any other key.
 pub fn exception_seq(key: &[u8]) -> Option<Seq> {
     match key {
         [EXCEPTION, parts @ ..] => Some(Seq(u64::from_be_bytes(*parts.last_chunk()?))),
@@ -271,13 +270,13 @@ pub fn exception_seq(key: &[u8]) -> Option<Seq> {
     }
 }
 
-/// Sums of a stretch of a log, of a kind and for a user or everybody.
+/// A node of a channel's segment tree: `user` selects the tree, `level` is the height, and `stretch` the node's index at that height.
 pub fn sums(channel: ChannelNumber, user: UserNumber, level: u8, stretch: u64) -> Key {
     let of_user = Parts::new(SUMS).u64(channel.0).u64(user.0);
     of_user.u8(level).u64(stretch).done()
 }
 
-/// A message that mentions a user, or everybody, a role or a user group: `under` tells them apart.
+/// An entry of the index of unread mentions. `under` names the mentioned user, role or user group.
 pub fn mentioning(channel: ChannelNumber, under: &str, seq: Seq) -> Key {
     Parts::new(MENTIONING)
         .u64(channel.0)
@@ -286,7 +285,7 @@ pub fn mentioning(channel: ChannelNumber, under: &str, seq: Seq) -> Key {
         .done()
 }
 
-/// The same after one place and up to another, as a range.
+/// The index entries under a name after the seq `after`, up to and including `last`, as a range.
 pub fn mentioning_after(channel: ChannelNumber, under: &str, after: Seq, last: Seq) -> (Bytes, Bytes) {
     behind(
         &mentioning(channel, under, after),
@@ -294,7 +293,7 @@ pub fn mentioning_after(channel: ChannelNumber, under: &str, after: Seq, last: S
     )
 }
 
-/// The place of a key of [`mentioning`]; `None` for any other key.
+/// The seq in a key of [`mentioning`]; `None` for any other key.
 pub fn mentioning_seq(key: &[u8]) -> Option<Seq> {
     match key {
         [MENTIONING, parts @ ..] => Some(Seq(u64::from_be_bytes(*parts.last_chunk()?))),

@@ -25,7 +25,7 @@ pub fn cluster_keys() -> (Bytes, Bytes) {
     )
 }
 
-/// An app.
+/// An app's token verification keys.
 pub fn app(app: &AppId) -> Key {
     Parts::new(APP).name(app.as_str()).done()
 }
@@ -79,7 +79,7 @@ pub fn lease(shard: ShardId) -> Key {
     Parts::new(LEASE).u32(shard.0).done()
 }
 
-/// An app's keys of the Server API.
+/// An app's Server API keys.
 pub fn api_keys(app: &AppId) -> Key {
     Parts::new(API_KEYS).name(app.as_str()).done()
 }

@@ -28,7 +28,7 @@ use crate::record::{
 };
 use crate::{ApplyError, Reply, View, keys, purge};
 
-/// The roles of a member, as grants name them.
+/// A member's roles, in the form that grants carry.
 pub(crate) fn roles(
     view: &dyn View,
     of: GroupRef<'_>,
@@ -45,7 +45,7 @@ pub(crate) fn roles(
         .collect())
 }
 
-/// The user groups of a member, as grants name them.
+/// A member's user groups, in the form that grants carry.
 pub(crate) fn user_groups(
     view: &dyn View,
     of: GroupRef<'_>,
@@ -62,10 +62,10 @@ pub(crate) fn user_groups(
         .collect())
 }
 
-/// A member, as far as it decides which channels the member gets into.
+/// The facts about a member that decide access to channels.
 pub(crate) struct Entrant<'a> {
     history: MemberHistory<'a>,
-    /// When the membership began: places on lists are of one.
+    /// The group version at which the membership began. An access list entry is valid for only one membership.
     since: u64,
     badges: Badges,
     /// The member's side of the access paths, read when the first channel needs it.
@@ -73,7 +73,7 @@ pub(crate) struct Entrant<'a> {
 }
 
 impl<'a> Entrant<'a> {
-    /// `None` for who is no member.
+    /// `None` if the user is not a member.
     pub(crate) fn of(
         view: &'a dyn View,
         of: GroupRef<'a>,
@@ -121,7 +121,7 @@ impl<'a> Entrant<'a> {
         Ok(uninterrupted_since(channel, spans.iter().copied().chain(by_name)))
     }
 
-    /// Whether the member gets into a channel.
+    /// Whether the member has access to a channel.
     pub(crate) fn gets_into(&self, channel: &ChannelRecord) -> Result<bool, ApplyError> {
         Ok(self.needs_no_name(channel) || self.by_name(channel)?.is_some())
     }
@@ -156,8 +156,7 @@ impl<'a> Entrant<'a> {
     }
 }
 
-/// A role or a user group that a member has, or that is on an access list: since which version of the group, and when that was, Unix
-/// milliseconds.
+/// A role or user group that a member holds or an access list names, with the group version and the time (Unix ms) since when.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct HeldBadge {
     pub(super) badge: Badge,
@@ -186,20 +185,20 @@ impl From<&AssignedUserGroup> for HeldBadge {
 }
 
 impl ChannelAccess {
-    /// Roles and user groups on the list, ascending.
+    /// The ids of the roles and user groups on the list, ascending.
     pub(crate) fn badges(&self) -> Vec<Badge> {
         let mut badges: Vec<Badge> = self.put_there().map(|held| held.badge).collect();
         badges.sort_unstable();
         badges
     }
 
-    /// The same, each with what put it there.
+    /// The roles and user groups on the list, each with the version and time at which it was added.
     pub(super) fn put_there(&self) -> impl Iterator<Item = HeldBadge> {
         let roles = self.roles.iter().map(HeldBadge::from);
         roles.chain(self.user_groups.iter().map(HeldBadge::from))
     }
 
-    /// Says of what is on the list since when, if it was there before.
+    /// Copies the version and time of addition from `before`, for the roles and user groups that were already on the list.
     fn as_long_as(&mut self, before: &Self) {
         let held: BTreeMap<Badge, HeldBadge> = before.put_there().map(|held| (held.badge, held)).collect();
         for role in &mut self.roles {
@@ -214,7 +213,7 @@ impl ChannelAccess {
         }
     }
 
-    /// Says that whatever was not on the list before is there since a version.
+    /// Stamps the roles and user groups that are not in `before` with this version and time.
     fn put_at(&mut self, before: &Self, version: u64, at_ms: u64) {
         let had = before.badges();
         let is_new = |since: u64| had.binary_search(&Badge(since)).is_err();
@@ -231,7 +230,7 @@ impl ChannelAccess {
     }
 }
 
-/// A group in which it changes who gets into channels.
+/// The context of a command that changes access in a group.
 #[derive(Clone, Copy)]
 pub(super) struct Access<'a> {
     pub(super) view: &'a dyn View,
@@ -241,14 +240,13 @@ pub(super) struct Access<'a> {
     pub(super) at_ms: u64,
 }
 
-/// What a change of a channel begins with.
+/// The stored records of a channel and its group, before a change.
 struct Existing {
     group: GroupRecord,
     channel: ChannelRecord,
 }
 
 impl Access<'_> {
-    /// Makes one change.
     pub(super) fn change(&self, change: &AccessChange, effects: &mut Effects) -> Outcome {
         if let AccessChange::SetList { .. }
         | AccessChange::DeleteChannel { .. }
@@ -318,8 +316,7 @@ impl Access<'_> {
         group::channel_unknown(self.group, channel)
     }
 
-    /// Says whether a channel is private, and which roles and user groups are on its list. The list stays while the
-    /// channel is public.
+    /// Sets whether a channel is private, and replaces the roles and user groups on its list. A public channel keeps its list.
     fn set_list(
         &self,
         name: &ChannelId,
@@ -391,12 +388,12 @@ impl Access<'_> {
         })
     }
 
-    /// Roles by their names, sorted, each once.
+    /// Resolves role names, sorted and deduplicated. Refuses unknown ones.
     fn roles(&self, names: &[RoleId]) -> Outcome<Vec<AssignedRole>> {
         let mut roles = Vec::with_capacity(names.len());
         for role in names.iter().collect::<BTreeSet<_>>() {
             let record = read::<RoleRecord>(self.view, &keys::role(self.app, self.group, role))?;
-            // A channel for everyone is a public one.
+            // `everyone` cannot be on a list: such a channel would be public.
             let Some(record) = record.filter(|_| role.as_str() != EVERYONE) else {
                 let text = format!("the group has no role {role} to put on a list");
                 return Err(Stop::refused(Code::RoleUnknown, text));
@@ -411,7 +408,7 @@ impl Access<'_> {
         Ok(roles)
     }
 
-    /// User groups by their names, sorted, each once.
+    /// Resolves user group names, sorted and deduplicated. Refuses unknown ones.
     fn user_groups(&self, names: &[UserGroupId]) -> Outcome<Vec<AssignedUserGroup>> {
         let mut user_groups = Vec::with_capacity(names.len());
         for user_group in names.iter().collect::<BTreeSet<_>>() {
@@ -429,7 +426,7 @@ impl Access<'_> {
         Ok(user_groups)
     }
 
-    /// Puts members on the list of a channel; those who are there stay.
+    /// Adds members to a channel's access list, and skips those that are already on it.
     fn let_in(&self, name: &ChannelId, members: &[(UserId, UserNumber)], effects: &mut Effects) -> Outcome {
         let Existing { group, channel } = self.existing(name)?;
         let members = self.members(members)?;
@@ -468,7 +465,7 @@ impl Access<'_> {
         })
     }
 
-    /// The memberships of users, each once; refuses users who are no members.
+    /// Each distinct user's number, with the group version at which the membership began. Refuses the command if one is not a member.
     pub(super) fn members(&self, members: &[(UserId, UserNumber)]) -> Outcome<Vec<(UserNumber, u64)>> {
         if members.len() > MEMBERS_PAGE_MAX as usize {
             let text = format!("{} users, {MEMBERS_PAGE_MAX} are allowed at once", members.len());
@@ -487,7 +484,7 @@ impl Access<'_> {
         Ok(found)
     }
 
-    /// Takes a user off the list of a channel, member still or not.
+    /// Removes a user from a channel's access list, even after the membership has ended.
     fn put_out(&self, name: &ChannelId, user: &UserId, number: UserNumber, effects: &mut Effects) -> Outcome {
         let existing = self.existing(name)?;
         let key = keys::listed(self.app, self.group, existing.channel.info.number, number);
@@ -524,7 +521,7 @@ impl Access<'_> {
         effects.affects(self.app, self.group, Affected::Member { number, version });
     }
 
-    /// Makes a change of a channel and tells its shard.
+    /// Applies `change` to a channel under the next group version, and queues the resulting delivery for the channel's shard.
     fn tell(
         &self,
         name: &ChannelId,
@@ -550,8 +547,8 @@ impl Access<'_> {
         })
     }
 
-    /// Deletes a channel. Its log goes in steps, on its shard; its name is free at once. One that is not there was
-    /// deleted before, for all that is known.
+    /// Deletes a channel. Its name is free at once, and its shard purges the log incrementally. If no channel has this name and number, the
+    /// command counts as a retry.
     fn delete_channel(&self, name: &ChannelId, number: ChannelNumber, effects: &mut Effects) -> Outcome {
         let mut group = self.group_record()?;
         let key = keys::channel(self.app, self.group, name);
@@ -593,7 +590,7 @@ impl Access<'_> {
         })
     }
 
-    /// Names the default channel of the group, or none. No shard need be told.
+    /// Sets or clears the group's default channel. Message shards are not notified.
     fn set_default(&self, name: Option<&ChannelId>, effects: &mut Effects) -> Outcome {
         let mut group = self.group_record()?;
         if let Some(name) = name
@@ -608,7 +605,7 @@ impl Access<'_> {
         self.decided(group, effects)
     }
 
-    /// Says whether users become members by the app alone. No shard need be told.
+    /// Sets whether only the app's back end may add members. Message shards are not notified.
     fn set_closed(&self, closed: bool, effects: &mut Effects) -> Outcome {
         let mut group = self.group_record()?;
         if group.closed == closed {
@@ -618,7 +615,7 @@ impl Access<'_> {
         self.decided(group, effects)
     }
 
-    /// Stores a decision about the group that concerns this shard alone.
+    /// Stores the group record under the next version, for a change that concerns no message shard.
     fn decided(&self, mut group: GroupRecord, effects: &mut Effects) -> Outcome {
         let group_key = keys::group(self.app, self.group);
         group.version = one_more(&group_key, group.version)?;

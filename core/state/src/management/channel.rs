@@ -18,16 +18,15 @@ use crate::record::{
 };
 use crate::{Reply, View, keys};
 
-/// The channel a member or the app wants.
+/// A request to create a channel.
 pub(super) struct Wanted<'a> {
     app: &'a AppId,
     group: &'a GroupId,
     channel: &'a ChannelId,
-    /// `None` for the app itself.
+    /// The requesting member; `None` for the app's back end.
     by: Option<UserNumber>,
-    /// Whether a new one is private.
     private: bool,
-    /// Limits where the group has none of its own.
+    /// The leader's configured limits, which apply where the group sets none.
     configured: GroupLimits,
 }
 
@@ -50,7 +49,7 @@ impl<'a> Wanted<'a> {
         }
     }
 
-    /// Stops if there is nothing to make: who asks may not, or the channel is there.
+    /// Stops the command if it is refused, or if the channel already exists.
     fn judge(&self, view: &dyn View, record: &GroupRecord) -> Outcome<()> {
         let Self {
             app,
@@ -75,7 +74,7 @@ impl<'a> Wanted<'a> {
         if let Some(entrant) = entrant
             && !entrant.gets_into(&existing)?
         {
-            // That the name is taken is all that this says.
+            // The refusal reveals only that the name is taken.
             let text = format!("members of {group} may not create a channel of this name");
             return Err(Stop::refused(Code::Forbidden, text));
         }
@@ -89,7 +88,7 @@ impl<'a> Wanted<'a> {
         }))
     }
 
-    /// Whether it may be made in its group.
+    /// Checks the group's kind, the caller's permission and the limit of channels.
     fn judge_new(&self, view: &dyn View, record: &GroupRecord) -> Outcome<()> {
         let Self { app, group, by, .. } = *self;
         if record.channels > 0 {
@@ -203,8 +202,8 @@ fn create(
     Ok(Reply::Channel { info, created: true })
 }
 
-/// The next channel number: the issuing shard above a counter, so that shards issue without asking
-/// each other and a number is never issued twice.
+/// Allocates a channel number: the issuing shard's id in the high bits, and its counter in the low bits. Numbers are thus unique without
+/// coordination between shards.
 fn next_number(view: &dyn View, issuer: ShardId) -> Outcome<(ChannelCounterRecord, ChannelNumber)> {
     let key = keys::channel_counter();
     let mut counter =

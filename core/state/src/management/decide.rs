@@ -12,7 +12,7 @@ use crate::outcome::{Outcome, Stop};
 use crate::record::{ChannelRecord, GroupRecord, one_more, read};
 use crate::{Reply, View, keys};
 
-/// Archives a channel, so that it is read and not written to any more, or opens it again.
+/// Makes a channel read-only for members, or writable again.
 pub(super) fn archive(
     view: &dyn View,
     app: &AppId,
@@ -32,7 +32,7 @@ pub(super) fn archive(
     decide(view, app, group, channel, change, tell, effects)
 }
 
-/// Says how long the entries of a channel are kept.
+/// Sets a channel's retention policy.
 pub(super) fn retain(
     view: &dyn View,
     asked: &SetRetention,
@@ -61,8 +61,7 @@ pub(super) fn retain(
     decide(view, app, group, channel, change, tell, effects)
 }
 
-/// Changes what is decided about a channel; its shard is told with the same command. Nothing happens where it is so
-/// already.
+/// Changes a channel setting, and queues a delivery for the channel's shard in the same command. An unchanged setting writes nothing.
 fn decide(
     view: &dyn View,
     app: &AppId,

@@ -14,7 +14,7 @@ use crate::outcome::{Outcome, Stop};
 use crate::record::{NumberRange, NumberStockRecord, UserRecord, one_more, read};
 use crate::{Reply, View, keys};
 
-/// Gives a user the next number in stock, or the one the user has.
+/// Assigns the next free number to a user, or returns the existing one.
 pub(super) fn register_user(view: &dyn View, app: &AppId, user: &UserId, effects: &mut Effects) -> Outcome {
     let numbers = register(view, app, std::slice::from_ref(user), effects)?;
     let number = numbers.and_then(|mut numbers| numbers.pop());
@@ -94,9 +94,8 @@ fn known(view: &dyn View, app: &AppId, user: &UserId, level: Level) -> Result<Op
     Ok(None)
 }
 
-/// Adds a leased range to the stock. Meta leases upwards, so a range that does not lie after all
-/// earlier ones has been added before, by this leader or its predecessor: adding it again would
-/// issue its numbers twice.
+/// Adds a leased range to the free numbers. The meta shard leases ascending ranges, so one that ends at or below the highest end so far is
+/// a retry, by this leader or an earlier one. Adding it again would issue its numbers twice.
 pub(super) fn add_number_range(view: &dyn View, start: u64, end: u64, effects: &mut Effects) -> Outcome {
     if start == 0 || start >= end {
         return Err(Stop::refused(

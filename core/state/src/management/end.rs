@@ -19,8 +19,8 @@ use crate::outcome::{Outcome, Stop};
 use crate::record::{ChannelRecord, GoneGroupRecord, GroupRecord, Record, corrupt, one_more, read};
 use crate::{ApplyError, Reply, View, keys, purge};
 
-/// Deletes the group that began at a version, with its channels and members. One that was deleted before waits for its
-/// shards again.
+/// Deletes the group that was created at version `since`, with its channels and members. A retry is answered with the deletion's version,
+/// so that the caller can wait for the shards again.
 pub(super) fn delete(
     view: &dyn View,
     app: &AppId,
@@ -34,7 +34,7 @@ pub(super) fn delete(
         return gone.map_or_else(|| Err(group::unknown(name)), |gone| Ok(unchanged(gone.version)));
     };
     if record.since != since {
-        // Another one has the name by now.
+        // A newer group has the name, so the requested one is already deleted.
         return Ok(unchanged(record.since.saturating_sub(1)));
     }
     let of = GroupRef { app, group: name };
@@ -62,7 +62,8 @@ pub(super) fn delete(
     if effects.level().keeps_access_history() {
         ranges.push(keys::access_histories(app, name));
     }
-    // What channels and user groups have left is among these. It comes first, so that nothing waits for it.
+    // The ranges above cover the purges queued for deleted channels and user groups. Ranges are purged last to first, so these queue
+    // records go first.
     ranges.push(keys::doomed_of(app, name));
     purge::remove(view, &mut ranges, PURGED_SMALL_MAX, effects)?;
     if !ranges.is_empty() {
@@ -84,7 +85,7 @@ pub(super) fn delete(
     })
 }
 
-/// The group of a name that begins now: after the one that had it before, if any. Refused while there is something left of that.
+/// Consumes the tombstone of a deleted group of this name, if there is one. Refused until that group is completely purged.
 pub(super) fn succeed(
     view: &dyn View,
     app: &AppId,
@@ -104,7 +105,7 @@ pub(super) fn succeed(
     Ok(Some(gone))
 }
 
-/// Every shard that has or had channels of a group, with those that it has.
+/// Every message shard that holds or held channels of the group, with its current channels.
 pub(super) fn channels_by_shard(
     view: &dyn View,
     app: &AppId,

@@ -96,7 +96,7 @@ pub(crate) fn release(batch: &mut Batch<'_>, subjects: &[Marked<'_>]) -> Outcome
     Ok(None)
 }
 
-/// Removes the users' blocks, mutes, kicks and places on access lists, also in groups that they had left, and their names in events.
+/// Removes the users' blocks, mutes, kicks and access list entries, also in groups that they had left, and their names in events.
 pub(crate) fn scrub(batch: &mut Batch<'_>, subjects: &[Marked<'_>], cursor: &[u8]) -> Outcome<Option<Bytes>> {
     batch.visit_tables(&keys::SCRUBBED_MANAGEMENT, cursor, |batch, key, value| {
         if keys::table(key) == keys::EVENT {

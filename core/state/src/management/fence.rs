@@ -44,12 +44,12 @@ impl<'a> Target<'a> {
         MemberHistory { view, of, number }
     }
 
-    /// What fences have taken from the user so far; `None` if none ever touched the user.
+    /// The user's ledger of revoked rights; `None` if the user was never fenced.
     pub(super) fn ledger(&self, view: &dyn View) -> Result<Option<LedgerRecord>, ApplyError> {
         read(view, &keys::ledger(self.app, self.group, self.number))
     }
 
-    /// The refusal for a user who is no member.
+    /// The refusal for a target who is not a member.
     pub(super) fn not_member(&self) -> Stop {
         Stop::refused(
             Code::NotMember,
@@ -57,8 +57,8 @@ impl<'a> Target<'a> {
         )
     }
 
-    /// Whether `by` may take rights away from this user: only who has the permission may, and only from who has it
-    /// not. The app itself may from anyone.
+    /// Checks that `by` may kick or mute this user. The app's back end always may, and the creator may unless it is the target. Any other
+    /// member needs `permission`, and the target must neither have it nor be the creator.
     pub(super) fn judge(
         &self,
         view: &dyn View,
@@ -71,7 +71,7 @@ impl<'a> Target<'a> {
             Ok::<_, ApplyError>(permissions.has(permission))
         };
         if let Some(by) = by {
-            // Every right is a member's, that of the creator too.
+            // All rights require a membership, even the creator's.
             let key = keys::member(self.app, self.group, by);
             if read::<MemberRecord>(view, &key)?.is_none() {
                 let text = format!("who asks is not a member of {}", self.group);
@@ -100,10 +100,10 @@ impl<'a> Target<'a> {
     }
 }
 
-/// The version of a change, and the outbox records that tell of it.
+/// The group version that a change produced, and its outbox records.
 pub(super) type Made = (u64, Vec<Outgoing>);
 
-/// A change of a user's rights about to be made.
+/// A pending change of one user's rights.
 pub(super) struct Change<'a> {
     view: &'a dyn View,
     target: &'a Target<'a>,
@@ -114,7 +114,7 @@ pub(super) struct Change<'a> {
 }
 
 impl<'a> Change<'a> {
-    /// Reads what the change is made from.
+    /// Reads the user's ledger, or starts an empty one.
     pub(super) fn begin(
         view: &'a dyn View,
         target: &'a Target<'a>,
@@ -144,7 +144,7 @@ impl<'a> Change<'a> {
         self
     }
 
-    /// Ends the user's membership. Does nothing and returns `None` while a shard cannot be told.
+    /// Ends the user's membership, with a fence. Returns `None`, without effects, if an outbox is full.
     pub(super) fn end_membership(
         mut self,
         kind: FenceKind,
@@ -178,9 +178,8 @@ impl<'a> Change<'a> {
         Ok(Some((version, self.fence(version, kind, slots, effects))))
     }
 
-    /// Takes the right to send away until a moment. Does nothing and returns `None` while a shard
-    /// cannot be told. With 0 the right comes back, which shards need not be told of: no grant must
-    /// be refused for it.
+    /// Mutes the user until `until_ms`, with a fence. Returns `None`, without effects, if an outbox is full. 0 unmutes, which needs no
+    /// fence because it invalidates no grant.
     pub(super) fn mute(mut self, until_ms: u64, effects: &mut Effects) -> Result<Option<Made>, ApplyError> {
         let slots = if until_ms == 0 {
             Some(Vec::new())
@@ -200,8 +199,8 @@ impl<'a> Change<'a> {
         )))
     }
 
-    /// Changes what the user may do. Does nothing and returns `None` while a shard cannot be told of what the user
-    /// loses; of rights that only grow no shard need be told.
+    /// Advances the group version for a change of the user's rights, with a fence of the kind `loses` if the user loses any. Returns
+    /// `None`, without effects, if an outbox is full.
     pub(super) fn rights(
         mut self,
         loses: Option<FenceKind>,
@@ -280,7 +279,7 @@ impl<'a> Change<'a> {
     }
 }
 
-/// Takes a place in the outbox of each shard with channels of a group; `None` if one has none left.
+/// Reserves an outbox slot for each message shard of the group; `None` if an outbox or the group's quota in it is full.
 pub(super) fn reserve(
     view: &dyn View,
     app: &AppId,
@@ -300,22 +299,22 @@ pub(super) fn reserve(
     Ok(Some(slots))
 }
 
-/// What many members lose at once.
+/// The kind of right that a change revokes from many members at once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Loss {
-    /// Nothing: no shard need be told.
+    /// No right is revoked, so message shards are not notified.
     Nothing,
-    /// Permissions, so that older grants do not count for acting.
+    /// Older grants become stale for actions, but stay valid for reading.
     Permissions,
-    /// A role or a user group, and maybe private channels with it.
+    /// A role or user group was deleted, which may end access to private channels.
     Badge {
         /// The leader's clock when it proposed this, Unix milliseconds.
         at_ms: u64,
     },
 }
 
-/// Gives a group its next version, and tells every shard with channels of it what members lose. `None` while one cannot
-/// be told.
+/// Advances the group version, and queues a delivery of the loss, if any, for each message shard of the group. Returns `None`, without
+/// effects, if an outbox is full.
 pub(super) fn tell_all(
     view: &dyn View,
     app: &AppId,
@@ -333,7 +332,7 @@ pub(super) fn tell_all(
     record.version = one_more(&group_key, record.version)?;
     let version = record.version;
     if loss != Loss::Nothing {
-        // A shard that hears of the group later takes no grant from before either.
+        // A shard that gets its first channel of the group later starts with this version as its floor.
         record.fenced = version;
     }
     effects.put(group_key, record);
@@ -357,7 +356,7 @@ pub(super) fn tell_all(
     Ok(Some((version, slots.into_iter().map(fill).collect())))
 }
 
-/// The answer for what is so already, or was asked for before: it waits for what shards have not taken of a version.
+/// The reply to a no-op or a retry. The caller then waits for the unacknowledged outbox records up to `version`.
 pub(super) fn unchanged(version: u64) -> Reply {
     Reply::Fenced {
         version,
@@ -366,7 +365,7 @@ pub(super) fn unchanged(version: u64) -> Reply {
     }
 }
 
-/// The refusal while the outbox towards some shard of a group, or the group's share of it, is full.
+/// The refusal while the outbox to some shard of a group, or the group's share of it, is full.
 pub(super) fn busy(group: &GroupId) -> Stop {
     Stop::refused(
         Code::Unavailable,

@@ -10,14 +10,14 @@ use crate::outcome::{Outcome, Stop};
 use crate::record::{GroupRecord, MemberRecord, one_more, read};
 use crate::{Reply, View, keys};
 
-/// The version of a group that was just created.
+/// The initial version of a group whose name was never used before.
 const FIRST_VERSION: u64 = 1;
 
-/// The epoch of logs in a group that no channel was deleted from.
+/// The epoch of a group's logs until a channel is deleted.
 const FIRST_EPOCH: Epoch = Epoch(1);
 
-/// Creates a group with its creator as the first member. A repeat by the creator finds it and
-/// changes nothing, not even a membership that has ended since.
+/// Creates a group with its creator as the first member. A retry by the creator changes nothing, and does not restore a membership that has
+/// ended since.
 pub(super) fn create_group(
     view: &dyn View,
     GroupRef { app, group }: GroupRef<'_>,
@@ -70,7 +70,7 @@ pub(super) fn create_group(
     effects.put(key, &record);
     let (since, name) = (version, user.clone());
     effects.put(keys::member(app, group, number), &MemberRecord { since, name });
-    // Nothing was written in the group before its creator was in.
+    // No join time: no entry precedes the creator's membership.
     membership::begin(GroupRef { app, group }, kind, number, version, 0, effects);
     Ok(Reply::Group {
         version,
@@ -100,13 +100,13 @@ pub(super) fn unknown(group: &GroupId) -> Stop {
     Stop::refused(Code::GroupUnknown, format!("there is no group {group}"))
 }
 
-/// The refusal for a channel that does not exist, for all that who asks may know.
+/// The refusal for a channel that does not exist, or whose existence the caller must not learn.
 pub(super) fn channel_unknown(group: &GroupId, channel: &ChannelId) -> Stop {
     let text = format!("there is no channel {channel} in {group}");
     Stop::refused(Code::ChannelUnknown, text)
 }
 
-/// Refuses the number that is no user's: it stands for the app itself, which nobody may speak as.
+/// Refuses user number 0, which stands for the app and must not be impersonated.
 pub(super) fn nobody(number: UserNumber) -> Outcome<()> {
     match number == UserNumber(0) {
         true => Err(Stop::refused(Code::InvalidField, "0 is the number of no user")),

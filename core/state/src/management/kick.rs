@@ -10,9 +10,8 @@ use crate::outcome::Outcome;
 use crate::record::{GroupRecord, LedgerRecord, MemberRecord, read};
 use crate::{Reply, View, keys};
 
-/// Kicks a member. One who was kicked and has not come back is answered with that kick again, so
-/// that who did not hear the answer may ask once more; who says which membership is meant is answered so
-/// also when the user has come back.
+/// Kicks a member. A retry is answered with the original kick as long as the user has not rejoined. If `since` identifies the membership,
+/// that also holds after a rejoin.
 pub(super) fn kick(
     view: &dyn View,
     target: &Target<'_>,
@@ -45,11 +44,11 @@ pub(super) fn kick(
     })
 }
 
-/// The answer for a membership that is over: the kick that ended it, or that there is none.
+/// The reply if the membership does not exist: the kick that ended it, or else `NotMember`.
 fn over(view: &dyn View, target: &Target<'_>, since: Option<u64>) -> Outcome {
     let kicked = |ledger: &LedgerRecord| match since {
         Some(since) => ledger.kicked > since,
-        // Who is no member cannot be muted: the last fence is the one that ended the membership.
+        // A non-member cannot be muted, so the last fence is the one that ended the membership.
         None => ledger.kicked != 0 && ledger.kicked == ledger.fenced,
     };
     let ledger = target.ledger(view)?;

@@ -27,7 +27,7 @@ pub(super) fn set(
         return Err(group::unknown(of));
     };
     if record.limits == *limits {
-        // Whoever heard no answer waits with this for what the shards have not taken.
+        // This may be a retry, whose caller must still wait for the shards to acknowledge the original change.
         return Ok(unchanged(role::last_loss(&record)));
     }
     let loss = match record.limits.shrink_to(limits) {

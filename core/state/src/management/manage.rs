@@ -12,7 +12,7 @@ use crate::outcome::{Outcome, Stop};
 use crate::record::{ChannelRecord, GroupRecord, read};
 use crate::{ApplyError, View, keys};
 
-/// A member who may decide about the channels that they get into.
+/// A member with the permission `manage`, who may administer the channels that they can access.
 struct Manager<'a> {
     view: &'a dyn View,
     of: GroupRef<'a>,
@@ -21,7 +21,7 @@ struct Manager<'a> {
 }
 
 impl<'a> Manager<'a> {
-    /// The member, or why they may not decide.
+    /// Loads the member, or refuses a user who is not a member or lacks the permission.
     fn of(view: &'a dyn View, of: GroupRef<'a>, number: UserNumber) -> Outcome<Self> {
         let Some(group) = read::<GroupRecord>(view, &keys::group(of.app, of.group))? else {
             return Err(group::unknown(of.group));
@@ -42,7 +42,7 @@ impl<'a> Manager<'a> {
         })
     }
 
-    /// Whether there is such a channel for the member: one that is closed to them is as none.
+    /// Whether the channel exists and the member has access to it.
     fn finds(&self, channel: &ChannelId) -> Result<bool, ApplyError> {
         match read::<ChannelRecord>(self.view, &keys::channel(self.of.app, self.of.group, channel))? {
             Some(channel) => self.entrant.gets_into(&channel),
@@ -51,7 +51,7 @@ impl<'a> Manager<'a> {
     }
 }
 
-/// Whether somebody may decide about a channel. The app itself, which is no member, may.
+/// Checks that `by` may administer a channel. The app's back end (`None`) always may.
 pub(super) fn judge(
     view: &dyn View,
     of: GroupRef<'_>,
@@ -70,7 +70,7 @@ pub(super) fn judge_group(view: &dyn View, of: GroupRef<'_>, by: Option<UserNumb
     by.map_or(Ok(()), |number| Manager::of(view, of, number).map(drop))
 }
 
-/// Whether somebody may make a change of access; stops also if nothing changes by it.
+/// Checks that `by` may make an access change. Also stops the command if it would clear a default channel that `by` cannot see.
 pub(super) fn judge_access(
     view: &dyn View,
     of: GroupRef<'_>,
@@ -89,14 +89,14 @@ pub(super) fn judge_access(
         AccessChange::SetDefault { channel: None } => {
             let manager = Manager::of(view, of, number)?;
             match &manager.group.default_channel {
-                // For them there is none already.
+                // The member cannot see the default channel, so it appears to be unset already.
                 Some(default) if !manager.finds(default)? => {
                     Err(Stop::with(unchanged(manager.group.version)))
                 }
                 _ => Ok(()),
             }
         }
-        // Who filled user groups would get into whatever those let into.
+        // Reserved for the back end. A member who could fill user groups could gain access to any channel that lists them.
         AccessChange::PutUserGroup { .. }
         | AccessChange::RemoveUserGroup { .. }
         | AccessChange::Fill { .. }

@@ -15,7 +15,7 @@ use crate::outcome::{Outcome, Stop};
 use crate::record::{GroupRecord, MemberRecord, one_more, read};
 use crate::{Reply, View, keys};
 
-/// Makes a user a member who asks for it; nothing changes for one who is.
+/// Adds a user at their own request. Does nothing for an existing member.
 pub(super) fn join(
     view: &dyn View,
     of: GroupRef<'_>,
@@ -46,7 +46,7 @@ pub(super) fn join(
     })
 }
 
-/// Makes users members, each with a version of its own as if they had come one by one.
+/// Adds many users. Each gets a separate group version, as if they had joined one by one.
 pub(super) fn join_all(
     view: &dyn View,
     of: GroupRef<'_>,
@@ -67,7 +67,7 @@ pub(super) fn join_all(
     };
     direct::refuse(record.kind, "members")?;
     let before = record.members;
-    // A view is as of the last command: it does not know whom this one lets in.
+    // The view lacks the writes of this command, and a user may occur twice.
     let (mut seen, mut joined) = (BTreeSet::new(), 0);
     for (user, number) in members {
         // A user who was erased since the name was resolved counts as having joined before the erasure.
@@ -85,7 +85,7 @@ pub(super) fn join_all(
     Ok(Reply::Joined { joined })
 }
 
-/// Begins a membership; `false` for a user who is a member.
+/// Starts a membership. Returns `false` if the user is already a member.
 pub(super) fn begin(
     view: &dyn View,
     GroupRef { app, group }: GroupRef<'_>,
@@ -118,8 +118,8 @@ pub(super) fn begin(
     Ok(true)
 }
 
-/// Ends a membership, with a fence: who left on one edge must not go on reading on another. Nothing
-/// changes for a user who is not a member. A group stays when its last member leaves.
+/// Ends a membership. It needs a fence, so that a user who leaves on one edge stops receiving messages on the others. Does nothing for a
+/// non-member. The group outlives its last member.
 pub(super) fn leave(
     view: &dyn View,
     app: &AppId,

@@ -13,7 +13,7 @@ use crate::limits::MEMBERSHIPS_PER_STEP;
 use crate::record::{MemberRecord, MembershipRecord, MembershipsRecord, Record, corrupt, read};
 use crate::{ApplyError, View, keys};
 
-/// Records that a user is a member of a group.
+/// Adds a membership to the index, and records that the user's channel list is affected.
 pub(super) fn begin(
     GroupRef { app, group }: GroupRef<'_>,
     kind: GroupKind,
@@ -29,7 +29,7 @@ pub(super) fn begin(
     effects.affects(app, group, Affected::Newcomer(number));
 }
 
-/// Records that a user is a member no longer.
+/// Removes a membership from the index.
 pub(super) fn end(
     GroupRef { app, group }: GroupRef<'_>,
     kind: GroupKind,
@@ -60,13 +60,13 @@ pub(crate) fn find(
     Ok(None)
 }
 
-/// Whether the groups of every user are known.
+/// Whether the backfill is complete.
 pub(crate) fn are_known(view: &dyn View) -> Result<bool, ApplyError> {
     let record = read::<MembershipsRecord>(view, &keys::memberships())?;
     Ok(record.is_some_and(|record| record.done))
 }
 
-/// Records the next of those from before the second level; whether there may be more.
+/// Backfills the next batch of memberships from before cluster version 2. Returns whether more may be left.
 pub(crate) fn record_next(view: &dyn View, effects: &mut Effects) -> Result<bool, ApplyError> {
     let mut record = read::<MembershipsRecord>(view, &keys::memberships())?.unwrap_or_default();
     if record.done {
@@ -78,7 +78,7 @@ pub(crate) fn record_next(view: &dyn View, effects: &mut Effects) -> Result<bool
     for (key, value) in members {
         let membership = keys::membership_of(&key);
         let membership = membership.ok_or_else(|| corrupt(&key, "the key has no valid member".to_owned()))?;
-        // One that has begun since says when.
+        // A membership that began after the upgrade already has an entry, with its join time.
         if view.get(&membership)?.is_none() {
             let MemberRecord { since, .. } = MemberRecord::decode(&key, &value)?;
             effects.put(membership, &MembershipRecord { since, at_ms: 0 });

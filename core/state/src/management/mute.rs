@@ -10,8 +10,7 @@ use crate::outcome::Outcome;
 use crate::record::{GroupRecord, MemberRecord, read};
 use crate::{Reply, View, keys};
 
-/// Mutes a member until a moment, or ends that with 0. Asking for what is so already is answered
-/// with the change that made it so.
+/// Mutes a member until `until_ms`; 0 unmutes. A no-op is answered with the version of the change that set the current value.
 pub(super) fn mute(
     view: &dyn View,
     target: &Target<'_>,

@@ -20,7 +20,7 @@ use crate::record::{
 };
 use crate::{ApplyError, Reply, View, keys, level};
 
-/// What a member may do.
+/// A member's effective permissions.
 pub(crate) fn permissions(
     view: &dyn View,
     app: &AppId,
@@ -68,7 +68,7 @@ fn of_everyone(view: &dyn View, app: &AppId, group: &GroupId) -> Result<Permissi
     Ok(everyone.map_or(Permissions::EVERYONE, |role| role.permissions))
 }
 
-/// The roles of a member that exist still: one that was made anew under the same name is another one.
+/// A member's roles that still exist. A deleted and recreated role of the same name is a different role.
 pub(crate) fn assigned(
     view: &dyn View,
     app: &AppId,
@@ -88,7 +88,7 @@ pub(crate) fn assigned(
     Ok(roles)
 }
 
-/// A group whose roles change.
+/// The context of a command that changes a group's roles.
 pub(super) struct Roles<'a> {
     pub(super) view: &'a dyn View,
     pub(super) app: &'a AppId,
@@ -96,7 +96,6 @@ pub(super) struct Roles<'a> {
 }
 
 impl Roles<'_> {
-    /// Makes one change.
     pub(super) fn change(&self, change: &RoleChange, effects: &mut Effects) -> Outcome {
         match change {
             RoleChange::Put { role, permissions } => self.put(role, *permissions, effects),
@@ -113,7 +112,7 @@ impl Roles<'_> {
         }
     }
 
-    /// Makes a role, or gives it other permissions.
+    /// Creates a role, or replaces its permissions.
     fn put(&self, role: &RoleId, permissions: Permissions, effects: &mut Effects) -> Outcome {
         let Some(mut record) = read::<GroupRecord>(self.view, &keys::group(self.app, self.group))? else {
             return Err(group::unknown(self.group));
@@ -159,14 +158,15 @@ impl Roles<'_> {
         })
     }
 
-    /// Removes a role from the group and from every member; everyone's goes back to what it is by default.
+    /// Deletes a role, which all its holders lose. Deleting `everyone` restores its default permissions.
     fn remove(&self, role: &RoleId, at_ms: u64, effects: &mut Effects) -> Outcome {
         let Some(mut record) = read::<GroupRecord>(self.view, &keys::group(self.app, self.group))? else {
             return Err(group::unknown(self.group));
         };
         let key = keys::role(self.app, self.group, role);
         let Some(existing) = read::<RoleRecord>(self.view, &key)? else {
-            // Whoever heard no answer waits with this for what the shards have not taken, here as below.
+            // This may be a retry, whose caller must still wait for the shards to acknowledge the original change. The same holds in
+            // `assign`.
             return Ok(unchanged(last_loss(&record)));
         };
         let after = match role.as_str() {
@@ -174,7 +174,7 @@ impl Roles<'_> {
             _ => Permissions::NONE,
         };
         let loss = match after.has(existing.permissions) {
-            // Whoever had it may have been let into channels by it.
+            // The role may have given its holders access to private channels.
             _ if record.private > 0 && role.as_str() != EVERYONE => Loss::Badge { at_ms },
             true => Loss::Nothing,
             false => Loss::Permissions,
@@ -203,7 +203,7 @@ impl Roles<'_> {
         })
     }
 
-    /// Gives a member these roles and no others.
+    /// Replaces a member's roles.
     fn assign(
         &self,
         target: &Target<'_>,
@@ -228,7 +228,7 @@ impl Roles<'_> {
         let key = keys::member_roles(self.app, self.group, target.number);
         let before = read::<MemberRolesRecord>(self.view, &key)?.map_or(Vec::new(), |record| record.roles);
         let (mut assigned, mut after) = (Vec::new(), of_everyone(self.view, self.app, self.group)?);
-        // The version that this change makes, if it is one.
+        // The group version that this command produces, unless it is a no-op.
         let next = record.version.saturating_add(1);
         for role in roles {
             let existing = read::<RoleRecord>(self.view, &keys::role(self.app, self.group, &role))?;
@@ -284,7 +284,7 @@ impl Roles<'_> {
         })
     }
 
-    /// The roles of the group beside everyone's.
+    /// The number of the group's roles, not counting `everyone`.
     fn count(&self) -> Result<usize, ApplyError> {
         let (from, to) = keys::roles(self.app, self.group);
         let everyone = keys::role_named(self.app, self.group, EVERYONE);
@@ -293,7 +293,7 @@ impl Roles<'_> {
     }
 }
 
-/// The version that made the members of a group lose something last.
+/// The version of the group's last revocation, or its current version if there was none.
 pub(super) fn last_loss(group: &GroupRecord) -> u64 {
     if group.fenced == 0 {
         group.version

@@ -17,7 +17,7 @@ use crate::record::{
 };
 use crate::{ApplyError, Reply, View, keys, purge};
 
-/// The user groups of a member that exist still: one that was made anew under the same name is another one.
+/// A member's user groups that still exist. A deleted and recreated one of the same name is a different user group.
 pub(crate) fn assigned(
     view: &dyn View,
     app: &AppId,
@@ -38,7 +38,7 @@ pub(crate) fn assigned(
     Ok(there)
 }
 
-/// Takes whoever leaves the group out of its user groups.
+/// Removes a departing member from all user groups.
 pub(super) fn leave_all(
     view: &dyn View,
     app: &AppId,
@@ -68,7 +68,7 @@ impl Access<'_> {
         Stop::refused(Code::UserGroupUnknown, text)
     }
 
-    /// Makes a user group without members.
+    /// Creates an empty user group, unless it exists.
     pub(super) fn put_user_group(&self, name: &UserGroupId, effects: &mut Effects) -> Outcome {
         let mut group = self.group_record()?;
         let key = keys::user_group(self.app, self.group, name);
@@ -93,7 +93,7 @@ impl Access<'_> {
         Ok(made(version))
     }
 
-    /// Removes a user group; who was in it is told apart by its badge, which no other has.
+    /// Deletes a user group. Its members' own records are not rewritten: they refer to its id, which is never reused.
     pub(super) fn remove_user_group(&self, name: &UserGroupId, effects: &mut Effects) -> Outcome {
         let mut group = self.group_record()?;
         let key = keys::user_group(self.app, self.group, name);
@@ -127,7 +127,7 @@ impl Access<'_> {
         })
     }
 
-    /// Puts members into a user group; those who are there stay. No shard need be told.
+    /// Adds members to a user group, and skips those that are already in it. Nothing is revoked, so there is no fence.
     pub(super) fn fill(
         &self,
         name: &UserGroupId,
@@ -141,7 +141,7 @@ impl Access<'_> {
         };
         let members = self.members(members)?;
         let mut joined = Vec::new();
-        // The version that this change makes, if it is one.
+        // The group version that this command produces, unless it is a no-op.
         let next = group.version.saturating_add(1);
         for (number, since) in members {
             let mut user_groups = assigned(self.view, self.app, self.group, number)?;
@@ -184,7 +184,7 @@ impl Access<'_> {
         Ok(made(version))
     }
 
-    /// Takes a member out of a user group, with a fence if that may cost private channels.
+    /// Removes a member from a user group, with a fence if the group has private channels.
     pub(super) fn take_out(&self, name: &UserGroupId, target: &Target<'_>, effects: &mut Effects) -> Outcome {
         let group = self.group_record()?;
         let key = keys::user_group(self.app, self.group, name);
@@ -222,7 +222,7 @@ impl Access<'_> {
     }
 }
 
-/// The answer to a change that no shard need be told of.
+/// The reply to a change that needs no outbox record.
 fn made(version: u64) -> Reply {
     Reply::Fenced {
         version,

@@ -18,9 +18,9 @@ use crate::record::{
 };
 use crate::{ApplyError, Effect, View, keys, purge};
 
-/// What a grant that counts in its group is worth in one of its channels.
+/// Checks a grant against a channel's access list. The caller has already validated it against the group's fences.
 pub(crate) fn judge(view: &dyn View, log: &LogRecord, claims: &GrantClaims) -> Result<Right, ApplyError> {
-    // The app itself is in all of its channels.
+    // User number 0 is the app, which has access to all channels.
     if log.private == 0 || claims.number == UserNumber(0) {
         return Ok(Right::Held);
     }
@@ -29,7 +29,7 @@ pub(crate) fn judge(view: &dyn View, log: &LogRecord, claims: &GrantClaims) -> R
     if listed.is_some_and(|listed| is_of(listed.since)) {
         return Ok(Right::Held);
     }
-    // While the group had no private channel, nobody was told of lost roles: a grant from then says nothing here.
+    // Lost roles cause no access fence while a group has no private channel, so a grant from before this one became private is stale.
     let ends = fence::ends(view, claims.group_ref())?;
     if claims.version < log.private.max(ends.badges) {
         return Ok(Right::Stale);
@@ -48,7 +48,7 @@ pub(crate) fn judge(view: &dyn View, log: &LogRecord, claims: &GrantClaims) -> R
     })
 }
 
-/// Takes what management has decided of a channel.
+/// Applies a delivery that changes a channel's access list, or deletes a channel or group.
 pub(super) fn take(at: &At<'_>, delivery: &Delivery, effects: &mut Effects) -> Outcome<()> {
     match delivery {
         Delivery::Access {
@@ -119,7 +119,7 @@ pub(super) fn take(at: &At<'_>, delivery: &Delivery, effects: &mut Effects) -> O
     Ok(())
 }
 
-/// For whom a channel is in the list, or no longer, once it is open to others than before.
+/// The channel lists that are affected when a channel's privacy, or the roles and user groups on its list, change.
 fn list_change(log: &LogRecord, private: u64, badges: &[Badge]) -> Option<ListChange> {
     match (log.private > 0, private > 0) {
         (false, false) => None,
@@ -133,7 +133,7 @@ fn list_change(log: &LogRecord, private: u64, badges: &[Badge]) -> Option<ListCh
     }
 }
 
-/// The order to open a channel stands before all others in the same outbox.
+/// An internal error: `OpenChannel` precedes all other records about the channel in the same outbox.
 fn never_opened(channel: ChannelNumber) -> Stop {
     let text = format!("who gets into channel {channel} is decided here, and it was never opened");
     Stop::refused(Code::Internal, text)
@@ -164,7 +164,7 @@ fn delete_all(
     Ok(())
 }
 
-/// Deletes a channel: there is none from here on, and what it had goes in steps.
+/// Deletes a channel. It disappears at once, and its records are queued for the purge.
 fn delete(
     at: &At<'_>,
     app: &AppId,
@@ -184,7 +184,7 @@ fn delete(
     let TailRecord { head, .. } = read_present(at.view, &tail_key)?;
     effects.delete(key);
     effects.delete(tail_key);
-    // Sweeps look at channels that are there.
+    // Retention passes expect every marked channel to exist.
     effects.delete(keys::retained(channel));
     if at.view.get(&keys::rewritten(channel))?.is_some() {
         effects.delete(keys::rewritten(channel));
@@ -195,7 +195,7 @@ fn delete(
         _ => ListChange::For(vec![Whom::Channel(channel).mark()]),
     };
     effects.listed(app, group, change);
-    // Wakes the feeds, which find that it is gone.
+    // Wakes the feeds, which then notice the deletion.
     effects.push(Effect::Advanced { channel, head });
     Ok(())
 }

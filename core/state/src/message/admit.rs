@@ -21,7 +21,7 @@ use crate::outcome::{Outcome, Stop};
 use crate::record::{EntryRecord, JournalRecord, LogRecord, SentRecord, TailRecord, read, read_present};
 use crate::{ApplyError, Effect, Reply, View, keys};
 
-/// Something that is to become an entry.
+/// The fields of a message or change that admission depends on.
 pub(super) struct Writing<'a> {
     pub channel: ChannelNumber,
     pub claims: &'a GrantClaims,
@@ -30,21 +30,21 @@ pub(super) struct Writing<'a> {
     pub proposed_ms: u64,
     /// The hashes over the fields that a retry must repeat.
     pub fields: Hashes,
-    /// What its sender must be let do.
+    /// The permissions that the sender needs.
     pub permission: Permissions,
-    /// Whether it says something to others, which a mute forbids.
+    /// Whether a mute forbids it, as it does for messages, edits and extensions.
     pub speaks: bool,
 }
 
-/// What is to be done with it.
+/// The result of a successful admission.
 pub(super) enum Admitted {
-    /// It is new, and this is its place.
+    /// The request is new, and may be appended at this position.
     New(Box<NextEntry>),
-    /// It is an entry already.
+    /// The request is a retry of this stored entry.
     Repeat { log: LogRecord, seq: Seq, ts: Ts },
 }
 
-/// The place that an entry gets.
+/// The next position of a log, with the state that is needed to write an entry there.
 pub(super) struct NextEntry {
     pub log: LogRecord,
     pub ts: Ts,
@@ -54,7 +54,7 @@ pub(super) struct NextEntry {
 }
 
 impl Writing<'_> {
-    /// Judges it.
+    /// Assigns the timestamp, deduplicates, and then checks the grant, archiving and the age of the first attempt.
     pub fn admit(&self, view: &dyn View, level: Level) -> Outcome<Admitted> {
         let channel = self.channel;
         let Some(log) = read::<LogRecord>(view, &keys::log(channel))? else {
@@ -91,21 +91,21 @@ impl Writing<'_> {
             }
             Known::No => {}
         }
-        // After the lookup: what was acked before a fence is answered the same after it.
+        // Authorize after deduplication, so that a retry of a message that was acked before a fence gets the same ack.
         let entitled = entitled(
             view,
             Some(&log),
             claims,
             self.permission,
             self.speaks,
-            // The time of the log, which goes back under no leader; but not that of one whose clock was far ahead once.
+            // The log's time never decreases across leaders. It is capped in case a wrong clock once moved it far ahead.
             ts.millis().min(self.proposed_ms.saturating_add(LEADERS_APART_MS)),
         );
         match entitled {
             Err(Stop::Answer(_)) if planted!("fence_not_judged_in_apply") => {}
             judged => judged?,
         }
-        // The app itself, which no user's number stands for, decides about its channels.
+        // The app (user number 0) may still write to an archived channel.
         let spared = planted!("archive_lets_expand") && self.permission == Permissions::EXPAND;
         if log.archived && claims.number != UserNumber(0) && !spared {
             let text = format!("channel {} is archived", log.info.channel);
@@ -125,13 +125,12 @@ impl Writing<'_> {
         })))
     }
 
-    /// Whether something without an idempotency record can be taken for new. Together with
-    /// [`dedupe::lookup`] this is the promise that a retry is never appended twice: an entry's first
-    /// attempt is at most the slack ahead of the time when it was stored, and its record is valid for the window and
-    /// the slack, so a retry that is not too old finds the record.
+    /// Refuses a first attempt that is too old or in the future. Together with [`dedupe::lookup`], this guarantees that a retry is never
+    /// appended twice: a first attempt is at most the slack ahead of its entry's timestamp, and the record is valid for the window plus the
+    /// slack, so a retry within the window finds the record.
     ///
-    /// How old it is, `told_ms` says: the leader's clock, which clients have theirs from. On the first level it is the time of the log,
-    /// which one wrong clock moves for good.
+    /// The age is measured against `now_ms`. That is normally the leader's clock, from which clients derive theirs. Where keys expired by
+    /// timestamps, as at cluster version 1, it is the log's time, which one wrong clock advances permanently.
     fn timely(&self, told_ms: u64, ts: Ts) -> Outcome<()> {
         let (first, now) = (self.first_attempt_ms, ts.millis());
         if first.saturating_add(IDEMPOTENCY_WINDOW_MS) < told_ms {
@@ -149,8 +148,8 @@ impl Writing<'_> {
     }
 }
 
-/// Whether the user of a grant may do something now that takes a permission, and that a mute forbids if it `speaks`.
-/// Without a channel it is for the whole group.
+/// Checks a grant against the group's fences and the channel's access list, and then as [`granted`] does. `log` is `None` for an action on
+/// the whole group.
 pub(super) fn entitled(
     view: &dyn View,
     log: Option<&LogRecord>,
@@ -177,7 +176,7 @@ pub(super) fn entitled(
     }
 }
 
-/// Whether the grant itself lets do it.
+/// Checks only the grant's own claims: that it has `permission` and, if `speaks` is set, that the user is not muted.
 pub(super) fn granted(
     claims: &GrantClaims,
     permission: Permissions,
@@ -202,27 +201,27 @@ pub(super) fn granted(
 }
 
 impl NextEntry {
-    /// The last entry before it.
+    /// The seq before the new entry.
     pub fn head(&self) -> Seq {
         self.tail.head
     }
 
-    /// Whether it is known of an entry for whom it counts as unread.
+    /// Whether the unread index covers the entry at `seq`.
     pub fn tallies(&self, seq: Seq) -> bool {
         self.tail.tallies(seq)
     }
 
-    /// The oldest entry kept.
+    /// The oldest retained entry.
     pub fn oldest(&self) -> Seq {
         self.tail.oldest
     }
 
-    /// Takes note that the bodies of the log's messages have another size now.
+    /// Updates the log's byte count after a message body has changed its size.
     pub fn resize(&mut self, before: u64, after: u64) {
         self.tail.bytes = self.tail.bytes.saturating_sub(before).saturating_add(after);
     }
 
-    /// Writes the entry there, and that its key was used.
+    /// Appends the entry, and writes its idempotency record, unread corrections and journal record. Returns its seq.
     pub fn write(
         mut self,
         at: &At<'_>,
@@ -238,7 +237,7 @@ impl NextEntry {
             self.keys,
             EXPIRED_PER_APPEND_MAX,
         )? {
-            // An expired record of this very key is about to be overwritten, not removed.
+            // If the expired record has the same key, it is overwritten below and needs no deletion.
             if expired != self.sent_key {
                 effects.delete(expired);
             }
@@ -262,12 +261,12 @@ impl NextEntry {
 }
 
 impl TailRecord {
-    /// Whether it is known of an entry for whom it counts as unread.
+    /// Whether the unread index covers the entry at `seq`.
     pub(crate) fn tallies(&self, seq: Seq) -> bool {
         self.tallied != Seq(0) && seq >= self.tallied
     }
 
-    /// Puts an entry at the end of the log, with the time stamp it has. `lived_ms` says when its key was used; 0 if it has none.
+    /// Appends an entry, whose timestamp is already set. `lived_ms` is the shard clock of its idempotency record, or 0 without one.
     pub(super) fn append(
         &mut self,
         channel: ChannelNumber,
@@ -302,30 +301,30 @@ impl TailRecord {
 }
 
 impl EntryRecord {
-    /// Whether it is for some members alone.
+    /// Whether the entry is targeted at specific members.
     pub(crate) fn is_for_some(&self) -> bool {
         let qualities = self.qualities.as_deref();
         qualities.is_some_and(|qualities| !qualities.said.targets.is_empty())
     }
 
-    /// Whether a user, or the app itself, may read it.
+    /// Whether a user may read the entry. The sender and the app (number 0) always may.
     pub(crate) fn is_for(&self, reader: UserNumber) -> bool {
         let qualities = self.qualities.as_deref();
         let among = |qualities: &KeptQualities| qualities.are_for(reader);
         reader == UserNumber(0) || reader == self.sender_number || qualities.is_none_or(among)
     }
 
-    /// The same for whoever reads: `None` is the app itself.
+    /// Like [`Self::is_for`], with `None` for the app.
     pub(crate) fn is_open_to(&self, reader: Option<UserNumber>) -> bool {
         reader.is_none_or(|reader| self.is_for(reader))
     }
 
-    /// Whether it tells of a change in another channel: others make it, who may have no right in this one.
+    /// Whether the entry is a notice that a quoted message in another channel has changed. Its author may have no rights in this channel.
     pub(super) fn is_news(&self) -> bool {
         self.kind == EntryKind::Quoted
     }
 
-    /// Bytes of a message's body; entries of changes have none of their own.
+    /// The bytes that count towards retention by size: the body of a message, and 0 for other entries.
     pub(super) fn size(&self) -> u64 {
         match self.kind {
             EntryKind::Message => self.body.len() as u64,
@@ -333,7 +332,7 @@ impl EntryRecord {
         }
     }
 
-    /// Whether it counts as unread: a message for everybody that was not sent as uncounted.
+    /// Whether the entry adds to everybody's unread count: an untargeted message that was not sent as uncounted.
     fn counts(&self) -> bool {
         let not = |qualities: &KeptQualities| qualities.said.uncounted || !qualities.said.targets.is_empty();
         let quiet = self.qualities.as_deref().is_some_and(not);

@@ -16,7 +16,7 @@ use crate::query::Forecast;
 use crate::record::{ChangedRecord, EntryRecord, ExpansionRecord};
 use crate::{Reply, View, keys};
 
-/// Appends a message, or answers as its first attempt was answered.
+/// Appends a message. A retry gets the original ack.
 pub(super) fn append(at: &At<'_>, message: &AppendMessage, effects: &mut Effects) -> Outcome {
     let bytes = message.body.len();
     if bytes > BODY_BYTES_MAX {
@@ -107,7 +107,7 @@ fn writing(message: &AppendMessage, level: Level) -> Writing<'_> {
     }
 }
 
-/// What its sender must be let do.
+/// The permissions that the sender needs.
 fn permission(message: &AppendMessage) -> Permissions {
     let wide = |qualities: &KeptQualities| qualities.said.mentions.is_wide();
     match message.qualities.as_deref().is_some_and(wide) {
@@ -116,7 +116,7 @@ fn permission(message: &AppendMessage) -> Permissions {
     }
 }
 
-/// Whether its group allows a message of this size.
+/// Checks the message against the group's limits, which the grant carries.
 fn judge_size(message: &AppendMessage) -> Outcome<()> {
     let limits = message.claims.limits.unwrap_or_default();
     let judged = limits.judge(
@@ -127,7 +127,7 @@ fn judge_size(message: &AppendMessage) -> Outcome<()> {
     judged.map_err(|over| Stop::refused(Code::GroupLimit, over.to_string()))
 }
 
-/// Whether a message can be an entry, whoever sends it.
+/// Validates the push text, options and extensions. These checks do not depend on the sender or the state.
 fn check(message: &AppendMessage) -> Outcome<()> {
     let push_text = message.qualities.as_ref().map_or(0, |kept| kept.push_text.len());
     if push_text > PUSH_TEXT_BYTES_MAX {
@@ -139,7 +139,7 @@ fn check(message: &AppendMessage) -> Outcome<()> {
     checked.map_err(|error| Stop::refused(Code::InvalidField, error.to_string()))
 }
 
-/// Writes the expansion that a message begins with. It was never changed: its version is 0.
+/// Writes a message's initial extensions. They are not a change, so the message's version stays 0.
 fn begin_expansion(message: &AppendMessage, seq: Seq, effects: &mut Effects) {
     if message.expansion.is_empty() {
         return;
@@ -148,7 +148,7 @@ fn begin_expansion(message: &AppendMessage, seq: Seq, effects: &mut Effects) {
     for (key, value) in &message.expansion {
         let record = ExpansionRecord { value: value.clone() };
         effects.put(keys::expansion(message.channel, seq, key), &record);
-        // Both are bounded far below by what one message may set.
+        // Neither can saturate: `check` has bounded the extensions far below that.
         changed.keys = changed.keys.saturating_add(1);
         let bytes = u32::try_from(key.len() + value.len()).unwrap_or(u32::MAX);
         changed.keys_bytes = changed.keys_bytes.saturating_add(bytes);

@@ -29,7 +29,7 @@ use crate::record::{
 };
 use crate::{ApplyError, Reply, View, keys};
 
-/// Appends a change and makes it, or answers as its first attempt was answered.
+/// Appends a change entry, and applies it to its target. A retry gets the original ack.
 pub(super) fn change(at: &At<'_>, message: &ChangeMessage, effects: &mut Effects) -> Outcome {
     if let Err(error) = message.change.said.check() {
         return Err(Stop::refused(error.code(), error.to_string()));
@@ -123,8 +123,7 @@ fn repeated(view: &dyn View, log: &LogRecord, seq: Seq, ts: Ts) -> Outcome {
     })
 }
 
-/// Records whom the message mentions by the change, if that changes it. Returns the marks of those whom it mentioned before, if they are
-/// others.
+/// Updates the mention records of the change's target. If an edit alters the mentions, returns the marks of the previous ones.
 fn mention_anew(
     at: &At<'_>,
     place: &NextEntry,
@@ -170,7 +169,7 @@ fn mention_anew(
     }
 }
 
-/// A change as it is admitted.
+/// The admission parameters of a change.
 fn writing(message: &ChangeMessage) -> Writing<'_> {
     let kind = message.change.said.kind();
     Writing {
@@ -180,7 +179,7 @@ fn writing(message: &ChangeMessage) -> Writing<'_> {
         first_attempt_ms: message.first_attempt_ms,
         proposed_ms: message.proposed_ms,
         fields: dedupe::hash_change(message.target, &message.change.said).into(),
-        // A recall of one's own needs none; what else is needed is judged with the message.
+        // Recalling one's own message needs no permission. `Changing::authorize` checks the remaining ones, which depend on the target.
         permission: match &message.change.said {
             Change::Modify {
                 mentions: Some(mentions),
@@ -194,7 +193,7 @@ fn writing(message: &ChangeMessage) -> Writing<'_> {
     }
 }
 
-/// The message to change.
+/// Loads the target of a change. Refuses it unless it is a retained message that `by` may read.
 fn changeable<'a>(
     view: &'a dyn View,
     place: &NextEntry,
@@ -232,7 +231,7 @@ fn changeable<'a>(
 }
 
 impl ChangedRecord {
-    /// Takes note of whom an earlier version mentioned, by their marks.
+    /// Adds the marks of an earlier version's mentions. Too many collapse into `ANYBODY`.
     fn has_mentioned(&mut self, marks: Vec<u64>) {
         let before = &mut self.mentioned_before;
         before.extend(marks);
@@ -251,18 +250,18 @@ struct Changing<'a> {
     seq: Seq,
     entry: EntryRecord,
     changed: ChangedRecord,
-    /// Whether it is known for whom it counts as unread.
+    /// Whether the unread index covers the message.
     tallied: bool,
 }
 
 impl Changing<'_> {
-    /// Who may read the changes to a message that is for some alone: they, and who sent it.
+    /// The options that restrict a change entry to the readers of a targeted message: its targets and its sender. `None` if untargeted.
     fn readers(&self) -> Option<Box<KeptQualities>> {
         let of_message = self.entry.qualities.as_deref();
         let mut readers = of_message
             .filter(|qualities| !qualities.said.targets.is_empty() && !planted!("change_told_to_all"))?
             .clone();
-        // By number alone: it is what decides, and the names are as many as allowed already.
+        // Add only the sender's number: numbers decide visibility, and the list of names may already be at its limit.
         readers.target_numbers.push(self.entry.sender_number);
         let said = Qualities {
             targets: readers.said.targets,
@@ -274,9 +273,9 @@ impl Changing<'_> {
         }))
     }
 
-    /// Whether this may be done to the message, and by this sender.
+    /// Checks that the author of the change may make it, and that the message is not already removed.
     fn judge(&self, change: &Change, claims: &GrantClaims) -> Outcome<()> {
-        // What was recalled may still be deleted, which takes the hole's reason away as well.
+        // A recalled message may still be deleted, which replaces the reason of its hole.
         let gone = match (self.changed.hole, change) {
             (Hole::None, _) | (Hole::Recalled, Change::Delete) => None,
             (hole, _) => Some(hole),
@@ -301,7 +300,7 @@ impl Changing<'_> {
         }
     }
 
-    /// Whether the message can become this, whoever asks for it.
+    /// Checks the change against the group's limits, and validates the options that result from new mentions.
     fn check(&self, change: &Change, claims: &GrantClaims) -> Outcome<()> {
         if let Err(over) = claims.limits.unwrap_or_default().judge_change(change) {
             return Err(Stop::refused(Code::GroupLimit, over.to_string()));
@@ -322,7 +321,7 @@ impl Changing<'_> {
         checked.map_err(|error| Stop::refused(Code::InvalidField, error.to_string()))
     }
 
-    /// Makes the change to the message; the body of the change's own entry.
+    /// Applies the change to the message. Returns the body of the change entry.
     fn make(&mut self, change: &Change, claims: &GrantClaims, effects: &mut Effects) -> Outcome<Bytes> {
         match change {
             Change::Modify { body, .. } => {
@@ -360,7 +359,7 @@ impl Changing<'_> {
         effects.put(keys::entry(self.channel, self.seq), &self.entry);
     }
 
-    /// Takes everything out of the message.
+    /// Removes the message's body and extensions, and all options that a hole does not keep.
     fn empty(&mut self, hole: Hole, effects: &mut Effects) -> Result<(), ApplyError> {
         self.changed.hole = hole;
         if planted!("recall_keeps_body") {
@@ -369,7 +368,7 @@ impl Changing<'_> {
         self.changed.mentions_added.clear();
         self.changed.former_mentions.clear();
         let qualities = self.entry.qualities.take();
-        // What it quoted is told to nobody, and needed when the entry goes: another shard may then forget this channel.
+        // Readers never see a hole's cross-channel quote. It is kept so that removing the entry can unregister at the original's shard.
         let quote = qualities.as_deref().and_then(KeptQualities::quote);
         self.entry.qualities = qualities.and_then(|qualities| qualities.of_hole());
         if let Some(quote) = quote.filter(|quote| quote.said.channel.is_some()) {
@@ -392,7 +391,7 @@ impl Changing<'_> {
         Ok(read::<ExpansionRecord>(self.view, &record)?.map(|record| record.value))
     }
 
-    /// Sets and removes keys, unless the message would have too many.
+    /// Sets and removes extensions. Refused if the message would have too many.
     fn expand(
         &mut self,
         set: &[(String, String)],
@@ -421,7 +420,7 @@ impl Changing<'_> {
             let text = format!("the message would have {count} keys, {EXPANSION_KEYS_MAX} are allowed");
             return Err(Stop::refused(Code::ExpansionFull, text));
         }
-        // One that was filled before the group had the limit may still get smaller.
+        // A message that exceeds a lowered limit may still be changed, as long as it does not grow.
         let most = limits.expansion_keys();
         if count > most && count > before {
             let text = format!("the message would have {count} keys, the group allows {most}");

@@ -17,21 +17,21 @@ use crate::record::{
 };
 use crate::{ApplyError, View, keys};
 
-/// The range whose changes are wanted, and who wants them.
+/// A query for the changed messages of a range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ChangesWanted {
-    /// Its first entry.
+    /// The first entry of the range.
     pub from: Position,
-    /// Its last one.
+    /// The last entry of the range, inclusive.
     pub to: Seq,
-    /// Changes up to this entry are known.
+    /// Only changes after this entry are reported.
     pub since: Seq,
-    /// Who reads: of what is for others, a user does not learn that it has changed. `None` for the app itself.
+    /// A user does not learn of changes to messages that are targeted at others. `None` for the app.
     pub reader: Option<UserNumber>,
 }
 
-/// The messages of a range that have changed after an entry, as they are now; a page may end early, as every
-/// page. `None` for a channel whose log is not here, or is of another epoch.
+/// The current state of the messages in a range that have changed after `since`. The page may end early. `None` if the log is not on this
+/// shard or has another epoch.
 pub(crate) fn changes(
     view: &dyn View,
     channel: ChannelNumber,
@@ -74,9 +74,8 @@ pub(crate) fn changes(
     }))
 }
 
-/// The messages at some ascending places, as they are now. Places without one are left out, and a page may end early,
-/// as every page. What is for others is there whatever it is: that it is a change is not to be told either. `None` for a
-/// channel whose log is not here, or is of another epoch.
+/// The current state of the messages at ascending `seqs`. Seqs without a message are skipped, and the page may end early. An entry targeted
+/// at others is always returned as a hole, which hides whether it is a change. `None` if the log is not on this shard or has another epoch.
 pub(crate) fn messages(
     view: &dyn View,
     channel: ChannelNumber,
@@ -121,8 +120,7 @@ pub(crate) fn messages(
     }))
 }
 
-/// What changes have made of the messages `from..to` that were changed, at most `CHANGES_RANGE_MAX` of them,
-/// ascending.
+/// The [`ChangedRecord`]s of the messages `from..to`, ascending, at most `CHANGES_RANGE_MAX`.
 pub(super) fn changed_within(
     view: &dyn View,
     channel: ChannelNumber,
@@ -142,8 +140,8 @@ pub(super) fn seq_of(key: &[u8]) -> Result<Seq, ApplyError> {
     keys::entry_seq(key).ok_or_else(|| corrupt(key, "not an entry key".to_owned()))
 }
 
-/// An entry as readers see it: a message as it is now, a change with what it left of its target. `changed` is
-/// what is known of a message's changes.
+/// Converts a record to the entry that readers get: a message in its current state, or a change with the current values of the parts that
+/// it touched. `changed` is the message's change state.
 pub(crate) fn shown(
     view: &dyn View,
     channel: ChannelNumber,
@@ -184,8 +182,8 @@ pub(crate) fn shown(
     Ok(entry)
 }
 
-/// An entry that is for others, as everybody else sees it: that there is one, and when it came. Nothing of it counts for
-/// how much a page holds, which would tell how large it is.
+/// The hole that replaces an entry targeted at others. It reveals neither sender nor content, and has a constant size, so page boundaries
+/// do not leak the real one.
 pub(super) fn withheld(seq: Seq, record: &EntryRecord) -> Entry {
     Entry {
         seq,
@@ -206,10 +204,10 @@ pub(super) fn withheld(seq: Seq, record: &EntryRecord) -> Entry {
     }
 }
 
-/// Shows what a change touched of its target, as it is now.
+/// Fills a change entry with the current values of the parts of its target that it touched.
 fn show_target(view: &dyn View, channel: ChannelNumber, entry: &mut Entry) -> Result<(), ApplyError> {
     let target = read::<ChangedRecord>(view, &keys::changed(channel, entry.target))?;
-    // A change leaves a record of its target, which goes with the target alone.
+    // Every change writes this record, and only retention removes it, together with the target.
     entry.hole = target.as_ref().map_or(Hole::Retention, |target| target.hole);
     let touched = std::mem::take(&mut entry.body);
     if target.is_none_or(|target| target.hole != Hole::None && !planted!("recall_keeps_body")) {
@@ -237,8 +235,8 @@ fn show_target(view: &dyn View, channel: ChannelNumber, entry: &mut Entry) -> Re
     Ok(())
 }
 
-/// Keys of a message's expansion after one, ascending, up to about so many bytes but at least one; and
-/// whether there are more.
+/// A message's extensions with keys after `after`, ascending, and whether more follow. It stops near `bytes_target`, but returns at least
+/// one if there is any.
 pub(crate) fn expansion(
     view: &dyn View,
     channel: ChannelNumber,

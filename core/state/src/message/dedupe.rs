@@ -23,20 +23,17 @@ use crate::keys::Key;
 use crate::record::{EntryRecord, Record as _, SentRecord, TailRecord, read, read_present};
 use crate::{ApplyError, View, keys};
 
-/// What is known of a sender's key.
+/// The result of looking up an idempotency key.
 pub(super) enum Known {
-    /// Nothing, or nothing any more.
+    /// The key is unused or has expired.
     No,
-    /// The same message is this entry.
+    /// The key was used for this entry, by the same request.
     Repeat {
-        /// Its position.
         seq: Seq,
-        /// Its time stamp.
         ts: Ts,
     },
-    /// Another message of the same key is this entry.
+    /// The key was used for this entry, by a request with other content.
     Conflict {
-        /// Its position.
         seq: Seq,
     },
 }
@@ -71,7 +68,7 @@ pub(super) fn hash(message: &AppendMessage, level: Level) -> Hashes {
     if !level.stores_push_options() {
         return without_push.into();
     }
-    // No kind has the first number, and no other hash begins with it.
+    // Domain separation: no entry kind has the number 255, and no other hash input begins with it.
     let digest = Sha256::new()
         .chain_update([u8::MAX, u8::from(options.silent)])
         .chain_update(without_push)
@@ -89,7 +86,7 @@ fn hash_content(message: &AppendMessage, options: Option<&KeptQualities>) -> [u8
     if options.is_none() && message.expansion.is_empty() {
         hash.update([EntryKind::Message.number()]);
     } else {
-        // No kind has this number, so that the body of an ordinary message cannot read like it.
+        // Domain separation: no entry kind has the number 0, so the body of a plain message cannot produce the same input.
         hash.update([0]);
         for part in [
             said(options.map(|kept| &kept.said)),
@@ -103,8 +100,8 @@ fn hash_content(message: &AppendMessage, options: Option<&KeptQualities>) -> [u8
     std::array::from_fn(|place| digest[place])
 }
 
-/// The options that the sender set, without the fields that the server resolves. Always encoded at the first level: the hash is stored,
-/// and must match a retry after an upgrade.
+/// The options that the sender set, without the fields that the server resolves. Always encoded as at cluster version 1: the hash is
+/// stored, and must match a retry after an upgrade.
 fn said(qualities: Option<&Qualities>) -> Bytes {
     let said = qualities.cloned().map(|mut said| {
         said.mentions = said.mentions.said();
@@ -120,14 +117,14 @@ fn said(qualities: Option<&Qualities>) -> Bytes {
     )
 }
 
-/// Keys and values in one order, whatever that of the sender was.
+/// Encodes extensions in sorted order, so that the hash does not depend on the sender's order.
 fn expansion(pairs: &[(String, String)]) -> Bytes {
     let mut pairs: Vec<_> = pairs.iter().collect();
     pairs.sort_unstable();
     encoding::encode(&[], &pairs, Level::FIRST)
 }
 
-/// The hash over a change: over its target, and over what becomes of it, each part after its length.
+/// The hash of a change: its kind, its target, and each part of its content with a length prefix.
 pub(super) fn hash_change(target: Position, change: &Change) -> [u8; 16] {
     let mut hash = Sha256::new()
         .chain_update([change.kind().number()])
@@ -150,7 +147,7 @@ pub(super) fn hash_change(target: Position, change: &Change) -> [u8; 16] {
         }
         Change::Recall | Change::Delete => {}
         Change::Expand { set, remove } => {
-            // Whoever retries may have them in another order: the same keys are the same change.
+            // Sort the keys, because a retry may list them in another order.
             let (mut set, mut remove) = (set.iter().collect::<Vec<_>>(), remove.iter().collect::<Vec<_>>());
             set.sort_unstable();
             remove.sort_unstable();
@@ -158,7 +155,7 @@ pub(super) fn hash_change(target: Position, change: &Change) -> [u8; 16] {
                 part(key.as_bytes());
                 part(value.as_bytes());
             }
-            // No key is empty: what follows is removed.
+            // No key is empty, so an empty part separates the set keys from the removed ones.
             part(&[]);
             remove.into_iter().for_each(|key| part(key.as_bytes()));
         }
@@ -167,7 +164,7 @@ pub(super) fn hash_change(target: Position, change: &Change) -> [u8; 16] {
     std::array::from_fn(|place| digest[place])
 }
 
-/// Looks a key up.
+/// Looks up an idempotency key, and compares the stored hash with the request's.
 pub(super) fn lookup(
     view: &dyn View,
     sent_key: &[u8],
@@ -191,7 +188,7 @@ pub(super) fn lookup(
     })
 }
 
-/// The place and the time stamp of what is stored under a key of a channel.
+/// The seq and timestamp of the entry that used an idempotency key; `None` if the key is unused or has expired.
 pub(crate) fn stored(
     view: &dyn View,
     tail: &TailRecord,
@@ -203,8 +200,8 @@ pub(crate) fn stored(
     Ok(sent.map(|sent| (sent.seq, sent.ts)))
 }
 
-/// Moves the expiry position of a log over entries whose keys are forgotten, at most so many, and returns the keys of the
-/// records to remove: those of idempotency, and stubs of entries that are gone.
+/// Advances the log's expiry cursor over at most `most` entries whose idempotency keys have expired. Returns the keys of the records to
+/// delete: idempotency records, and tombstones of removed entries.
 pub(super) fn expire(
     view: &dyn View,
     channel: ChannelNumber,
@@ -233,7 +230,7 @@ pub(super) fn expire(
         if seq < tail.head {
             let next = Used::read(view, channel, seq.next())?;
             tail.due = next.ts;
-            // One whose key is of a later entry by now has none to wait for.
+            // An entry without an idempotency record of its own, as after a reuse of its key, has nothing to wait for.
             tail.due_lived_ms = next.sent.as_ref().map_or(0, |sent| sent.lived_ms);
             ahead = Some(next);
         }
@@ -241,12 +238,12 @@ pub(super) fn expire(
     Ok(gone)
 }
 
-/// The key that an entry has used.
+/// The idempotency key of a stored entry.
 struct Used {
     key: Key,
-    /// The entry's time stamp.
+    /// The entry's timestamp.
     ts: Ts,
-    /// What is known of the key, unless that is of another entry.
+    /// The idempotency record, unless it is missing or belongs to another entry.
     sent: Option<SentRecord>,
 }
 

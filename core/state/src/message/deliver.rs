@@ -10,8 +10,7 @@ use crate::erasure::Batch;
 use crate::outbox::{self, Delivery};
 use crate::outcome::{Outcome, Stop};
 
-/// Takes one outbox record of another shard. The position in that outbox is committed with the
-/// effect, so a record that was sent twice has its effect once.
+/// Applies one outbox record of another shard. Its sequence number is committed with its effects, so a duplicate has none.
 pub(super) fn deliver(
     at: &At<'_>,
     source: ShardId,
@@ -73,7 +72,7 @@ fn take(at: &At<'_>, delivery: &Delivery, effects: &mut Effects) -> Outcome<()> 
     Ok(())
 }
 
-/// Takes what shards tell each other of messages that are quoted across channels.
+/// Applies a delivery about cross-channel quotes.
 fn quoting(at: &At<'_>, delivery: &Delivery, effects: &mut Effects) -> Outcome<()> {
     match delivery {
         Delivery::Quotes {

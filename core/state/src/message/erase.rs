@@ -45,7 +45,7 @@ impl Scrub<'_> {
                 batch.run(|_, effects| self.mention(key, value, index, effects))
             } else if keys::last_number(key).is_some_and(|number| is_among(self.subjects, UserNumber(number)))
             {
-                // A place on an access list.
+                // An access list entry.
                 batch.delete(key)
             } else {
                 Ok(())

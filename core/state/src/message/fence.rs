@@ -11,7 +11,7 @@ use crate::limits::FENCES_FOLDED_MAX;
 use crate::record::{FenceRecord, FencedUserRecord, FencesRecord, Record, corrupt, one_more, read};
 use crate::{ApplyError, Effect, View, keys, purge};
 
-/// The ends of a group's fences; those of a group without any are 0.
+/// The bounds of a group's fence history; all 0 for a group without fences.
 pub(crate) fn ends(
     view: &dyn View,
     GroupRef { app, group }: GroupRef<'_>,
@@ -30,7 +30,7 @@ pub(crate) fn ends(
     Ok(ends)
 }
 
-/// Begins with a floor: the group had fences before its first channel came here.
+/// Sets the initial floor, for a group that had fences before this shard got its first channel.
 pub(super) fn begin(
     view: &dyn View,
     of: GroupRef<'_>,
@@ -51,7 +51,7 @@ pub(super) fn begin(
     Ok(())
 }
 
-/// The group is gone: no grant of it counts any more, also if there is another group of its name later.
+/// Raises the floor to the version of the group's deletion, which voids all its grants, also for a later group of the same name.
 pub(super) fn end(GroupRef { app, group }: GroupRef<'_>, version: u64, effects: &mut Effects) {
     let ends = FencesRecord {
         floor: version,
@@ -64,7 +64,7 @@ pub(super) fn end(GroupRef { app, group }: GroupRef<'_>, version: u64, effects: 
     purge::doom_fences(app, group, version, effects);
 }
 
-/// Removes what is known of a user whom no fence after this one has touched.
+/// Deletes a user's [`FencedUserRecord`], unless it has a fence after `version`.
 pub(crate) fn forget_user(
     view: &dyn View,
     GroupRef { app, group }: GroupRef<'_>,
@@ -79,7 +79,7 @@ pub(crate) fn forget_user(
     Ok(())
 }
 
-/// Grants from before a version do not count for acting any more; no subscription ends by it, and no feed tells of it.
+/// Makes grants below `version` stale for actions. This is not a fence: no subscription ends, and feeds do not report it.
 pub(super) fn rights(
     view: &dyn View,
     of: GroupRef<'_>,
@@ -94,7 +94,7 @@ pub(super) fn rights(
     Ok(())
 }
 
-/// Takes a fence; one that is not behind all others is known already, or folded.
+/// Stores a fence. One that is not newer than the last is a duplicate or below the floor, and is ignored.
 pub(super) fn take(
     at: &At<'_>,
     GroupRef { app, group }: GroupRef<'_>,
@@ -109,7 +109,7 @@ pub(super) fn take(
     }
     ends.last = fence.version;
     ends.count = one_more(&keys::fences(app, group), ends.count)?;
-    // Before the new records are put: what folds may be of the same user.
+    // Fold before writing the new records: a folded fence may belong to the same user, and the later write must win.
     fold(at, GroupRef { app, group }, &mut ends, effects)?;
     if fence.number != UserNumber(0) {
         touch(at.view, GroupRef { app, group }, fence, ends.floor, effects)?;
@@ -118,7 +118,7 @@ pub(super) fn take(
         if !effects.level().edges_poll_management() {
             effects.listed(app, group, ListChange::ForAll);
         }
-        // What the role or the user group let do counts no more either.
+        // The permissions of the deleted role are revoked too.
         (ends.rights, ends.badges) = (fence.version, fence.version);
     }
     let record = FenceRecord {
@@ -137,7 +137,7 @@ pub(super) fn take(
     Ok(())
 }
 
-/// Notes the last fences of a user.
+/// Updates the versions of a user's last fences.
 fn touch(
     view: &dyn View,
     GroupRef { app, group }: GroupRef<'_>,
@@ -173,7 +173,7 @@ fn fold(
 ) -> Result<(), ApplyError> {
     let excess = ends.count.saturating_sub(at.bounds.fences_per_group);
     let folded = usize::try_from(excess).map_or(FENCES_FOLDED_MAX, |excess| excess.min(FENCES_FOLDED_MAX));
-    // What lies below the floor is of a group that had the name before.
+    // Fences at or below the floor belong to a deleted group of this name, and await the purge.
     let oldest = ends.floor.saturating_add(1);
     let (from, to) = (
         keys::fence(app, group, oldest),
@@ -207,7 +207,7 @@ impl FencedUserRecord {
         self.ended.max(self.muted)
     }
 
-    /// Drops fences up to a floor: the floor stands for them.
+    /// Clears the versions at or below `floor`, which covers them.
     fn forget(&mut self, floor: u64) {
         for version in [&mut self.ended, &mut self.muted, &mut self.access] {
             if *version <= floor {

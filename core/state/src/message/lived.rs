@@ -15,19 +15,19 @@ use crate::limits::{CLOCK_STORED_MS, KEY_VALID_MS, LEAP_MS, SENT_VALID_MS};
 use crate::record::{ClockRecord, SentRecord, TailRecord, read};
 use crate::{ApplyError, View, keys, level};
 
-/// The time by which keys are forgotten, now.
+/// The current time for the expiry of idempotency keys: the shard clock or, at cluster version 1, the log's time.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct KeyTime {
     now: Ts,
     level: Level,
-    /// When the shard came to the second level; 0 on the first.
+    /// The wall-clock time at which the shard clock started, Unix milliseconds; 0 at cluster version 1.
     begun_ms: u64,
-    /// What is to be stored of the shard's clock.
+    /// The new clock record, if it is due to be stored.
     news: Option<ClockRecord>,
 }
 
 impl KeyTime {
-    /// At a time that a leader tells; `log` is that of the channel's log.
+    /// The time for a command that the leader proposed at `leader_ms`. `log` is the time of the channel's log.
     pub fn at(view: &dyn View, level: Level, told_ms: u64, log: Ts) -> Result<Self, ApplyError> {
         if !level.has_shard_clock() {
             return Ok(Self::by_stamps(log));
@@ -43,7 +43,7 @@ impl KeyTime {
         })
     }
 
-    /// When the shard was told last; `log` is the time of the channel's log.
+    /// The time as of the last stored shard clock. `log` is the time of the channel's log.
     pub fn last(view: &dyn View, log: Ts) -> Result<Self, ApplyError> {
         let level = level::read(view)?;
         let stored = read::<ClockRecord>(view, &keys::clock())?;
@@ -62,12 +62,12 @@ impl KeyTime {
         }
     }
 
-    /// Whether keys go by the time stamps of their entries.
+    /// Whether keys expire by the timestamps of their entries, and not by the shard clock.
     pub fn is_by_stamps(self) -> bool {
         !self.level.has_shard_clock()
     }
 
-    /// How long the shard has lived; 0 on the first level.
+    /// The shard clock in milliseconds; 0 at cluster version 1.
     pub fn lived_ms(self) -> u64 {
         match self.is_by_stamps() {
             true => 0,
@@ -75,23 +75,23 @@ impl KeyTime {
         }
     }
 
-    /// Whether a key that was used first at this time may be one that the first level has removed, by a clock that was ahead. The
-    /// second removes none before all from the first are too old.
+    /// Whether the record of a first attempt at this time may have expired early at cluster version 1, because a clock was ahead. The shard
+    /// clock expires no record until all attempts from before its start are too old.
     pub fn may_have_lost(self, tail: &TailRecord, first_attempt_ms: u64) -> bool {
         tail.expired > Seq(0) && self.lived_ms() <= KEY_VALID_MS && first_attempt_ms < self.begun_ms
     }
 
-    /// Whether a key is forgotten.
+    /// Whether an idempotency record has expired.
     pub fn is_over(self, key: &SentRecord) -> bool {
         self.has_passed(key.ts, key.lived_ms)
     }
 
-    /// Whether the key of the first entry that expiry has not passed is forgotten.
+    /// Whether the key of the entry after the log's expiry cursor has expired.
     pub fn is_due(self, tail: &TailRecord) -> bool {
         self.has_passed(tail.due, tail.due_lived_ms)
     }
 
-    /// The same for a key that was used at these times.
+    /// Whether a key has expired that was used at this timestamp and shard clock.
     pub fn has_passed(self, ts: Ts, lived_ms: u64) -> bool {
         let (used_ms, valid_ms) = match self.is_by_stamps() {
             true => (ts.millis(), SENT_VALID_MS),
@@ -105,7 +105,7 @@ impl KeyTime {
         used_ms.saturating_add(valid_ms) < self.now.millis()
     }
 
-    /// Stores how long the shard has lived, if that is news.
+    /// Stores the shard clock, if that is due.
     pub fn store(self, effects: &mut Effects) {
         if let Some(clock) = &self.news {
             effects.put(keys::clock(), clock);
@@ -113,7 +113,7 @@ impl KeyTime {
     }
 }
 
-/// Whether a leader is to tell a shard the time, since nobody has for long.
+/// Whether the leader must report the time: no clock is stored, or the stored one is at least half of [`LEAP_MS`] off.
 pub(crate) fn is_to_be_told(view: &dyn View, now_ms: u64) -> Result<bool, ApplyError> {
     if !level::read(view)?.has_shard_clock() {
         return Ok(false);
@@ -124,7 +124,7 @@ pub(crate) fn is_to_be_told(view: &dyn View, now_ms: u64) -> Result<bool, ApplyE
 }
 
 impl ClockRecord {
-    /// Not at 0, which stands for keys from the first level: they live one window more.
+    /// Starts at 1, because 0 marks the keys from cluster version 1, which thus stay valid for one more full lifetime.
     fn begin(told_ms: u64) -> Self {
         Self {
             lived_ms: 1,
@@ -133,10 +133,10 @@ impl ClockRecord {
         }
     }
 
-    /// The same at a time that a leader tells.
+    /// The clock after a leader has reported the time `told_ms`.
     fn at(self, told_ms: u64) -> Self {
         let passed = told_ms.saturating_sub(self.told_ms);
-        // Leaders' clocks differ a little, and what passes between the two is not to count twice.
+        // Ignore a small backward step, as between leaders with skewed clocks. Otherwise that interval would count twice.
         if passed == 0 && self.told_ms.abs_diff(told_ms) < LEAP_MS {
             return self;
         }

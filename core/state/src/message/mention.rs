@@ -23,20 +23,20 @@ use crate::outcome::{Outcome, Stop};
 use crate::record::{EntryRecord, LogRecord, MentionRecord};
 use crate::{ApplyError, View, keys};
 
-/// What a message says when it mentions somebody.
+/// The fields of a message that its mention records copy.
 struct MentioningMessage<'a> {
     log: &'a LogRecord,
     position: Position,
-    /// When it does so: when it was sent, or modified.
+    /// When the message was sent, or when an edit set these mentions.
     ts: Ts,
     sender: &'a UserId,
     sender_number: UserNumber,
 }
 
-/// Users by their session shards.
+/// Users, grouped by their session shards.
 type ByShard = BTreeMap<ShardId, Vec<UserId>>;
 
-/// Records whom a message that is being appended mentions, and says in its qualities how.
+/// Records the mentions of a new message, and stores in its options where they were recorded.
 pub(super) fn record(
     at: &At<'_>,
     place: &NextEntry,
@@ -61,8 +61,8 @@ pub(super) fn record(
     write(at, &said, claims, ByShard::new(), qualities, effects)
 }
 
-/// Records whom a message mentions that is being modified, as if it were sent now: if that changes, whoever it meant and
-/// still does finds it among the newest. Refused while somebody cannot be told that it means them no more.
+/// Replaces the mentions of an edited message, if they differ. They count as new, so a user who stays mentioned finds the message among the
+/// newest. Refused while the outbox to a shard with one of its old inbox entries is full.
 pub(super) fn rewrite(
     at: &At<'_>,
     place: &NextEntry,
@@ -109,7 +109,7 @@ pub(super) fn rewrite(
     Ok(())
 }
 
-/// Removes what was recorded of a message whose content is taken away.
+/// Removes the mentions of a recalled or deleted message.
 pub(super) fn forget(
     view: &dyn View,
     log: &LogRecord,
@@ -128,14 +128,14 @@ pub(super) fn forget(
     unmention(view, &log.info, position, told, effects)
 }
 
-/// Removes the record beside the logs of whom a message means; returns whose inboxes were told instead.
+/// Deletes the message's mention record on this shard, if it has one. Returns the users who have it in their inboxes instead.
 fn take_back(log: &LogRecord, entry: &EntryRecord, effects: &mut Effects) -> ByShard {
     let ChannelInfo { app, group, .. } = &log.info;
     forget_swept(app, group, entry, effects);
     told(entry)
 }
 
-/// The users whose inboxes were told of a message.
+/// The users to whose inboxes the message's mentions were sent.
 fn told(entry: &EntryRecord) -> ByShard {
     let qualities = entry.qualities.as_deref();
     let qualities = qualities.filter(|qualities| !qualities.found.inboxes.is_empty());
@@ -143,7 +143,7 @@ fn told(entry: &EntryRecord) -> ByShard {
     named.and_then(|named| by_shard(&named)).unwrap_or_default()
 }
 
-/// Tells inboxes that a message does not mention their users any more.
+/// Queues the removal of a message from these users' inboxes.
 fn unmention(
     view: &dyn View,
     info: &ChannelInfo,
@@ -152,7 +152,7 @@ fn unmention(
     effects: &mut Effects,
 ) -> Result<(), ApplyError> {
     for (shard, users) in told {
-        // A recall is not refused for want of room: what it is for is done already.
+        // A full outbox must not block a recall, whose main purpose is to remove the content.
         if let Some(slot) = outbox::reserve_within(view, shard, UNMENTIONS_PENDING_MAX)? {
             let delivery = Delivery::Unmention {
                 app: info.app.clone(),
@@ -166,7 +166,7 @@ fn unmention(
     Ok(())
 }
 
-/// Records whom a message mentions: in inboxes, of which some may have been told `before`, or beside the logs.
+/// Sends a message's mentions to inboxes, or else records them on this shard. `before` lists the inboxes that had its old mentions.
 fn write(
     at: &At<'_>,
     said: &MentioningMessage<'_>,
@@ -196,7 +196,7 @@ fn write(
             },
         },
     };
-    // Who gets into a private channel is known here alone, and is looked at when the mention is read.
+    // Only this shard can check access to a private channel, which it does when the mention is read.
     let stays = qualities.said.mentions.is_wide() || said.log.private > 0;
     let told = match stays {
         true => None,
@@ -228,8 +228,8 @@ fn write(
     Ok(())
 }
 
-/// Removes the record of a message that means many, which retention or the end of its channel removes. Inboxes keep theirs, and whoever follows one
-/// is told that the message is gone: a sweep has one place in each outbox, and passes hundreds of messages.
+/// Deletes a message's mention record on this shard, as for retention or a purge. Inbox entries stay and lead to a missing message: a
+/// command has one slot per outbox, but may remove hundreds of messages.
 pub(crate) fn forget_swept(app: &AppId, group: &GroupId, entry: &EntryRecord, effects: &mut Effects) {
     let beside = |kept: &&KeptQualities| !kept.said.mentions.is_empty() && kept.found.inboxes.is_empty();
     if let Some(kept) = entry.qualities.as_deref().filter(beside) {
@@ -237,8 +237,8 @@ pub(crate) fn forget_swept(app: &AppId, group: &GroupId, entry: &EntryRecord, ef
     }
 }
 
-/// The greatest version of its group that is known to have been there before a message: what whoever forwarded it had
-/// asked for, what its sender's grant was made at, and what this shard was told of.
+/// The highest group version that is known to precede a message: the maximum of the one that the forwarding node obtained, that of the
+/// sender's grant, and those of this shard's last revocations.
 fn as_of(
     view: &dyn View,
     info: &ChannelInfo,
@@ -246,7 +246,7 @@ fn as_of(
     forwarded: u64,
 ) -> Result<u64, ApplyError> {
     let ends = fence::ends(view, info.group_ref())?;
-    // The app's own right is of no version.
+    // The app's claims have no real group version.
     let of_grant = match claims.number {
         UserNumber(0) => 0,
         _ => claims.version,
@@ -254,8 +254,7 @@ fn as_of(
     Ok(forwarded.max(of_grant).max(ends.last).max(ends.rights))
 }
 
-/// The users that a message means by name, each once, with their session shards: those who may read it, and not who
-/// sent it.
+/// The distinct users whom a message mentions by name, with their session shards. The sender and users who may not read it are left out.
 pub(super) fn named(
     qualities: &KeptQualities,
     sender: &UserId,
@@ -272,7 +271,7 @@ pub(super) fn named(
     named.filter(|(user, _)| means(user)).collect()
 }
 
-/// Users by their session shards; `None` if one has none.
+/// Groups users by session shard; `None` if any user's shard is unknown.
 fn by_shard(named: &BTreeMap<UserId, Option<ShardId>>) -> Option<ByShard> {
     let mut by_shard = ByShard::new();
     for (user, shard) in named {
@@ -281,16 +280,16 @@ fn by_shard(named: &BTreeMap<UserId, Option<ShardId>>) -> Option<ByShard> {
     Some(by_shard)
 }
 
-/// What a session shard is told.
+/// The inbox changes for one session shard, with their outbox slot.
 struct MentionNews {
     slot: Slot,
-    /// Who is mentioned.
+    /// The users who are mentioned now.
     users: Vec<UserId>,
-    /// Who was, and is not any more.
+    /// The users whose mention an edit has removed.
     no_longer: Vec<UserId>,
 }
 
-/// A place in the outbox towards each shard of users who are or were mentioned; `None` if one cannot be told.
+/// Reserves an outbox slot for each shard with users who are or were mentioned; `None` if a shard is unknown or its outbox is full.
 fn reserve(
     view: &dyn View,
     named: &BTreeMap<UserId, Option<ShardId>>,

@@ -19,7 +19,7 @@ use crate::record::{
 };
 use crate::{ApplyError, View, keys};
 
-/// Whether a message counts, and mentions everybody.
+/// Whether the entry is a counted message that mentions everybody.
 pub(crate) fn mentions_all(entry: &EntryRecord) -> bool {
     let qualities = entry.qualities.as_deref().filter(|kept| !kept.said.uncounted);
     let counted = qualities.filter(|_| entry.kind == EntryKind::Message);
@@ -29,7 +29,7 @@ pub(crate) fn mentions_all(entry: &EntryRecord) -> bool {
     })
 }
 
-/// Whom a message mentions, each with what its record is under. One that mentions everybody has none.
+/// The roles, user groups and users that a counted message mentions, each with its name in the index. Empty if it mentions everybody.
 pub(crate) fn mentioned(entry: &EntryRecord) -> Vec<(String, Mentions)> {
     let counted = entry.qualities.as_deref().filter(|kept| !kept.said.uncounted);
     let Some(kept) = counted.filter(|_| entry.kind == EntryKind::Message && !mentions_all(entry)) else {
@@ -69,7 +69,7 @@ pub(crate) fn mentioned(entry: &EntryRecord) -> Vec<(String, Mentions)> {
     roles.chain(user_groups).chain(users).collect()
 }
 
-/// Marks of whom a message mentions.
+/// The marks (hashes) of the audiences that a counted message mentions.
 pub(crate) fn marks(entry: &EntryRecord) -> Vec<u64> {
     match mentions_all(entry) {
         true => vec![ANYBODY],
@@ -102,7 +102,7 @@ pub(crate) fn marked(entry: &EntryRecord) -> Mentioned {
     }
 }
 
-/// Records whom a message mentions.
+/// Adds a message's mentions to the index.
 pub(super) fn put(
     sums: &mut Sums<'_>,
     seq: Seq,
@@ -127,7 +127,7 @@ pub(super) fn put(
     Ok(())
 }
 
-/// Removes what was recorded of a message that counts no more, or is about to mention others.
+/// Removes a message's mentions from the index, because the message is removed or its mentions are about to change.
 pub(super) fn delete(
     sums: &mut Sums<'_>,
     seq: Seq,
@@ -140,7 +140,7 @@ pub(super) fn delete(
     add_to_all(sums, seq, entry, -1)
 }
 
-/// Adds a message so many times to those that mention everybody, if it does.
+/// If the message mentions everybody, adds `times` (1 or -1) to the sums of such mentions.
 fn add_to_all(sums: &mut Sums<'_>, seq: Seq, entry: &EntryRecord, times: i64) -> Result<(), ApplyError> {
     if !mentions_all(entry) {
         return Ok(());
@@ -159,13 +159,13 @@ fn add_to_all(sums: &mut Sums<'_>, seq: Seq, entry: &EntryRecord, times: i64) ->
 /// The unread messages that mention a user.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct MentionCounts {
-    /// In any way.
+    /// By name, by role, by user group or as one of everybody.
     pub(crate) mentions: u64,
     /// Those of them that mention the user by name.
     pub(crate) named: u64,
 }
 
-/// How many messages after a place mention everybody: of others, and not hidden.
+/// Counts the messages after a seq that mention everybody, without the user's own and hidden ones.
 fn count_all(
     view: &dyn View,
     channel: ChannelNumber,
@@ -209,8 +209,8 @@ fn names(entry: &EntryRecord, claims: &GrantClaims) -> bool {
     })
 }
 
-/// How many messages after a place mention the holder of a grant, apart from some that do not count. Of those that mention the same role,
-/// user group or user, the newest [`MENTIONS_COUNTED_MAX`] are looked at.
+/// Counts the messages after a seq that mention the holder of a grant, without their own and the `hidden` ones. Only the newest
+/// [`MENTIONS_COUNTED_MAX`] per role, user group or user are examined.
 pub(crate) fn count(
     view: &dyn View,
     channel: ChannelNumber,

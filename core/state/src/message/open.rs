@@ -11,8 +11,8 @@ use crate::outcome::{Outcome, Stop};
 use crate::record::{LogRecord, TailRecord, read};
 use crate::{Effect, View, keys};
 
-/// Begins the log of a channel. A number that another channel has is refused, which holds up the
-/// outbox where operators see it: two channels in one log would be worse.
+/// Creates a channel's log. A number that belongs to another channel is refused, which stalls the outbox visibly for operators. Mixing two
+/// channels in one log would be worse.
 pub(super) fn open_channel(
     view: &dyn View,
     info: &ChannelInfo,
@@ -46,7 +46,7 @@ pub(super) fn open_channel(
             effects.put(keys::tail(info.number), &empty_tail(effects.level()));
             fence::begin(view, info.group_ref(), floor, effects)?;
             if private == 0 && effects.level().tracks_lists() {
-                // It is news to everybody in the group. Whom a private one lets in is decided afterwards.
+                // A public channel appears in every member's list. A private one still has an empty access list.
                 let (channel, head) = (info.number, Seq(0));
                 effects.push(Effect::Advanced { channel, head });
             }
@@ -55,7 +55,7 @@ pub(super) fn open_channel(
     }
 }
 
-/// The end of a log without entries, on a shard of a level.
+/// The tail of an empty log, on a shard at cluster version `level`.
 pub(crate) fn empty_tail(level: Level) -> TailRecord {
     TailRecord {
         head: Seq(0),
@@ -74,7 +74,7 @@ pub(crate) fn empty_tail(level: Level) -> TailRecord {
     }
 }
 
-/// Ends writing to a channel by members, or lets it go on.
+/// Makes a channel read-only for members, or writable again.
 pub(super) fn archive(
     view: &dyn View,
     channel: ChannelNumber,
@@ -82,7 +82,7 @@ pub(super) fn archive(
     effects: &mut Effects,
 ) -> Outcome<()> {
     let key = keys::log(channel);
-    // The order to open it stands before in the same outbox.
+    // `OpenChannel` precedes this record in the same outbox.
     let Some(mut log) = read::<LogRecord>(view, &key)? else {
         let text = format!("channel {channel} is archived here and was never opened");
         return Err(Stop::refused(Code::Internal, text));

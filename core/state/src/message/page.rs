@@ -17,22 +17,20 @@ use crate::record::{
 };
 use crate::{ApplyError, View, keys};
 
-/// Which part of a channel's log a page is to hold.
+/// A query for one page of a channel's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PageWanted {
-    /// What it is on one side of.
+    /// The seq or timestamp next to which the page lies, exclusive.
     pub anchor: Anchor,
-    /// Which side.
+    /// Whether the page lies before or after the anchor.
     pub direction: Direction,
-    /// Most entries; never more than `PAGE_ENTRIES_MAX`.
+    /// The maximum number of entries, capped at `PAGE_ENTRIES_MAX`.
     pub limit: u32,
-    /// The page is closed before the entry that would take it over so many bytes, but has one entry
-    /// at least, so that a reader always comes forward.
+    /// The page ends before the entry that would exceed this size. The first entry is always included, so a reader makes progress.
     pub bytes_target: usize,
-    /// Whether the fences within it are wanted.
+    /// Whether to include the fences that lie within the page.
     pub fences: bool,
-    /// Who reads: of what is for others, a user sees that it is there. `None` for the app itself, and for edges, which hand
-    /// each user what is theirs.
+    /// A user gets entries that are targeted at others as holes. `None` for the app, and for edges, which filter per user themselves.
     pub reader: Option<UserNumber>,
 }
 
@@ -70,7 +68,7 @@ pub(crate) fn page(
         oldest: tail.oldest,
     };
     if wanted.fences {
-        // Of a log that keeps nothing the page that leads from one end to the other has the fences.
+        // If no entry is retained, the fences go into the empty page that reaches the log's end.
         let from_end = match direction {
             Direction::After => anchor < tail.head,
             Direction::Before => anchor > tail.head,
@@ -81,7 +79,7 @@ pub(crate) fn page(
     Ok(Some(page))
 }
 
-/// Entries `from..to` of a log lie on one side of an anchor.
+/// The half-open range of retained entries on one side of an anchor.
 fn range(tail: &TailRecord, direction: Direction, anchor: Seq) -> (Seq, Seq) {
     match direction {
         Direction::After if planted!("page_with_anchor") => (anchor, tail.head.next()),
@@ -90,7 +88,8 @@ fn range(tail: &TailRecord, direction: Direction, anchor: Seq) -> (Seq, Seq) {
     }
 }
 
-/// Where a page lies, with the versions of its blocks and of those `beside`. `None` for a channel whose log is not here.
+/// Locates a page without reading its bodies, with the versions of its blocks and of those `beside`. `None` if the log is not on this
+/// shard.
 pub(crate) fn place(
     view: &dyn View,
     channel: ChannelNumber,
@@ -128,8 +127,8 @@ pub(crate) fn place(
     }))
 }
 
-/// Entries `from..to` of a log as they are now, at most two blocks, for whoever keeps them. `None` for a channel whose log is not
-/// here, or is of another epoch.
+/// The current state of the entries `from..to`, at most two blocks, for an edge's history cache. `None` if the log is not on this shard or
+/// has another epoch.
 pub(crate) fn stretch(
     view: &dyn View,
     channel: ChannelNumber,
@@ -167,8 +166,8 @@ pub(crate) fn stretch(
     Ok(Some(Stretch { page, blocks }))
 }
 
-/// The anchor as a position: after a time stamp lie the entries after the last one that is not
-/// later, before it those before the first one that is not earlier.
+/// Resolves the anchor to a seq. For a timestamp that is the last entry at or before it when paging forward, and the first entry at or
+/// after it when paging backward.
 fn position(
     view: &dyn View,
     channel: ChannelNumber,
@@ -193,12 +192,12 @@ fn position(
     }
 }
 
-/// The place before an entry.
+/// The previous seq, saturating at 0.
 pub(crate) fn before(seq: Seq) -> Seq {
     Seq(seq.0.saturating_sub(1))
 }
 
-/// What a page may still take.
+/// The size limits of a page.
 struct Budget {
     entries: usize,
     bytes: usize,

@@ -6,9 +6,8 @@ use throng_protocol::ids::{ChannelNumber, Seq};
 use crate::record::EntryStamp;
 use crate::{ApplyError, View, keys};
 
-/// The last position of `low..=high` for which `holds`, which must hold for all positions up to one
-/// and for none after it. `low` is taken to hold without a look: it may be the place before the
-/// oldest entry.
+/// The last seq in `low..=high` for which `holds` is true. The predicate must be true for a prefix of the range and false for the rest.
+/// `low` is assumed to hold and is never read, so it may precede the oldest entry.
 pub(crate) fn last_where(
     view: &dyn View,
     channel: ChannelNumber,
@@ -29,9 +28,8 @@ pub(crate) fn last_where(
     Ok(Seq(low))
 }
 
-/// The places of ascending log indexes among the entries after `low` up to `high`: the last entry
-/// applied before each, `low` if there is none. Each index found narrows the search for those on
-/// either side of it, so that many indexes in a short log cost no more than reading the log.
+/// For each of the ascending log indexes, the last entry in `low + 1..=high` that was applied before it, or else `low`. Each result narrows
+/// the search for its neighbours, so many indexes in a short log cost no more than reading the log.
 pub(crate) fn places(
     view: &dyn View,
     channel: ChannelNumber,

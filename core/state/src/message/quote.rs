@@ -26,8 +26,8 @@ use crate::record::{
 };
 use crate::{ApplyError, View, keys};
 
-/// A message that is to be quoted: judges it if it is of the same channel, and makes its shard known of the
-/// channel that quotes it otherwise.
+/// Handles the quote of a new message. It validates an original in the same channel, and otherwise registers the quoting channel at the
+/// original's shard.
 pub(super) fn refer(
     view: &dyn View,
     place: &NextEntry,
@@ -40,7 +40,7 @@ pub(super) fn refer(
         return within(view, place, quote.position, by);
     }
     if quote.number == ChannelNumber(0) {
-        // The edge found none that the sender is in. A message that was stored before is answered before this.
+        // The edge found no such channel that the sender can access. Deduplication comes first, so a retry still gets its ack.
         let text = "the channel of the quoted message is not there";
         return Err(Stop::refused(Code::TargetUnknown, text));
     }
@@ -53,7 +53,7 @@ pub(super) fn refer(
         effects.put(key, &noted);
         return Ok(());
     }
-    // The shard may be away for long: that delays news of the original, and not the message.
+    // The bound is high, so that a long outage of that shard delays notices about the original but does not block the message.
     let Some(slot) = outbox::reserve_within(view, *shard, QUOTES_PENDING_MAX)? else {
         let text = format!("{QUOTES_PENDING_MAX} records wait for shard {shard}");
         return Err(Stop::refused(Code::Unavailable, text));
@@ -70,7 +70,7 @@ pub(super) fn refer(
     Ok(())
 }
 
-/// Whether a message of the same channel can be quoted.
+/// Checks that an original in the same channel is a retained message that `by` may read.
 fn within(view: &dyn View, place: &NextEntry, original: Position, by: UserNumber) -> Outcome<()> {
     let unknown = |text: String| Err(Stop::refused(Code::TargetUnknown, text));
     let Position { epoch, seq } = original;
@@ -88,14 +88,13 @@ fn within(view: &dyn View, place: &NextEntry, original: Position, by: UserNumber
     }
 }
 
-/// A channel that quotes a message, and the shard that is told of the message's changes.
+/// A channel that quotes a message, with its shard, which is notified of the message's changes.
 pub(super) struct QuotingChannel {
     pub(super) channel: ChannelNumber,
     pub(super) shard: ShardId,
 }
 
-/// Takes note that another channel quotes a message of this shard. What can be no message of that group is not noted:
-/// whoever reads it is told so.
+/// Registers a channel that quotes a message of this shard. An invalid original is ignored; a reader gets the error when fetching it.
 pub(super) fn note(
     at: &At<'_>,
     app: &AppId,
@@ -110,10 +109,10 @@ pub(super) fn note(
     let Some(log) = log.filter(|log| of_group(log) && log.epoch == position.epoch) else {
         return Ok(());
     };
-    // A place that has no entry yet is noted as well: this channel speaks of it once, and a message may come there.
+    // A seq without an entry yet is registered too: the quoting channel registers only once, and a message may arrive there.
     let tail: TailRecord = read_present(at.view, &keys::tail(channel))?;
     let entry = read::<EntryRecord>(at.view, &keys::entry(channel, position.seq))?;
-    // Nor is one that is for some alone: nobody else hears of its changes.
+    // Ignore targeted messages, whose changes must not be revealed to other members.
     let can_be_told = |entry: EntryRecord| entry.kind == EntryKind::Message && !entry.is_for_some();
     if position.seq < tail.oldest || !entry.is_none_or(can_be_told) {
         return Ok(());
@@ -125,12 +124,12 @@ pub(super) fn note(
     let shard = by.shard;
     let key = keys::quoted_by_channel(channel, position.seq, by.channel);
     effects.put(key, &QuotedByRecord { shard });
-    // What changed before this was told to nobody there.
+    // The quoting channel has missed the changes before its registration, so notify it of the last one.
     let changed = read::<ChangedRecord>(at.view, &keys::changed(channel, position.seq))?;
     if let Some(changed) = changed.filter(|changed| changed.version != Seq(0))
         && !planted!("quote_misses_earlier_change")
     {
-        // Beyond the bound if need be: the shard has just spoken, and each record it sent brings one at most.
+        // No bound is needed: that shard has just sent a record, and each of its records causes at most one in return.
         let Some(slot) = outbox::reserve_within(at.view, shard, u64::MAX)? else {
             return Ok(());
         };
@@ -148,11 +147,10 @@ pub(super) fn note(
     Ok(())
 }
 
-/// A place in the outbox towards a shard, and the channels of it that are told.
+/// An outbox slot to a shard, with the quoting channels on that shard.
 pub(super) type ToldOfQuotes = (Slot, Vec<ChannelNumber>);
 
-/// The places in outboxes that it takes to tell of a change to a message, with the channels each is for; `None` while
-/// one has none left. Nobody is told of a message that is for some alone.
+/// Reserves the outbox slots for notifying quoting channels of a change; `None` if an outbox is full. A targeted message needs none.
 pub(super) fn reserve(
     view: &dyn View,
     channel: ChannelNumber,
@@ -163,7 +161,7 @@ pub(super) fn reserve(
     if entry.is_for_some() {
         return Ok(Some(Vec::new()));
     }
-    // What takes a message away waits for nobody. The others have as much room as quotes do, which come first.
+    // A recall or deletion is never blocked. Other changes share the bound of quotes, which could otherwise use up their room.
     let most = match kind {
         EntryKind::Recall | EntryKind::Delete => u64::MAX,
         _ => QUOTES_PENDING_MAX,
@@ -186,7 +184,7 @@ pub(super) fn reserve(
     Ok(Some(slots))
 }
 
-/// Tells the channels that quote a message of its change.
+/// Queues the notices of a change for all channels that quote the message.
 pub(super) fn tell_all(
     slots: Vec<ToldOfQuotes>,
     log: &LogRecord,
@@ -239,18 +237,18 @@ fn tell(
     slot.fill(delivery, effects);
 }
 
-/// An original of another channel has changed.
+/// A notice that a quoted message in another channel has changed.
 pub(super) struct News<'a> {
     pub group: (&'a AppId, &'a GroupId),
     pub original: &'a KeptQuote,
-    /// Its last change.
+    /// The seq of that change.
     pub version: Seq,
-    /// When that was proposed, Unix milliseconds.
+    /// When the change was proposed, Unix milliseconds.
     pub at_ms: u64,
 }
 
 impl News<'_> {
-    /// Appends it to the channels that quote the original.
+    /// Appends a `Quoted` entry to each of these channels that exists.
     pub(super) fn take(&self, at: &At<'_>, channels: &[ChannelNumber], effects: &mut Effects) -> Outcome<()> {
         let (app, group) = self.group;
         let sender = match UserId::new(app.as_str()) {

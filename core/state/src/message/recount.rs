@@ -17,13 +17,13 @@ use crate::record::{
 };
 use crate::{ApplyError, View, keys};
 
-/// Whether nothing is left to be recorded.
+/// Whether the backfill is complete.
 pub(crate) fn is_done(view: &dyn View) -> Result<bool, ApplyError> {
     let record = read::<RecountRecord>(view, &keys::recount())?;
     Ok(record.is_some_and(|record| record.done))
 }
 
-/// Records the next messages; whether there may be more.
+/// Backfills the next batch of messages. Returns whether more may be left.
 pub(crate) fn next(view: &dyn View, index: u64, effects: &mut Effects) -> Result<bool, ApplyError> {
     let mut record = read::<RecountRecord>(view, &keys::recount())?.unwrap_or_default();
     if record.done {
@@ -53,12 +53,12 @@ pub(crate) fn next(view: &dyn View, index: u64, effects: &mut Effects) -> Result
     Ok(!record.done)
 }
 
-/// Whether it is known of all messages that a log keeps whom they count for.
+/// Whether the unread index covers all retained entries of a log.
 fn is_whole(tail: &TailRecord) -> bool {
     tail.oldest > tail.head || tail.tallied > Seq(0) && tail.tallied <= tail.oldest
 }
 
-/// Records at most so many messages of a log, those before the ones that are known; returns how many.
+/// Backfills at most `most` entries of a log, those just before the covered ones. Returns their number.
 fn step(
     view: &dyn View,
     index: u64,
@@ -79,7 +79,7 @@ fn step(
     let from = Seq(until.0.saturating_sub(most as u64)).max(tail.oldest);
     let entries = view.scan(&keys::entry(channel, from), &keys::entry(channel, until), most)?;
     let mut counts = Removed::of(view, channel);
-    // The first exception after the messages that were recorded, of each user.
+    // Each user's earliest exception that this step has written. The view lacks these writes.
     let mut next: BTreeMap<UserNumber, ExceptionRecord> = BTreeMap::new();
     for (key, value) in entries.iter().rev() {
         let seq =
@@ -90,7 +90,7 @@ fn step(
                 Some(later) => Some(*later),
                 None => next_exception(view, channel, user, seq)?,
             };
-            // Each sum is that of all up to its place. Those that are there begin with 0, so earlier ones go below that.
+            // The sums are prefix sums. Existing ones cannot be rewritten, so earlier ones are derived backwards from them.
             let sum = later.map_or(0, |later| later.sum - i64::from(later.step));
             let record = ExceptionRecord { step, sum };
             effects.put(keys::exception(channel, user, seq), &record);
@@ -110,7 +110,7 @@ fn step(
     if is_whole(tail) {
         let oldest: EntryRecord = read_present(view, &keys::entry(channel, tail.oldest))?;
         tail.gone = oldest.counted - u64::from(counts_for_all(&oldest));
-        // Lists that were asked for meanwhile have other counts.
+        // Lists that were read during the backfill have outdated counts.
         tail.changed = index;
     }
     effects.put(keys::tail(channel), tail);

@@ -31,7 +31,7 @@ use crate::record::{
 };
 use crate::{ApplyError, Effect, Reply, View, keys, level};
 
-/// Says how long the entries of a channel are kept.
+/// Sets a channel's retention policy.
 pub(super) fn set(
     view: &dyn View,
     channel: ChannelNumber,
@@ -39,7 +39,7 @@ pub(super) fn set(
     effects: &mut Effects,
 ) -> Outcome<()> {
     let key = keys::log(channel);
-    // The order to open it stands before in the same outbox.
+    // `OpenChannel` precedes this record in the same outbox.
     let Some(mut log) = read::<LogRecord>(view, &key)? else {
         let text = format!("channel {channel} was given a retention here and was never opened");
         return Err(Stop::refused(Code::Internal, text));
@@ -47,13 +47,13 @@ pub(super) fn set(
     if log.retention != retention {
         log.retention = retention;
         effects.put(key, &log);
-        // It stays when everything is to be kept again: a sweep removes it after the last stub.
+        // The mark is also kept for `FOREVER`: a retention pass removes it after the last tombstone.
         effects.put(keys::retained(channel), &RetainedRecord {});
     }
     Ok(())
 }
 
-/// Removes what channels keep no longer, as much as fits into one command.
+/// Runs one retention pass over some channels, within the budget of one command.
 pub(super) fn sweep(
     at: &At<'_>,
     channels: &[ChannelNumber],
@@ -62,7 +62,7 @@ pub(super) fn sweep(
 ) -> Outcome {
     let mut left = SWEPT_ENTRIES_MAX;
     let mut unquoted = unquote::Gone::default();
-    // Each once: what a command does is not seen by itself.
+    // Deduplicate the channels, because a command does not see its own writes.
     let channels: BTreeSet<_> = channels.iter().copied().take(SWEPT_CHANNELS_MAX).collect();
     for channel in channels {
         if let Some(mut log) = Log::read(at.view, channel, proposed_ms)? {
@@ -70,28 +70,27 @@ pub(super) fn sweep(
         }
     }
     unquoted.tell(at.view, effects)?;
-    // Also where nobody writes, keys grow old.
+    // Advance the shard clock, so that idempotency keys also expire on an idle shard.
     KeyTime::at(at.view, at.level, proposed_ms, Ts::default())?.store(effects);
     Ok(Reply::Done)
 }
 
-/// Whether a sweep of a channel has something to do at a time.
+/// Whether a retention pass at `now_ms` would find work in a channel.
 pub(crate) fn is_due(view: &dyn View, channel: ChannelNumber, now_ms: u64) -> Result<bool, ApplyError> {
     Log::read(view, channel, now_ms)?.map_or(Ok(false), |log| log.is_due())
 }
 
-/// The log of a channel that has a retention, or had one.
+/// The log of a channel that has or had a retention policy.
 struct Log<'a> {
     view: &'a dyn View,
     channel: ChannelNumber,
     record: LogRecord,
     tail: TailRecord,
-    /// The leader's time. Age is judged by it and not by the log's, which a clock that was ahead for a moment has moved
-    /// for good.
+    /// The leader's time, by which age is measured. The log's time would not do: one clock that was briefly ahead advances it permanently.
     at: Ts,
-    /// The time of the log, never earlier than what it has seen.
+    /// The later of the leader's time and the log's last timestamp.
     now: Ts,
-    /// That by which idempotency records expire.
+    /// The time by which idempotency records expire.
     keys: KeyTime,
 }
 
@@ -118,7 +117,7 @@ impl<'a> Log<'a> {
         self.tail.expired.next() < self.tail.oldest
     }
 
-    /// What is kept now.
+    /// The current number and size of the retained entries.
     fn kept(&self) -> Kept {
         let entries = self.tail.head.next().0.saturating_sub(self.tail.oldest.0);
         Kept {
@@ -127,7 +126,7 @@ impl<'a> Log<'a> {
         }
     }
 
-    /// Whether the oldest of the entries that are `kept` is to go now.
+    /// Whether the oldest of the `kept` entries, which has the timestamp `ts`, must be removed now.
     fn goes(&self, ts: Ts, kept: &Kept) -> bool {
         let entries = kept.entries + u64::from(planted!("sweep_takes_one_more"));
         !self.record.retention.keeps(ts, self.at) || !self.record.retention.holds(entries, kept.bytes)
@@ -147,7 +146,7 @@ impl<'a> Log<'a> {
         Ok(self.goes(oldest.ts, &self.kept()))
     }
 
-    /// Removes what is due, of at most so many entries; returns of how many.
+    /// Expires idempotency records and removes entries, at most `most` in total. Returns their number.
     fn sweep(
         &mut self,
         index: u64,
@@ -156,7 +155,7 @@ impl<'a> Log<'a> {
         effects: &mut Effects,
     ) -> Result<u32, ApplyError> {
         let before = self.tail.clone();
-        // Expiry first: what it has passed leaves no stub.
+        // Expire keys first: an entry whose key has expired needs no tombstone.
         for gone in dedupe::expire(self.view, self.channel, &mut self.tail, self.keys, most)? {
             effects.delete(gone);
         }
@@ -170,15 +169,15 @@ impl<'a> Log<'a> {
         }
         if self.tail != before {
             if self.keys.is_by_stamps() {
-                // Records have expired by this time: no later entry may be of an earlier one, or a retry could find its
-                // record gone and not be too old.
+                // Records have expired as of this time, so later entries must not have an earlier one. Otherwise a retry could find its
+                // record gone and still pass the age check.
                 self.tail.last_ts = self.now;
             }
             effects.put(keys::tail(self.channel), &self.tail);
         }
         if self.tail.oldest != before.oldest {
             let (channel, head) = (self.channel, self.tail.head);
-            // Feeds tell what is kept.
+            // Wakes the feeds, which report the new oldest entry.
             effects.push(Effect::Advanced { channel, head });
             if self.record.capped {
                 effects.put(keys::log(channel), &self.record);
@@ -188,7 +187,7 @@ impl<'a> Log<'a> {
         Ok(expired.saturating_add(removed))
     }
 
-    /// Removes entries that are kept no longer; returns how many.
+    /// Removes at most `most` entries that the policy no longer retains. Returns their number.
     fn remove(
         &mut self,
         most: u32,
@@ -199,7 +198,7 @@ impl<'a> Log<'a> {
         let (mut seq, mut kept, mut beside) = (self.tail.oldest, self.kept(), 0);
         while seq <= self.tail.head && going.len() < most as usize {
             let entry: EntryRecord = read_present(self.view, &keys::entry(self.channel, seq))?;
-            // One that expiry is about to pass waits for it, and leaves no stub.
+            // If the entry's key is about to expire, wait for that, so that the entry needs no tombstone.
             let passed_soon =
                 self.keys.is_by_stamps() && seq > self.tail.expired && self.keys.has_passed(entry.ts, 0);
             if !self.goes(entry.ts, &kept) || passed_soon {
@@ -248,7 +247,7 @@ impl<'a> Log<'a> {
         Ok(removed)
     }
 
-    /// Removes what stands beside the messages `from..to`, as much as fits; returns up to where it did.
+    /// Deletes the side table records of the messages `from..to`, within the budget. Returns the exclusive end of the cleared range.
     fn remove_around(&self, from: Seq, to: Seq, effects: &mut Effects) -> Result<Seq, ApplyError> {
         if from >= to {
             return Ok(to);
@@ -265,7 +264,7 @@ impl<'a> Log<'a> {
                     seq.ok_or_else(|| corrupt(&key, "the key does not refer to a message".to_owned()))?;
                 found.push((seq, key));
             }
-            // Of the last message there may be more.
+            // The scan was cut off, so its last message may have more records.
             if let Some((last, _)) = found.last().filter(|_| full) {
                 until = *last;
             }
@@ -275,7 +274,7 @@ impl<'a> Log<'a> {
         Ok(until)
     }
 
-    /// Forgets that the channel quotes a message of another one, if this entry was the last to do so.
+    /// Unregisters a cross-channel quote, if this entry was the channel's last to quote that original.
     fn forget_quote(
         &self,
         seq: Seq,
@@ -297,8 +296,8 @@ impl<'a> Log<'a> {
     }
 }
 
-/// What of a log its retention by number and by size counts. News of messages that the channel quotes do not count as
-/// entries: whoever makes them could empty a channel that they may not even read.
+/// The totals for retention by count and by size. `Quoted` notices do not count: otherwise a user could empty a channel that they cannot
+/// even read, by changing a message that it quotes.
 struct Kept {
     entries: u64,
     bytes: u64,
@@ -311,13 +310,13 @@ impl Kept {
     }
 }
 
-/// How many entries `from..to` are; a sweep passes few.
+/// The length of `from..to`, which is small within one pass.
 fn seqs(from: Seq, to: Seq) -> u32 {
     u32::try_from(to.0.saturating_sub(from.0)).unwrap_or(u32::MAX)
 }
 
 impl EntryRecord {
-    /// What is left of it until its idempotency record expires, and what it was beside its body.
+    /// Splits the entry into its tombstone, which stays until its idempotency record expires, and its options.
     fn into_stub(self) -> (Self, Option<Box<KeptQualities>>) {
         let stub = Self {
             qualities: None,

@@ -7,21 +7,21 @@ use super::fence::ends;
 use crate::record::{FencedUserRecord, FencesRecord, read};
 use crate::{ApplyError, View, keys};
 
-/// What a grant is worth here.
+/// The result of validating a grant on a message shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Right {
-    /// What it says.
+    /// The grant is valid.
     Held,
-    /// Nothing: a fence touched its user since. Management knows what holds now.
+    /// The grant predates a revocation or the floor. A fresh one must be requested from management.
     Stale,
-    /// Nothing yet: the user's last fence has not arrived here, and what the user may do again must
-    /// lie after it.
+    /// The grant follows a fence that has not reached this shard yet. It cannot be used until then, so that the user's new actions follow
+    /// that fence.
     Early,
-    /// Nothing in this channel: it is private, and what the grant says is not on its access list.
+    /// The channel is private, and its access list names neither the user nor any of the grant's roles and user groups.
     NoAccess,
 }
 
-/// What a grant is worth for acting: every fence counts, and every loss of permissions.
+/// Validates a grant for actions. Every fence of the user makes it stale, and so does a group-wide loss of permissions.
 pub(crate) fn to_act(view: &dyn View, claims: &GrantClaims) -> Result<Right, ApplyError> {
     let ends = ends(view, claims.group_ref())?;
     if claims.version < ends.rights {
@@ -30,7 +30,7 @@ pub(crate) fn to_act(view: &dyn View, claims: &GrantClaims) -> Result<Right, App
     judge(view, claims, &ends, FencedUserRecord::newest)
 }
 
-/// What a grant is worth for reading, which a mute does not end.
+/// Validates a grant for reading. Mutes and lost permissions do not make it stale.
 pub(crate) fn to_read(view: &dyn View, claims: &GrantClaims) -> Result<Right, ApplyError> {
     let ends = ends(view, claims.group_ref())?;
     judge(view, claims, &ends, |last| last.ended)
@@ -53,7 +53,7 @@ fn judge(
     if *version < ends.floor {
         return Ok(Right::Stale);
     }
-    // After the last fence of the group no user's own can have touched the grant: the usual case.
+    // Fast path: a grant that is at least as new as the group's last fence needs no lookup of the user.
     if *version < ends.last {
         let last = read::<FencedUserRecord>(view, &keys::fenced_user(app, group, *number))?;
         if last.is_some_and(|last| touched(&last) > *version) {

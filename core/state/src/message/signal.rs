@@ -13,13 +13,13 @@ use crate::outcome::{Outcome, Stop};
 use crate::record::{LogRecord, read};
 use crate::{Reply, View, keys};
 
-/// The permission that a signal takes.
+/// The permission that a signal needs.
 const WANTED: Permissions = Permissions::SEND;
 
-/// A mute forbids it.
+/// A mute forbids signals too.
 const SPEAKS: bool = true;
 
-/// Whether a grant lets its user signal to a group that this shard may know nothing of: what it has heard of counts, and it waits for nothing.
+/// Authorizes a signal to a group of which this shard may have no state. Known revocations apply, but missing fences are not awaited.
 pub(crate) fn judge_grant(view: &dyn View, claims: &GrantClaims, now_ms: u64) -> Outcome<()> {
     if rights::to_act(view, claims)? == Right::Stale {
         return Err(Stop::with(Reply::GrantStale));
@@ -27,8 +27,8 @@ pub(crate) fn judge_grant(view: &dyn View, claims: &GrantClaims, now_ms: u64) ->
     granted(claims, WANTED, SPEAKS, now_ms)
 }
 
-/// Whether the user of a grant may signal in a channel, or to the whole group: the version of the last fence of the
-/// group, or the refusal that a message would get.
+/// Authorizes a signal to a channel or to the whole group. Returns the version of the group's last fence, or the refusal that a message
+/// would get.
 pub(crate) fn judge(
     view: &dyn View,
     channel: Option<ChannelNumber>,

@@ -17,16 +17,16 @@ use crate::keys::Key;
 use crate::record::{SumsRecord, read};
 use crate::{ApplyError, View, keys};
 
-/// Under this number is what concerns everybody.
+/// The user number of the sums that apply to all users.
 pub(super) const EVERYBODY: UserNumber = UserNumber(0);
 
-/// The parts of a stretch are 2 to the power of this.
+/// Log2 of the number of children per node.
 const PARTS_BITS: u32 = 6;
 
-/// At this level is how many places have a number.
+/// The pseudo-level of the record that counts the non-zero positions. It is absent if the tree is empty.
 const ALL: u8 = u8::MAX;
 
-/// What is summed up.
+/// Selects one of a channel's trees.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Of {
     /// How recalled and deleted messages change the count of a user, or of everybody.
@@ -37,7 +37,7 @@ pub(super) enum Of {
 }
 
 impl Of {
-    /// Numbers of users are given in order, and never have the highest bit.
+    /// The user number in the tree's keys. Real user numbers never have the highest bit, so that bit separates the two kinds.
     fn number(self) -> UserNumber {
         match self {
             Self::Removed(user) => user,
@@ -46,7 +46,7 @@ impl Of {
     }
 }
 
-/// Sums that one command changes: it does not see what it writes.
+/// A write buffer for the tree nodes that one command changes, because the view lacks the command's own writes.
 pub(super) struct Sums<'a> {
     pub(super) view: &'a dyn View,
     pub(super) channel: ChannelNumber,
@@ -62,7 +62,7 @@ impl<'a> Sums<'a> {
         }
     }
 
-    /// Adds to the number at a place.
+    /// Adds `change` to the value at `seq`.
     pub(super) fn add(&mut self, of: Of, seq: Seq, change: i64) -> Result<(), ApplyError> {
         let mut part = seq.0;
         for level in 0..ALL {
@@ -108,7 +108,7 @@ impl<'a> Sums<'a> {
         })
     }
 
-    /// Adds to a part of a record; by how much there are more parts then.
+    /// Adds `change` to one child of a node. Returns the change in the node's number of non-zero children: -1, 0 or 1.
     fn part(&mut self, key: Key, place: u8, change: i64) -> Result<i64, ApplyError> {
         let parts = &mut self.record(key)?.parts;
         match parts.binary_search_by_key(&place, |(place, _)| *place) {
@@ -127,7 +127,7 @@ impl<'a> Sums<'a> {
         }
     }
 
-    /// Writes what has changed.
+    /// Writes the changed nodes, and deletes the empty ones.
     pub(super) fn store(self, effects: &mut Effects) {
         for (key, record) in self.changed {
             match record.parts.is_empty() {
@@ -138,7 +138,7 @@ impl<'a> Sums<'a> {
     }
 }
 
-/// The sum of all after a place.
+/// The sum of the values after a seq.
 pub(super) fn after(
     view: &dyn View,
     channel: ChannelNumber,
@@ -221,9 +221,9 @@ impl<'a> Suffix<'a> {
     }
 }
 
-/// The stretch that a part lies in, and its place there.
+/// Splits a child's index into the index of its parent node and its offset in that node.
 fn split(part: u64) -> (u64, u8) {
-    // Below 64.
+    // The mask keeps it below 64, so the cast is lossless.
     let place = (part & ((1 << PARTS_BITS) - 1)) as u8;
     (part >> PARTS_BITS, place)
 }

@@ -13,15 +13,15 @@ use crate::outbox::{self, Delivery};
 use crate::record::{LogRecord, QuotesRecord, Record, read};
 use crate::{ApplyError, View, keys};
 
-/// A channel, and the message it quotes no more: that one's channel, and its place there.
+/// A quote to unregister: the quoting channel, the original's channel, and the original's position.
 pub(crate) type Unquoted = (ChannelNumber, ChannelNumber, Position);
 
-/// What one command takes away of them, by the shards of the originals: it has one place in the outbox towards each.
+/// The quotes that one command removes, batched by the original's shard, because a command has one slot per outbox.
 #[derive(Debug, Default)]
 pub(crate) struct Gone(BTreeMap<ShardId, Vec<Unquoted>>);
 
 impl Gone {
-    /// Takes note of a record that is removed; does nothing for one of another table.
+    /// Adds the quote of a deleted [`QuotesRecord`]. Ignores the records of other tables.
     pub(crate) fn add(&mut self, key: &[u8], value: &Bytes) -> Result<(), ApplyError> {
         if let Some(unquoted) = keys::unquoted(key) {
             let QuotesRecord { shard, .. } = QuotesRecord::decode(key, value)?;
@@ -34,7 +34,7 @@ impl Gone {
         self.0.entry(shard).or_default().push(unquoted);
     }
 
-    /// Tells the shards. One for which too much waits is not told: it goes on telling of changes, which harms nobody.
+    /// Queues one delivery per shard. A shard whose outbox is full is skipped, and keeps sending notices, which is harmless.
     pub(crate) fn tell(self, view: &dyn View, effects: &mut Effects) -> Result<(), ApplyError> {
         for (shard, quotes) in self.0 {
             if planted!("unquoted_still_told") {
@@ -48,7 +48,7 @@ impl Gone {
     }
 }
 
-/// Forgets channels that quote messages of this shard no more.
+/// Unregisters channels that no longer quote these messages of this shard.
 pub(super) fn forget(view: &dyn View, quotes: &[Unquoted], effects: &mut Effects) -> Result<(), ApplyError> {
     for (channel, of, original) in quotes {
         let log = read::<LogRecord>(view, &keys::log(*of))?;

@@ -23,7 +23,7 @@ use crate::effect::Effects;
 use crate::record::{ChangedRecord, EntryRecord, ExceptionRecord, Record, TailRecord, read, read_present};
 use crate::{ApplyError, View, keys};
 
-/// Records for whom a new message counts otherwise than for everybody.
+/// Writes the per-user corrections of a new entry, and indexes its mentions.
 pub(super) fn note(
     view: &dyn View,
     channel: ChannelNumber,
@@ -51,8 +51,8 @@ pub(super) fn note(
     Ok(())
 }
 
-/// For whom a message counts otherwise than for everybody, and what it adds for them. All who may read a message that is for some are
-/// among them, also where it adds nothing: so they find it as the last one.
+/// The users whose unread count a message changes differently from everybody's, each with the correction. All readers of a targeted message
+/// are included, even with 0, because the search for their last message uses these records.
 pub(crate) fn exceptions(entry: &EntryRecord) -> Vec<(UserNumber, i8)> {
     let qualities = entry.qualities.as_deref();
     let uncounted = qualities.is_some_and(|qualities| qualities.said.uncounted);
@@ -75,14 +75,14 @@ pub(crate) fn exceptions(entry: &EntryRecord) -> Vec<(UserNumber, i8)> {
     readers.into_iter().map(|reader| (reader, step(reader))).collect()
 }
 
-/// Whether a message counts for everybody else.
+/// Whether the entry is a message that counts as unread for everybody but its sender.
 pub(crate) fn counts_for_all(entry: &EntryRecord) -> bool {
     let qualities = entry.qualities.as_deref();
     let uncounted = qualities.is_some_and(|qualities| qualities.said.uncounted);
     entry.kind == EntryKind::Message && !uncounted && !entry.is_for_some()
 }
 
-/// Counts that one command changes by removing messages: it does not see what it writes.
+/// Buffers the corrections for the messages that one command removes, because the view lacks the command's own writes.
 pub(super) struct Removed<'a>(pub(super) Sums<'a>);
 
 impl<'a> Removed<'a> {
@@ -90,7 +90,7 @@ impl<'a> Removed<'a> {
         Self(Sums::of(view, channel))
     }
 
-    /// Takes a message out of all counts: it was recalled or deleted, and had not been before.
+    /// Subtracts a recalled or deleted message from all counts. It must be called only once per message.
     pub(super) fn remove(
         &mut self,
         seq: Seq,
@@ -101,7 +101,7 @@ impl<'a> Removed<'a> {
         self.add_all(seq, entry, -1)
     }
 
-    /// Forgets a message that its channel keeps no longer. It lies before every place that is asked about.
+    /// Deletes the index records of a message that retention removes. No count starts before the oldest retained entry.
     pub(super) fn forget(
         &mut self,
         seq: Seq,
@@ -114,13 +114,13 @@ impl<'a> Removed<'a> {
         }
         let changed = read::<ChangedRecord>(view, &keys::changed(channel, seq))?;
         match changed.is_some_and(|changed| changed.hole != Hole::None) {
-            // Its mentions went when it was removed.
+            // Undo the correction of the recall or deletion, which has already removed its mentions.
             true => self.add_all(seq, entry, 1),
             false => mentioning::delete(&mut self.0, seq, entry, effects),
         }
     }
 
-    /// Adds a message to all counts so many times.
+    /// Adds `times` (1 or -1) the message's contribution to every count that it affects.
     pub(super) fn add_all(&mut self, seq: Seq, entry: &EntryRecord, times: i64) -> Result<(), ApplyError> {
         if counts_for_all(entry) {
             self.0.add(Of::Removed(EVERYBODY), seq, times)?;
@@ -134,13 +134,13 @@ impl<'a> Removed<'a> {
         Ok(())
     }
 
-    /// Writes what has changed.
+    /// Writes the buffered corrections.
     pub(super) fn store(self, effects: &mut Effects) {
         self.0.store(effects);
     }
 }
 
-/// The first exception of a user after a place.
+/// A user's first exception after a seq.
 pub(super) fn next_exception(
     view: &dyn View,
     channel: ChannelNumber,
@@ -153,7 +153,7 @@ pub(super) fn next_exception(
     record.transpose()
 }
 
-/// By how much the exceptions of a user after a place change a count.
+/// The sum of a user's corrections after a seq.
 fn exceptions_after(
     view: &dyn View,
     channel: ChannelNumber,
@@ -170,7 +170,7 @@ fn exceptions_after(
     Ok(last.sum - first.sum + i64::from(first.step))
 }
 
-/// How many messages after a place count as unread for a user.
+/// The number of messages after a seq that count as unread for a user.
 pub(crate) fn count(
     view: &dyn View,
     channel: ChannelNumber,
@@ -194,7 +194,7 @@ pub(crate) fn count(
     Ok(u64::try_from(sum).unwrap_or_default())
 }
 
-/// The first place that can be asked about: what lies up to it counts for nobody.
+/// The lowest seq after which a count can start. Entries up to it are removed or not yet indexed, and count for no user.
 pub(super) fn first_place(tail: &TailRecord) -> Seq {
     let before = |seq: Seq| Seq(seq.0.saturating_sub(1));
     match tail.tallied {

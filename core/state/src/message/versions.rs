@@ -26,12 +26,12 @@ use crate::record::{
 };
 use crate::{ApplyError, View, keys};
 
-/// Notes that a message was changed by the entry `version`.
+/// Sets the version of the target's block to the change entry `version`.
 pub(super) fn note(channel: ChannelNumber, target: Seq, version: Seq, effects: &mut Effects) {
     effects.put(keys::block(channel, Block::of(target)), &BlockRecord { version });
 }
 
-/// Forgets the blocks that are gone as a whole when the log begins with `to` instead of `from`.
+/// Deletes the records of the blocks that retention empties by moving the oldest entry from `from` to `to`.
 pub(super) fn forget(channel: ChannelNumber, from: Seq, to: Seq, effects: &mut Effects) {
     let (mut block, kept) = (Block::of(from), Block::of(to));
     while block < kept {
@@ -40,7 +40,7 @@ pub(super) fn forget(channel: ChannelNumber, from: Seq, to: Seq, effects: &mut E
     }
 }
 
-/// Some blocks as they are now, ascending, of a log that keeps entries from `oldest` on.
+/// The current versions of some blocks, ascending. `oldest` is the log's oldest retained entry.
 pub(super) fn states(
     view: &dyn View,
     channel: ChannelNumber,
@@ -63,8 +63,7 @@ pub(super) fn states(
     blocks.iter().map(state).collect()
 }
 
-/// The blocks of a range that have changed after an entry. `None` for a channel whose log is not here, or is of another
-/// epoch.
+/// The blocks of a range that have changed after `since`. `None` if the log is not on this shard or has another epoch.
 pub(crate) fn versions(
     view: &dyn View,
     channel: ChannelNumber,
@@ -90,7 +89,7 @@ pub(crate) fn versions(
         oldest: tail.oldest,
         looked: 0,
     };
-    // Where the answer ends, if that is before the end of the range.
+    // `next` is the first seq that the reply does not cover, if it is cut off.
     let (mut named, mut next) = (Vec::new(), None);
     for (key, value) in found {
         let block = changed(&key, &value)?;
@@ -111,19 +110,19 @@ pub(crate) fn versions(
     }))
 }
 
-/// Working out what a reader is told of blocks.
+/// Computes block versions as one reader may see them.
 struct Reading<'a> {
     view: &'a dyn View,
     channel: ChannelNumber,
     wanted: &'a ChangesWanted,
-    /// The oldest entry kept.
+    /// The oldest retained entry.
     oldest: Seq,
-    /// Changes looked at so far.
+    /// The number of changes examined so far.
     looked: usize,
 }
 
 impl Reading<'_> {
-    /// A block with the last change that the reader may know of; `None` if there is none after what they know.
+    /// The block with the latest change that the reader may see; `None` if there is none after `since`.
     fn told(&mut self, block: ChangedBlock) -> Result<Option<ChangedBlock>, ApplyError> {
         if block.version <= self.wanted.since {
             return Ok(None);
@@ -136,7 +135,7 @@ impl Reading<'_> {
         let changed = changed_within(self.view, self.channel, from, to)?;
         let mut versions: Vec<Seq> = changed.iter().map(|(_, changed)| changed.version).collect();
         versions.retain(|version| *version > self.wanted.since && *version < block.version);
-        // The others are counted as each is judged.
+        // `may_know` counts the remaining ones.
         self.looked += changed.len() - versions.len();
         versions.sort_unstable_by(|one, other| other.cmp(one));
         for version in versions {
@@ -147,8 +146,7 @@ impl Reading<'_> {
         Ok(None)
     }
 
-    /// Whether a change is told to the reader. Of one that retention has removed nobody can say for whom it was, and
-    /// nothing that it changed is left.
+    /// Whether the reader may see a change. One that retention has removed is hidden: its readers are unknown, and its target is gone too.
     fn may_know(&mut self, version: Seq) -> Result<bool, ApplyError> {
         self.looked += 1;
         if version < self.oldest {

@@ -48,8 +48,8 @@ fn versioned(key: &[u8], value: &[u8]) -> Result<Versioned, ApplyError> {
     Ok((version, FenceRecord::decode(key, value)?))
 }
 
-/// The version of the last fence that was applied before a log index; the floor if none was.
-/// Versions and indexes grow together, so it is found by halving the range of versions.
+/// The version of the last fence that was applied before a log index, or else the floor. Versions increase with log indexes, so this is a
+/// binary search over versions.
 pub(crate) fn before_index(
     view: &dyn View,
     of: &ChannelInfo,
@@ -76,10 +76,9 @@ pub(crate) fn before_index(
     Ok(last)
 }
 
-/// The fences whose place lies in a page: at its `prev` or behind it, and before its last entry, or
-/// at the end of the log if that is its last entry. An empty page has some only if it leads to the end of a log that
-/// keeps nothing (`to_the_end`): elsewhere they are in the page of the entry before it. Fences before the oldest entry
-/// kept have the place before it.
+/// The fences within a page: after `prev` and before its last entry, or up to the end of the log if that entry is the head. An empty page
+/// has fences only if it reaches the end of a log without retained entries (`to_the_end`); otherwise they belong to the page of the
+/// preceding entry. Fences among removed entries are placed just before the oldest retained one.
 pub(crate) fn fences(
     view: &dyn View,
     of: &ChannelInfo,

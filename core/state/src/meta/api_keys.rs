@@ -12,7 +12,7 @@ use crate::outcome::{Outcome, Stop};
 use crate::record::{ApiKeysRecord, read};
 use crate::{ApplyError, Reply, View, keys, query};
 
-/// Adds a key; nothing changes for one that is there.
+/// Adds a key. Adding the same key again is a no-op, and another key with its id is refused.
 pub(super) fn add(view: &dyn View, app: &AppId, key: &ApiKey, effects: &mut Effects) -> Outcome {
     if query::app_keys(view, app)?.is_none() {
         return Err(Stop::refused(Code::AppUnknown, format!("there is no app {app}")));
@@ -40,7 +40,7 @@ pub(super) fn add(view: &dyn View, app: &AppId, key: &ApiKey, effects: &mut Effe
     Ok(Reply::Done)
 }
 
-/// Removes a key; nothing changes where there is none of that id.
+/// Removes a key. An unknown id is a no-op.
 pub(super) fn remove(view: &dyn View, app: &AppId, kid: &str, effects: &mut Effects) -> Outcome {
     let mut held = held(view, app)?;
     let before = held.len();

@@ -11,7 +11,7 @@ use crate::outcome::{Outcome, Stop};
 use crate::record::AppRecord;
 use crate::{Reply, View, keys, query};
 
-/// Registers an app or replaces its keys. No keys are a valid set: nobody gets in.
+/// Registers an app or replaces its keys. An empty set is valid, and locks all its users out.
 pub(super) fn put_app(view: &dyn View, app: &AppId, app_keys: &[AppKey], effects: &mut Effects) -> Outcome {
     if query::app_history(view, app)?.deleted {
         let text = format!("app {app} was deleted, and its id is retired");
@@ -35,7 +35,7 @@ pub(super) fn put_keys(app: &AppId, app_keys: &[AppKey], effects: &mut Effects) 
     Ok(())
 }
 
-/// What is wrong with a set of keys. Never says what a key holds.
+/// Why a set of keys is invalid, if it is. The text never contains key material.
 fn fault(app_keys: &[AppKey]) -> Option<String> {
     if app_keys.len() > APP_KEYS_MAX {
         return Some(format!("an app has at most {APP_KEYS_MAX} keys"));

@@ -10,8 +10,8 @@ use crate::outcome::{Outcome, Stop};
 use crate::record::{ClusterKeyRecord, MapRecord, PastNodesRecord, read};
 use crate::{Reply, View, keys};
 
-/// Stores the first map and key. Every node proposes this when it starts on an empty shard; the
-/// first one wins, and the others' keys are dropped.
+/// Stores the first map and cluster key. Several nodes may propose this for a new cluster: the first wins, and the other keys are
+/// discarded.
 pub(super) fn bootstrap(
     view: &dyn View,
     map: &ClusterMap,
@@ -32,8 +32,7 @@ pub(super) fn bootstrap(
     Ok(Reply::Bootstrapped { first: true })
 }
 
-/// Replaces the map. The version decides, so that a retry does no harm and a late proposal does not
-/// undo a newer one.
+/// Replaces the map with one of a higher version. A retry is a no-op, and a late proposal cannot undo a newer one.
 pub(super) fn put_map(view: &dyn View, map: &ClusterMap, effects: &mut Effects) -> Outcome {
     let Some(current) = read::<MapRecord>(view, &keys::map())? else {
         return Err(Stop::refused(

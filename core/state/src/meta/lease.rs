@@ -11,10 +11,10 @@ use crate::outcome::{Outcome, Stop};
 use crate::record::{LeaseHeadRecord, LeaseRecord, NumberRange, read};
 use crate::{Reply, View, keys};
 
-/// The first user number; 0 is nobody's.
+/// The first user number; 0 stands for the app.
 const FIRST_NUMBER: u64 = 1;
 
-/// Leases the next `count` numbers to a management shard, or repeats the lease of this request.
+/// Leases the next `count` numbers to a management shard. A retry of the shard's last request gets the same range.
 pub(super) fn lease_numbers(
     view: &dyn View,
     shard: ShardId,

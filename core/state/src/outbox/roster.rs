@@ -8,13 +8,10 @@ use throng_protocol::ids::{AppId, Badge, ChannelNumber, GroupId, UserId, UserNum
 /// A change of a roster. It precedes the fence of the same command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RosterUpdate {
-    /// The app.
     pub app: AppId,
-    /// The group.
     pub group: GroupId,
     /// The group's version. Consecutive updates may have the same one.
     pub version: u64,
-    /// The change.
     pub change: RosterChange,
 }
 
@@ -43,7 +40,6 @@ pub enum RosterChange {
 pub struct RosterMember {
     /// The name, which selects the session shard.
     pub user: UserId,
-    /// The number.
     pub number: UserNumber,
     /// The group version at which the membership began.
     pub since: u64,

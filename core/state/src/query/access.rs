@@ -18,7 +18,7 @@ use crate::record::{
 };
 use crate::{ApplyError, View, keys};
 
-/// Those of some channels that a member gets into; none for who is no member.
+/// Those of the named channels that a member can access; none for a non-member.
 pub fn accessible(
     view: &dyn View,
     of: GroupRef<'_>,
@@ -49,17 +49,16 @@ fn entered_by_name<'a, T>(
     Ok(found)
 }
 
-/// Channels of a group that a member gets into, with the places of their logs.
+/// A page of the channels that a member can access, with the locations of their logs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OpenChannels {
     /// The channels, in the order of their names.
     pub channels: Vec<ChannelPlace>,
-    /// The last one that was looked at, if there may be more after it.
+    /// The cursor for the next page, if more may follow: the last channel examined.
     pub looked: Option<ChannelId>,
 }
 
-/// At most `limit` channels with a name after `after` that a member gets into, of the next [`CHANNELS_LOOKED_MAX`]; `None`
-/// for who is no member.
+/// At most `limit` channels after `after` that a member can access, among the next [`CHANNELS_LOOKED_MAX`]; `None` for a non-member.
 pub fn open_channels(
     view: &dyn View,
     of: GroupRef<'_>,
@@ -74,7 +73,7 @@ pub fn open_channels(
     }))
 }
 
-/// Those of the named channels that a member may read, with the places of their logs; none for a user who is no member.
+/// Those of the named channels that a member can access, with the locations of their logs; none for a non-member.
 pub fn named_channels(
     view: &dyn View,
     of: GroupRef<'_>,
@@ -95,17 +94,16 @@ fn place(entrant: &Entrant<'_>, record: ChannelRecord) -> Result<ChannelPlace, A
     })
 }
 
-/// Channels of a group that a member gets into.
+/// A page of the channels that a member can access, with their settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberChannels {
     /// The channels, in the order of their names.
     pub channels: Vec<ListedChannel>,
-    /// The last one that was looked at, if there may be more after it. Whoever is not in it is not told its name.
+    /// The last channel examined, if more may follow. The member may lack access to it, and must then not learn its name.
     pub looked: Option<ChannelId>,
 }
 
-/// At most `limit` channels with a name after `after` that a member gets into, of the next [`CHANNELS_LOOKED_MAX`]; `None`
-/// for who is no member.
+/// Like [`open_channels`], but returns the channels with their settings.
 pub fn member_channels(
     view: &dyn View,
     app: &AppId,
@@ -124,13 +122,13 @@ pub fn member_channels(
     }))
 }
 
-/// What is made of channels that a member gets into, and the last that was looked at if there may be more after it.
+/// A page of accessible channels, mapped to `T`, and the last channel examined if more may follow.
 struct Entered<T> {
     made: Vec<T>,
     looked: Option<ChannelId>,
 }
 
-/// The next channels that a member gets into.
+/// Scans the next channels of a group, and maps those that the member can access with `make`.
 fn entered<T>(
     view: &dyn View,
     of: GroupRef<'_>,
@@ -164,7 +162,7 @@ fn entered<T>(
     Ok(Some(Entered { made, looked }))
 }
 
-/// A channel as lists show it; `None` if there is none.
+/// A channel with its settings; `None` if it does not exist.
 pub fn channel_listed(
     view: &dyn View,
     app: &AppId,
@@ -175,7 +173,7 @@ pub fn channel_listed(
     Ok(record.map(listed_channel))
 }
 
-/// The access list of a channel, apart from its members; `None` if there is no such channel.
+/// A channel's privacy, and the existing roles and user groups on its access list; `None` if there is no such channel.
 pub fn access_list(
     view: &dyn View,
     app: &AppId,
@@ -206,7 +204,7 @@ pub fn access_list(
     }))
 }
 
-/// Members of a page, and the last number it went through if there may be more.
+/// A page of members, and the last user number examined if more may follow.
 pub type Listed = (Vec<MemberInfo>, Option<UserNumber>);
 
 /// Members on the access list of a channel with a number above `after`, ascending, at most `limit`; `None` if there is
@@ -243,7 +241,7 @@ pub fn user_group_members(
     members(view, app, group, &lines, limit).map(Some)
 }
 
-/// The members that the next lines of a table name; a line of somebody who has left the group says nothing.
+/// The members named by the next `limit` index entries of a range. Entries from memberships that have ended are skipped.
 fn members(
     view: &dyn View,
     app: &AppId,

@@ -10,7 +10,6 @@ use crate::{ApplyError, View, keys};
 /// A device, reduced to its part in token ownership.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeviceState {
-    /// The user.
     pub user: UserNumber,
     /// The device's name.
     pub name: DeviceId,

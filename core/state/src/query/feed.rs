@@ -15,56 +15,52 @@ use crate::message::within::{before_index, kept as fences};
 use crate::record::{EntryStamp, LogRecord, TailRecord, read, read_present};
 use crate::{ApplyError, View, keys};
 
-/// What a feed has told.
+/// A feed's cursor: the state that its subscriber has received.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FeedPosition {
-    /// The incarnation of the log.
     pub epoch: Epoch,
-    /// The last entry.
+    /// The last entry sent.
     pub sent: Seq,
-    /// The version of the last fence.
+    /// The version of the last fence sent.
     pub fenced: u64,
-    /// The oldest entry that is kept.
+    /// The oldest retained entry, as last reported.
     pub oldest: Seq,
 }
 
-/// What a feed tells next.
+/// The next event of a feed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FeedStep {
-    /// Nothing now.
+    /// The feed is up to date.
     Nothing,
-    /// The page's entries.
+    /// The next entries.
     Entries {
-        /// The page; its entries follow the position, or what is gone after it.
+        /// Its entries follow the cursor, or the removed range after the cursor.
         page: Page,
-        /// Whether more is there already.
+        /// Whether another event is already waiting.
         more: bool,
     },
-    /// A fence whose place has come.
+    /// A fence whose preceding entries have all been sent.
     Fence {
-        /// Its place: the position, or the end of what is gone after it.
+        /// The entry that it follows: the cursor, or the end of the removed range after the cursor.
         after: Seq,
-        /// The fence.
         fence: Fence,
     },
-    /// Entries are gone by retention. Said first where they lie after the position, and last elsewhere.
+    /// Retention has removed entries. This is reported first if they include unsent ones, and otherwise after all other events.
     Kept {
-        /// The oldest entry that is kept.
+        /// The oldest retained entry.
         oldest: Seq,
     },
-    /// Fences after the position were folded before they were told: the follower needs a new
-    /// table.
+    /// Unsent fences were folded into the floor, so the subscriber needs a new fence table.
     Folded,
-    /// The log was rebuilt: the follower starts anew.
+    /// The log has another epoch, or ends before the cursor, so the subscriber must start over.
     Reset {
-        /// The incarnation of the log.
         epoch: Epoch,
-        /// Its last entry.
+        /// The last entry of the log.
         head: Seq,
     },
 }
 
-/// What a feed tells next; `None` if the channel's log is not on this shard.
+/// The next event after a feed's cursor; `None` if the channel's log is not on this shard.
 pub fn feed_step(
     view: &dyn View,
     channel: ChannelNumber,
@@ -88,7 +84,7 @@ pub fn feed_step(
     if at.fenced < ends.floor {
         return Ok(Some(FeedStep::Folded));
     }
-    // What is gone after the position is passed. Fences among it lie before what is kept, and are told one by one.
+    // Skip the removed entries. Fences among them precede the oldest retained entry, and are still sent one by one.
     let sent = at.sent.max(before(tail.oldest));
     let mut until = None;
     if at.fenced < ends.last
@@ -114,7 +110,7 @@ pub fn feed_step(
     })
 }
 
-/// Entries after a position, none after `until`.
+/// The next page of entries after `sent`, up to and including `until`.
 fn entries(
     view: &dyn View,
     channel: ChannelNumber,
@@ -142,8 +138,7 @@ fn entries(
     Ok(Some(FeedStep::Entries { page, more }))
 }
 
-/// The fences of a channel's group as a feed that begins after `from` has them; `None` if the
-/// channel's log is not on this shard.
+/// The group's fence table for a feed that starts after `from`; `None` if the channel's log is not on this shard.
 pub fn fence_table(
     view: &dyn View,
     channel: ChannelNumber,

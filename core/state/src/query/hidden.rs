@@ -6,7 +6,7 @@ use crate::record::{HiddenRecord, Record, corrupt};
 use crate::session::hidden::{block_of, seqs_of};
 use crate::{ApplyError, View, keys};
 
-/// The messages of a log after a place that a user has hidden, ascending, at most `limit`; and whether there are more.
+/// At most `limit` seqs after `after` that a user has hidden, ascending, and whether more follow.
 pub fn hidden(
     view: &dyn View,
     app: &AppId,
@@ -19,8 +19,7 @@ pub fn hidden(
     let from = keys::hidden(app, user, channel, epoch, block_of(after));
     let to = keys::hidden(app, user, channel, epoch, u64::MAX);
     let mut seqs = Vec::new();
-    // Each block has one at least, though the first may have none after the place: with two more than wanted, what is not
-    // read is never the rest.
+    // Every block has a hidden seq, but the first may have none after `after`. So `limit + 2` blocks suffice to detect that more follow.
     for (key, value) in view.scan(&from, &to, limit.saturating_add(2))? {
         let block =
             keys::hidden_block(&key).ok_or_else(|| corrupt(&key, "the key has no valid block".to_owned()))?;
@@ -46,7 +45,7 @@ pub(super) fn last_hidden(
     let from = keys::hidden(app, user, channel, epoch, 0);
     let to = keys::hidden(app, user, channel, epoch, u64::MAX);
     let mut seqs = Vec::new();
-    // Each block has one at least.
+    // Every block has a hidden seq, so `limit` blocks suffice.
     for (key, value) in view.scan_back(&from, &to, limit)? {
         let block =
             keys::hidden_block(&key).ok_or_else(|| corrupt(&key, "the key has no valid block".to_owned()))?;

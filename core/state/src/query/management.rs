@@ -15,40 +15,38 @@ use crate::record::{
 };
 use crate::{ApplyError, View, keys};
 
-/// How a user stands to a group; what a grant is made from.
+/// A user's status in a group, from which grants are built.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Standing {
     /// There is no such group.
     GroupUnknown,
     /// The user is not a member.
     NotMember {
-        /// The version of the group's management state.
+        /// The group's version.
         version: u64,
     },
     /// The user is a member.
     Member {
-        /// The version of the group's management state.
+        /// The group's version.
         version: u64,
         /// The version at which this membership began.
         since: u64,
         /// The member's name.
         name: UserId,
-        /// The version of the last fence that touched the user; 0 for none.
+        /// The version of the user's last fence; 0 for none.
         fenced: u64,
-        /// Until when the user may not send, Unix milliseconds; 0 for a user who is not muted.
+        /// The end of the user's mute, Unix milliseconds; 0 for none.
         muted_until: u64,
-        /// What the member may do.
+        /// The member's effective permissions.
         permissions: Permissions,
-        /// The member's roles.
         roles: Vec<MemberBadge<RoleId>>,
-        /// The member's user groups.
         user_groups: Vec<MemberBadge<UserGroupId>>,
         /// The group's own limits.
         limits: GroupLimits,
     },
 }
 
-/// How a user stands to a group.
+/// A user's status in a group.
 pub fn standing(
     view: &dyn View,
     app: &AppId,
@@ -77,7 +75,7 @@ pub fn standing(
     })
 }
 
-/// What a group is; `None` for one that does not exist.
+/// A group's properties; `None` if it does not exist.
 pub fn group_info(view: &dyn View, app: &AppId, group: &GroupId) -> Result<Option<GroupInfo>, ApplyError> {
     let Some(record) = read::<GroupRecord>(view, &keys::group(app, group))? else {
         return Ok(None);
@@ -116,16 +114,16 @@ pub fn groups(
     view.scan(&from, &to, limit)?.iter().map(name).collect()
 }
 
-/// How far a group has come, and where its channels are.
+/// A group's version and message shards.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Extent {
     /// The version of its management state.
     pub version: u64,
-    /// The message shards that hold channels of it, ascending.
+    /// The message shards that hold or held its channels, ascending.
     pub shards: Vec<ShardId>,
 }
 
-/// How far a group has come, and where its channels are; `None` for one that does not exist.
+/// A group's version and message shards; `None` if it does not exist.
 pub fn extent(view: &dyn View, app: &AppId, group: &GroupId) -> Result<Option<Extent>, ApplyError> {
     let Some(GroupRecord { version, .. }) = read(view, &keys::group(app, group))? else {
         return Ok(None);
@@ -157,7 +155,7 @@ pub fn members(
     view.scan(&from, &to, limit)?.into_iter().map(member).collect()
 }
 
-/// The version of a group, and some users, with 0 in place of those who are no members; `None` for a group that does not exist.
+/// The group's version, and `users` with each non-member replaced by 0; `None` if the group does not exist.
 pub fn members_among(
     view: &dyn View,
     app: &AppId,
@@ -175,7 +173,7 @@ pub fn members_among(
     Ok(Some((version, members?)))
 }
 
-/// A member as lists show it.
+/// Completes a member's record with the mute, roles and join time, for listings.
 pub(super) fn member_info(
     view: &dyn View,
     app: &AppId,
@@ -234,7 +232,7 @@ pub fn channels(
         .collect()
 }
 
-/// A channel as lists show it.
+/// Converts a channel's record for listings.
 pub(super) fn listed_channel(record: ChannelRecord) -> ListedChannel {
     ListedChannel {
         info: record.info,
@@ -244,7 +242,7 @@ pub(super) fn listed_channel(record: ChannelRecord) -> ListedChannel {
     }
 }
 
-/// Whether only members on its access list get into a channel; one that is not there has none.
+/// Whether a channel is private. One that does not exist counts as private.
 pub fn is_private(
     view: &dyn View,
     app: &AppId,
@@ -273,14 +271,14 @@ pub fn channels_on(
     Ok(found)
 }
 
-/// A channel by its name; `None` if the group has none of it, or does not exist.
+/// A channel by its name; `None` if the channel or its group does not exist.
 pub fn channel_by_name(
     view: &dyn View,
     app: &AppId,
     group: &GroupId,
     channel: &ChannelId,
 ) -> Result<Option<ChannelInfo>, ApplyError> {
-    // What a deleted group had may not be removed yet.
+    // The channels of a deleted group stay until they are purged.
     if read::<GroupRecord>(view, &keys::group(app, group))?.is_none() {
         return Ok(None);
     }
@@ -295,17 +293,17 @@ pub fn user_number(view: &dyn View, app: &AppId, user: &UserId) -> Result<Option
     }
 }
 
-/// The user numbers a management shard has in stock.
+/// The leased user numbers that a management shard has not issued yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NumberStock {
     /// Numbers left to issue.
     pub left: u64,
-    /// The `request` of the lease that comes next: the same until its range has been added, so that
-    /// a retry, also by another leader, leases nothing new.
+    /// The `request` id of the next lease. It changes only when that range is added, so a retry, even by another leader, leases nothing
+    /// new.
     pub next_request: u64,
 }
 
-/// The user numbers this shard has in stock.
+/// This shard's leased user numbers that are still free.
 pub fn number_stock(view: &dyn View) -> Result<NumberStock, ApplyError> {
     let Some(stock) = read::<NumberStockRecord>(view, &keys::number_stock())? else {
         return Ok(NumberStock {

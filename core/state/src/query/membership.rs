@@ -9,11 +9,10 @@ use crate::management::{direct, membership};
 use crate::record::{GroupRecord, MemberRecord, MembershipRecord, Record, corrupt, read};
 use crate::{ApplyError, View, keys};
 
-/// Records read at a time: those of deleted groups wait for a purge, and are passed over.
+/// Index entries per scan. Entries of deleted groups stay until the purge, and are skipped.
 const LOOKED: usize = 100;
 
-/// At most `limit` groups of an app on this shard that a user is in, with names after one, in the order of their names. `None` until the
-/// groups of every user are known.
+/// At most `limit` of a user's groups on this shard with names after `after`, ordered by name. `None` until the index is backfilled.
 pub fn memberships(
     view: &dyn View,
     app: &AppId,
@@ -66,7 +65,7 @@ fn scan_index(
             let group = keys::membership_group(&key).and_then(|name| GroupId::new(name).ok());
             let group = group.ok_or_else(|| corrupt(&key, "the key has no valid group".to_owned()))?;
             after = Some(group.clone());
-            // Of a group that was deleted memberships may be left.
+            // The memberships of a deleted group stay until they are purged.
             let there = || read::<GroupRecord>(view, &keys::group(app, &group));
             if groups.len() < limit && there()?.is_some() {
                 groups.push((group, MembershipRecord::decode(&key, &value)?));
@@ -79,7 +78,7 @@ fn scan_index(
     Ok(groups)
 }
 
-/// When a member of a group became one, Unix milliseconds; 0 where nobody wrote it down, `None` for who is no member.
+/// When a user joined a group, Unix milliseconds; 0 if that was not recorded, and `None` for a non-member.
 pub fn member_since(
     view: &dyn View,
     app: &AppId,
@@ -115,7 +114,6 @@ pub fn departed(
 pub struct ListDetails {
     /// The interval between list updates, in seconds; 0 for the default.
     pub interval_s: u8,
-    /// The kind.
     pub kind: GroupKind,
     /// The other user of a direct chat.
     pub peer: Option<UserId>,

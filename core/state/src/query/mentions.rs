@@ -11,19 +11,17 @@ use crate::message::rights::Right;
 use crate::record::{LogRecord, MentionRecord, Record, corrupt, read};
 use crate::{ApplyError, View, keys};
 
-/// Which mentions are wanted.
+/// A query for one page of mentions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MentionsWanted {
-    /// Those after this place.
+    /// The exclusive lower bound, as a log index of the queried shard.
     pub after: u64,
-    /// Those before this place.
+    /// The exclusive upper bound.
     pub before: u64,
-    /// At most so many.
     pub limit: usize,
 }
 
-/// Where a message shard knows the holder of a grant to be mentioned, with others or by name; the newest first. `None` if
-/// the grant is too old to say.
+/// The mentions of a grant's holder that this message shard stores, newest first. `None` if the grant is too old to decide access.
 pub fn mentions(
     view: &dyn View,
     claims: &GrantClaims,
@@ -43,7 +41,7 @@ pub fn mentions(
     )
 }
 
-/// Where a session shard knows the holder of a grant to be mentioned by name; the newest first.
+/// The mentions by name in the inbox of a grant's holder on a session shard, newest first.
 pub fn inbox_mentions(
     view: &dyn View,
     claims: &GrantClaims,
@@ -92,14 +90,14 @@ fn page(
                     page.mentions.extend(mention.map(|mention| (place, mention)));
                 }
                 Right::NoAccess => {}
-                // A fresh grant may let in: what is left out now would never be told.
+                // A fresh grant may give access, and a mention that is skipped now would never be returned.
                 Right::Stale | Right::Early => return Ok(None),
             }
         }
     }
 }
 
-/// A record as the holder of a grant is told of it; `None` if it is not for them. Nobody is told what they said.
+/// Converts a record for the holder of a grant; `None` if it does not mention them, or is their own message.
 fn of(claims: &GrantClaims, record: MentionRecord) -> Option<Mention> {
     if record.sender_number == claims.number && claims.number != UserNumber(0) {
         return None;

@@ -19,16 +19,15 @@ use crate::outcome::verdict;
 use crate::record::{ChangedRecord, EntryRecord, LogRecord, TailRecord, corrupt, read, read_present};
 use crate::{ApplyError, Verdict, View, keys};
 
-/// The ends of a channel's log.
+/// The bounds of a channel's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ChannelHead {
-    /// The incarnation of the log.
     pub epoch: Epoch,
     /// The last entry; 0 for an empty log.
     pub head: Seq,
-    /// The oldest entry kept; one after the head in an empty log.
+    /// The oldest retained entry; `head + 1` if there is none.
     pub oldest: Seq,
-    /// The time of the log: the next entry is later.
+    /// The log's time. The next entry gets a later timestamp.
     pub last_ts: Ts,
 }
 
@@ -37,7 +36,7 @@ pub fn channel(view: &dyn View, channel: ChannelNumber) -> Result<Option<Channel
     Ok(read::<LogRecord>(view, &keys::log(channel))?.map(|record| record.info))
 }
 
-/// The ends of a channel's log; `None` if it is not on this shard.
+/// The bounds of a channel's log; `None` if it is not on this shard.
 pub fn channel_head(view: &dyn View, channel: ChannelNumber) -> Result<Option<ChannelHead>, ApplyError> {
     let Some(log) = read::<LogRecord>(view, &keys::log(channel))? else {
         return Ok(None);
@@ -61,7 +60,7 @@ pub fn page(
     pages::page(view, channel, wanted)
 }
 
-/// Where a page lies, with the versions of its blocks and of others; `None` if the channel's log is not on this shard.
+/// Locates a page, with the versions of its blocks and of those `beside`; `None` if the channel's log is not on this shard.
 pub fn page_place(
     view: &dyn View,
     channel: ChannelNumber,
@@ -71,8 +70,7 @@ pub fn page_place(
     pages::place(view, channel, wanted, beside)
 }
 
-/// Entries `from..to` of a log, up to about so many bytes, for whoever keeps them; `None` if the channel's log is not on this
-/// shard or of another epoch.
+/// A range of entries for an edge's history cache, up to about `bytes_target`; `None` if the log is not on this shard or has another epoch.
 pub fn stretch(
     view: &dyn View,
     channel: ChannelNumber,
@@ -83,8 +81,7 @@ pub fn stretch(
     pages::stretch(view, channel, epoch, range, bytes_target)
 }
 
-/// The messages of a range that have changed, as they are now; `None` if the channel's log is not on this
-/// shard or of another epoch.
+/// The current state of the changed messages in a range; `None` if the log is not on this shard or has another epoch.
 pub fn changes(
     view: &dyn View,
     channel: ChannelNumber,
@@ -93,8 +90,7 @@ pub fn changes(
     changes::changes(view, channel, wanted)
 }
 
-/// The blocks of a range in which messages have changed; `None` if the channel's log is not on this shard or of another
-/// epoch.
+/// The blocks of a range in which messages have changed; `None` if the log is not on this shard or has another epoch.
 pub fn versions(
     view: &dyn View,
     channel: ChannelNumber,
@@ -103,21 +99,17 @@ pub fn versions(
     versions::versions(view, channel, wanted)
 }
 
-/// What is stored under a key.
+/// The entry that used an idempotency key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Sent {
-    /// The incarnation of the log.
     pub epoch: Epoch,
-    /// The entry.
     pub seq: Seq,
-    /// Its time stamp.
     pub ts: Ts,
-    /// Of a change, the last one of its target before it; 0 for none, and for a message.
+    /// For a change, the previous change of its target; 0 for none, and for a message.
     pub before: Seq,
 }
 
-/// What is stored under a key of a user, by the time that the shard was told last; `None` for a key that is not known
-/// or not known any more.
+/// Looks up a user's idempotency key, as of the last stored shard clock; `None` if it is unused or has expired.
 pub fn sent(
     view: &dyn View,
     channel: ChannelNumber,
@@ -141,8 +133,8 @@ pub fn sent(
     }))
 }
 
-/// The messages at some places, as they are now for a reader, or for the app itself; `None` if the channel's log is not on
-/// this shard or of another epoch.
+/// The current state of the messages at some seqs, for a reader or (`None`) the app; `None` if the log is not on this shard or has another
+/// epoch.
 pub fn messages(
     view: &dyn View,
     channel: ChannelNumber,
@@ -153,21 +145,20 @@ pub fn messages(
     changes::messages(view, channel, epoch, places, reader)
 }
 
-/// Keys of a message's expansion.
+/// A page of a message's key-value extensions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Expansion {
-    /// The incarnation of the log.
     pub epoch: Epoch,
     /// The last change of the message; 0 for none.
     pub version: Seq,
     /// Keys and their values, ascending.
     pub expansion: Vec<(String, String)>,
-    /// Whether there are more after the last.
+    /// Whether more keys follow.
     pub more: bool,
 }
 
-/// The keys of a message's expansion after one, or after the empty one; `None` if there is no such message
-/// for the reader on this shard; without a reader, for the app itself.
+/// A message's extensions with keys after `after`, which is empty for the first page. `None` if this shard has no such message that the
+/// reader may see. A `reader` of `None` is the app.
 pub fn expansion(
     view: &dyn View,
     channel: ChannelNumber,
@@ -195,14 +186,14 @@ pub fn expansion(
     }))
 }
 
-/// Whether an entry is kept that a user may not read: what it is, is not told to them.
+/// Whether a retained entry is targeted at others than `user`.
 pub fn is_for_others(
     view: &dyn View,
     channel: ChannelNumber,
     seq: Seq,
     user: UserNumber,
 ) -> Result<bool, ApplyError> {
-    // What retention has left of an entry is for nobody.
+    // The tombstone of a removed entry has no targets.
     let tail = read::<TailRecord>(view, &keys::tail(channel))?;
     if tail.is_none_or(|tail| seq < tail.oldest) {
         return Ok(false);
@@ -211,7 +202,7 @@ pub fn is_for_others(
     Ok(entry.is_some_and(|entry| !entry.is_for(user)))
 }
 
-/// What a grant is worth for reading one channel; `None` if the channel's log is not on this shard.
+/// Validates a grant for reading one channel; `None` if the channel's log is not on this shard.
 pub fn right_in(
     view: &dyn View,
     channel: ChannelNumber,
@@ -226,13 +217,13 @@ pub fn right_in(
     }))
 }
 
-/// What a grant is worth for reading channels of its group that are not private.
+/// Validates a grant for reading the public channels of its group.
 pub fn right_to_read(view: &dyn View, claims: &GrantClaims) -> Result<Right, ApplyError> {
     rights::to_read(view, claims)
 }
 
-/// Whether the user of a grant may signal in a channel, or to the whole group: the version of the last fence of the
-/// group that this shard knows, or the refusal that a message would get. Of a group without a channel here it says nothing.
+/// Authorizes a signal to a channel or to the whole group. Returns the version of the group's last fence on this shard, or the refusal that
+/// a message would get. The result is meaningless if the group has no channel here.
 pub fn signal(
     view: &dyn View,
     channel: Option<ChannelNumber>,
@@ -242,7 +233,7 @@ pub fn signal(
     verdict(signals::judge(view, channel, claims, now_ms))
 }
 
-/// Whether a grant lets its user signal to its group, of which this shard may know nothing.
+/// Authorizes a signal to a group of which this shard may have no state.
 pub fn signal_by_grant(
     view: &dyn View,
     claims: &GrantClaims,
@@ -251,13 +242,13 @@ pub fn signal_by_grant(
     verdict(signals::judge_grant(view, claims, now_ms))
 }
 
-/// Whether a sweep is to tell the shard the time, since nobody has for long.
+/// Whether the leader must propose a retention pass to advance the shard clock, because no command has done so for long.
 pub fn is_to_be_told(view: &dyn View, now_ms: u64) -> Result<bool, ApplyError> {
     lived::is_to_be_told(view, now_ms)
 }
 
-/// Channels that a sweep would find something to do in, among the next `limit` after one that do not keep everything;
-/// and the last of those, `None` at the end.
+/// Examines the next `limit` channels with a retention policy after `after`. Returns those that need a retention pass, and the last one
+/// examined, which is `None` at the end.
 pub fn sweeps_due(
     view: &dyn View,
     after: ChannelNumber,

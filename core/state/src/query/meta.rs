@@ -76,7 +76,7 @@ pub fn apps(view: &dyn View, after: Option<&AppId>, limit: usize) -> Result<Vec<
     Ok(apps)
 }
 
-/// An app's keys of the Server API; none for an app that is not registered.
+/// An app's Server API keys; none for an unknown app.
 pub fn api_keys(view: &dyn View, app: &AppId) -> Result<Vec<ApiKey>, ApplyError> {
     Ok(read::<ApiKeysRecord>(view, &keys::api_keys(app))?
         .map(|record| record.keys)

@@ -7,13 +7,12 @@ use crate::outbox::{Delivery, read_outbox};
 use crate::record::{InboxRecord, OutboxRecord, OutgoingRecord, Record, corrupt, read};
 use crate::{ApplyError, Outgoing, View, keys};
 
-/// Records read at a time while one is looked for.
+/// Outbox records per scan in [`fence_waits`].
 const WAITS_READ: usize = 64;
 
-/// The outbox towards one shard.
+/// The outbox to one shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OutboxStatus {
-    /// The shard.
     pub target: ShardId,
     /// The last number issued.
     pub last: u64,
@@ -21,12 +20,11 @@ pub struct OutboxStatus {
     pub acked: u64,
 }
 
-/// An outbox record that was not acknowledged.
+/// An unacknowledged outbox record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pending {
-    /// Its number in the outbox towards its target.
+    /// Its number in the outbox to its target.
     pub number: u64,
-    /// What it says.
     pub delivery: Delivery,
 }
 
@@ -52,7 +50,7 @@ pub fn coalesce(mut pending: Vec<Pending>) -> Vec<Pending> {
     pending
 }
 
-/// All outboxes of this shard, at most `limit`, ascending by target; what a new leader starts from.
+/// At most `limit` outboxes of this shard, ascending by target. A new leader resumes sending from them.
 pub fn outboxes(view: &dyn View, limit: usize) -> Result<Vec<OutboxStatus>, ApplyError> {
     let (from, to) = keys::outboxes();
     let found = view.scan(&from, &to, limit)?;
@@ -93,8 +91,8 @@ pub fn outbox_pending(
     found.iter().map(pending).collect()
 }
 
-/// The outbox records that tell of what a group's members lost up to a version and are not acknowledged yet: the
-/// last one for each shard that holds channels of the group, since those before it are taken first.
+/// The unacknowledged outbox records of a group's changes up to `version`. Records are applied in order, so it returns only the last one
+/// for each message shard of the group.
 pub fn fence_waits(
     view: &dyn View,
     app: &AppId,
@@ -131,7 +129,7 @@ pub fn outbox_acked(view: &dyn View, target: ShardId) -> Result<u64, ApplyError>
     Ok(read_outbox(view, target)?.acked)
 }
 
-/// The last outbox number of `source` that this shard has; 0 for none.
+/// The number of the last record from `source` that this shard has applied; 0 for none.
 pub fn inbox_position(view: &dyn View, source: ShardId) -> Result<u64, ApplyError> {
     Ok(read::<InboxRecord>(view, &keys::inbox(source))?.map_or(0, |inbox| inbox.last))
 }

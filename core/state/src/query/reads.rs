@@ -10,12 +10,12 @@ use crate::limits::LAST_LOOKED_MAX;
 use crate::record::{KeptChannelRecord, ReadAllRecord, ReadRecord, corrupt, read};
 use crate::{ApplyError, View, keys};
 
-/// What a user has read of everything.
+/// A user's "mark all as read" positions; empty if there are none.
 pub fn read_all(view: &dyn View, UserRef { app, user }: UserRef<'_>) -> Result<ReadAllRecord, ApplyError> {
     Ok(read(view, &keys::read_all(app, user))?.unwrap_or_default())
 }
 
-/// What a user has begun to write in a channel; empty for nothing.
+/// A user's draft for a channel; empty if there is none.
 pub fn draft(
     view: &dyn View,
     UserRef { app, user }: UserRef<'_>,
@@ -25,7 +25,7 @@ pub fn draft(
     Ok(record.map_or_else(Bytes::new, |record| record.draft))
 }
 
-/// What is known of a user's reading of a channel, with at most `limit` hidden messages.
+/// A user's read position, list settings and hidden messages for a channel. At most `limit` hidden ones are returned for the unread count.
 pub fn channel_read(
     view: &dyn View,
     of: UserRef<'_>,
@@ -54,7 +54,7 @@ pub fn channel_read(
             .max(if is_all { all.changed } else { 0 }),
         ..ChannelRead::default()
     };
-    // Hidden messages may be of a newer log than what was read.
+    // The hidden messages may belong to a later epoch than the read position.
     let (from, to) = keys::hidden_of(app, user, channel);
     let Some((key, _)) = view.scan_back(&from, &to, 1)?.pop() else {
         return Ok(found);
@@ -64,8 +64,7 @@ pub fn channel_read(
     let after = found.read.filter(|read| read.position.epoch == epoch);
     let after = after.map_or(Seq(0), |read| read.position.seq);
     found.hidden_epoch = epoch;
-    // Those that are told for a count are among the last for the question which message is the last that the user sees, and the other way
-    // round.
+    // One scan of the last hidden messages serves both the unread count and the search for the last visible message.
     let last = last_hidden(view, of, channel, epoch, limit.max(LAST_LOOKED_MAX))?;
     let counts = last.iter().rev().take(limit).filter(|seq| **seq > after);
     found.hidden = counts.copied().collect();

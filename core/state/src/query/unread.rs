@@ -23,9 +23,9 @@ pub fn has_changed(view: &dyn View, channel: ChannelNumber, since: u64) -> Resul
     Ok(tail.is_none_or(|tail| tail.changed > since && !is_unheard))
 }
 
-/// What the holder of a grant has not read of a channel, counted after the latest of three places: the last entry that was read, the last
-/// one when everything was, and the moment at which the user got in. A moment that is yet to come was told by a wrong clock, and says
-/// nothing. `None` if the channel's log is not on this shard.
+/// The unread counts of a channel for the holder of a grant. They start after the latest of the read position, the "mark all as read"
+/// position and the start of the user's access. A start in the future comes from a wrong clock, and is ignored. `None` if the channel's log
+/// is not on this shard.
 pub fn unread(
     view: &dyn View,
     ask: &UnreadAsk,
@@ -37,13 +37,13 @@ pub fn unread(
         return Ok(None);
     };
     let tail: TailRecord = read_present(view, &keys::tail(channel))?;
-    // A log that was made anew nobody has read.
+    // A read position from another epoch does not apply.
     let position = ask.position.filter(|position| position.epoch == log.epoch);
     let read_to = position.map_or(Seq(0), |position| position.seq).min(tail.head);
     let read_to = read_to.max(place_of(view, channel, &tail, read_to, ask.all)?);
     let mut after = got_in(view, channel, &tail, read_to, since_ms(ask, now_ms))?;
     if ask.since_ms == 0 && !ask.again {
-        // A member from before the second level, who has not asked to read anything again.
+        // Without a start of access, as for members from before cluster version 2, older messages count only after a "mark as unread".
         let upgraded = read::<UpgradedRecord>(view, &keys::upgraded(channel))?.unwrap_or_default();
         after = after.max(upgraded.head);
     }
@@ -76,7 +76,7 @@ pub fn unread(
     }))
 }
 
-/// When the user got in, unless a wrong clock has said it.
+/// The start of the user's access; 0 if it is so far in the future that its clock was wrong.
 fn since_ms(ask: &UnreadAsk, now_ms: u64) -> u64 {
     match ask.since_ms > now_ms.saturating_add(LEADERS_APART_MS) {
         true => 0,
@@ -84,7 +84,7 @@ fn since_ms(ask: &UnreadAsk, now_ms: u64) -> u64 {
     }
 }
 
-/// The last entry of a log that there was at a log index, if it lies after what was read.
+/// The last entry applied up to the log index `index`, searching from `read` on; 0 if `index` is 0 or no retained entry follows `read`.
 fn place_of(
     view: &dyn View,
     channel: ChannelNumber,
@@ -99,7 +99,7 @@ fn place_of(
     last_where(view, channel, low, tail.head, |entry| entry.index <= index)
 }
 
-/// The later of what was read and the last entry from before the user got in.
+/// The later of the read position and the last entry before the user's access began.
 fn got_in(
     view: &dyn View,
     channel: ChannelNumber,
@@ -139,7 +139,7 @@ fn last(
         .transpose()
 }
 
-/// A message as lists show it.
+/// Converts a message to its preview in the channel list.
 pub(super) fn last_entry(
     view: &dyn View,
     channel: ChannelNumber,

@@ -5,11 +5,9 @@ use super::*;
 /// Message: the channels that one command deleted. Session shards follow these records in log order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeletedChannelsRecord {
-    /// The app.
     pub app: AppId,
     /// The group of the channels.
     pub group: GroupId,
-    /// The channels.
     pub channels: Vec<ChannelNumber>,
 }
 

@@ -40,7 +40,6 @@ pub struct TokenClaim {
 pub struct Claimant {
     /// The user's session shard.
     pub shard: ShardId,
-    /// The user.
     pub user: UserNumber,
     /// [`TokenClaim::index`].
     pub index: u64,

@@ -9,7 +9,6 @@ use super::*;
 /// Message: a capped group, as management has replicated it. A super group has none.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RosterRecord {
-    /// The members.
     pub members: BTreeMap<UserNumber, RosterEntry>,
     /// The group's channels on this shard.
     pub channels: BTreeSet<ChannelNumber>,
@@ -31,7 +30,6 @@ pub struct RosterEntry {
 /// Message: one version of the set of members with access to a channel. It is removed once the journal no longer needs it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AudienceRecord {
-    /// The app.
     pub app: AppId,
     /// The channel, whose log may be deleted before its last references are sent.
     pub channel: InboxChannel,

@@ -17,7 +17,6 @@ pub struct ErasuresRecord {
 /// Meta: the last erasure under a name. It outlives the job, and does not contain the name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ErasureRecord {
-    /// The user's number.
     pub number: UserNumber,
     /// Whether the user's messages are deleted too.
     pub messages: bool,
@@ -54,7 +53,6 @@ impl ErasureJobRecord {
 /// Meta: an entry of the log that edges poll.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ErasureNoticeRecord {
-    /// The notice.
     pub notice: ErasureNotice,
 }
 

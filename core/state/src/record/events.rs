@@ -18,9 +18,7 @@ pub struct EventRecord {
 pub enum EventReference {
     /// An entry of a log. Names and content are looked up at each read.
     Message {
-        /// The type.
         kind: EventType,
-        /// The channel.
         channel: ChannelNumber,
         /// The entry.
         seq: Seq,
@@ -29,9 +27,7 @@ pub enum EventReference {
     },
     /// Members of a group.
     Members {
-        /// The type.
         kind: EventType,
-        /// The group.
         group: GroupId,
         /// The members. An erasure replaces a name in place, so offsets are stable.
         members: Vec<(UserId, UserNumber)>,
@@ -42,11 +38,8 @@ pub enum EventReference {
     },
     /// A group or one of its channels.
     Group {
-        /// The type.
         kind: EventType,
-        /// The group.
         group: GroupId,
-        /// The channel.
         channel: Option<ChannelId>,
         /// The group's epoch before a deletion; 0 for other types.
         epoch: Epoch,
@@ -57,9 +50,7 @@ pub enum EventReference {
     Closed(Vec<ChannelNumber>),
     /// A message that an erasure has changed in place, without a log entry. From cluster version 4.
     Scrubbed {
-        /// The type.
         kind: EventType,
-        /// The channel.
         channel: ChannelNumber,
         /// The message.
         seq: Seq,
@@ -78,9 +69,7 @@ pub struct EventsTrimmedRecord {
 /// Message: the names of a deleted channel, for its remaining references.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClosedLogRecord {
-    /// The group.
     pub group: GroupId,
-    /// The channel.
     pub channel: ChannelId,
     /// The epoch of its log.
     pub epoch: Epoch,
@@ -89,6 +78,5 @@ pub struct ClosedLogRecord {
 /// Management: a webhook.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WebhookRecord {
-    /// The webhook.
     pub webhook: Webhook,
 }

@@ -7,56 +7,52 @@ use super::*;
 /// User numbers `start..end`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NumberRange {
-    /// The first number.
     pub start: u64,
-    /// The number after the last.
     pub end: u64,
 }
 
-/// Management: user numbers in stock.
+/// Management: the leased user numbers that are not issued yet.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NumberStockRecord {
-    /// Leased ranges with numbers left, in the order they are used up.
+    /// The ranges with free numbers, in the order of their use.
     pub ranges: Vec<NumberRange>,
-    /// The number after all ranges ever added; a range must begin at it or after it.
+    /// The end of the last range that was added. A new range must not start below it.
     pub end: u64,
-    /// Ranges ever added.
+    /// The number of ranges added so far, from which the next lease's request id is derived.
     pub added: u64,
 }
 
 /// Management: a user.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UserRecord {
-    /// The user's number.
     pub number: UserNumber,
 }
 
 /// Management: a group.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupRecord {
-    /// The version at which it began: after all others of its name.
+    /// The version at which the group was created, which is above all versions of earlier groups of its name.
     pub since: u64,
-    /// Who created it.
+    /// 0 for a direct chat.
     pub creator: UserNumber,
-    /// Grows with each change of the group, its members or its channels; from 1.
+    /// Incremented by changes of the group, its members or its channels. It starts at `since`.
     pub version: u64,
-    /// Members it has.
+    /// The number of members.
     pub members: u64,
-    /// Channels it has.
+    /// The number of channels.
     pub channels: u32,
-    /// The version of its last fence; 0 for none. A shard that hears of the group later takes
-    /// no grant from before it.
+    /// The version of the last fence or group-wide loss of permissions; 0 for none. A shard that gets its first channel of the group takes
+    /// it as its floor.
     pub fenced: u64,
-    /// Channels that are private: while there is none, nobody can lose access to one.
+    /// The number of private channels. While it is 0, losing a role or user group needs no access fence.
     pub private: u32,
-    /// The default channel, if it names one.
     pub default_channel: Option<ChannelId>,
-    /// The epoch of new channels' logs: later than that of any deleted channel, whose name and places a new one may get.
+    /// The epoch of new logs. It is above that of every deleted channel, whose name and seqs a new channel may reuse.
     pub epoch: Epoch,
-    /// Its own limits.
+    /// The limits that the app has set for the group.
     #[serde(with = "encoding::GroupLimits")]
     pub limits: GroupLimits,
-    /// Whether users become members by the app alone.
+    /// Whether only the app's back end may add members.
     pub closed: bool,
     /// Whether the creator has `list_members` without a role: only in groups created since that permission exists.
     #[serde(with = "Since::<3>")]
@@ -70,17 +66,16 @@ pub struct GroupRecord {
     /// Whether its members may query each other's presence.
     #[serde(with = "Since::<3>")]
     pub presence_visible: bool,
-    /// Its kind.
     #[serde(with = "Since::<3>")]
     pub kind: GroupKind,
 }
 
-/// Management: a group of this name was deleted, and there is no other yet.
+/// Management: the tombstone of a deleted group, until its name is reused.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GoneGroupRecord {
-    /// The version that its end made: the next one goes on from there.
+    /// The version of the deletion. The next group of the name continues from it.
     pub version: u64,
-    /// With what logs of channels of the next one begin.
+    /// The initial epoch of the next group's logs.
     pub epoch: Epoch,
 }
 
@@ -96,41 +91,38 @@ pub struct MemberRecord {
 /// Management: a channel, by its name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChannelRecord {
-    /// The channel.
     #[serde(with = "encoding::ChannelInfo")]
     pub info: ChannelInfo,
-    /// Whether members may not write to it any more.
+    /// Whether the channel is read-only for members.
     pub archived: bool,
-    /// The version of the group that decided something of this last; 0 if none has.
+    /// The group version of the last change of `archived` or `retention`; 0 for none.
     pub decided: u64,
-    /// How long its entries are kept.
     #[serde(with = "encoding::Retention")]
     pub retention: Retention,
-    /// Who gets in.
     pub access: ChannelAccess,
     /// The delivery settings that override the group's.
     #[serde(with = "Since::<3>")]
     pub delivery: DeliverySettings,
 }
 
-/// Who gets into a channel, apart from the members on its list, who are [`ListedRecord`]s.
+/// A channel's privacy and access list, without the individually listed members, which are [`ListedRecord`]s.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ChannelAccess {
-    /// The version of the group that made it private; 0 for a public channel.
+    /// The group version at which the channel became private; 0 for a public channel.
     pub private: u64,
-    /// The version of the group that changed last who gets in; 0 if none has.
+    /// The group version of the last change of access; 0 for none.
     pub changed: u64,
     /// Roles on the list, in the order of their names.
     pub roles: Vec<AssignedRole>,
     /// User groups on the list, in the order of their names.
     pub user_groups: Vec<AssignedUserGroup>,
-    /// When it was made private last, Unix milliseconds; 0 for one that was created so, and on the first level.
+    /// When it last became private, Unix milliseconds; 0 if it was never changed to private, and at cluster version 1.
     #[serde(with = "Since::<2>")]
     pub closed_ms: u64,
-    /// When it was made public again, Unix milliseconds; 0 for one that is private or never was, and on the first level.
+    /// When it became public again, Unix milliseconds; 0 if it is private or never was, and at cluster version 1.
     #[serde(with = "Since::<2>")]
     pub opened_ms: u64,
-    /// The same from before it was made private last.
+    /// The value of `opened_ms` before the channel last became private.
     #[serde(with = "Since::<2>")]
     pub opened_before_ms: u64,
     /// When roles and user groups were on the list, and when the channel was public before that; ordered by their ends.
@@ -152,7 +144,6 @@ pub enum AccessPath {
 /// A closed time interval in which the channel's or the member's side of a path held.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccessSpan {
-    /// The path.
     pub path: AccessPath,
     /// The start, Unix milliseconds.
     pub from_ms: u64,
@@ -168,20 +159,19 @@ pub struct AccessHistoryRecord {
     pub spans: Vec<AccessSpan>,
 }
 
-/// Management: channel numbers.
+/// Management: the allocator of channel numbers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChannelCounterRecord {
-    /// The shard that issues them: this one.
+    /// This shard's id, which forms the high bits of its channel numbers.
     pub issuer: ShardId,
     /// The last counter issued.
     pub last: u64,
 }
 
-/// Management: what fences have taken from a user of a group. Outlives the membership, so that
-/// leaving and coming back wipes nothing out.
+/// Management: the rights that fences have revoked from a user in a group. It outlives the membership, so rejoining does not end a mute.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LedgerRecord {
-    /// The user's name when the last fence was made.
+    /// The user's name at the last change of this record.
     pub name: UserId,
     /// The version of the last fence of any kind.
     pub fenced: u64,
@@ -189,38 +179,36 @@ pub struct LedgerRecord {
     pub kicked: u64,
     /// The version that last changed `muted_until`; 0 for none.
     pub muted: u64,
-    /// Until when the user may not send, Unix milliseconds; 0 for a user who is not muted.
+    /// The end of the user's mute, Unix milliseconds; 0 for none.
     pub muted_until: u64,
 }
 
 /// Management: a role of a group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RoleRecord {
-    /// What it lets do.
     #[serde(with = "encoding::Permissions")]
     pub permissions: Permissions,
-    /// The version of the group that made it: a role that is made anew under its name is another one.
+    /// The group version that created the role. It is the role's id (badge), so a recreated role of the same name is distinct.
     pub since: u64,
-    /// The version of the group that changed it last.
+    /// The group version of its last change.
     pub version: u64,
 }
 
-/// A role that a member has.
+/// A role that a member has, or that is on an access list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AssignedRole {
-    /// Its name.
     pub role: RoleId,
-    /// Which one of that name.
+    /// The role's id: [`RoleRecord::since`].
     pub since: u64,
-    /// The version of the group from which on the member has had it without a break; on an access list that which put it there, or on the
-    /// first level that which made it.
+    /// The group version since which the member has held it without interruption. On an access list, the version that added it, or at
+    /// cluster version 1 the version that created it.
     pub held: u64,
-    /// When that was, by the leader's clock, Unix milliseconds; 0 on the first level.
+    /// The leader's clock at that version, Unix milliseconds; 0 at cluster version 1.
     #[serde(with = "Since::<2>")]
     pub held_ms: u64,
 }
 
-/// Management: the roles of a member; absent for one who has none. Ends with the membership.
+/// Management: a member's roles; absent if there are none. It is deleted with the membership.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberRolesRecord {
     /// The roles, in the order of their names.
@@ -230,14 +218,12 @@ pub struct MemberRolesRecord {
 /// A user group that a member is in, or that is on an access list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AssignedUserGroup {
-    /// Its name.
     pub user_group: UserGroupId,
-    /// Which one of that name.
+    /// The user group's id: [`UserGroupRecord::since`].
     pub since: u64,
-    /// The version of the group from which on the member has been in it without a break; on an access list that which
-    /// put it there, or on the first level that which made it.
+    /// As [`AssignedRole::held`].
     pub held: u64,
-    /// When that was, by the leader's clock, Unix milliseconds; 0 on the first level.
+    /// The leader's clock at that version, Unix milliseconds; 0 at cluster version 1.
     #[serde(with = "Since::<2>")]
     pub held_ms: u64,
 }
@@ -245,43 +231,43 @@ pub struct AssignedUserGroup {
 /// Management: a user group of a group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UserGroupRecord {
-    /// The version of the group that made it.
+    /// The group version that created it, which is also its id (badge).
     pub since: u64,
-    /// Members in it.
+    /// The number of members.
     pub members: u64,
-    /// The version of the group that changed last who is in it.
+    /// The group version at which the app last added or removed a member.
     pub changed: u64,
 }
 
-/// Management: the user groups of a member; absent for one who is in none. Ends with the membership.
+/// Management: a member's user groups; absent if there are none. It is deleted with the membership.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberUserGroupsRecord {
     /// The user groups, in the order of their names.
     pub user_groups: Vec<AssignedUserGroup>,
 }
 
-/// Management: a message shard that holds channels of a group, and so must hear of its fences.
+/// Management: a message shard that holds or held channels of a group, and therefore receives its fences.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupShardRecord {
-    /// The version of the group that brought its first channel there.
+    /// The group version that created the group's first channel on that shard.
     pub since: u64,
 }
 
-/// Management: a user is a member of a group, by the user; from the second level on.
+/// Management: an entry of the index from users to their groups, from cluster version 2 on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MembershipRecord {
     /// The group's version when this membership began.
     pub since: u64,
-    /// The leader's clock when it did, Unix milliseconds; 0 for one from before the second level.
+    /// The join time, Unix milliseconds; 0 for the initial members of a group, and for memberships from before cluster version 2.
     pub at_ms: u64,
 }
 
-/// Management: how many of the memberships from before the second level have their [`MembershipRecord`].
+/// Management: the progress of backfilling [`MembershipRecord`]s for members from before cluster version 2.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct MembershipsRecord {
-    /// The key of the last member who was looked at; empty for none.
+    /// The key of the last member that was processed; empty at first.
     pub through: Bytes,
-    /// Whether there is none left to look at.
+    /// Whether the backfill is complete.
     pub done: bool,
 }
 

@@ -4,21 +4,17 @@ use throng_protocol::cluster::Mentioned;
 
 use super::*;
 
-/// Message: a channel whose log is here. Apart from the [`TailRecord`], so that an append does not
-/// rewrite the names.
+/// Message: a channel whose log is on this shard. It is separate from the [`TailRecord`], so that an append does not rewrite the names.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogRecord {
-    /// The channel.
     #[serde(with = "encoding::ChannelInfo")]
     pub info: ChannelInfo,
-    /// The incarnation of its log.
     pub epoch: Epoch,
-    /// Whether members may not write to it any more.
+    /// Whether the channel is read-only for members.
     pub archived: bool,
-    /// How long its entries are kept.
     #[serde(with = "encoding::Retention")]
     pub retention: Retention,
-    /// The version of the group that made it private; 0 for a public channel.
+    /// The group version at which the channel became private; 0 for a public channel.
     pub private: u64,
     /// Roles and user groups on its access list, ascending.
     pub badges: Vec<Badge>,
@@ -30,8 +26,7 @@ pub struct LogRecord {
     pub swept_index: u64,
 }
 
-/// Message: a channel that does not keep everything, or of which stubs of removed entries are left: sweeps look at
-/// no others.
+/// Message: marks a channel that has a retention policy, or still has tombstones of removed entries. Retention passes skip all others.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RetainedRecord {}
 
@@ -40,67 +35,65 @@ pub struct RetainedRecord {}
 pub struct TailRecord {
     /// The last entry; 0 for an empty log.
     pub head: Seq,
-    /// The time of the log: the stamp of its last entry, or on the first level that of a sweep since. The next entry is later.
+    /// The log's time: the timestamp of its last entry or, at cluster version 1, of a later retention pass. The next entry gets a later
+    /// one.
     pub last_ts: Ts,
-    /// The oldest entry kept; one after the head if none is. Of those before it nothing is left but stubs after
-    /// `expired`.
+    /// The oldest retained entry; `head + 1` if there is none. Earlier entries are gone, except for tombstones after `expired`.
     pub oldest: Seq,
-    /// Idempotency records of entries up to here are gone.
+    /// The expiry cursor: the idempotency records of entries up to here are deleted.
     pub expired: Seq,
-    /// The time stamp of the entry after `expired`, so that an append need not read that entry
-    /// to see that it is not due. Without meaning while `expired` is `head`. On the first level.
+    /// The timestamp of the entry after `expired`, so that an append can check expiry without reading that entry. Only cluster version 1
+    /// expires keys by it. Meaningless while `expired` equals `head`.
     pub due: Ts,
-    /// How many entries count as unread.
+    /// The number of messages so far that count as unread for everybody.
     pub counted: u64,
-    /// Bytes of the bodies of all messages that are kept.
+    /// The total size of the retained message bodies.
     pub bytes: u64,
-    /// How many of the entries that are kept are of the kind [`EntryKind::Quoted`].
+    /// The number of retained [`EntryKind::Quoted`] entries.
     pub news: u64,
-    /// The same from the second level on: how long the shard had lived when the key of that entry was used.
+    /// Replaces `due` from cluster version 2 on: the shard clock in the idempotency record of the entry after `expired`.
     #[serde(with = "Since::<2>")]
     pub due_lived_ms: u64,
-    /// The first entry from which on it is known what counts as unread for whom; 0 while there is none, as on the first level.
+    /// The first entry that the unread index covers; 0 while it covers none, as at cluster version 1.
     #[serde(with = "Since::<2>")]
     pub tallied: Seq,
-    /// How many entries before the oldest one counted as unread; not kept on the first level.
+    /// The part of `counted` that precedes the oldest retained entry. Not maintained at cluster version 1.
     #[serde(with = "Since::<2>")]
     pub gone: u64,
-    /// The log index at which the channel changed last: by an entry, or by a sweep. Not kept on the first level.
+    /// The log index of the channel's last change, such as an append or a retention pass. Not stored at cluster version 1.
     #[serde(with = "Since::<2>")]
     pub changed: u64,
-    /// The last message that is for everybody; 0 for none, and on the first level.
+    /// The last untargeted message; 0 for none, and at cluster version 1.
     #[serde(with = "Since::<2>")]
     pub spoken: Seq,
 }
 
-/// Message: an entry of a log. The one place a message's body is stored: a modification rewrites it, and the
-/// entries of changes hold nothing of it. Begins as [`EntryStamp`] does.
+/// Message: an entry of a log, and the only copy of a message's body: an edit overwrites it, and change entries hold no content. Its first
+/// fields must match [`EntryStamp`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EntryRecord {
-    /// Its time stamp.
     pub ts: Ts,
-    /// The log index it was applied at: what says on which side of a fence it lies.
+    /// The Raft log index at which it was applied, which orders it relative to fences.
     pub index: u64,
-    /// What it is.
     #[serde(with = "encoding::EntryKind")]
     pub kind: EntryKind,
-    /// Of a change: the message it changes; 0 for a message.
+    /// The message that a change applies to; 0 for other entries.
     pub target: Seq,
-    /// Of a change: the last one of its target before it; 0 for none, and for a message. Of a
-    /// [`EntryKind::Quoted`]: the last change of the message quoted.
+    /// For a change, the previous change of its target, or 0. For an [`EntryKind::Quoted`], the last change of the quoted message. 0 for a
+    /// message.
     pub before: Seq,
-    /// Who sent it; 0 for the app itself.
+    /// 0 for the app.
     pub sender_number: UserNumber,
     /// The sender's name when it was sent.
     pub sender: UserId,
-    /// The sender's key.
+    /// The idempotency key.
     pub client_message_id: ClientMessageId,
-    /// How many entries of the log up to this one count as unread.
+    /// A prefix sum: the number of messages up to and including this entry that count as unread for everybody.
     pub counted: u64,
-    /// What a message is beside its body; of a [`EntryKind::Quoted`] which message has changed.
+    /// The message options. An [`EntryKind::Quoted`] names the changed original here, and a change of a targeted message its readers.
     #[serde(with = "As::<encoding::MessageOptions>")]
     pub qualities: Option<Box<KeptQualities>>,
-    /// The body of a message, opaque; of a change to an expansion the keys it touched, as [`Touched`].
+    /// The opaque body of a message or, for a change of extensions, the encoded [`Touched`] keys.
     pub body: Bytes,
 }
 
@@ -115,27 +108,28 @@ impl EntryRecord {
     }
 }
 
-/// Message: what changes have made of a message; absent for one that was never changed. Apart from the
-/// entry, so that a small change rewrites no body, and what has changed is found without reading any.
+/// Message: the change state of a message; absent if it has neither changes nor extensions. It is separate from the entry, so that a small
+/// change rewrites no body, and changed messages are found without reading bodies.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangedRecord {
-    /// Its last change.
+    /// The seq of the last change; 0 for none.
     pub version: Seq,
-    /// Why there is no content any more.
+    /// Why the content was removed, if it was.
     #[serde(with = "encoding::Hole")]
     pub hole: Hole,
-    /// Keys of its expansion; they are [`ExpansionRecord`]s.
+    /// The number of its extensions, which are [`ExpansionRecord`]s.
     pub keys: u16,
-    /// Bytes of those keys and their values.
+    /// The total size of their keys and values.
     pub keys_bytes: u32,
-    /// The last change that changed whom it mentions; 0 for none, and on the first level.
+    /// The last edit that changed the mentions; 0 for none, and at cluster version 1.
     #[serde(with = "Since::<2>")]
     pub mentions: Seq,
-    /// [Marks](throng_protocol::cluster::Whom::mark) of whom earlier versions mentioned; [`ANYBODY`] for anybody. Not kept on the first level.
+    /// The [marks](throng_protocol::cluster::Whom::mark) of the mentions of earlier versions, or only [`ANYBODY`]. Not stored at cluster
+    /// version 1.
     #[serde(with = "Since::<2>")]
     pub mentioned_before: Vec<u64>,
     /// The entry that added each current mention, in the message's order: everybody, roles, user groups, users. Empty if no edit has
-    /// changed the mentions since the third level. It holds no names, so an erasure leaves it as it is.
+    /// changed the mentions since cluster version 3. It holds no names, so an erasure leaves it as it is.
     #[serde(with = "Since::<3>")]
     pub mentions_added: Vec<Seq>,
     /// The mentions that the message had when it was recalled or deleted, so that lists can subtract them. They are marks, not names.
@@ -146,88 +140,83 @@ pub struct ChangedRecord {
     pub former_mentions: Vec<(u64, Seq)>,
 }
 
-/// Stands for everybody among marks.
+/// The mark that matches every user.
 pub const ANYBODY: u64 = 0;
 
-/// Message: where the log of a channel ended when its shard rose to the second level: who was a member by then has nothing unread from before.
+/// Message: the head of a log at the upgrade to cluster version 2. Older messages do not count as unread for the members of that time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct UpgradedRecord {
-    /// The last entry.
     pub head: Seq,
 }
 
-/// Message: of which logs from before the second level it is recorded what counts as unread.
+/// Message: the progress of backfilling the unread index for logs from before cluster version 2.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct RecountRecord {
-    /// Of all up to this channel.
+    /// All channels up to this number are done.
     pub through: ChannelNumber,
-    /// Whether there is none left.
+    /// Whether the backfill is complete.
     pub done: bool,
 }
 
-/// Message: a block of a log in which messages have changed; absent for one in which none has. It stays as long as
-/// any entry of the block is kept, also if the message that changed last is gone.
+/// Message: the version of a block of a log; absent if none of its messages has changed. It stays while any entry of the block is retained,
+/// even if the changed message is gone.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlockRecord {
     /// The last change of any message in it.
     pub version: Seq,
 }
 
-/// Message: the value of a key of a message's expansion.
+/// Message: the value of one key-value extension of a message.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExpansionRecord {
-    /// The value.
     pub value: String,
 }
 
-/// The keys that a change to an expansion touched: the body of its entry.
+/// The body of a change of extensions: the keys that it set or removed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Touched {
-    /// The keys.
     pub keys: Vec<String>,
 }
 
-/// Message: a channel quotes a message of another one, and the shard of that one knows it or will.
+/// Message: a channel quotes a message of another channel, and has queued its registration at the original's shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuotesRecord {
     /// The last entry that quotes it.
     pub last: Seq,
-    /// That shard.
+    /// The original's shard.
     pub shard: ShardId,
 }
 
-/// Message: a message is quoted in another channel, which must hear of its changes.
+/// Message: the registration of another channel that quotes a message, and is notified of its changes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuotedByRecord {
     /// The shard of that channel.
     pub shard: ShardId,
 }
 
-/// Message: what a sender's key was used for.
+/// Message: the idempotency record of a sender's key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SentRecord {
-    /// The entry.
+    /// The entry that used the key.
     pub seq: Seq,
-    /// Its time stamp.
     pub ts: Ts,
     /// The hash over the fields that a retry must repeat.
     pub fields: [u8; 16],
-    /// How long the shard had lived; 0 on the first level.
+    /// The shard clock when the key was used; 0 at cluster version 1.
     #[serde(with = "Since::<2>")]
     pub lived_ms: u64,
 }
 
-/// The beginning of an [`EntryRecord`], for searches: without the body. Every encoding of entries begins like this.
+/// The first fields of an [`EntryRecord`] in every encoding, so that searches need not decode the body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 pub struct EntryStamp {
-    /// Its time stamp.
     pub ts: Ts,
-    /// The log index it was applied at.
+    /// The Raft log index at which the entry was applied.
     pub index: u64,
 }
 
 impl Default for ChangedRecord {
-    /// Of a message that was never changed.
+    /// The state of a message that was never changed.
     fn default() -> Self {
         Self {
             version: Seq(0),
@@ -244,7 +233,7 @@ impl Default for ChangedRecord {
 }
 
 impl EntryStamp {
-    /// Reads the beginning of the entry under `key`, which must be there.
+    /// Decodes the first fields of the entry under `key`, which must exist.
     pub(crate) fn read(view: &dyn View, key: &[u8]) -> Result<Self, ApplyError> {
         let value = view
             .get(key)?
@@ -255,85 +244,83 @@ impl EntryStamp {
     }
 }
 
-/// Message: the ends of a group's fences. Absent for a group that has none.
+/// Message: the bounds of a group's fence history; absent if it has none.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FencesRecord {
-    /// Grants of a lower version are void: fences up to here were folded together.
+    /// Grants of a lower version are stale. Fences up to this version are no longer stored individually.
     pub floor: u64,
     /// The version of the last fence, or the floor.
     pub last: u64,
-    /// Fences kept; all lie after the floor.
+    /// The number of fences above the floor.
     pub count: u64,
-    /// Grants of a lower version do not count for acting: a role has lost permissions since. 0 if none has.
+    /// The version of the last group-wide loss of permissions, or 0. Older grants are stale for actions.
     pub rights: u64,
-    /// Grants of a lower version do not count for private channels: a role or a user group is gone since. 0 if none
-    /// is.
+    /// The version of the last fence for a deleted role or user group, or 0. Older grants cannot enter a private channel by role or user
+    /// group.
     pub badges: u64,
 }
 
 /// Message: a fence.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FenceRecord {
-    /// Whom it touches; 0 for everybody.
+    /// The fenced user; 0 for everybody.
     pub number: UserNumber,
-    /// Whom it touches, by name; the app's for everybody.
+    /// The fenced user's name; the app's name for everybody.
     pub user: UserId,
-    /// What it does.
     #[serde(with = "encoding::FenceKind")]
     pub kind: FenceKind,
-    /// The log index it was applied at: entries with a smaller one lie before it.
+    /// The Raft log index at which it was applied. Entries with a lower index precede it.
     pub index: u64,
     /// When the change was proposed, Unix milliseconds.
     pub at_ms: u64,
 }
 
-/// Message: the last fences of a user, folded ones not among them.
+/// Message: the versions of a user's last fences above the floor.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FencedUserRecord {
-    /// The version of the last one that ended reading; 0 for none.
+    /// The last fence that ended reading; 0 for none.
     pub ended: u64,
-    /// The version of the last one that did not, as a mute; 0 for none.
+    /// The last fence that did not end reading, such as a mute; 0 for none.
     pub muted: u64,
-    /// The version of the last one that took a role, a user group or a place on an access list; 0 for none.
+    /// The last fence that revoked a role, a user group or an access list entry; 0 for none.
     pub access: u64,
 }
 
-/// Message: how long the shard has lived, from the second level on.
+/// Message: the monotonic shard clock, from cluster version 2 on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockRecord {
-    /// Milliseconds, from any beginning.
+    /// The clock's value in milliseconds, from an arbitrary origin.
     pub lived_ms: u64,
-    /// The time that it was told last, Unix milliseconds.
+    /// The leader's time that corresponds to `lived_ms`, Unix milliseconds.
     pub told_ms: u64,
-    /// The same when it was told first.
+    /// The leader's time when the clock started, Unix milliseconds.
     pub begun_ms: u64,
 }
 
-/// Message: a message that counts as unread for a user otherwise than for everybody: one's own, or one for some users alone.
+/// Message: a correction of one user's unread count, for their own message or a targeted one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExceptionRecord {
-    /// What the message adds to the user's count: -1 or 1.
+    /// The correction: -1 for an own untargeted message, 1 for a target, and 0 for a reader for whom a targeted message does not count.
     pub step: i8,
-    /// The sum of that and of all such steps before.
+    /// The prefix sum of the user's corrections. Only differences are meaningful.
     pub sum: i64,
 }
 
-/// Message: a message that mentions somebody and counts as unread, for each user, role or user group that it names, or once for
+/// Message: an entry of the index of unread mentions. A message has one for each user, role or user group that it names, unless it mentions
 /// everybody.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MentioningRecord {
-    /// Who sent it: nobody is told what they said.
+    /// Stored so that a count can exclude the user's own messages.
     pub sender_number: UserNumber,
-    /// Whom this record is about, and since when its members are known.
+    /// The one user, role or user group of this entry, and the group version as of which the mention applies.
     #[serde(with = "As::<encoding::Mentions>")]
     pub mentions: KeptMentions,
 }
 
-/// Message: sums of numbers at places of a log, for each part of a stretch of it. The parts are entries, or stretches of the next level
-/// below.
+/// Message: a node of a 64-ary segment tree over log positions. Its children (`parts`) are entries, or nodes of the level below.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct SumsRecord {
-    /// The parts that have some, ascending: their place in the stretch, and the sum.
+    /// The offset and sum of each non-zero child, ascending by offset.
     pub parts: Vec<(u8, i64)>,
     /// A bit for each part that contains a flagged entry.
     #[serde(with = "Since::<3>")]

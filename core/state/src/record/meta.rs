@@ -5,7 +5,6 @@ use super::*;
 /// Meta: the cluster map.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MapRecord {
-    /// The map.
     #[serde(with = "encoding::ClusterMap")]
     pub map: ClusterMap,
 }
@@ -20,7 +19,6 @@ pub struct PastNodesRecord {
 /// Meta: a key that seals grants.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterKeyRecord {
-    /// The key.
     pub key: ClusterKey,
 }
 
@@ -32,10 +30,9 @@ pub struct AppRecord {
     pub keys: Vec<AppKey>,
 }
 
-/// Meta: the keys of an app for the Server API.
+/// Meta: an app's Server API keys.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ApiKeysRecord {
-    /// The keys.
     #[serde(with = "As::<Vec<encoding::ApiKey>>")]
     pub keys: Vec<ApiKey>,
 }
@@ -69,16 +66,14 @@ pub struct LeaseHeadRecord {
 /// Meta: the last lease of one management shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaseRecord {
-    /// The request that was answered with it.
+    /// The id of the request that got this lease.
     pub request: u64,
-    /// The range.
     pub range: NumberRange,
 }
 
 /// Meta: the placement of shards.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlacementRecord {
-    /// The placement.
     pub placement: throng_protocol::placement::Placement,
 }
 

@@ -22,14 +22,12 @@ pub struct GroupDefaultsRecord {
 pub struct UserSettingsRecord {
     /// The global level.
     pub global: Option<NotifySetting>,
-    /// The quiet hours.
     pub quiet_hours: Option<QuietHours>,
 }
 
 /// Session: a user's settings in one group, which may have been deleted since.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupSettingsRecord {
-    /// The settings.
     pub settings: GroupSettings,
 }
 

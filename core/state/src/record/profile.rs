@@ -7,14 +7,12 @@ use super::*;
 /// Meta: an app's settings; absent until they are first changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AppSettingsRecord {
-    /// The settings.
     pub settings: AppSettings,
 }
 
 /// Management: a user's profile, on the shard of the user's directory entry; absent while it is empty.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProfileRecord {
-    /// The profile.
     pub profile: UserProfile,
 }
 

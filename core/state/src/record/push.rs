@@ -22,7 +22,6 @@ pub struct PushProgressRecord {
 /// Management: one provider's pending rounds of a group and kind.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PushRoundsRecord {
-    /// The rounds.
     pub rounds: Rounds,
 }
 

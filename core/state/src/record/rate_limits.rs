@@ -29,6 +29,5 @@ pub struct AppRateLimitsRecord {
 /// Meta: a rule, or its copy in an index.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RuleRecord {
-    /// The rule.
     pub named: NamedRule,
 }

@@ -2,68 +2,66 @@
 
 use super::*;
 
-/// Words that hold a bit for each message of a block.
+/// The length of a block's bitmap in 64-bit words.
 pub(crate) const HIDDEN_WORDS: usize = HIDDEN_BLOCK_SEQS as usize / u64::BITS as usize;
 
-/// Session: the mentions of a user by name in a group.
+/// Session: the size of a user's mention inbox for one group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MentionsRecord {
-    /// How many are kept.
     pub count: u64,
 }
 
-/// Session: where the [`MentionRecord`] of a message is.
+/// Session: locates the [`MentionRecord`] of a message in a user's inbox.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MentionedRecord {
     /// The log index in its key.
     pub index: u64,
 }
 
-/// Session: which messages of a block of a channel's log a user has hidden; absent if none.
+/// Session: the messages that a user has hidden in one block of a log; absent if there are none.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HiddenRecord {
-    /// A bit for each place, the lowest first.
+    /// One bit per seq, the lowest first.
     pub bits: [u64; HIDDEN_WORDS],
 }
 
-/// Session: what a user has hidden of a channel.
+/// Session: the number of a user's [`HiddenRecord`]s for a channel.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HiddenBlocksRecord {
-    /// How many [`HiddenRecord`]s there are.
     pub count: u64,
 }
 
-/// Session: up to where a user has read a channel.
+/// Session: a user's read position in a channel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ReadRecord {
     /// The last entry that was read.
     pub position: Position,
-    /// How often the user has marked messages as unread again.
+    /// How often the user has marked messages as unread.
     pub generation: u32,
-    /// The log index at which the user did so last; 0 for never.
+    /// The log index of the last "mark as unread"; 0 for none.
     pub back: u64,
-    /// The log index at which this changed last.
+    /// The log index of this record's last change.
     pub changed: u64,
 }
 
-/// Session: that a user has read everything that there was at a moment.
+/// Session: a user's "mark all as read" positions.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ReadAllRecord {
-    /// How far each message shard had come then, ascending by shard.
+    /// The log index of each message shard up to which entries count as read, ascending by shard.
     pub shards: Vec<(ShardId, u64)>,
-    /// The log index at which this changed last.
+    /// The log index of the last "mark all as read" that was not outdated. It overrides any earlier "mark as unread".
     pub changed: u64,
 }
 
-/// Session: what a user keeps of a channel in the list of all channels.
+/// Session: a user's settings for one channel in the channel list.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct KeptChannelRecord {
-    /// Whether it stands before others.
+    /// Whether the channel is pinned to the top.
     pub pinned: bool,
-    /// Up to which entry the user wants to see nothing of it; a later message brings it back.
+    /// The channel is hidden from the list until a message follows this position.
     pub hidden: Position,
-    /// What the user has begun to write; opaque.
+    /// The user's unsent text; opaque.
     pub draft: Bytes,
-    /// The log index at which this changed last.
+    /// The log index of the last change of this record, or of the user's hidden messages in the channel.
     pub changed: u64,
 }

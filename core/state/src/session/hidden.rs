@@ -12,7 +12,7 @@ use crate::limits::HIDDEN_BLOCK_SEQS;
 use crate::record::{HIDDEN_WORDS, HiddenBlocksRecord, HiddenRecord, read};
 use crate::{ApplyError, View, keys};
 
-/// Hides messages of a log from a user, and lets go of the oldest blocks where there are more than `kept`.
+/// Hides messages of a log from a user, and evicts the oldest blocks if the channel has more than `kept`.
 pub(super) fn hide(
     view: &dyn View,
     UserRef { app, user }: UserRef<'_>,
@@ -44,14 +44,14 @@ pub(super) fn hide(
     let count_key = keys::hidden_blocks(app, user, channel);
     let held = read::<HiddenBlocksRecord>(view, &count_key)?.map_or(0, |record| record.count);
     let mut count = held.saturating_add(new);
-    // Too many become fewer, and the work of one command stays bounded.
+    // Evict up to two blocks per new one, so that an excess shrinks with bounded work per command.
     let excess = count.saturating_sub(kept).min(2 * new);
     let excess = usize::try_from(excess).unwrap_or(usize::MAX);
     if excess > 0 {
         let from = keys::hidden(app, user, channel, Epoch(0), 0);
         let to = keys::hidden(app, user, channel, Epoch(u32::MAX), u64::MAX);
         let oldest = view.scan(&from, &to, excess.saturating_add(hiding.len()))?;
-        // What is being hidden is not let go of at once, however old it is.
+        // Never evict a block in which this command hides messages, however old it is.
         let others = oldest.into_iter().filter(|(key, _)| !hiding.contains(&key[..]));
         for (key, _) in others.take(excess) {
             effects.delete(key);
@@ -62,7 +62,7 @@ pub(super) fn hide(
     Ok(())
 }
 
-/// The bits of places, by their blocks.
+/// The bitmaps of these seqs, by block.
 fn by_block(seqs: &[Seq]) -> BTreeMap<u64, [u64; HIDDEN_WORDS]> {
     let mut blocks = BTreeMap::new();
     for seq in seqs {
@@ -75,12 +75,12 @@ fn by_block(seqs: &[Seq]) -> BTreeMap<u64, [u64; HIDDEN_WORDS]> {
     blocks
 }
 
-/// The block that a place lies in.
+/// The block that contains a seq.
 pub(crate) fn block_of(seq: Seq) -> u64 {
     seq.0 / HIDDEN_BLOCK_SEQS
 }
 
-/// The places that a record of a block names, ascending.
+/// The hidden seqs of a block, ascending.
 pub(crate) fn seqs_of(block: u64, record: &HiddenRecord) -> impl Iterator<Item = Seq> {
     let first = block.saturating_mul(HIDDEN_BLOCK_SEQS);
     let words = (0_u64..).zip(record.bits);

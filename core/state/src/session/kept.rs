@@ -45,7 +45,7 @@ pub(super) fn keep(
     Ok(record != held)
 }
 
-/// Takes note that a list shows something else of a channel now.
+/// Marks a channel's row as changed for the user, so that the user's channel lists read it again.
 pub(super) fn touch(
     view: &dyn View,
     index: u64,

@@ -28,7 +28,7 @@ impl<'a> Inbox<'a> {
         }
     }
 
-    /// Adds a message as the newest, and drops the oldest where there are too many.
+    /// Adds a mention as the newest, and evicts the oldest if there are more than `kept`.
     pub(super) fn add(
         &self,
         index: u64,
@@ -41,7 +41,7 @@ impl<'a> Inbox<'a> {
         }
         let message = keys::user_mentioned(self.app, self.user, mention.number, mention.position);
         match read::<MentionedRecord>(self.view, &message)? {
-            // It was modified, and mentions the user anew.
+            // An edit mentions the user again, so the mention moves to the front.
             Some(known) => effects.delete(self.key(known.index)),
             None => self.make_room(index, kept, effects)?,
         }
@@ -60,7 +60,7 @@ impl<'a> Inbox<'a> {
         Ok(())
     }
 
-    /// Counts one more, before `index`, and drops the oldest where there are too many.
+    /// Increments the count for a new mention at `index`, and evicts the oldest if there are more than `kept`.
     fn make_room(&self, index: u64, kept: u64, effects: &mut Effects) -> Result<(), ApplyError> {
         let mut count = self.count()?.saturating_add(1);
         let excess = usize::try_from(count.saturating_sub(kept)).unwrap_or(usize::MAX);
@@ -75,7 +75,7 @@ impl<'a> Inbox<'a> {
         Ok(())
     }
 
-    /// Removes a message, unless it was dropped before.
+    /// Removes a message's mention, unless it was already evicted.
     pub(super) fn remove(
         &self,
         channel: ChannelNumber,

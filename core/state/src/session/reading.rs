@@ -15,13 +15,13 @@ use crate::outcome::Outcome;
 use crate::record::{ReadAllRecord, ReadRecord, read as read_record};
 use crate::{Reply, View, keys};
 
-/// Takes note of places; answers with those that hold.
+/// Applies reports of read positions, and replies with the resulting position for each.
 pub(super) fn read(view: &dyn View, index: u64, reads: &[UserRead], effects: &mut Effects) -> Outcome {
     let (mut changed, mut answer) = (BTreeMap::new(), Vec::with_capacity(reads.len()));
     let mut bumped = Vec::new();
     for read in reads {
         let key = keys::read_up_to(&read.app, &read.user, read.channel);
-        // A view is as of the last command: it does not know what this one has done.
+        // The view lacks the writes of this command, and a channel may occur twice.
         let held = match changed.get(&key) {
             Some(held) => Some(*held),
             None => read_record::<ReadRecord>(view, &key)?,
@@ -47,8 +47,7 @@ pub(super) fn read(view: &dyn View, index: u64, reads: &[UserRead], effects: &mu
     Ok(Reply::Read(answer))
 }
 
-/// Takes note that a user has read everything that message shards had at a moment. A channel in which something is marked as unread
-/// after that is on its own again.
+/// Marks all entries up to these log indexes of the message shards as read. A later "mark as unread" exempts its channel.
 pub(super) fn read_all(
     view: &dyn View,
     index: u64,
@@ -59,7 +58,7 @@ pub(super) fn read_all(
     let key = keys::read_all(app, user);
     let held = read_record::<ReadAllRecord>(view, &key)?.unwrap_or_default();
     let mut all: BTreeMap<ShardId, u64> = held.shards.iter().copied().collect();
-    // Of an older list nothing counts that was marked as unread since a newer one.
+    // An outdated request must not override a "mark as unread" that followed a newer one, so it keeps the old `changed`.
     let is_older = shards
         .iter()
         .any(|(shard, come)| all.get(shard).is_some_and(|held| held > come));
@@ -76,10 +75,10 @@ pub(super) fn read_all(
 }
 
 impl UserRead {
-    /// What holds after it.
+    /// The record that results from applying this report to the stored one.
     fn after(&self, held: Option<ReadRecord>, index: u64) -> ReadRecord {
         let Some(held) = held else {
-            // What a device may have heard of is of another cluster.
+            // Ignore the generation of the device: this cluster has no record that it could refer to.
             return ReadRecord {
                 position: self.position,
                 generation: u32::from(self.back),
