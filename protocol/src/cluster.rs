@@ -156,17 +156,16 @@ pub use crate::model::{
     check_expansion, check_expansion_key,
 };
 
-/// The ALPN of this wire.
+/// The ALPN protocol id of the cluster wire.
 pub const ALPN: &[u8] = b"throng-cluster/1";
 
-/// The kind of a lane of [`Request`]s and [`Answer`]s: an RPC lane, each message in [`encode`]'s form.
+/// The lane kind for RPCs: [`Request`]s and their [`Answer`]s.
 pub const REQUEST_LANE: u8 = 1;
 
-/// The kind of a lane that carries [`FeedRequest`]s one way and [`FeedEvent`]s the other, one per
-/// frame.
+/// The lane kind for feeds: [`FeedRequest`]s in one direction and [`FeedEvent`]s in the other, one per frame.
 pub const FEED_LANE: u8 = 2;
 
-/// First lane kind that core nodes use among themselves only.
+/// Lane kinds from this one on are used only between core nodes.
 pub const CORE_LANES: u8 = 16;
 
 /// The first message of a connection, in both directions, on its own lane. Without a common version the connection is closed.
@@ -174,20 +173,18 @@ pub const CORE_LANES: u8 = 16;
 /// It precedes the negotiation, so it can never get another field.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterHello {
-    /// The versions the sender speaks.
+    /// The wire versions that the sender supports.
     pub versions: Vec<u16>,
-    /// The cluster the sender belongs to; another cluster's node is refused.
+    /// The sender's cluster; a node of another cluster is rejected.
     pub cluster: String,
 }
 
-/// Who a peer is; taken from its certificate, never from what it says.
+/// A peer's identity, taken from its TLS certificate and never from its messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum PeerId {
-    /// A core node.
     Core(NodeId),
-    /// An edge.
     Edge(EdgeId),
-    /// An operator's tool.
+    /// An operator's tool, such as `throng ctl`.
     Admin,
 }
 
@@ -204,51 +201,45 @@ impl fmt::Display for PeerId {
 /// One entry of a channel's log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// Position.
     pub seq: Seq,
-    /// Time stamp.
     pub ts: Ts,
-    /// What it is.
     #[serde(with = "encoding::EntryKind")]
     pub kind: EntryKind,
-    /// Who sent it, by number.
     pub sender_number: UserNumber,
-    /// Who sent it, by name.
     pub sender: UserId,
-    /// The sender's key.
+    /// The sender's idempotency key.
     pub client_message_id: ClientMessageId,
-    /// The body, opaque. Of a change: its target's, as it is now.
+    /// The opaque payload. For a change: its target's current body.
     pub body: Bytes,
-    /// Of a change: the message it changes; 0 for a message.
+    /// For a change: the seq of the message that it changes. 0 for a message.
     pub target: Seq,
-    /// Of a message: the last change that is in what is shown here; of a change: the last one of its target
-    /// before it. 0 for none.
+    /// For a message: the seq of the last change that it includes. For a change: the seq of its target's previous change. 0 if there is
+    /// none.
     pub version: Seq,
-    /// Why there is no content. Of a change: its target's.
+    /// Why the entry has no content. For a change: its target's hole.
     #[serde(with = "encoding::Hole")]
     pub hole: Hole,
-    /// Of a message its expansion; of a change to one, what it set, as it is now.
+    /// For a message: its key-value extensions. For a change to them: the keys that it touched, with their current values.
     pub expansion: Vec<(String, String)>,
-    /// Of a change to an expansion: the keys it touched that are not there any more.
+    /// For a change to extensions: the keys that it touched and that no longer exist.
     pub removed: Vec<String>,
-    /// Of a message: its expansion is too large to be a part of its entry.
+    /// For a message: its extensions are too large to be inlined, and must be read separately.
     pub keys_elsewhere: bool,
-    /// How many entries of the log up to this one count as unread.
+    /// The running total of entries that count as unread, up to and including this one.
     pub counted: u64,
-    /// What it is beside its body; `None` for an ordinary message. Of a [`EntryKind::Quoted`]: which message has
-    /// changed.
+    /// The message options; `None` for a plain message. For an [`EntryKind::Quoted`], they identify the message that has changed.
     #[serde(with = "As::<Option<Box<encoding::Qualities>>>")]
     pub qualities: Option<Box<KeptQualities>>,
 }
 
 impl Entry {
-    /// Whether a user may read it.
+    /// Whether `reader` may see the content: the message is unrestricted, or `reader` is its sender or a recipient.
     pub fn is_for(&self, reader: UserNumber) -> bool {
         let qualities = self.qualities.as_deref();
         reader == self.sender_number || qualities.is_none_or(|qualities| qualities.are_for(reader))
     }
 
-    /// About how many bytes it takes in a page.
+    /// The approximate size in a page, in bytes.
     pub fn size(&self) -> usize {
         let pairs = self
             .expansion
@@ -261,7 +252,7 @@ impl Entry {
         self.body.len() + self.sender.as_str().len() + texts + ENTRY_OVERHEAD_BYTES
     }
 
-    /// The same for a reader: of what is for others they see that it is there, and nothing tells them how large it is.
+    /// The size in a page for `reader`. A withheld entry counts as a constant, so that page boundaries do not leak its size.
     pub fn size_for(&self, reader: UserNumber) -> usize {
         match self.is_for(reader) {
             true => self.size(),
@@ -270,84 +261,76 @@ impl Entry {
     }
 }
 
-/// Bytes of an entry beside its body, its sender's name and its expansion, about.
+/// The approximate size of an entry's fixed fields.
 const ENTRY_OVERHEAD_BYTES: usize = 48;
 
-/// Bytes of an entry that is withheld, whose sender is named with one letter.
+/// The size of a withheld entry, whose sender is a one-letter placeholder.
 const WITHHELD_BYTES: usize = ENTRY_OVERHEAD_BYTES + 1;
 
 /// A message to append.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Append {
-    /// The channel's number.
     pub channel: ChannelNumber,
-    /// By which right.
+    /// The sender's authorization.
     pub by: By,
-    /// The sender's key.
+    /// The sender's idempotency key.
     pub client_message_id: ClientMessageId,
-    /// When the sender first tried, Unix milliseconds of the server's clock as the client knows it.
+    /// The time of the first attempt, in Unix milliseconds by the client's estimate of the cluster's clock.
     pub first_attempt_ms: u64,
-    /// The body.
     pub body: Bytes,
-    /// What it is beside its body.
+    /// The message options.
     #[serde(with = "As::<encoding::MessageOptions>")]
     pub qualities: Option<Box<KeptQualities>>,
-    /// The expansion it begins with.
+    /// The initial key-value extensions.
     pub expansion: Vec<(String, String)>,
 }
 
 /// A change to append.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AppendChange {
-    /// The channel's number.
     pub channel: ChannelNumber,
-    /// By which right.
+    /// The sender's authorization.
     pub by: By,
-    /// The sender's key, of the same numbers as those of messages.
+    /// The sender's idempotency key. Messages and changes share one key space.
     pub client_message_id: ClientMessageId,
     /// As in [`Append`].
     pub first_attempt_ms: u64,
     /// The message to change.
     pub target: Position,
-    /// What becomes of it.
     #[serde(with = "As::<encoding::Change>")]
     pub change: KeptChange,
 }
 
-/// Most groups in one page: as many as members.
+/// The most groups in one page; the same as for members.
 pub const GROUPS_PAGE_MAX: u32 = 500;
 
-/// Most members in one request or page: with names of 64 bytes some 40 KiB, a small part of a frame.
+/// The most members in one request or page: about 40 KiB with 64-byte names, which is a small part of a frame.
 pub const MEMBERS_PAGE_MAX: u32 = 500;
 
 /// Most users in one [`GroupRequest::Departed`]: at most 100 KB, and a few milliseconds of reads.
 pub const DEPARTED_CHECK_MAX: usize = 5_000;
 
-/// Most roles of a group, that of everyone not among them: Discord's limit.
+/// The most roles per group, not counting the implicit role of everyone. This is Discord's limit.
 pub const ROLES_MAX: usize = 250;
 
-/// Most channels in one page: as many as members.
+/// The most channels in one page; the same as for members.
 pub const CHANNELS_PAGE_MAX: u32 = 500;
 
-/// A group, as management knows it.
+/// A group's state on its management shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupInfo {
-    /// The version at which it began, which tells it from others that had its name.
+    /// The version at which the group was created, which distinguishes it from earlier groups with the same name.
     pub since: u64,
-    /// The version of its management state; grows with every change.
+    /// The group version, which grows with every management change.
     pub version: u64,
-    /// Who created it, while a member.
+    /// The group's creator, while that user is a member.
     pub creator: Option<UserId>,
-    /// How many members it has.
     pub members: u64,
-    /// How many channels it has.
     pub channels: u32,
-    /// Its default channel, if it names one.
     pub default_channel: Option<ChannelId>,
-    /// Its limits.
     #[serde(with = "encoding::GroupLimits")]
     pub limits: GroupLimits,
-    /// Whether users become members by the app alone, and not by joining.
+    /// Whether users cannot join by themselves, so that only the app's back end adds members.
     pub closed: bool,
     /// The interval between its list updates, in seconds; 0 for the default.
     #[serde(with = "encoding::Since::<3>")]
@@ -355,50 +338,41 @@ pub struct GroupInfo {
     /// Whether its members may query each other's presence.
     #[serde(with = "encoding::Since::<3>")]
     pub presence_visible: bool,
-    /// Its kind.
     #[serde(with = "encoding::Since::<3>")]
     pub kind: GroupKind,
 }
 
-/// A member of a group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberInfo {
-    /// The user.
     pub user: UserId,
-    /// The user's number.
     pub number: UserNumber,
-    /// The version of the group's management state at which the membership began.
+    /// The group version at which the membership began.
     pub since: u64,
-    /// Until when the user may not send, Unix milliseconds; 0 for a user who is not muted.
+    /// The end of the member's mute in Unix milliseconds; 0 if not muted.
     pub muted_until: u64,
-    /// The member's roles, in the order of their names.
+    /// The member's roles, sorted by name.
     pub roles: Vec<RoleId>,
     /// When the membership began, Unix milliseconds; 0 for the group's creator and for one from before cluster version 2.
     #[serde(with = "encoding::Since::<3>")]
     pub joined_at_ms: u64,
 }
 
-/// A channel of a group as its management knows it.
+/// A channel's state on its group's management shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListedChannel {
-    /// The channel.
     #[serde(with = "encoding::ChannelInfo")]
     pub info: ChannelInfo,
-    /// Whether members may not write to it any more.
+    /// Whether the channel is read-only for members.
     pub archived: bool,
-    /// How long its entries are kept.
     #[serde(with = "encoding::Retention")]
     pub retention: Retention,
-    /// Whether only members on its access list get in.
+    /// Whether only the members on its access list have access.
     pub private: bool,
 }
 
-/// A role of a group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RoleInfo {
-    /// Its name.
     pub role: RoleId,
-    /// What it lets do.
     #[serde(with = "encoding::Permissions")]
     pub permissions: Permissions,
 }
@@ -406,31 +380,26 @@ pub struct RoleInfo {
 /// A page of a channel's log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Page {
-    /// The channel's epoch.
     pub epoch: Epoch,
-    /// The position before the first entry of the page for this reader.
+    /// The seq that precedes the page's first entry, for this reader.
     pub prev: Seq,
     /// The entries, ascending.
     pub entries: Vec<Entry>,
-    /// The last entry of the log when the page was read.
+    /// The last seq of the log when the page was read.
     pub head: Seq,
-    /// The version up to which the shard knew the fences of the channel's group when the page was
-    /// read. A feed that has told less is behind.
+    /// The group version up to which the shard had the group's fences when the page was read. A feed that has delivered fewer is lagging.
     pub fenced: u64,
-    /// If asked for: the fences whose place lies in the page, ascending. A page reaches from `prev`
-    /// up to before its last entry, or up to the end of the log if that is its last entry, so that
-    /// consecutive pages tell each fence once.
+    /// If requested, the fences located within the page, ascending. That range runs from `prev` to just before the last entry, or to the
+    /// end of the log if the last entry is the head, so consecutive pages report each fence once.
     pub fences: Vec<FenceAt>,
-    /// The oldest entry that is kept; one after the head if none is.
+    /// The oldest retained seq; `head + 1` if no entry is retained.
     pub oldest: Seq,
 }
 
-/// A node's shards, for operators.
+/// The status of a node's replicas, for operators.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeStatus {
-    /// The node.
     pub node: NodeId,
-    /// Its replicas.
     pub shards: Vec<ShardStatus>,
     /// The snapshot that it is receiving.
     #[serde(with = "encoding::Since::<3>")]
@@ -440,11 +409,8 @@ pub struct NodeStatus {
 /// The progress of an incoming snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotProgress {
-    /// The shard.
     pub shard: ShardId,
-    /// The sender.
     pub from: NodeId,
-    /// The bytes received so far.
     pub received_bytes: u64,
     /// The size; unknown while the sender prepares the snapshot, or if it runs an older release.
     pub total_bytes: Option<u64>,
@@ -454,33 +420,32 @@ pub struct SnapshotProgress {
     pub waiting: u32,
 }
 
-/// One replica of a node.
+/// The status of one replica on a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShardStatus {
-    /// The shard.
     pub shard: ShardId,
-    /// The leader this replica knows.
+    /// The leader, as far as this replica knows.
     pub leader: Option<NodeId>,
-    /// Raft term.
+    /// The current Raft term.
     pub term: u64,
-    /// Last log index.
+    /// The index of the last Raft log entry.
     pub last_log: u64,
-    /// Last applied index.
+    /// The index of the last applied entry.
     pub applied: u64,
-    /// Why the replica serves nothing, if so: it has stopped, or it waits for something, see [`Self::waits`].
+    /// Why the replica is not serving, if so: it has stopped, or it is waiting (see [`Self::waits`]).
     pub failed: Option<String>,
 }
 
-/// What the reason of a replica begins with that only waits: tools of every release print it as it stands.
+/// The prefix of `failed` for a replica that is only waiting. Tools of every release can print such a reason verbatim.
 const WAITS: &str = "waits: ";
 
 impl ShardStatus {
-    /// The reason of a replica that does not take part yet.
+    /// Builds the `failed` text of a replica that is waiting before it can participate.
     pub fn waiting(what: &str) -> String {
         format!("{WAITS}{what}")
     }
 
-    /// What the replica waits for, if it does not take part yet.
+    /// The condition that the replica is waiting for; `None` if it is serving or has failed.
     pub fn waits(&self) -> Option<&str> {
         self.failed.as_deref()?.strip_prefix(WAITS)
     }
@@ -489,109 +454,90 @@ impl ShardStatus {
 /// A request of an edge on its feed lane to a core node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FeedRequest {
-    /// Follow a channel from after a position; answered by `Opened` or `Refused`, then `Batch`es.
+    /// Starts a feed of a channel after a position. The response is `Opened` followed by `Batch`es, or `Refused`.
     Follow {
-        /// The channel.
         #[serde(with = "encoding::ChannelInfo")]
         channel: ChannelInfo,
-        /// Everything up to here is held; `Position::default()` to start at the head.
+        /// The edge has all entries up to here; `Position::default()` starts at the head.
         position: Position,
         /// The edge holds the fences up to this version, in the epoch of `position`, so the table may omit them. An older
         /// node ignores it.
         #[serde(with = "encoding::Since::<3>")]
         fenced: u64,
     },
-    /// Stop following.
+    /// Ends a channel's feed.
     Unfollow {
-        /// The channel.
         channel: ChannelNumber,
     },
     /// The number of the edge's subscriptions to a followed channel. It holds until the feed ends. From [`AUDIENCE_SINCE`] on.
     Viewers {
-        /// The channel.
         channel: ChannelNumber,
-        /// The number.
         count: u32,
     },
 }
 
-/// What an upstream tells a follower.
+/// An event that a core node sends on an edge's feed lane.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FeedEvent {
     /// The feed is open. Batches begin after `from`.
     Opened {
-        /// The channel.
         channel: ChannelNumber,
-        /// The channel's epoch.
         epoch: Epoch,
-        /// The position the feed begins after.
         from: Seq,
-        /// The last entry of the log now.
+        /// The current last seq of the log.
         head: Seq,
-        /// The fences with a place at or before `from`; the others follow as events.
+        /// The fences located at or before `from`; later ones follow as events.
         fences: FenceTable,
     },
-    /// Entries, ascending, complete.
+    /// Consecutive entries in ascending order.
     Batch {
-        /// The channel.
         channel: ChannelNumber,
-        /// The channel's epoch.
         epoch: Epoch,
-        /// The entry before the first, for this feed.
+        /// The seq that precedes the first entry in this feed.
         prev: Seq,
-        /// The entries; at least one.
+        /// Never empty.
         entries: Vec<Entry>,
-        /// The oldest entry that is kept.
+        /// The oldest retained seq.
         oldest: Seq,
     },
-    /// The position asked for cannot be served (other epoch, or before the oldest kept entry):
-    /// start anew from `head`.
+    /// The requested position cannot be served, because it is in another epoch or before the oldest retained entry. The feed restarts at
+    /// `head`.
     Reset {
-        /// The channel.
         channel: ChannelNumber,
-        /// The channel's epoch.
         epoch: Epoch,
-        /// The last entry of the log.
+        /// The last seq of the log.
         head: Seq,
-        /// The fences with a place at or before `head`.
+        /// The fences located at or before `head`.
         fences: FenceTable,
     },
-    /// This upstream cannot feed that channel; ask another node.
+    /// This node cannot feed the channel; the edge should try another one.
     Refused {
-        /// The channel.
         channel: ChannelNumber,
-        /// Why.
         refusal: Refusal,
     },
-    /// A fence at its place: all entries up to `after` have been sent, none after it.
+    /// A fence, in log order: all entries up to `after` have been sent, and no later ones.
     Fence {
-        /// The channel.
         channel: ChannelNumber,
-        /// Its place: after this entry and before the next.
+        /// The fence lies between this entry and the next.
         after: Seq,
-        /// The fence.
         #[serde(with = "encoding::Fence")]
         fence: Fence,
     },
-    /// A signal, beside the entries: it may be dropped on the way, and comes in no order.
+    /// A signal. It is not ordered with the entries, and may be dropped.
     Signal {
-        /// The followed channels whose subscribers get it; at least one.
+        /// The followed channels whose subscribers receive the signal; never empty.
         channels: Vec<ChannelNumber>,
-        /// The signal.
         signal: Box<FedSignal>,
     },
-    /// Entries are gone by retention, and nothing else has come.
+    /// Retention has removed entries, and there is no `Batch` to report it.
     Kept {
-        /// The channel.
         channel: ChannelNumber,
-        /// The channel's epoch.
         epoch: Epoch,
-        /// The oldest entry that is kept.
+        /// The oldest retained seq.
         oldest: Seq,
     },
     /// The channel's typists and viewers. It holds until the next one. From [`AUDIENCE_SINCE`] on.
     Audience {
-        /// The channel.
         channel: ChannelNumber,
         /// The newest state; earlier ones may have been left out.
         state: AudienceState,

@@ -168,7 +168,7 @@ impl ChannelList {
         }
         self.details = Some(details);
         (self.version, self.is_truncated, self.is_partial) = (list.version, list.truncated, list.partial);
-        // It knows more than they did, or is of another cluster.
+        // The new version supersedes these indexes, which may even be from another cluster.
         self.news.clear();
         list.more
     }

@@ -44,9 +44,9 @@ pub enum InboxEvent {
     /// The next entry of a channel. The user's own entries are included.
     #[non_exhaustive]
     Entry {
-        /// The group.
+        /// The group's name.
         group: GroupId,
-        /// The channel.
+        /// The channel's name.
         channel: ChannelId,
         /// The channel's number.
         number: ChannelNumber,
@@ -60,9 +60,9 @@ pub enum InboxEvent {
     /// A channel no longer delivers to the inbox. The event may be repeated.
     #[non_exhaustive]
     Ended {
-        /// The group.
+        /// The group's name.
         group: GroupId,
-        /// The channel.
+        /// The channel's name.
         channel: ChannelId,
         /// Whether the group has become a super group. Otherwise the user has lost access, or the channel was deleted.
         uncapped: bool,
@@ -72,9 +72,9 @@ pub enum InboxEvent {
     /// Entries can no longer be read: retention has removed them, or the user has lost access.
     #[non_exhaustive]
     Gone {
-        /// The group.
+        /// The group's name.
         group: GroupId,
-        /// The channel.
+        /// The channel's name.
         channel: ChannelId,
         /// The position before them.
         from: Position,

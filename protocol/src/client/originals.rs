@@ -15,19 +15,19 @@ use crate::model::ids::{ChannelId, ChannelNumber, Epoch, Seq};
 use crate::model::limits::PAGE_ENTRIES_MAX;
 use crate::util::vec_map::VecMap;
 
-/// Holes that stand for what a reader may not read: nothing is told of its changes.
+/// The hole numbers of messages that the reader may not see. Such a hole carries no version.
 const WITHHELD: [u8; 2] = [4, 5];
 
 /// A batch of quoted messages to fetch from one channel.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Wanted {
-    /// The channel, by name.
+    /// The name of the channel that holds the originals.
     pub channel: ChannelId,
     /// The channel's numeric id. A channel that responds with another id is not the one that was quoted.
     pub number: ChannelNumber,
     /// The log's epoch.
     pub epoch: Epoch,
-    /// The messages, ascending; at most [`PAGE_ENTRIES_MAX`].
+    /// The seqs of the originals, ascending; at most [`PAGE_ENTRIES_MAX`].
     pub seqs: Vec<Seq>,
     /// For each message, the latest change announced before this fetch.
     pub versions: Vec<Seq>,
@@ -48,9 +48,9 @@ pub enum Original {
 struct HeldOriginal {
     channel: ChannelId,
     original: Original,
-    /// It has this change at least, as far as the quoting channels tell.
+    /// The latest change to the original that the quoting channels have announced.
     version: Seq,
-    /// What that was when it was read last and told no version: what its reader may not read has none.
+    /// The value of `version` at the last fetch that returned a [`WITHHELD`] hole, which has no version of its own.
     unseen: Seq,
     /// A notice of a change may have been skipped since the last fetch.
     is_stale: bool,
@@ -148,7 +148,7 @@ impl Originals {
             };
             match found {
                 Some(entry) if WITHHELD.contains(&entry.hole) => {
-                    // A change that was told since may have let its reader in.
+                    // Record the version at request time: a change announced since then may have granted access.
                     held.unseen = *version;
                     held.original = Original::Message(Box::new(entry.clone()));
                 }
@@ -259,13 +259,13 @@ mod tests {
         );
         assert_eq!(seqs(&originals), [3, 5]);
         let wanted = originals.wanted().remove(0);
-        // The page ends early: what lies after it is still wanted.
+        // The page ends early, so the later seqs are still wanted.
         originals.read(&wanted, &[message(3, 0)]);
         assert_eq!(seqs(&originals), [5]);
         originals.read(&wanted, &[message(5, 9)]);
         assert_eq!(seqs(&originals), [] as [u64; 0]);
         originals.follow(OWN, &[changed(4, 5, 9)]);
-        assert_eq!(seqs(&originals), [] as [u64; 0], "it was read with that change");
+        assert_eq!(seqs(&originals), [] as [u64; 0], "the fetched copy includes that change");
         originals.follow(OWN, &[changed(5, 5, 12)]);
         assert_eq!(seqs(&originals), [5]);
         originals.read(&wanted, &[message(5, 12)]);
@@ -274,7 +274,7 @@ mod tests {
             &Original::Message(Box::new(message(5, 12)))
         );
         originals.read(&wanted, &[message(5, 9)]);
-        assert_eq!(seqs(&originals), [] as [u64; 0], "an older answer says nothing");
+        assert_eq!(seqs(&originals), [] as [u64; 0], "an older response is ignored");
     }
 
     #[test]
@@ -282,7 +282,7 @@ mod tests {
         for hole in WITHHELD {
             let mut originals = Originals::default();
             originals.follow(OWN, &[quoting(1, OTHER, 5), changed(2, 5, 9)]);
-            // It could be read once.
+            // The original is readable at first.
             let wanted = originals.wanted().remove(0);
             originals.read(&wanted, &[message(5, 9)]);
             originals.follow(OWN, &[changed(3, 5, 10)]);
@@ -293,14 +293,14 @@ mod tests {
             for version in [12, 15] {
                 let wanted = originals.wanted().remove(0);
                 originals.read(&wanted, std::slice::from_ref(&withheld));
-                assert_eq!(originals.wanted(), [], "it was asked for since");
+                assert_eq!(originals.wanted(), [], "it was fetched after the change");
                 originals.follow(OWN, &[changed(version, 5, version)]);
-                assert_eq!(seqs(&originals), [5], "its reader may be let in by now");
-                // Told while the answer is on its way.
+                assert_eq!(seqs(&originals), [5], "the reader may have gained access");
+                // Another change is announced while the fetch is in flight.
                 let wanted = originals.wanted().remove(0);
                 originals.follow(OWN, &[changed(version + 1, 5, version + 1)]);
                 originals.read(&wanted, std::slice::from_ref(&withheld));
-                assert_eq!(seqs(&originals), [5], "the answer is from before that");
+                assert_eq!(seqs(&originals), [5], "the response predates the last change");
             }
         }
     }

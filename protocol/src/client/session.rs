@@ -7,14 +7,13 @@
 pub mod client;
 pub mod server;
 
-/// First byte of a stream a server opens for live deliveries; frames follow. There are at most
-/// `LIVE_LANES` of them, and a channel's live deliveries all come on one.
+/// The first byte of a server-opened stream for live deliveries; frames follow. There are at most `LIVE_LANES` such streams, and each
+/// channel stays on one of them.
 pub const STREAM_LIVE: u8 = 1;
 
-/// First byte of the one stream a server opens for catch-up; frames follow. It has a lower priority
-/// than the live lanes.
+/// The first byte of the single server-opened stream for catch-up; frames follow. It has a lower priority than the live lanes.
 pub const STREAM_BULK: u8 = 2;
 
-/// First byte of the one stream a server opens for signals that go into no datagram; frames follow. What a client
-/// does not take in time is dropped.
+/// The first byte of the single server-opened stream for signals that cannot be sent as datagrams; frames follow. Signals are dropped if
+/// the client reads too slowly.
 pub const STREAM_VOLATILE: u8 = 3;

@@ -76,13 +76,13 @@ pub struct Timeline {
     epoch: Epoch,
     messages: BTreeMap<Seq, Entry>,
     stretches: Stretches,
-    /// Changes to messages that are not held, or without the changes before these; by target and position.
+    /// Changes that wait for their target message or for an earlier change, keyed by (target, seq of the change).
     pending: BTreeMap<(Seq, Seq), Entry>,
-    /// Nothing before it is kept.
+    /// Everything before this seq has been evicted and is not cached again.
     forgotten: Seq,
-    /// The oldest entry that the log has.
+    /// The oldest seq that retention has kept, as far as known.
     oldest: Seq,
-    /// What the user has hidden, held or not.
+    /// The seqs that the user has hidden, whether loaded or not.
     hidden: BTreeSet<Seq>,
     /// Ascending; at most `SKIPPED_RANGES_MAX`.
     skipped: Vec<SkippedRange>,
@@ -172,14 +172,14 @@ impl Timeline {
         self.note(prev.next(), last, since);
     }
 
-    /// A message comes, maybe again.
+    /// Caches a message, or merges it with the cached copy.
     fn put(&mut self, entry: &Entry) {
         let seq = entry.seq;
         if entry.kind != EntryKind::Message.number() || seq < self.forgotten {
             return;
         }
         match self.messages.get_mut(&seq) {
-            // What is gone stays gone: an entry that was read before brings it in vain.
+            // A hole is permanent: a copy that was read earlier must not restore the content.
             Some(held) if held.hole != 0 && entry.hole == 0 => held.version = held.version.max(entry.version),
             Some(held) if !replaces(held, entry) => {}
             _ => drop(self.messages.insert(seq, entry.clone())),
@@ -187,7 +187,7 @@ impl Timeline {
         self.catch_up(seq);
     }
 
-    /// Makes the changes that came before the message did, or before those they follow.
+    /// Applies the pending changes of `target` in order, until the message or a preceding change is missing.
     fn catch_up(&mut self, target: Seq) {
         let of_target = (target, Seq(0))..=(target, Seq(u64::MAX));
         let waiting: Vec<_> = self.pending.range(of_target).map(|(key, _)| *key).collect();
@@ -207,7 +207,7 @@ impl Timeline {
 
     fn change(&mut self, target: Seq, change: &Entry) {
         if change.hole == Hole::Retention.number() {
-            // Retention begins with the oldest entry: what lies before the target is gone as well.
+            // Retention removes the oldest entries first, so everything before the target is gone too.
             self.kept_from(self.epoch, target.next());
         }
         if target < self.forgotten {
@@ -217,7 +217,7 @@ impl Timeline {
         self.catch_up(target);
     }
 
-    /// Entries `from..=to` are held, with the changes up to `since`.
+    /// Records that `from..=to` is loaded and includes the changes up to `since`.
     fn note(&mut self, from: Seq, to: Seq, since: Seq) {
         self.stretches.note(from.max(self.forgotten), to, since);
     }
@@ -317,20 +317,20 @@ impl Timeline {
     }
 }
 
-/// Whether a message that comes again says more than the one that is held.
+/// Whether `entry` should replace the cached copy: it has a higher version, or the same one with the missing extensions.
 fn replaces(held: &Entry, entry: &Entry) -> bool {
     let completes = held.keys_elsewhere && !entry.keys_elsewhere;
     held.version < entry.version || (completes && held.version == entry.version)
 }
 
-/// Makes a change to a message that has every change before it.
+/// Applies a change to a message that includes all earlier changes. A duplicate is ignored.
 fn apply(held: &mut Entry, change: &Entry) {
     if change.seq <= held.version {
         return;
     }
     held.version = change.seq;
     if held.hole != 0 && change.hole == 0 {
-        // It was read before the message was gone.
+        // The change was read before the message became a hole, and must not restore its content.
         return;
     }
     if change.hole != 0 {
@@ -362,7 +362,7 @@ fn apply(held: &mut Entry, change: &Entry) {
     }
 }
 
-/// The message that a change changes; `None` for an entry that is no change.
+/// The target of a change entry; `None` for other entries.
 fn change_of(entry: &Entry) -> Option<Seq> {
     (entry.target != Seq(0)).then_some(entry.target)
 }

@@ -5,46 +5,42 @@ use serde::{Deserialize, Serialize};
 use super::{ListedChannel, MemberInfo};
 use crate::model::ids::{ChannelId, RoleId, UserGroupId, UserNumber};
 
-/// Most roles and user groups on the access list of a channel: a shard looks through them for every message.
+/// The most roles and user groups on a channel's access list, which its shard scans for every message.
 pub const BADGES_MAX: usize = 100;
 
-/// Most user groups of a group: one page lists them.
+/// The most user groups per group, so that one page lists them all.
 pub const USER_GROUPS_MAX: usize = 500;
 
-/// Most user groups of a member: a grant names all of them.
+/// The most user groups per member, because a grant carries all of them.
 pub const MEMBER_USER_GROUPS_MAX: usize = 50;
 
-/// What a back end asks about access. Linearizable.
+/// A back end's linearizable query of access lists and user groups.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AccessQuestion {
-    /// The access list of a channel, apart from its members.
+    /// A channel's access list, without its individual members.
     List {
-        /// The channel.
         channel: ChannelId,
     },
-    /// Members on the access list of a channel, by ascending number.
+    /// A page of the individual members on a channel's access list, by ascending user number.
     Listed {
-        /// The channel.
         channel: ChannelId,
-        /// The last number of the page before; 0 for the first page.
+        /// The last user number of the previous page; 0 for the first page.
         after: UserNumber,
-        /// Most members, at most [`MEMBERS_PAGE_MAX`](super::MEMBERS_PAGE_MAX).
+        /// The page size, at most [`MEMBERS_PAGE_MAX`](super::MEMBERS_PAGE_MAX).
         limit: u32,
     },
-    /// The user groups of the group, in the order of their names.
+    /// All user groups of the group, sorted by name.
     UserGroups,
-    /// Members of a user group, by ascending number.
+    /// A page of a user group's members, by ascending user number.
     UserGroup {
-        /// The user group.
         user_group: UserGroupId,
-        /// The last number of the page before; 0 for the first page.
+        /// The last user number of the previous page; 0 for the first page.
         after: UserNumber,
-        /// Most members, at most [`MEMBERS_PAGE_MAX`](super::MEMBERS_PAGE_MAX).
+        /// The page size, at most [`MEMBERS_PAGE_MAX`](super::MEMBERS_PAGE_MAX).
         limit: u32,
     },
-    /// A channel, as lists show it.
+    /// One channel's [`ListedChannel`].
     Channel {
-        /// The channel.
         channel: ChannelId,
     },
 }
@@ -52,37 +48,34 @@ pub enum AccessQuestion {
 /// The answer to an [`AccessQuestion`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AccessAnswer {
-    /// To `List`.
+    /// Reply to `List`.
     List(AccessList),
-    /// To `Listed` and `UserGroup`.
+    /// Reply to `Listed` and `UserGroup`.
     Members {
-        /// Those of the page who are members still.
+        /// The users of this page who are still members of the group.
         members: Vec<MemberInfo>,
-        /// `after` of the next page, if there may be one.
+        /// The `after` of the next page, if there may be one.
         next: Option<UserNumber>,
     },
-    /// To `UserGroups`.
+    /// Reply to `UserGroups`.
     UserGroups(Vec<UserGroupInfo>),
-    /// To `Channel`.
+    /// Reply to `Channel`.
     Channel(ListedChannel),
 }
 
-/// The access list of a channel, apart from its members.
+/// A channel's access list, without its individual members.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccessList {
-    /// Whether only who is on the list gets in.
+    /// Whether access is restricted to this list.
     pub private: bool,
-    /// Roles on it, in the order of their names.
+    /// Sorted by name.
     pub roles: Vec<RoleId>,
-    /// User groups on it, in the order of their names.
+    /// Sorted by name.
     pub user_groups: Vec<UserGroupId>,
 }
 
-/// A user group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UserGroupInfo {
-    /// Its name.
     pub user_group: UserGroupId,
-    /// How many members it has.
     pub members: u64,
 }

@@ -24,9 +24,7 @@ pub enum AppsRequest {
     },
     /// Changes an app. Idempotent; admin only.
     Change {
-        /// The app.
         app: AppId,
-        /// The change.
         change: AppChange,
     },
 }
@@ -84,11 +82,11 @@ pub enum AppOutcome {
 /// The reply to an [`AppsRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AppsReply {
-    /// To `TokenKeys`, in the order of the request; `None` for an app that does not exist.
+    /// Reply to `TokenKeys`, in the order of the request; `None` for an app that does not exist.
     TokenKeys(#[serde(with = "As::<Vec<Option<Vec<encoding::AppKey>>>>")] Vec<Option<Vec<AppKey>>>),
-    /// To `List`.
+    /// Reply to `List`.
     List(Vec<AppSummary>),
-    /// To `Change`.
+    /// Reply to `Change`.
     Outcome(AppOutcome),
 }
 
@@ -96,7 +94,6 @@ pub enum AppsReply {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct AppSummary {
-    /// The app.
     pub app: AppId,
     /// Whether it was deleted.
     pub deleted: bool,

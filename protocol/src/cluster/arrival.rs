@@ -6,24 +6,24 @@ use super::{ChannelInfo, Grant};
 use crate::cluster::encoding;
 use crate::model::ids::UserNumber;
 
-/// A channel by its name, as management knows it.
+/// A channel that its group's management shard has resolved by name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FoundChannel {
     /// The channel.
     #[serde(with = "encoding::ChannelInfo")]
     pub info: ChannelInfo,
-    /// Whether only members on its access list get in.
+    /// Whether only the members on its access list have access.
     pub private: bool,
 }
 
-/// Who a user is, and what there is of the places that the user is about to open.
+/// A user's number, with prefetched data for the groups and channels that the user is about to open.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Arrival {
-    /// The user's number; `None` for a name that nobody has.
+    /// `None` if the name is not registered.
     pub number: Option<UserNumber>,
-    /// Grants for the groups that the user is a member of. That one is missing says nothing: whoever wants to know asks for
-    /// it.
+    /// Grants for those of the groups in which the user is a member. Best effort: a missing grant proves nothing, and must be requested
+    /// separately.
     pub grants: Vec<Grant>,
-    /// The channels that there are, whether or not the user gets in. That one is missing says nothing either.
+    /// The channels that exist, whether or not the user has access. Also best effort.
     pub channels: Vec<FoundChannel>,
 }

@@ -17,7 +17,6 @@ pub const TYPING_REPORT_MAX: usize = 8_192;
 /// The typing signals that an edge has received for one channel since its last report.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TypingReport {
-    /// The channel.
     pub channel: ChannelNumber,
     /// At most [`TYPING_REPORT_MAX`], of which at most [`TYPING_GRANTS_MAX`] have a grant.
     pub typists: Vec<ReportedTypist>,
@@ -52,9 +51,7 @@ pub struct AudienceState {
 /// A typist whose name subscribers see.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NamedTypist {
-    /// The user's name.
     pub user: UserId,
-    /// The user's number.
     pub number: UserNumber,
     /// The time of the user's last typing signal, Unix milliseconds.
     pub sent_ms: u64,

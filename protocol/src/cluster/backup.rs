@@ -5,10 +5,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::ids::ShardId;
 
-/// The kind of a lane over which a core node sends [`BackupEvent`]s, one per frame, as soon as an operator's tool opens it.
+/// The lane kind for a backup. As soon as an operator's tool opens the lane, the core node streams [`BackupEvent`]s, one per frame.
 pub const BACKUP_LANE: u8 = 4;
 
-/// Since which version of the wire core nodes know such lanes.
+/// The first wire version with [`BACKUP_LANE`].
 pub const BACKUP_SINCE: u16 = 9;
 
 /// The kind of a lane on which an operator's tool sends one [`ShardBackupRequest`]. From wire 11 on.
@@ -34,13 +34,13 @@ pub struct LogEnd {
     pub index: u64,
 }
 
-/// What comes over a backup lane.
+/// A frame that a core node sends on a backup lane.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BackupEvent {
-    /// The next bytes of the copy.
+    /// The next bytes of the backup.
     Chunk(Bytes),
-    /// The copy is complete.
+    /// The backup is complete.
     Done,
-    /// There will be no more, for this reason; what has come is no copy.
+    /// The backup was aborted for this reason; the chunks received so far must be discarded.
     Failed(String),
 }

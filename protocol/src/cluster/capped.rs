@@ -83,7 +83,6 @@ pub enum CappedRequest {
     Create {
         /// The creator.
         user: UserId,
-        /// The creator's number.
         number: UserNumber,
         /// From 1 to [`CAPPED_MEMBERS_MAX`].
         members_max: u32,
@@ -111,7 +110,6 @@ impl CappedRequest {
 /// A linearizable read of a user's blocks on one management shard. Answer: `Blocks`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlocksQuery {
-    /// The app.
     pub app: AppId,
     /// The blocking user.
     pub number: UserNumber,

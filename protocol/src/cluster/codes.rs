@@ -16,7 +16,7 @@ pub(super) fn deserialize<'a, D: Deserializer<'a>>(deserializer: D) -> Result<Co
     Ok(Code::from_number(number).unwrap_or_else(|| nearest(number, class)))
 }
 
-/// A code of the first release in place of one that its reader does not know: it lets do the same.
+/// Maps a code that the reader does not know to one of the first release with the same class, so that it reacts the same way.
 pub(super) fn nearest(number: u16, class: Class) -> Code {
     match (class, number / 100) {
         (Class::Retryable, _) => Code::Unavailable,

@@ -8,13 +8,9 @@ use crate::model::ids::{AppId, DeviceId, UserId, UserNumber};
 /// A request about the devices of one user.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeviceRequest {
-    /// The app.
     pub app: AppId,
-    /// The user.
     pub user: UserId,
-    /// The user's number.
     pub number: UserNumber,
-    /// The operation.
     pub operation: DeviceOperation,
 }
 
@@ -55,14 +51,14 @@ pub enum DeviceOperation {
 /// The reply to a [`DeviceRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DeviceReply {
-    /// To `List`.
+    /// Reply to `List`.
     Devices {
         /// In the order of their names.
         devices: Vec<ListedDevice>,
         /// Whether a session of the user is active.
         active: bool,
     },
-    /// To `SignOut`.
+    /// Reply to `SignOut`.
     SignedOut {
         /// Tokens issued up to this time are revoked, in Unix milliseconds.
         at_ms: u64,

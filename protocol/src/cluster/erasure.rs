@@ -32,9 +32,7 @@ impl NameDigest {
 pub enum ErasureRequest {
     /// Starts the job, at the meta shard. Answered with `Status`; not from edges.
     Begin {
-        /// The app.
         app: AppId,
-        /// The user.
         user: UserId,
         /// The user's number. `None` if the directory has none: the request then refers to the last erasure under the name.
         number: Option<UserNumber>,
@@ -43,9 +41,7 @@ pub enum ErasureRequest {
     },
     /// The last erasure under a name, at the meta shard. Linearizable; not from edges.
     Status {
-        /// The app.
         app: AppId,
-        /// The user.
         user: UserId,
     },
     /// A page of notices, from any replica of the meta shard.
@@ -55,7 +51,6 @@ pub enum ErasureRequest {
     },
     /// One bounded step of a job, at the leader of a shard. Core nodes only.
     Step {
-        /// The shard.
         shard: ShardId,
         /// The step, as core nodes encode commands.
         command: Bytes,
@@ -63,7 +58,6 @@ pub enum ErasureRequest {
     /// Answered with `Step(None)` by the leader of a shard, unless it holds its log for a replica that is being refilled, or a
     /// backup is being gathered. Core nodes only.
     LogReleased {
-        /// The shard.
         shard: ShardId,
     },
 }
@@ -71,11 +65,11 @@ pub enum ErasureRequest {
 /// The reply to an [`ErasureRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ErasureReply {
-    /// To `Begin` and `Status`.
+    /// Reply to `Begin` and `Status`.
     Status(ErasureStatus),
-    /// To `Notices`.
+    /// Reply to `Notices`.
     Notices(ErasureNotices),
-    /// To `Step`: the cursor of the next step, or `None` if the shard has completed the task.
+    /// Reply to `Step`: the cursor of the next step, or `None` if the shard has completed the task.
     Step(Option<Bytes>),
 }
 
@@ -110,7 +104,6 @@ pub struct ErasureStatus {
 pub enum ErasureNotice {
     /// A user's sessions must end, and the name no longer resolves to the number.
     Revoked {
-        /// The user's number.
         number: UserNumber,
         /// The user's name.
         digest: NameDigest,

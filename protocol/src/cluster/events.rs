@@ -63,7 +63,6 @@ event_types! {
 /// Selects events. An empty list selects all.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EventFilter {
-    /// The types.
     pub types: Vec<EventType>,
     /// The groups. An event without a group always passes.
     pub groups: Vec<GroupId>,
@@ -100,7 +99,6 @@ pub enum EventStart {
 /// A read of one shard's feed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EventQuery {
-    /// The start.
     pub start: EventStart,
     /// The wanted events.
     pub filter: EventFilter,
@@ -130,11 +128,9 @@ pub enum EventSubject {
     Message(Box<MessageEvent>),
     /// A member.
     Member {
-        /// The group.
         group: GroupId,
         /// The member's name.
         user: UserId,
-        /// The member's number.
         number: UserNumber,
         /// The end of a mute, Unix milliseconds; 0 for other types.
         muted_until_ms: u64,
@@ -143,9 +139,7 @@ pub enum EventSubject {
     },
     /// A group or one of its channels.
     Group {
-        /// The group.
         group: GroupId,
-        /// The channel.
         channel: Option<ChannelId>,
         /// For a deletion: no deleted log has a later epoch, and every later log does. 0 for other types.
         epoch: Epoch,
@@ -157,11 +151,8 @@ pub enum EventSubject {
 /// A new or changed message.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MessageEvent {
-    /// The group.
     pub group: GroupId,
-    /// The channel.
     pub channel: ChannelId,
-    /// The epoch of its log.
     pub epoch: Epoch,
     /// The entry that caused the event.
     pub seq: Seq,
@@ -206,34 +197,27 @@ pub enum EventsRequest {
     ActiveWebhooks,
     /// Whether a shard's leader records an app's events.
     IsRecording {
-        /// The shard.
         shard: ShardId,
-        /// The app.
         app: AppId,
     },
     /// A page of an app's events. Answered with `Page`, `Expired` or `Ahead`.
     Read {
-        /// The shard.
         shard: ShardId,
-        /// The app.
         app: AppId,
         /// The read.
         query: EventQuery,
     },
     /// An app's webhooks, or the one with a name. Linearizable.
     Webhooks {
-        /// The app.
         app: AppId,
         /// The name.
         name: Option<String>,
     },
     /// Changes a webhook. Idempotent. Answered with `Webhooks`, which has the webhook if it exists afterwards.
     ChangeWebhook {
-        /// The app.
         app: AppId,
         /// The webhook.
         name: String,
-        /// The change.
         change: WebhookChange,
     },
 }
@@ -241,22 +225,22 @@ pub enum EventsRequest {
 /// The reply to an [`EventsRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum EventsReply {
-    /// To `Overview`.
+    /// Reply to `Overview`.
     Overview(EventsOverview),
-    /// To `ActiveWebhooks`.
+    /// Reply to `ActiveWebhooks`.
     ActiveWebhooks(Vec<ActiveWebhook>),
-    /// To `IsRecording`.
+    /// Reply to `IsRecording`.
     IsRecording(bool),
-    /// To `Read`.
+    /// Reply to `Read`.
     Page(EventPage),
-    /// To `Read`: retention has removed events after the start.
+    /// Reply to `Read`: retention has removed events after the start.
     Expired {
         /// The latest time of any removed event, Unix milliseconds.
         through_ms: u64,
     },
-    /// To `Read`: the start lies beyond the shard's log.
+    /// Reply to `Read`: the start lies beyond the shard's log.
     Ahead,
-    /// To `Webhooks` and `ChangeWebhook`, ordered by name.
+    /// Reply to `Webhooks` and `ChangeWebhook`, ordered by name.
     Webhooks(Vec<Webhook>),
 }
 

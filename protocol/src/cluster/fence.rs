@@ -7,37 +7,35 @@ use super::FenceKind;
 use crate::cluster::encoding;
 use crate::model::ids::{Seq, UserId, UserNumber};
 
-/// A fence and its place in a channel, as operators see it.
+/// A fence with its position in a channel's log, for operators.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FenceAt {
-    /// Its place: after this entry and before the next.
+    /// The fence lies between this entry and the next.
     pub after: Seq,
-    /// The version of the group's management state that made it.
+    /// The group version of the change that caused the fence.
     pub version: u64,
-    /// Whom it touches; 0 for everybody.
+    /// The affected user; 0 for all members.
     pub number: UserNumber,
-    /// Whom it touches, by name; the app's for everybody.
+    /// The affected user's name; the app's name if all members are affected.
     pub user: UserId,
-    /// What it does.
     #[serde(with = "encoding::FenceKind")]
     pub kind: FenceKind,
     /// When the change was proposed, Unix milliseconds.
     pub at_ms: u64,
 }
 
-/// The fences of a group as a feed of one of its channels begins with them.
+/// A snapshot of a group's fences, with which a channel's feed starts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FenceTable {
-    /// Grants of a lower version say nothing any more: fences up to here were folded together.
+    /// Fences up to this group version have been compacted away, so grants of a lower version are stale.
     pub floor: u64,
-    /// The version of the last fence this table takes account of; the next ones come as events.
+    /// The version of the last fence that this table reflects; later fences arrive as feed events.
     pub last: u64,
-    /// Each user who was kicked or has left, with the last such fence; ascending by version.
+    /// The last fence of each user who was kicked or has left, ascending by version.
     pub fenced: Vec<Fenced>,
-    /// The oldest entry that was kept when the table was made. The places of fences further back are given as the one
-    /// before it.
+    /// The oldest retained seq when the table was built. The positions of earlier fences are clamped to the seq before it.
     pub oldest: Seq,
-    /// Whether the channel is private: a shard says who gets in.
+    /// Whether the channel is private, in which case its shard decides who has access.
     pub private: bool,
     /// `fenced` omits the fences up to this version, which the edge reported as held; 0 for a full table.
     #[serde(with = "encoding::Since::<3>")]
@@ -45,7 +43,7 @@ pub struct FenceTable {
 }
 
 impl Default for FenceTable {
-    /// Of a group without fences, and a log that keeps everything.
+    /// The table of a group without fences and a log from which nothing was removed.
     fn default() -> Self {
         Self {
             floor: 0,
@@ -58,13 +56,13 @@ impl Default for FenceTable {
     }
 }
 
-/// The last fence that ended a user's reading.
+/// The last fence that revoked a user's read access.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Fenced {
     /// The user.
     pub number: UserNumber,
-    /// The version of the fence.
+    /// The group version of the fence.
     pub version: u64,
-    /// Its place in the channel: after this entry and before the next.
+    /// The fence lies between this entry of the channel and the next.
     pub after: Seq,
 }

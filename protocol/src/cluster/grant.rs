@@ -8,12 +8,12 @@ use crate::cluster::encoding::{self, Read, written};
 use crate::model::Level;
 use crate::model::ids::{AppId, GroupId};
 
-/// A grant as it travels: the claims in postcard, and their HMAC-SHA256 under the cluster key.
+/// A sealed grant: the encoded claims, and their HMAC-SHA256 under a cluster key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Grant {
-    /// Which cluster key sealed it.
+    /// The id of the cluster key that sealed it.
     pub key_id: u32,
-    /// [`GrantClaims`] as [`Grant::write`] gives them.
+    /// The [`GrantClaims`], encoded by [`Grant::write`].
     pub claims: Bytes,
     /// HMAC-SHA256 over `claims`.
     pub seal: [u8; 32],
@@ -54,16 +54,14 @@ impl Grant {
     }
 }
 
-/// By which right something is asked for.
+/// The authority under which a request is made.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum By {
-    /// A member's.
+    /// A member, proven by a grant.
     Member(Grant),
-    /// The app's own; not from edges.
+    /// The app's back end. Not accepted from edges.
     App {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
     },
 }

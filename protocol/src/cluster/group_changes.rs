@@ -20,7 +20,6 @@ pub enum Affected {
     Newcomer(UserNumber),
     /// A member who has left, or whose roles, user groups or places on access lists have changed.
     Member {
-        /// The member.
         number: UserNumber,
         /// The group version of the change.
         version: u64,

@@ -54,22 +54,18 @@ pub type Watermarks = BTreeMap<ShardId, JournalPosition>;
 /// The channel that a reference points to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InboxChannel {
-    /// The group.
     pub group: GroupId,
     /// The channel's name.
     pub name: ChannelId,
-    /// The channel's number.
     pub number: ChannelNumber,
     /// The message shard that holds its log.
     pub shard: ShardId,
-    /// The epoch of its log.
     pub epoch: Epoch,
 }
 
 /// A change of a channel for one user. Without new entries, `prev` equals `head`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reference {
-    /// The user.
     pub user: UserNumber,
     /// The entries after this one are new to the user.
     pub prev: Seq,
@@ -82,11 +78,8 @@ pub struct Reference {
 /// The references to one channel, at most one per user.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChannelReferences {
-    /// The app.
     pub app: AppId,
-    /// The channel.
     pub channel: InboxChannel,
-    /// The references.
     pub references: Vec<Reference>,
 }
 
@@ -119,7 +112,6 @@ pub struct LiveEntries {
 pub struct InboxRow {
     /// The inbox version of the record's last change.
     pub version: u64,
-    /// The channel.
     pub channel: InboxChannel,
     /// The entries up to this one predate the user's access, or the group's cap.
     pub floor: Seq,
@@ -204,11 +196,8 @@ pub enum InboxRequest {
     },
     /// To the user's session shard.
     Read {
-        /// The app.
         app: AppId,
-        /// The user.
         user: UserId,
-        /// The user's number.
         number: UserNumber,
         /// The records.
         range: InboxRange,
@@ -234,8 +223,8 @@ impl InboxRequest {
 pub enum InboxReply {
     /// The watermark after `Store`, whether or not the batch was applied.
     Watermark(JournalPosition),
-    /// To `Read`.
+    /// Reply to `Read`.
     Page(InboxPage),
-    /// To `Missed`, in the order of the ranges.
+    /// Reply to `Missed`, in the order of the ranges.
     Missed(Vec<Result<MissedEntries, super::Refusal>>),
 }

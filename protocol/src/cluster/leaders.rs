@@ -11,47 +11,46 @@ use crate::model::ids::{NodeId, Region, ShardId};
 /// behind, leads nothing. A time that is further ahead comes from a wrong clock.
 pub const LEADERS_APART_MS: u64 = 10_000;
 
-/// What a core node knows of leaders, answered to [`NodeRequest::Leaders`](super::NodeRequest::Leaders).
+/// A core node's view of shard leadership: the reply to [`NodeRequest::Leaders`](super::NodeRequest::Leaders).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeadersStatus {
     /// All core nodes, ascending.
     pub nodes: Vec<LeaderNode>,
-    /// This node's shards, ascending, and who leads each with a quorum as far as it knows.
+    /// This node's shards, ascending, each with the leader that has a quorum as far as this node knows.
     pub shards: Vec<(ShardId, Option<NodeId>)>,
-    /// Why shards that were to be handed over stay.
+    /// The shards whose requested leadership transfer did not happen, each with the reason.
     pub kept: Vec<(ShardId, String)>,
-    /// The node to which the way is longer than the timings of elections bear.
+    /// Set if the round-trip time to a peer is too long for the election timeouts.
     pub too_far: Option<TooFar>,
 }
 
-/// A core node, as the configuration and the connections of another one have it.
+/// A core node, as known from the reporting node's configuration and connections.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaderNode {
-    /// The node.
     pub node: NodeId,
-    /// Its region, if it was given one.
+    /// Its region, if one is configured.
     pub region: Option<Region>,
-    /// Its place among those that are to lead: 0 comes first, and nodes of one place are liked alike. `None` if leaders stay
-    /// where they are.
+    /// Its leader preference: 0 is the most preferred, and nodes of the same rank are equal. `None` if leaders are not placed by
+    /// preference.
     pub rank: Option<u32>,
-    /// Milliseconds of a round trip to it; `None` for the node itself and where that is not known.
+    /// The round-trip time to it; `None` for the reporting node itself, or if unknown.
     pub round_trip_ms: Option<u32>,
 }
 
-/// Timings of elections that do not fit the way to another node, and some that do. In milliseconds.
+/// A warning that the round-trip time to a peer is too long for the Raft timings, with suggested settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TooFar {
-    /// The other node.
+    /// The distant peer.
     pub node: NodeId,
-    /// How long nine of ten round trips took at most in the last minutes.
+    /// The 90th percentile of the recent round-trip times.
     pub round_trip_ms: u32,
-    /// How long one may take as things are.
+    /// The longest round-trip time that the current timings tolerate.
     pub round_trip_ms_max: u32,
-    /// `timings.heartbeat_ms` that fits.
+    /// The suggested `timings.heartbeat_ms`.
     pub heartbeat_ms: u32,
-    /// `timings.election_min_ms` that fits.
+    /// The suggested `timings.election_min_ms`.
     pub election_min_ms: u32,
-    /// `timings.election_max_ms` that fits.
+    /// The suggested `timings.election_max_ms`.
     pub election_max_ms: u32,
 }
 
@@ -67,8 +66,8 @@ impl fmt::Display for TooFar {
         } = self;
         write!(
             f,
-            "a round trip to core node {node} takes {round_trip_ms} ms, and the timings of elections bear {round_trip_ms_max} ms: \
-             shards may lose their leaders though all nodes run. Set timings.heartbeat_ms = {heartbeat_ms}, \
+            "a round trip to core node {node} takes {round_trip_ms} ms, and the election timeouts tolerate {round_trip_ms_max} ms: \
+             shards may lose their leaders although all nodes are up. Set timings.heartbeat_ms = {heartbeat_ms}, \
              timings.election_min_ms = {election_min_ms} and timings.election_max_ms = {election_max_ms} on all core nodes"
         )
     }

@@ -18,9 +18,7 @@ pub const UPDATE_ENTRIES_MAX: usize = 16_384;
 /// The changes to one group on one message shard, between two log indexes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupUpdate {
-    /// The app.
     pub app: AppId,
-    /// The group.
     pub group: GroupId,
     /// The channels that have changed, ascending by name.
     pub channels: Vec<ChannelUpdate>,
@@ -68,11 +66,9 @@ pub enum Lost {
 /// The entries of a channel in `from + 1 ..= head`, as far as lists depend on them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChannelUpdate {
-    /// The channel's name.
     pub channel: ChannelId,
     /// Its number; 0 if it was deleted.
     pub number: ChannelNumber,
-    /// The epoch of its log.
     pub epoch: Epoch,
     /// Whether it is private.
     pub private: bool,
@@ -103,7 +99,6 @@ pub struct UpdateEntry {
     pub seq: Seq,
     /// The message that it removes; 0 for a message.
     pub removes: Seq,
-    /// The sender.
     pub sender: UserNumber,
     /// When it was stored, in Unix milliseconds.
     pub at_ms: u64,

@@ -11,32 +11,31 @@ use super::FIRST_INCARNATION;
 use crate::model::ids::ShardId;
 use crate::model::limits::LIST_VERSION_BYTES_MAX;
 
-/// How versions are written; of any other a client gets the whole list.
+/// The format tag of an encoded version. A client whose version has an unknown tag gets the full list.
 const FORM: u8 = 1;
 
 /// The form of a recovered cluster: the incarnation number, followed by a version of [`FORM`].
 const RECOVERED_FORM: u8 = 2;
 
-/// Up to where a list is known.
+/// The state that a client's channel list reflects.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ListVersion {
-    /// How far the user's session shard had come.
+    /// The log index of the user's session shard.
     pub session: u64,
-    /// How far the message shards had.
+    /// The log index of each message shard.
     pub shards: BTreeMap<ShardId, u64>,
     /// The digests of the user's groups, and the owner; keys and values have 24 bits.
     pub groups: BTreeMap<u32, u32>,
 }
 
 impl ListVersion {
-    /// As clients keep it.
+    /// Encodes the version as the opaque token that clients store.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = vec![FORM];
         out.extend_from_slice(&self.session.to_be_bytes());
         let count = u16::try_from(self.shards.len()).unwrap_or(u16::MAX);
         out.extend_from_slice(&count.to_be_bytes());
         for (shard, index) in self.shards.iter().take(usize::from(count)) {
-            // Shards are few, and their numbers small.
             out.extend_from_slice(&shard.0.to_be_bytes());
             out.extend_from_slice(&index.to_be_bytes());
         }
@@ -47,7 +46,7 @@ impl ListVersion {
         out
     }
 
-    /// Reads one; `None` for what this build does not know, or is none.
+    /// Decodes a token; `None` if it is malformed or has an unknown format.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let (form, mut rest) = bytes.split_first()?;
         if *form != FORM || bytes.len() > LIST_VERSION_BYTES_MAX {

@@ -39,9 +39,7 @@ pub struct MemberPage {
 /// A member, without the moderation state that only back ends see.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListedMember {
-    /// The user's name.
     pub user: UserId,
-    /// The user's number.
     pub number: UserNumber,
     /// The member's roles, sorted by name.
     pub roles: Vec<RoleId>,

@@ -9,7 +9,7 @@ use super::{Grant, GroupKind};
 use crate::cluster::encoding::Since;
 use crate::model::ids::{ChannelId, ChannelNumber, GroupId, ShardId, UserId};
 
-/// Most channels that one answer names with the groups of a user; a group more is not begun then.
+/// The number of channels after which a reply with a user's groups starts no further group.
 pub const MEMBERSHIP_CHANNELS_MAX: usize = 10_000;
 
 /// Bytes of titles after which a reply begins no further group. The last one may add 2.5 MB, which still fits a cluster frame.
@@ -35,14 +35,13 @@ pub enum Selection {
     Named(BTreeSet<GroupId>),
 }
 
-/// A group that a user is in.
+/// A user's membership in a group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Membership {
-    /// The group.
     pub group: GroupId,
-    /// When the user became a member, Unix milliseconds; 0 where nobody wrote it down.
+    /// When the user became a member, in Unix milliseconds; 0 if that was not recorded.
     pub since_ms: u64,
-    /// What the user may read there, if that was asked for.
+    /// The user's grant and accessible channels, if they were requested.
     pub open: Option<OpenGroup>,
 }
 
@@ -55,12 +54,11 @@ impl Membership {
     }
 }
 
-/// What a member may read of a group.
+/// A member's view of a group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OpenGroup {
-    /// By what right.
     pub grant: Grant,
-    /// The channels that let the member in.
+    /// The channels that the member can access.
     pub channels: Vec<ChannelPlace>,
     /// The group's title; empty unless it has one and titles were requested.
     #[serde(with = "Since::<3>")]
@@ -79,16 +77,14 @@ pub struct OpenGroup {
     pub peer: Option<UserId>,
 }
 
-/// A channel that lets a member in, and where its log is.
+/// A channel that a member can access, and the location of its log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChannelPlace {
-    /// The channel.
     pub channel: ChannelId,
-    /// Its number.
     pub number: ChannelNumber,
     /// The message shard that holds its log.
     pub shard: ShardId,
-    /// Whether only members on its access list get in.
+    /// Whether only the members on its access list have access.
     pub private: bool,
     /// When the member's uninterrupted access began, Unix milliseconds; 0 for a channel that was never private, and where it is unknown.
     pub since_ms: u64,
@@ -97,17 +93,17 @@ pub struct ChannelPlace {
     pub title: String,
 }
 
-/// Groups of a user, in the order of their names.
+/// A page of a user's groups, sorted by name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Memberships {
-    /// The groups.
     pub groups: Vec<Membership>,
-    /// Whether there are more after the last.
+    /// Whether another page follows.
     pub more: bool,
 }
 
 impl Memberships {
-    /// The first groups of all shards, at most `limit`. A shard that has more may have one right after its last.
+    /// Merges the pages of all shards into one of at most `limit` groups. It ends at the lowest last group of any truncated page, because
+    /// that shard may have others right after it.
     pub fn join(shards: Vec<Self>, limit: usize) -> Self {
         let ends = shards.iter().filter(|shard| shard.more);
         let ends = ends.filter_map(|shard| shard.groups.last().map(|last| last.group.clone()));
@@ -152,7 +148,7 @@ mod tests {
         assert_eq!(joined(both(false), 9), ("abcde".to_owned(), false));
         assert_eq!(joined(both(false), 5), ("abcde".to_owned(), false));
         assert_eq!(joined(both(false), 3), ("abc".to_owned(), true));
-        // The first shard may have one between d and e.
+        // The first shard's page is truncated, so it may have a group between d and e.
         assert_eq!(joined(both(true), 9), ("abcd".to_owned(), true));
         assert_eq!(joined(Vec::new(), 9), (String::new(), false));
     }

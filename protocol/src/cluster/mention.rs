@@ -5,17 +5,17 @@ use serde::{Deserialize, Serialize};
 use super::Mention;
 use crate::cluster::encoding::{self, As, Same};
 
-/// What one shard knows of a member's mentions within a range of places. A place is the log index at which a record was
-/// made: what is recorded later has a greater one, whatever its time stamp.
+/// One shard's page of a member's mentions. Records are addressed by the Raft log index that created them, so a later record has a higher
+/// index regardless of its timestamp.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MentionsPage {
-    /// The mentions with their places, the greatest first.
+    /// The mentions with their log indexes, descending.
     #[serde(with = "As::<Vec<(Same, encoding::Mention)>>")]
     pub mentions: Vec<(u64, Mention)>,
-    /// The greatest place of a record in the range, whomever it mentions; the beginning of the range if it has none.
+    /// The highest index of any record in the requested range, even one for other users; the start of the range if it has none.
     pub newest: u64,
-    /// Records from this place on were looked at.
+    /// The lowest index that the scan has reached.
     pub looked: u64,
-    /// Whether there are records before it.
+    /// Whether the range has records below `looked`.
     pub more: bool,
 }

@@ -15,21 +15,21 @@ use crate::model::Mention;
 use crate::model::ids::ShardId;
 use crate::model::limits::{MENTIONS_CURSOR_BYTES_MAX, MENTIONS_PAGE_MAX};
 
-/// The first byte of a cursor's text. Another form of it gets another one.
+/// The format tag in the first byte of a cursor.
 const VERSION: u8 = 1;
 
 /// The first byte in a recovered cluster, where the incarnation number precedes the sources.
 const RECOVERED_VERSION: u8 = 2;
 
-/// The place after every record.
+/// A log index above that of every record.
 const END: u64 = u64::MAX;
 
-/// Somebody gave a text as a cursor that is none.
+/// The text is not a valid cursor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("invalid cursor: use the `next` of an earlier response")]
 pub struct NoCursor;
 
-/// How far a member's mentions were read.
+/// The progress of a member's read of their mentions, per shard.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Cursor {
     sources: BTreeMap<ShardId, Source>,
@@ -37,47 +37,46 @@ pub struct Cursor {
     recovered: Option<u32>,
 }
 
-/// How far those of one shard were.
+/// The progress on one shard.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Source {
-    /// Records up to this place were told or are left.
+    /// The high-water mark: every record up to this log index has been returned or is in `left`.
     top: u64,
     left: Option<Range>,
 }
 
-/// Places between two others.
+/// A range of log indexes, exclusive at both ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct Range {
     after: u64,
-    /// [`END`] until the shard has answered for the first time.
+    /// [`END`] until the shard's first response for this range.
     before: u64,
 }
 
-/// What to ask a shard.
+/// The query for one shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Ask {
-    /// The shard.
     pub shard: ShardId,
-    /// Only records after this place.
+    /// The exclusive lower bound of the records' log indexes.
     pub after: u64,
-    /// Only records before this place.
+    /// The exclusive upper bound.
     pub before: u64,
 }
 
-/// A page of mentions.
+/// A page of mentions, merged from all shards.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Digest {
-    /// The mentions, the newest first.
+    /// Newest first.
     pub mentions: Vec<Mention>,
-    /// What the next page begins with.
+    /// The cursor of the next page.
     pub next: String,
-    /// Whether there may be more now.
+    /// Whether further mentions may be available now.
     pub more: bool,
-    /// How many shards did not answer.
+    /// The number of shards that did not respond.
     pub missing: u32,
 }
 
-/// How many mentions a page has at most, where 0 leaves it to whoever answers.
+/// The page size for a requested limit; 0 selects the maximum.
 pub fn page_limit(wanted: u32) -> u32 {
     match wanted {
         0 => MENTIONS_PAGE_MAX,
@@ -86,8 +85,8 @@ pub fn page_limit(wanted: u32) -> u32 {
 }
 
 impl Cursor {
-    /// Goes on from a cursor's text, or begins with the newest for an empty one, over the shards that may know of
-    /// mentions now. With `newer` what is left of older ones is given up.
+    /// Parses a cursor, or starts at the newest mention if `text` is empty. `shards` are those that may currently hold mentions. With
+    /// `newer`, the older mentions that have not been returned yet are skipped.
     pub fn open(text: &str, shards: &[ShardId], newer: bool) -> Result<Self, NoCursor> {
         Self::open_in(FIRST_INCARNATION, text, shards, newer)
     }
@@ -99,12 +98,12 @@ impl Cursor {
         let given = if text.is_empty() { None } else { Some(read(text)?) };
         let given = given.filter(|given| given.recovered == recovered);
         let known = given.map(|given| given.sources).unwrap_or_default();
-        // A shard that has joined since has told nothing: all it knows is news.
+        // A shard that the cursor does not have starts at 0, so all its mentions count as new.
         let source = |shard: &ShardId| (*shard, known.get(shard).copied().unwrap_or_default());
         let mut sources: BTreeMap<ShardId, Source> = shards.iter().map(source).collect();
         if newer {
             for source in sources.values_mut() {
-                // What a shard never answered for is no older one.
+                // Keep a range that its shard has never responded for: it may hold new mentions.
                 source.left = source.left.filter(|left| left.before == END);
             }
         }
@@ -119,7 +118,7 @@ impl Cursor {
         Ok(Self { sources, recovered })
     }
 
-    /// What to ask for the next page, each shard at most once.
+    /// The queries for the next page, at most one per shard.
     pub fn asks(&self) -> Vec<Ask> {
         let ask = |(shard, source): (&ShardId, &Source)| {
             let Range { after, before } = source.left?;
@@ -132,7 +131,7 @@ impl Cursor {
         self.sources.iter().filter_map(ask).collect()
     }
 
-    /// The next page, from the answers of the shards; `None` for one that gave none, which is asked for the same again.
+    /// Merges the shards' responses into a page. `None` marks a shard that did not respond; the next cursor repeats its query.
     pub fn merge(mut self, answers: Vec<(ShardId, Option<MentionsPage>)>, limit: u32) -> Digest {
         let (mut pages, mut missing) = (BTreeMap::new(), 0);
         for (shard, answer) in answers {
@@ -142,7 +141,7 @@ impl Cursor {
             }
         }
         let mut mentions = Vec::new();
-        // Where a shard has more than it gave, the next one may be its own.
+        // Stop when a truncated page runs out, because that shard may hold the next newest mention.
         while mentions.len() < limit as usize && !pages.values().any(Reading::is_short) {
             let newest = pages.values_mut().max_by_key(|page| page.next_ts());
             match newest.and_then(|page| page.mentions.pop_front()) {
@@ -170,7 +169,7 @@ impl Cursor {
             Some(incarnation) => postcard::to_stdvec(&(RECOVERED_VERSION, incarnation, &self.sources)),
         };
         let bytes = bytes
-            .expect("invariant: a cursor holds no sequences of unknown length, and memory does not refuse");
+            .expect("invariant: a cursor holds no sequences of unknown length, and the buffer grows");
         let mut text = String::with_capacity(2 * bytes.len());
         for byte in bytes {
             // Writing to a string does not fail.
@@ -180,7 +179,7 @@ impl Cursor {
     }
 }
 
-/// The answer of a shard while it is merged with others.
+/// A shard's response, consumed during the merge.
 struct Reading {
     mentions: VecDeque<(u64, Mention)>,
     newest: u64,
@@ -209,7 +208,7 @@ impl Reading {
         Some((mention.ts.0, mention.number.0))
     }
 
-    /// What is left of a range when those taken are told.
+    /// The part of `range` that remains after the mentions consumed so far.
     fn left_of(&self, range: Range) -> Option<Range> {
         let before = match self.mentions.front() {
             Some((place, _)) => place.saturating_add(1),

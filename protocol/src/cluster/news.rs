@@ -10,52 +10,50 @@ use crate::model::ids::{Badge, ChannelNumber, GroupId, Seq, UserNumber};
 /// The update of one group for edges of wire 10, and from shards below level 3. Others use [`GroupUpdate`](super::GroupUpdate).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupNews {
-    /// Its [mark](super::group_mark).
+    /// The group's [mark](super::group_mark).
     pub mark: u64,
-    /// Its name.
     pub group: GroupId,
-    /// Its public channels that have some, ascending by the bytes of their names.
+    /// The public channels that have updates, ascending by the bytes of their names.
     pub rows: Vec<NewsRow>,
-    /// Who is concerned in a way that these do not tell, and asks: by their [marks](Whom::mark).
+    /// The [marks](Whom::mark) of the members who must sync their lists, because `rows` does not convey a change that affects them.
     pub ask: Vec<u64>,
-    /// Whether all members ask.
+    /// Whether all members must sync their lists.
     pub all_ask: bool,
-    /// Who may read the group no longer.
+    /// The users who have lost read access to the group.
     pub gone: Gone,
 }
 
-/// Who may read a group no longer. They are told nothing more, and ask.
+/// The users who have lost read access to a group. They get no further updates, and must sync their lists.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Gone {
-    /// These, whose rights were those of an earlier version of the group than the one named.
+    /// These users, if their grants are older than the group version given with each.
     Users(Vec<(UserNumber, u64)>),
-    /// Perhaps anybody.
+    /// Any member may have lost access.
     All,
 }
 
-/// Somebody whom news concern.
+/// The users that a list update affects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Whom<'a> {
-    /// A user.
     User(UserNumber),
-    /// Whoever a message mentions by this, as [`Whom::role`], [`Whom::user_group`] and names of users say it.
+    /// The subject of a mention: a user name, or the result of [`Whom::role`] or [`Whom::user_group`].
     Named(&'a str),
-    /// Whoever has a role or is in a user group, as access lists name them.
+    /// The holders of a role or user group, by the id that access lists use.
     Badge(Badge),
-    /// Whoever gets into a private channel.
+    /// The members with access to a private channel.
     Channel(ChannelNumber),
     /// A member from before cluster version 2, whose join has no recorded time.
     Undated,
 }
 
 impl Whom<'_> {
-    /// A role, as messages mention it.
+    /// The text for [`Whom::Named`] that stands for a mentioned role.
     pub fn role(role: &str) -> String {
-        // Names have no control characters.
+        // The prefix cannot clash with a user name, because names have no control characters.
         format!("\u{1}{role}")
     }
 
-    /// A user group, as messages mention it.
+    /// The text for [`Whom::Named`] that stands for a mentioned user group.
     pub fn user_group(user_group: &str) -> String {
         format!("\u{2}{user_group}")
     }
@@ -69,7 +67,7 @@ impl Whom<'_> {
         messages.iter().map(|seq| base.wrapping_add(seq.0)).collect()
     }
 
-    /// A short mark, the same on every node. Who has the mark of somebody else asks once too often, and nothing else.
+    /// A 64-bit hash that is the same on every node. A collision only causes an unnecessary list sync.
     pub fn mark(self) -> u64 {
         let mut hash = Sha256::new();
         match self {

@@ -10,24 +10,23 @@ use crate::cluster::encoding::Since;
 use crate::cluster::placement::NodeRole;
 use crate::model::ids::{NodeId, Region, ShardId};
 
-/// What is asked with [`NodeRequest::Nodes`](super::NodeRequest::Nodes).
+/// The payload of [`NodeRequest::Nodes`](super::NodeRequest::Nodes).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NodesRequest {
-    /// Which groups the node's replicas know. Core nodes, and admins from wire 11 on.
+    /// The node's view of its Raft groups. Core nodes, and admins from wire 11 on.
     Look,
     /// The version of the map, confirmed by a quorum. For the leader of the meta shard. Core nodes only.
     MapVersion,
-    /// Hands over all that the node leads, and has it lead nothing until it is started again. Admin only.
+    /// Transfers all of the node's leaderships, and keeps it from leading until it restarts. Admin only.
     Drain,
-    /// Which core nodes there are, and how far a change is. For the leader of the meta shard. Admin only.
+    /// Lists the core nodes with the progress of any change. For the leader of the meta shard. Admin only.
     Survey,
-    /// The same, after a change if nothing is in its way. For the leader of the meta shard. Admin only.
+    /// Makes a change if its preconditions hold, and replies like `Survey`. For the leader of the meta shard. Admin only.
     Change {
-        /// The change.
         change: NodesChange,
-        /// Only says what is in its way.
+        /// Checks the preconditions without committing the change.
         dry_run: bool,
-        /// Also where the cluster then bears the loss of no node.
+        /// Allows a removal even if the cluster then tolerates no node failure.
         force: bool,
     },
     /// The addresses that the node knows, answered locally. Admin only.
@@ -36,7 +35,6 @@ pub enum NodesRequest {
     Placement,
     /// The placement of all shards, after an optional change. For the leader of the meta shard. Admin only.
     Shards {
-        /// The change.
         change: Option<ShardsChange>,
         /// Returns the plan without committing it.
         dry_run: bool,
@@ -59,51 +57,46 @@ pub enum NodesRequest {
     },
 }
 
-/// A change of which core nodes a cluster has.
+/// A change to the set of core nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NodesChange {
-    /// One more.
     Add(NewNode),
-    /// One in place of another, which may be dead.
+    /// Replaces a node, which may be dead, with a new one.
     Replace {
-        /// The one that goes.
         old: NodeId,
-        /// The one that comes.
         new: NewNode,
     },
-    /// One less.
     Remove(NodeId),
 }
 
-/// A core node that is to take part.
+/// A core node to add to the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewNode {
-    /// Its id.
     pub node: NodeId,
-    /// Where it listens for the cluster wire, `host:port`.
+    /// Its cluster address, as `host:port`.
     pub address: String,
 }
 
-/// What is answered with [`Reply::Nodes`](super::Reply::Nodes).
+/// The payload of [`Reply::Nodes`](super::Reply::Nodes).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NodesReply {
-    /// To `Look`.
+    /// Reply to `Look`.
     Node(NodeGroups),
-    /// To `MapVersion`.
+    /// Reply to `MapVersion`.
     MapVersion(u64),
-    /// To `Drain`: the shards that it still leads, as no other node took them.
+    /// Reply to `Drain`: the shards that the node still leads, because no other node took them over.
     Drained(Vec<ShardId>),
-    /// To `Survey` and `Change`.
+    /// Reply to `Survey` and `Change`.
     Cluster(ClusterNodes),
-    /// To `Change` and `Shards`, of which nothing was done.
+    /// Reply to `Change` and `Shards`, if a precondition failed and nothing was changed.
     Hindered(Hindrance),
-    /// To `Directory`.
+    /// Reply to `Directory`.
     Directory(NodeDirectory),
-    /// To `Placement` and `Shards`.
+    /// Reply to `Placement` and `Shards`.
     Shards(Box<ShardsReport>),
-    /// To `NextGeneration`.
+    /// Reply to `NextGeneration`.
     Generation(u64),
-    /// To `MayForm` and `MayDelete`.
+    /// Reply to `MayForm` and `MayDelete`.
     Allowed(bool),
 }
 
@@ -125,23 +118,23 @@ pub struct NodeDirectory {
     pub is_drained: bool,
 }
 
-/// Why a change cannot be made now.
+/// A failed precondition of a change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hindrance {
-    /// What is in its way.
+    /// The problem, as text for the operator.
     pub what: String,
-    /// What to do first.
+    /// The step that the operator should take first.
     pub next: String,
 }
 
-/// The Raft groups of a core node.
+/// A core node's report on its Raft groups.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeGroups {
-    /// Whether any of its replicas holds something.
+    /// Whether any of its replicas has data.
     pub holds: bool,
-    /// Whether all of them have their votes and work.
+    /// Whether all of its replicas have joined their groups, and none is missing, failed or stalled.
     pub takes_part: bool,
-    /// The groups that it takes part in, ascending by shard.
+    /// The groups that it participates in, ascending by shard.
     pub groups: Vec<GroupMembers>,
     /// The node's zone.
     #[serde(with = "Since::<3>")]
@@ -157,54 +150,51 @@ pub struct NodeGroups {
     pub role: NodeRole,
 }
 
-/// Who has a vote in a shard's group, as a node knows it.
+/// The membership of a shard's Raft group, as one node sees it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupMembers {
-    /// The shard.
     pub shard: ShardId,
-    /// The term that the node is in.
+    /// The node's current Raft term.
     pub term: u64,
-    /// Whether it leads the shard in this term.
+    /// Whether the node is the leader in this term.
     pub leads: bool,
-    /// The nodes with a vote, ascending.
+    /// Ascending.
     pub voters: Vec<NodeId>,
-    /// Whether the group is between two sets of voters.
+    /// Whether the group is in a joint configuration, between two sets of voters.
     pub is_changing: bool,
 }
 
 /// The core nodes of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterNodes {
-    /// The version of the map.
+    /// The version of the cluster map.
     pub version: u64,
-    /// How many shards there are.
     pub shards: u32,
-    /// The nodes of the map, and others that have a vote yet; ascending.
+    /// The nodes in the map, and leaving nodes that still vote; ascending.
     pub nodes: Vec<NodeStanding>,
     /// The shards' placement; `None` while every node holds every shard. After a dry run it is the plan.
     #[serde(with = "Since::<3>")]
     pub placed: Option<Box<ShardsReport>>,
 }
 
-/// How a core node takes part.
+/// A core node's participation in the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeStanding {
-    /// The node.
     pub node: NodeId,
-    /// Where the map has it; `None` for one that leaves.
+    /// Its address in the map; `None` for a node that is leaving.
     pub address: Option<String>,
-    /// Whether it answers.
+    /// Whether it has responded to the survey.
     pub answers: bool,
-    /// Whether it does, and all of its replicas have their votes and work.
+    /// Whether it has responded, and all of its replicas have joined their groups and are healthy.
     pub takes_part: bool,
-    /// In how many shards it has a vote.
+    /// The number of shards in which it votes.
     pub votes: u32,
-    /// How many shards it leads.
+    /// The number of shards that it leads.
     pub leads: u32,
 }
 
 impl ClusterNodes {
-    /// The nodes whose part in the cluster is not yet what the map says.
+    /// The nodes whose actual votes do not match the map yet.
     pub fn changing(&self) -> impl Iterator<Item = &NodeStanding> {
         self.nodes.iter().filter(|node| {
             if let Some(placed) = &self.placed {

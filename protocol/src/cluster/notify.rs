@@ -14,9 +14,7 @@ use crate::model::notify::{LocalTime, NotifyLevel, NotifySetting, QuietHours};
 pub enum NotifyRequest {
     /// Resolves a group or channel and reads its defaults. Linearizable. A channel that `by` cannot access is unknown.
     Defaults {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
         /// The channel; `None` for the group.
         channel: Option<ChannelId>,
@@ -25,9 +23,7 @@ pub enum NotifyRequest {
     },
     /// Sets or removes the default of a group or channel. Answered with `Defaults`.
     SetDefault {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
         /// The channel; `None` for the group.
         channel: Option<ChannelId>,
@@ -43,11 +39,8 @@ pub enum NotifyRequest {
     },
     /// A user's settings. Linearizable.
     Settings {
-        /// The app.
         app: AppId,
-        /// The user.
         user: UserId,
-        /// The user's number.
         number: UserNumber,
         /// The group whose settings are wanted beside the global ones.
         group: Option<GroupId>,
@@ -56,13 +49,9 @@ pub enum NotifyRequest {
     },
     /// Changes a user's settings. Answered with `Reply::Done`.
     Change {
-        /// The app.
         app: AppId,
-        /// The user.
         user: UserId,
-        /// The user's number.
         number: UserNumber,
-        /// The change.
         change: NotifyChange,
     },
 }
@@ -76,13 +65,11 @@ pub enum NotifyChange {
     QuietHours(Option<QuietHours>),
     /// The level of a group or channel, which the sender has resolved with [`NotifyRequest::Defaults`].
     Level {
-        /// The group.
         group: GroupId,
         /// Its [`GroupDefaults::since`].
         since: u64,
         /// The channel; `None` for the group.
         channel: Option<ChannelNumber>,
-        /// The setting.
         setting: Option<NotifySetting>,
     },
 }
@@ -102,23 +89,22 @@ impl NotifyRequest {
 /// The reply to a [`NotifyRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NotifyReply {
-    /// To `Defaults` and `SetDefault`.
+    /// Reply to `Defaults` and `SetDefault`.
     Defaults {
         /// The group's defaults; of its channels, only the requested one.
         defaults: GroupDefaults,
         /// The number of the requested channel.
         channel: Option<ChannelNumber>,
     },
-    /// To `AppDefaults`.
+    /// Reply to `AppDefaults`.
     AppDefaults {
         /// The log index that the replica has applied, by which a caller discards older replies.
         index: u64,
         /// In the order of the request.
         levels: Vec<Option<NotifyLevel>>,
     },
-    /// To `Settings`.
+    /// Reply to `Settings`.
     Settings {
-        /// The settings.
         settings: UserSettings,
         /// The requested time in the zone of the quiet hours, if there are any.
         local: Option<LocalTime>,

@@ -8,79 +8,75 @@ use crate::model::block::Block;
 use crate::model::ids::{ChannelNumber, Epoch, Seq, Ts};
 use crate::model::limits::BLOCK_ENTRIES;
 
-/// Most readers of the pages that one request asks about: their grants take some 50 KiB.
+/// The most readers in one revalidation request; their grants take about 50 KiB.
 pub const PAGE_READERS_MAX: usize = 256;
 
-/// Bytes of entries in one stretch: what a cache on disk takes as one piece, and a link to another continent in a moment.
+/// The most bytes of entries in one [`Stretch`]: small enough for one disk cache entry and for a quick intercontinental transfer.
 pub const STRETCH_BYTES_MAX: usize = 1024 * 1024;
 
-/// Most blocks that one question names: each entry of two blocks may show a message of another one, and which two it will be is a guess.
+/// The most extra blocks in one query. A page spans two blocks, each entry of which may change a message in another block; twice that
+/// allows for the edge's uncertainty about which two.
 pub const PAGE_BLOCKS_MAX: usize = 4 * BLOCK_ENTRIES as usize;
 
-/// A page that somebody wants to read.
+/// The revalidation query for one history page.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PageQuestion {
-    /// The channel.
     pub channel: ChannelNumber,
-    /// What the page is on one side of.
     pub anchor: Anchor,
-    /// Which side.
     pub direction: Direction,
-    /// Most entries, at most `PAGE_ENTRIES_MAX`.
+    /// The page size, at most `PAGE_ENTRIES_MAX`.
     pub limit: u32,
-    /// Further blocks that are wanted, at most [`PAGE_BLOCKS_MAX`]: changes within the page show messages of theirs.
+    /// Extra blocks whose state is wanted, because they hold the targets of changes in the page. At most [`PAGE_BLOCKS_MAX`].
     pub beside: Vec<Block>,
-    /// Who wants to read it; `None` for what an edge judges itself, as with [`ChannelRequest::Page`](super::ChannelRequest::Page).
+    /// The readers to authorize; `None` for a read that the edge authorizes itself, as in
+    /// [`ChannelRequest::Page`](super::ChannelRequest::Page).
     pub readers: Vec<Option<Grant>>,
 }
 
-/// A block of a log at some moment. While this stays the same, the messages in it are as they were then.
+/// The cache validator of a block: while it is unchanged, so are the block's messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlockState {
-    /// The block.
     pub block: Block,
-    /// The last change of any message in it; 0 if nothing has ever changed.
+    /// The seq of the last change to any of its messages; 0 if there is none.
     pub version: Seq,
-    /// The time of that change, or 0 if retention has taken it. A log that was put back to an earlier state may have another change at its place.
+    /// The timestamp of that change, or 0 if retention has removed it. A restored log may have a different change at the same seq.
     /// An erasure, which rewrites entries without a change, adds its log index, so compare this only for equality.
     pub ts: Ts,
 }
 
-/// Where a page lies, confirmed by a quorum, and as what its blocks are.
+/// The range of a page and the state of its blocks, confirmed by a quorum.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PagePlace {
-    /// The channel's epoch.
     pub epoch: Epoch,
-    /// The last entry of the log.
+    /// The last seq of the log.
     pub head: Seq,
-    /// The oldest entry that is kept; one after the head if none is.
+    /// The oldest retained seq; `head + 1` if no entry is retained.
     pub oldest: Seq,
-    /// The version up to which the shard knew the fences of the channel's group.
+    /// The group version up to which the shard had the group's fences.
     pub fenced: u64,
-    /// The page has the entries from this one on,
+    /// The inclusive start of the page's range.
     pub from: Seq,
-    /// and those before this one, or as many of them as it has room for.
+    /// The exclusive end of the range. The page has as many of these entries as fit.
     pub to: Seq,
-    /// The last of these entries in each of their blocks, with its time: whoever has another one there keeps entries of another log.
+    /// The seq and timestamp of the range's last entry in each block. A mismatch shows that the cached entries are from a diverged log.
     pub last: Vec<(Seq, Ts)>,
-    /// The blocks of these entries, and the further ones.
+    /// The blocks of the range, and the extra blocks that were requested.
     pub blocks: Vec<BlockState>,
 }
 
 /// The answer to a [`PageQuestion`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PageAnswer {
-    /// Where the page lies.
     pub place: PagePlace,
-    /// In the order of the readers: why one may not read it.
+    /// One per reader, in the order of the query; `None` if the reader may read the page.
     pub refusals: Vec<Option<Refusal>>,
 }
 
-/// Entries of a log for an edge that keeps them.
+/// A range of entries for an edge's history cache.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stretch {
-    /// The entries, for whomever they are.
+    /// The entries, unfiltered: targeted messages are included.
     pub page: Page,
-    /// Their blocks, and those of messages that changes among them show.
+    /// The state of their blocks, and of the blocks that hold the targets of changes among them.
     pub blocks: Vec<BlockState>,
 }

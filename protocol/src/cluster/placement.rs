@@ -16,7 +16,7 @@ use crate::model::ids::{AppId, ChannelId, GroupId, NodeId, PoolId, ShardId, User
 pub use policy::Placement;
 pub use role::{DataPlane, NodeRole, Tenant};
 
-/// Slots of each plane. 4,096 slots let a cluster grow to hundreds of shards without re-hashing.
+/// The number of hash slots per plane. 4,096 let a cluster grow to hundreds of shards without rehashing.
 pub const SLOTS: u16 = 4_096;
 
 /// The one shard of the meta plane.
@@ -25,10 +25,10 @@ pub const META_SHARD: ShardId = ShardId(0);
 /// The version of a cluster's first map.
 pub const FIRST_MAP: u64 = 1;
 
-/// Most shards of each plane in a new cluster: the planes' ids begin so far apart.
+/// The most shards per plane in a new cluster, which is the spacing of the planes' id ranges.
 pub const SHARDS_PER_PLANE_MAX: u32 = 100;
 
-/// The kinds of shard; each plane is separately available.
+/// A kind of shard. The planes fail independently.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Plane {
     /// Apps, nodes, placement, ranges of user numbers. One shard.
@@ -37,11 +37,11 @@ pub enum Plane {
     Management,
     /// Channel logs. Keyed by (app, group, channel).
     Message,
-    /// What users keep on the server: where they were mentioned by name. Keyed by (app, user).
+    /// Per-user state, such as read positions, devices and mentions by name. Keyed by (app, user).
     Session,
 }
 
-/// A slot of a plane.
+/// A hash slot of a plane, below [`SLOTS`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Slot(pub u16);
 
@@ -52,10 +52,10 @@ impl Slot {
     }
 }
 
-/// The key of something placed on a shard.
+/// A sharding key, which determines a plane and a slot.
 #[derive(Debug, Clone, Copy)]
 pub enum PlacementKey<'a> {
-    /// A group's management.
+    /// A group's management state.
     Group(&'a AppId, &'a GroupId),
     /// A user's directory entry, on the management plane.
     Directory(&'a AppId, &'a UserId),
@@ -66,7 +66,6 @@ pub enum PlacementKey<'a> {
 }
 
 impl PlacementKey<'_> {
-    /// The plane this key is placed on.
     pub fn plane(&self) -> Plane {
         match self {
             Self::Group(..) | Self::Directory(..) => Plane::Management,
@@ -75,7 +74,7 @@ impl PlacementKey<'_> {
         }
     }
 
-    /// The slot this key hashes to. Stable for ever: placement of stored data depends on it.
+    /// The slot that this key hashes to. The hash must never change, because the location of stored data depends on it.
     pub fn slot(&self) -> Slot {
         let mut hash = Sha256::new();
         let mut part = |kind: &[u8], text: &str| {
@@ -103,40 +102,37 @@ impl PlacementKey<'_> {
     }
 }
 
-/// A core node as the map knows it.
+/// A core node's entry in the cluster map.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeInfo {
     /// The node's id; its certificate carries the same.
     pub id: NodeId,
-    /// Where it listens for the cluster wire, `host:port`.
+    /// Its cluster address, as `host:port`.
     pub address: String,
 }
 
-/// A shard as the map knows it.
+/// A shard's entry in the cluster map.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShardInfo {
-    /// The shard's id.
     pub id: ShardId,
-    /// Its plane.
     pub plane: Plane,
     /// The nodes that should hold a voting replica, the preferred leader first. During a move the Raft group still has others.
     pub voters: Vec<NodeId>,
 }
 
-/// Slot → shard → nodes. Kept in the meta shard, handed to every node and edge.
+/// The cluster map: slot → shard → nodes. The meta shard stores it, and every core node and edge has a copy.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ClusterMap {
     /// Grows with every change.
     pub version: u64,
-    /// All core nodes.
     pub nodes: Vec<NodeInfo>,
     /// All shards, ascending by id.
     pub shards: Vec<ShardInfo>,
 }
 
 impl ClusterMap {
-    /// The map of a new cluster: `management`, `message` and `session` shards spread over `nodes`, each on
-    /// `replicas` of them. There are at most [`SHARDS_PER_PLANE_MAX`] of a plane.
+    /// The map of a new cluster, with the given number of shards per plane, each on `replicas` of the `nodes`. A plane must have at most
+    /// [`SHARDS_PER_PLANE_MAX`] shards.
     pub fn initial(
         nodes: Vec<NodeInfo>,
         (management, message, session): (u32, u32, u32),
@@ -159,7 +155,7 @@ impl ClusterMap {
         }
     }
 
-    /// The map after a change of the nodes: each of them holds every shard.
+    /// The next version of the map, with these nodes and with every shard on all of them.
     #[must_use]
     pub fn with_nodes(&self, mut nodes: Vec<NodeInfo>) -> Self {
         nodes.sort_by_key(|node| node.id);
@@ -175,7 +171,6 @@ impl ClusterMap {
         }
     }
 
-    /// Whether a node is one of the cluster.
     pub fn has(&self, id: NodeId) -> bool {
         self.node(id).is_some()
     }
@@ -237,7 +232,7 @@ impl ClusterMap {
         of_plane.get(slot.shard_index(of_plane.len())).copied()
     }
 
-    /// Users by their session shards; none while there are no such shards.
+    /// Groups users by their session shard; empty if the cluster has no session shards.
     pub fn session_shards<'a>(
         &self,
         app: &AppId,
@@ -252,18 +247,16 @@ impl ClusterMap {
         shards
     }
 
-    /// A shard by its id.
     pub fn shard(&self, id: ShardId) -> Option<&ShardInfo> {
         self.shards.iter().find(|shard| shard.id == id)
     }
 
-    /// A node by its id.
     pub fn node(&self, id: NodeId) -> Option<&NodeInfo> {
         self.nodes.iter().find(|node| node.id == id)
     }
 }
 
-/// The `count` nodes with the highest weight for a shard, highest first.
+/// Rendezvous hashing: the `count` nodes with the highest weight for a shard, highest first.
 pub fn rendezvous(shard: ShardId, nodes: &[NodeId], count: usize) -> Vec<NodeId> {
     let mut weighted: Vec<(u64, NodeId)> = nodes.iter().map(|node| (weight(shard, node.0), *node)).collect();
     weighted.sort_unstable_by(|a, b| b.cmp(a));

@@ -12,18 +12,18 @@ use sha2::{Digest, Sha256};
 use super::{FedSignal, ReadUpTo};
 use crate::model::ids::{AppId, ChannelId, EdgeId, GroupId, Region, ShardId, UserNumber};
 
-/// The kind of a lane that carries [`PresenceRequest`]s one way and [`PresenceEvent`]s the other, one per frame.
+/// The lane kind for presence: [`PresenceRequest`]s in one direction and [`PresenceEvent`]s in the other, one per frame.
 pub const PRESENCE_LANE: u8 = 3;
 
 /// The text of the refusal of presence for clients below cluster version 3.
 pub const PRESENCE_UNSUPPORTED: &str =
     "presence needs cluster version 3; upgrade all nodes, then run `throng ctl upgrade finish`";
 
-/// How often a node says over a lane that it leads the shard still. A few bytes, and what bounds how long users cannot be
-/// signalled to after their shard's leader has died.
+/// The interval of the leader's heartbeats on a presence lane. They cost a few bytes, and bound how long users miss signals after their
+/// shard's leader has died.
 pub const PRESENCE_BEAT: Duration = Duration::from_millis(500);
 
-/// Since which version of the cluster wire an edge says where it is. A node of an older one ends the lane at it.
+/// The first wire version with [`PresenceRequest::At`]. An older node closes the lane if it receives one.
 pub const EDGE_PLACE_SINCE: u16 = 9;
 
 /// The first version of the cluster wire with activity reports and sign-outs.
@@ -32,44 +32,38 @@ pub const SIGN_OUTS_SINCE: u16 = 11;
 /// The first version of the cluster wire with [`PresenceEvent::Rows`].
 pub const ROW_CHANGES_SINCE: u16 = 11;
 
-/// Most bytes of an address: the longest name of a host, and its port.
+/// The longest address: a maximal host name and a port.
 pub const ADDRESS_BYTES_MAX: usize = 261;
 
-/// Where an edge is, as its configuration says.
+/// An edge's configured location.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EdgePlace {
-    /// Its region; `None` if it was given none.
+    /// `None` if no region is configured.
     pub region: Option<Region>,
-    /// Where clients reach it, at most [`ADDRESS_BYTES_MAX`] bytes; `None` if its configuration does not say it.
+    /// Its address for clients, at most [`ADDRESS_BYTES_MAX`] bytes; `None` if none is configured.
     pub address: Option<String>,
 }
 
 /// An edge at which a user is online.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OnlineAt {
-    /// The edge.
     pub edge: EdgeId,
-    /// Where it is; `None` for an edge of an older version, which does not say it.
+    /// `None` for an edge of an older release, which does not report its location.
     pub place: Option<EdgePlace>,
 }
 
-/// Up to where a user has read a channel on one device, for the others.
+/// A read position that one device has reported, to be forwarded to the user's other devices.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeviceRead {
-    /// The user.
     pub user: UserNumber,
-    /// The group.
     pub group: GroupId,
-    /// The channel.
     pub channel: ChannelId,
-    /// Up to where.
     pub read: ReadUpTo,
 }
 
 /// A committed change of one row in a user's channel list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RowChange {
-    /// The user.
     pub user: UserNumber,
     /// The channel, with its group.
     pub channel: (GroupId, ChannelId),
@@ -77,18 +71,18 @@ pub struct RowChange {
     pub read: Option<ReadUpTo>,
 }
 
-/// Most [`DeviceRead`]s that wait for a lane, some 100 bytes each. Devices hear of further ones when they are stored, a second later.
+/// The most [`DeviceRead`]s queued for a lane, at about 100 bytes each. Dropped ones reach devices once stored, a second later.
 pub const DEVICE_READS_MAX: usize = 10_000;
 
 /// Most [`DeviceRead`]s or [`RowChange`]s in one frame of a lane.
 pub const DEVICE_READS_PER_FRAME: usize = 500;
 
-/// What has been read on devices and is to be told to others: the last place of each user and channel.
+/// A queue of read positions to forward, which keeps only the latest for each user and channel.
 #[derive(Debug, Default)]
 pub struct DeviceReads(BTreeMap<(UserNumber, GroupId, ChannelId), ReadUpTo>);
 
 impl DeviceReads {
-    /// Takes one over; whether there was room.
+    /// Queues a position, replacing an earlier one of the same user and channel. Returns false if it was dropped for lack of room.
     pub fn push(&mut self, told: DeviceRead) -> bool {
         let key = (told.user, told.group, told.channel);
         let has_room = self.0.len() < DEVICE_READS_MAX || self.0.contains_key(&key);
@@ -98,12 +92,11 @@ impl DeviceReads {
         has_room
     }
 
-    /// Whether there is none.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// All of them; none is left.
+    /// Drains the queue.
     pub fn take(&mut self) -> Vec<DeviceRead> {
         let all = std::mem::take(&mut self.0).into_iter();
         let told = |((user, group, channel), read)| DeviceRead {
@@ -116,27 +109,25 @@ impl DeviceReads {
     }
 }
 
-/// What an edge says of its users.
+/// A message from an edge on a presence lane.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PresenceRequest {
-    /// Which session shard the lane is about. The first request, and none of the others.
+    /// Selects the lane's session shard. It must be the first request, and occurs only once.
     Open {
-        /// The shard.
         shard: ShardId,
     },
-    /// These users of the shard have sessions here.
+    /// These users of the shard now have sessions on this edge.
     Online {
-        /// Their numbers. Those that were said to be online already stay so.
+        /// Added to the users reported earlier.
         users: Vec<UserNumber>,
     },
-    /// These have none any more.
+    /// These users no longer have a session on this edge.
     Offline {
-        /// Their numbers.
         users: Vec<UserNumber>,
     },
-    /// Where the edge is. Only to nodes that speak [`EDGE_PLACE_SINCE`].
+    /// The edge's location. Only to nodes that speak [`EDGE_PLACE_SINCE`].
     At(EdgePlace),
-    /// What users have read here, for their devices at other edges. Only to nodes that speak [`EDGE_PLACE_SINCE`].
+    /// Read positions reported here, for the users' devices on other edges. Only to nodes that speak [`EDGE_PLACE_SINCE`].
     Read(Vec<DeviceRead>),
     /// Online users who now have an active session here, and users who have none any more. A user is idle until reported, and
     /// again after `Offline`. Only to nodes that speak [`SIGN_OUTS_SINCE`].
@@ -148,25 +139,25 @@ pub enum PresenceRequest {
     },
 }
 
-/// What a node has for users of an edge.
+/// A message from the session shard's leader on a presence lane.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PresenceEvent {
-    /// The node leads the shard and listens. The first event.
+    /// The first event, which confirms that the node leads the shard.
     Opened,
-    /// It leads the shard still: said every [`PRESENCE_BEAT`], since a node that has died says nothing.
+    /// A heartbeat, sent every [`PRESENCE_BEAT`] so that the edge can detect a dead leader.
     Leading,
-    /// A signal to some of the users.
+    /// A signal for some of the edge's users.
     Signal {
-        /// The group it was sent in.
+        /// The group that it was sent in.
         group: GroupId,
-        /// Those of them whom it is for.
+        /// Its recipients on this edge.
         users: Vec<UserNumber>,
-        /// The signal; its content names nobody.
+        /// The recipient list in its content is empty.
         signal: Box<FedSignal>,
     },
-    /// Something in the lists of these users has changed. Only to edges that have said where they are.
+    /// The channel lists of these users have changed. Only to edges that have sent [`PresenceRequest::At`].
     Listed(Vec<UserNumber>),
-    /// What these users have read at other edges. Only to edges that have said where they are.
+    /// Read positions reported at other edges. Only to edges that have sent [`PresenceRequest::At`].
     Read(Vec<DeviceRead>),
     /// Online users who were signed out, with the time up to which their tokens are revoked, in Unix milliseconds. Sent at the
     /// sign-out and after each `Online` of such a user. Only to edges that speak [`SIGN_OUTS_SINCE`].
@@ -178,8 +169,8 @@ pub enum PresenceEvent {
     Inbox(Box<super::inbox::InboxUpdate>),
 }
 
-/// What stands for a group in news of lists: short, and the same on every node. A group that has the mark of another one is asked about too
-/// often, and nothing else.
+/// The mark of a group: a 64-bit hash that identifies it in list updates, and is the same on every node. A collision only causes
+/// unnecessary queries.
 pub fn group_mark(app: &AppId, group: &GroupId) -> u64 {
     let mut hash = Sha256::new_with_prefix(app.as_str());
     hash.update([0]);

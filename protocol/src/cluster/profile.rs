@@ -148,27 +148,21 @@ pub enum ProfileRequest {
     Users {
         /// The management shard.
         shard: ShardId,
-        /// The app.
         app: AppId,
         /// At most [`PROFILES_MAX`].
         users: Vec<UserId>,
     },
     /// Updates a user's profile. Answered with `User`.
     SetUser {
-        /// The app.
         app: AppId,
-        /// The user.
         user: UserId,
         /// The user's number if the user is writing. `None` for the app itself, which registers a new name; not from edges.
         by: Option<UserNumber>,
-        /// The update.
         update: UserProfileUpdate,
     },
     /// The headings of a group and of some of its channels.
     Group {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
         /// The member who reads; `None` for the app itself, not from edges.
         by: Option<UserNumber>,
@@ -177,15 +171,12 @@ pub enum ProfileRequest {
     },
     /// Updates the heading of a group or a channel. Answered with `Heading`.
     SetHeading {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
         /// The channel; `None` for the group.
         channel: Option<ChannelId>,
         /// The member who writes, with the permission `manage`; `None` for the app itself, not from edges.
         by: Option<UserNumber>,
-        /// The update.
         update: HeadingUpdate,
     },
     /// The newest part of a shard's log of profile changes.
@@ -197,14 +188,11 @@ pub enum ProfileRequest {
     },
     /// An app's settings. Not from edges.
     Settings {
-        /// The app.
         app: AppId,
     },
     /// Updates an app's settings. Answered with `Settings`; not from edges.
     SetSettings {
-        /// The app.
         app: AppId,
-        /// The update.
         update: AppSettingsUpdate,
     },
 }
@@ -244,16 +232,16 @@ impl ProfileRequest {
 /// The reply to a [`ProfileRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ProfileReply {
-    /// To `Users`.
+    /// Reply to `Users`.
     Users {
         /// The position of the shard's last profile change at the time of the read.
         position: u64,
         /// The users who exist, including those whose profile is empty.
         profiles: Vec<(UserId, UserProfile)>,
     },
-    /// To `SetUser`: the profile after the update.
+    /// Reply to `SetUser`: the profile after the update.
     User(UserProfile),
-    /// To `Group`.
+    /// Reply to `Group`.
     Group {
         /// The position of the shard's last profile change at the time of the read.
         position: u64,
@@ -262,11 +250,11 @@ pub enum ProfileReply {
         /// The channels that exist and that the reader has access to.
         channels: Vec<(ChannelId, Heading)>,
     },
-    /// To `SetHeading`: the heading after the update.
+    /// Reply to `SetHeading`: the heading after the update.
     Heading(Heading),
-    /// To `Changes`.
+    /// Reply to `Changes`.
     Changes(ChangedProfiles),
-    /// To `Settings` and `SetSettings`.
+    /// Reply to `Settings` and `SetSettings`.
     Settings(AppSettings),
 }
 

@@ -44,16 +44,13 @@ pub enum PushRequest {
     Numbers {
         /// The management shard.
         shard: ShardId,
-        /// The app.
         app: AppId,
         /// At most a page.
         users: Vec<UserId>,
     },
     /// A group's state, and a page of its members with their access to some channels, from one view.
     Members {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
         /// The channels, by number and name.
         channels: Vec<(ChannelNumber, ChannelId)>,
@@ -64,9 +61,7 @@ pub enum PushRequest {
     Followers {
         /// The session shard.
         shard: ShardId,
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
         /// The last user of the previous page; 0 for the first.
         after: UserNumber,
@@ -89,7 +84,6 @@ pub enum PushRequest {
     Save {
         /// The management shard.
         shard: ShardId,
-        /// The update.
         update: ProgressUpdate,
     },
     /// The push state of apps.
@@ -99,7 +93,6 @@ pub enum PushRequest {
     },
     /// The policy of an app, or the overrides of a group. Answered with `Policy`.
     Policy {
-        /// The app.
         app: AppId,
         /// The group; `None` for the app.
         group: Option<GroupId>,
@@ -108,7 +101,6 @@ pub enum PushRequest {
     },
     /// Pauses or resumes an app's pushes. Resuming the app resumes all its providers. Answered with `Apps`.
     Pause {
-        /// The app.
         app: AppId,
         /// One provider; `None` for the app.
         provider: Option<String>,
@@ -129,9 +121,7 @@ pub enum PushRequest {
     },
     /// Sends a test notification to a user's devices, regardless of settings and pauses. A retry sends it again.
     Test {
-        /// The app.
         app: AppId,
-        /// The user.
         user: UserId,
         /// One device; `None` for all.
         device: Option<DeviceId>,
@@ -140,9 +130,7 @@ pub enum PushRequest {
     },
     /// Evaluates a message for a user now, and sends nothing.
     Explain {
-        /// The app.
         app: AppId,
-        /// The user.
         user: UserId,
         /// The message's group.
         group: GroupId,
@@ -169,7 +157,7 @@ impl From<PushRequest> for super::Request {
 /// The reply to the [`PushRequest`] of the same name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PushReply {
-    /// To `Poll`.
+    /// Reply to `Poll`.
     Poll {
         /// The cursor of the next request. If it is partial, more channels follow.
         cursor: PollCursor,
@@ -186,7 +174,7 @@ pub enum PushReply {
     Followers(Vec<UserNumber>),
     /// Those of the users who have a device of a requested provider, in the order of the request.
     Recipients(Vec<Recipient>),
-    /// To `Claim`.
+    /// Reply to `Claim`.
     Claimed {
         /// The generation of this claim.
         generation: u64,
@@ -197,20 +185,20 @@ pub enum PushReply {
     },
     /// Empty after the last page.
     Rounds(Vec<(RoundKey, String, Rounds)>),
-    /// To `Save`.
+    /// Reply to `Save`.
     Saved {
         /// Whether a later claim has refused the update.
         superseded: bool,
     },
     /// In the order of the request, each with its default notification level. An unknown app has the defaults, and a deleted one is paused.
     Apps(Vec<(AppPush, Option<NotifyLevel>)>),
-    /// To `Policy`.
+    /// Reply to `Policy`.
     Policy(PushPolicy),
     /// One entry per management shard, ascending.
     Status(Vec<WorkerStatus>),
     /// One entry per device.
     Test(Vec<TestResult>),
-    /// To `Explain`.
+    /// Reply to `Explain`.
     Explain(Explanation),
 }
 
@@ -226,11 +214,8 @@ pub const POLL_CHANNELS_MAX: usize = 1_000;
 /// The new entries of one channel.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChannelActivity {
-    /// The app.
     pub app: AppId,
-    /// The group.
     pub group: GroupId,
-    /// The channel.
     pub channel: ChannelNumber,
     /// The entry before the first new one.
     pub after: Seq,

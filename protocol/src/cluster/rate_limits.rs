@@ -30,21 +30,18 @@ pub enum LimitsRequest {
     },
     /// A page of an app's rules, ordered by target and kind. Not from edges.
     List {
-        /// The app.
         app: AppId,
         /// The last rule of the previous page.
         after: Option<(Target, Kind)>,
     },
     /// The rules of some targets. Not from edges.
     Get {
-        /// The app.
         app: AppId,
         /// At most [`RULES_PAGE_MAX`].
         targets: Vec<Target>,
     },
     /// Changes rules, all or none. Idempotent. Not from edges, and [`Target::Operator`] only from an admin.
     Change {
-        /// The app.
         app: AppId,
         /// At most [`RULES_PAGE_MAX`], applied in order.
         changes: Vec<RuleChange>,
@@ -66,14 +63,12 @@ pub enum LimitsRequest {
 pub struct ChannelNames {
     /// Its group.
     pub group: GroupId,
-    /// Its name.
     pub channel: ChannelId,
 }
 
 /// A rule as it is stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NamedRule {
-    /// The rule.
     pub rule: Rule,
     /// The names, if the target is one channel.
     pub names: Option<ChannelNames>,
@@ -100,24 +95,19 @@ pub enum RuleChange {
 /// The rules of one app that edges enforce.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EdgeRules {
-    /// The app.
     pub app: AppId,
     /// Changes whenever the rules do.
     pub version: u64,
-    /// The rules.
     pub rules: Vec<Rule>,
 }
 
 /// The recent requests of one kind in one scope, on one node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Usage {
-    /// The app.
     pub app: AppId,
-    /// The scope.
     pub scope: Scope,
     /// The name of the group or user, or `group/channel`; empty for the app.
     pub name: String,
-    /// The kind.
     pub kind: Kind,
     /// The limit that applies, if any.
     pub limit: Option<Limit>,
@@ -132,11 +122,9 @@ pub struct Usage {
 /// The requests of one kind in one scope that exceeded a limit at an edge, since its last report.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EdgeUsage {
-    /// The app.
     pub app: AppId,
     /// The owner of the bucket.
     pub subject: Subject,
-    /// The kind.
     pub kind: Kind,
     /// The name of the user or group; for a channel, that of its group.
     pub name: String,
@@ -151,13 +139,13 @@ pub struct EdgeUsage {
 /// The reply to a [`LimitsRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LimitsReply {
-    /// To `Poll`. Apps that do not fit into the reply follow with a later poll.
+    /// Reply to `Poll`. Apps that do not fit into the reply follow with a later poll.
     Poll(Vec<EdgeRules>),
-    /// To `List` and `Get`. A page of `List` is the last one if it has fewer than [`RULES_PAGE_MAX`] rules.
+    /// Reply to `List` and `Get`. A page of `List` is the last one if it has fewer than [`RULES_PAGE_MAX`] rules.
     Rules(Vec<NamedRule>),
-    /// To `Change`.
+    /// Reply to `Change`.
     Changed,
-    /// To `Top`.
+    /// Reply to `Top`.
     Top {
         /// The time that the counts cover.
         window_ms: u64,

@@ -15,27 +15,25 @@ use crate::model::code::Code;
 use crate::model::ids::{ChannelId, Epoch, GroupId, NodeId, Seq, ShardId, Ts, UserNumber};
 use crate::model::rate_limit::Limited;
 
-/// Why a request was refused, and what to do.
+/// Why a request was refused.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Refusal {
-    /// Another node leads the shard; `None` while an election runs. Ask that one, or again later.
+    /// This node does not lead the shard. Retry at `leader`, or later if there is none.
     NotLeader {
-        /// The leader, if this node knows one.
+        /// `None` if this node knows no leader, as during an election.
         leader: Option<NodeId>,
     },
-    /// A numbered error for the client.
+    /// An error to pass on to the client.
     Code {
-        /// The code.
         #[serde(with = "super::codes")]
         code: Code,
-        /// What happened, for people.
+        /// A human-readable description.
         text: String,
     },
-    /// The grant is older than a fence that touches its user. Never told to clients: an edge asks
-    /// management for a fresh grant, once, and tells what that comes to.
+    /// The grant predates a fence that affects its user. Clients never see this: the edge fetches a fresh grant once, and reports the
+    /// resulting outcome.
     GrantStale,
-    /// The channel is private, and what the grant says is not on its access list. Never told to clients: for them
-    /// there is no such channel.
+    /// The channel is private, and its access list does not admit the grant. Clients never see this: to them the channel does not exist.
     NoAccess,
     /// A rate limit is exceeded, and this attempt had no effect. Older wire versions carry it as [`Code::RateLimited`].
     RateLimited(Box<Limited>),
@@ -44,235 +42,225 @@ pub enum Refusal {
 /// The answer to a [`Request`](super::Request).
 pub type Answer = Result<Reply, Refusal>;
 
-/// What a granted request returns.
+/// The result of a successful request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
-    /// To `Map`.
+    /// Reply to `Map`.
     Map(#[serde(with = "encoding::ClusterMap")] ClusterMap),
-    /// To `App`; `None` for an unknown app.
+    /// Reply to `App`; `None` for an unknown app.
     App(#[serde(with = "As::<Option<Vec<encoding::AppKey>>>")] Option<Vec<AppKey>>),
-    /// To requests that only succeed.
+    /// To requests that return no data.
     Done,
-    /// To `User`.
+    /// Reply to `Number`.
     User(UserNumber),
-    /// To `CreateChannel` and `Channel`.
+    /// Reply to `CreateChannel` and `Channel`.
     Channel {
         /// The channel.
         #[serde(with = "encoding::ChannelInfo")]
         info: ChannelInfo,
-        /// Whether only members on its access list get in.
+        /// Whether only the members on its access list have access.
         private: bool,
     },
-    /// To `Grant`.
+    /// Reply to `Grant`.
     Grant(Grant),
-    /// To `Append`.
+    /// Reply to `Append`.
     Appended {
-        /// The channel's epoch.
         epoch: Epoch,
-        /// The message's position.
         seq: Seq,
-        /// Its time stamp.
         ts: Ts,
-        /// Whether it was appended by an earlier attempt.
+        /// Whether this is a deduplicated retry: an earlier attempt appended the message.
         repeat: bool,
     },
-    /// To `Page`.
+    /// Reply to `Page`.
     Page(Page),
-    /// To `Status`.
+    /// Reply to `Status`.
     Status(NodeStatus),
-    /// To `Deliver`, when earlier records are missing; nothing was done.
+    /// Reply to `Deliver`, if earlier records are missing. The record was not applied.
     DeliverFrom {
-        /// The number that must come next.
+        /// The number of the record that the shard expects next.
         expected: u64,
     },
-    /// To `LeaseNumbers`: the range `start..end`.
+    /// Reply to `LeaseNumbers`: the range `start..end`.
     Leased {
-        /// The first number.
         start: u64,
-        /// The number after the last.
         end: u64,
     },
-    /// To `Clock`: Unix milliseconds.
+    /// Reply to `Clock`: Unix milliseconds.
     Clock(u64),
-    /// To `Kick`, `Mute`, `ArchiveChannel` and changes of roles and access.
+    /// To a [`FenceRequest`](super::FenceRequest) other than `Remove`.
     Fenced {
-        /// The version of the group's management state that the change made.
+        /// The group version that the change created.
         version: u64,
-        /// Channels whose shard has not taken the fence yet, at most [`super::PENDING_CHANNELS_MAX`] of
-        /// them. Empty when the change holds everywhere.
+        /// The channels whose shard has not committed the fence yet, at most [`super::PENDING_CHANNELS_MAX`]. Empty if the change is in
+        /// effect everywhere.
         pending: Vec<ChannelId>,
-        /// Further such channels that are not named.
+        /// The number of further pending channels that are not listed.
         more: u32,
     },
-    /// To `Group`.
+    /// Reply to `Info`.
     Group(GroupInfo),
-    /// To `Groups`.
+    /// Reply to `Groups`.
     Groups(Vec<GroupId>),
-    /// To `Members`.
+    /// Reply to `Members`.
     Members(Vec<MemberInfo>),
-    /// To `Channels`.
+    /// Reply to `Channels`.
     Channels(Vec<ListedChannel>),
-    /// To `JoinAll`.
+    /// Reply to `JoinAll`.
     Joined {
-        /// How many of the users were no members before.
+        /// The number of users who were not members before.
         joined: u32,
     },
-    /// To `ApiKeys`: none for an unknown app.
+    /// Reply to `ApiKeys`; empty for an unknown app.
     ApiKeys(#[serde(with = "As::<Vec<encoding::ApiKey>>")] Vec<ApiKey>),
-    /// To `KnownUser`.
+    /// Reply to `KnownNumber`.
     KnownUser(Option<UserNumber>),
-    /// To `Change` and `Sent`.
+    /// Reply to `Change` and `Sent`.
     Changed {
-        /// The channel's epoch.
         epoch: Epoch,
-        /// The change's position.
         seq: Seq,
-        /// Its time stamp.
         ts: Ts,
-        /// Whether it was appended by an earlier attempt.
+        /// Whether an earlier attempt appended the entry.
         repeat: bool,
-        /// The last change of the target before it; 0 for none.
+        /// The seq of the target's previous change; 0 if there is none.
         before: Seq,
     },
-    /// To `Roles`.
+    /// Reply to `Roles`.
     Roles(Vec<RoleInfo>),
-    /// To `Expansion`.
+    /// Reply to `Expansion`.
     Expansion {
-        /// The channel's epoch.
         epoch: Epoch,
-        /// The last change of the message; 0 for none.
+        /// The seq of the message's last change; 0 if there is none.
         version: Seq,
-        /// Keys and values, ascending.
+        /// Ascending by key.
         expansion: Vec<(String, String)>,
-        /// Whether there are more after the last.
+        /// Whether another page follows.
         more: bool,
     },
-    /// To `Extent`.
+    /// Reply to `Extent`.
     Extent {
-        /// The version of the group's management state.
+        /// The group version.
         version: u64,
-        /// The message shards that hold channels of the group, and the session shard of the user asked for, if there
-        /// is one.
+        /// The message shards that hold the group's channels, and the session shard of the requested user, if any.
         shards: Vec<ShardId>,
     },
-    /// To `Mentions`.
+    /// Reply to `Mentions`.
     Mentions(MentionsPage),
-    /// To `ReadAccess`.
+    /// Reply to `ReadAccess`.
     Access(AccessAnswer),
-    /// To `Versions`.
+    /// Reply to `Versions`.
     Versions(BlockVersions),
-    /// To `Hidden`.
+    /// Reply to `Hidden`.
     Hidden {
         /// The messages, ascending; at most [`HIDDEN_SEQS_MAX`](crate::model::limits::HIDDEN_SEQS_MAX).
         seqs: Vec<Seq>,
-        /// Whether there are more after the last.
+        /// Whether another page follows.
         more: bool,
     },
-    /// To `Accessible`: those that there are and that let the member in.
+    /// Reply to `Accessible`: the requested channels that exist and that the member can access.
     Accessible(#[serde(with = "As::<Vec<encoding::ChannelInfo>>")] Vec<ChannelInfo>),
-    /// To `MemberChannels`.
+    /// Reply to `MemberChannels`.
     MemberChannels {
         /// The channels, at most [`CHANNELS_LISTED_MAX`](crate::model::limits::CHANNELS_LISTED_MAX).
         channels: Vec<ListedChannel>,
-        /// The group's default channel, if the member gets in.
+        /// The group's default channel, if the member can access it.
         default_channel: Option<ChannelId>,
-        /// Whether there are more after the last.
+        /// Whether another page follows.
         more: bool,
     },
-    /// To `MembersAmong`.
+    /// Reply to `MembersAmong`.
     MembersAmong {
-        /// The version of the group's management state.
+        /// The group version.
         version: u64,
-        /// The users in the order of the question, with 0, which is nobody's number, in place of those who are no members.
+        /// The users in the order of the request, with the unused number 0 in place of each non-member.
         members: Vec<UserNumber>,
     },
-    /// To `Leads`.
+    /// Reply to `Leads`.
     Leads(Vec<ShardId>),
-    /// To `Online`, ascending by edge; `None` in a cluster without session shards, where nobody knows.
+    /// Reply to `Online`, ascending by edge; `None` in a cluster without session shards, which does not track presence.
     Online(Option<Vec<OnlineAt>>),
-    /// To `Leaders`.
+    /// Reply to `Leaders`.
     Leaders(LeadersStatus),
-    /// To `Arrive`.
+    /// Reply to `Arrive`.
     Arrived(Arrival),
-    /// To `Upgrade`.
+    /// Reply to `Upgrade`.
     Upgrade(UpgradeReply),
-    /// To `Memberships`, ascending by the names of the groups.
+    /// Reply to `Memberships` and `Membership`.
     Memberships(Memberships),
-    /// To `Read`, in its order: the places that hold.
+    /// Reply to `Read`: the resulting read positions, in the order of the request.
     Read(Vec<ReadUpTo>),
-    /// To `Reads`, in its order.
+    /// Reply to `Reads`.
     Reads(UserReads),
-    /// To `Unread`.
+    /// Reply to `Unread`.
     Unread {
-        /// How far the shard had come.
+        /// The shard's log index that the counts reflect.
         index: u64,
-        /// The channels, in the order of the question.
+        /// One per channel, in the order of the request.
         counts: Vec<Counted>,
     },
-    /// To `News`.
+    /// Reply to `News`.
     News {
-        /// Up to where it is known.
+        /// The log index through which changes are reported.
         index: u64,
-        /// The groups, by their [marks](super::group_mark); `None` if any may have changed.
+        /// The [marks](super::group_mark) of the changed groups; `None` if any group may have changed.
         groups: Option<Vec<u64>>,
     },
-    /// To `Draft`; empty for none.
+    /// Reply to `Draft`; empty if there is no draft.
     Draft(Bytes),
-    /// To `GroupNews`.
+    /// Reply to `GroupNews`.
     GroupNews {
-        /// Up to where they go.
+        /// The log index through which updates are reported.
         index: u64,
-        /// The news of groups that have some; `None` if nobody knows what came since.
+        /// The groups that have updates; `None` if the shard cannot determine the changes since the requested index.
         groups: Option<Vec<GroupNews>>,
     },
-    /// To `Nodes`.
+    /// Reply to `Nodes`.
     Nodes(NodesReply),
-    /// To `Stretch`.
+    /// Reply to `Stretch`.
     Stretch(Stretch),
-    /// To `Pages`, in the order of the questions; a channel may be none of the shard.
+    /// Reply to `Pages`, in the order of the queries. One query may fail alone, such as for a channel that is not on this shard.
     Pages(Vec<Result<PageAnswer, Refusal>>),
-    /// To `StartDigest` and `Digest`.
+    /// Reply to `StartDigest` and `Digest`.
     Digest(super::DigestReply),
-    /// To `Deletion`.
+    /// Reply to `Deletion`.
     Deletion {
         /// Whether the shard has work left.
         pending: bool,
         /// From a session shard: the log index of each message shard through which it has removed the drafts of deleted channels.
         forgotten: Vec<(ShardId, u64)>,
     },
-    /// To `Erasure`.
+    /// Reply to `Erasure`.
     Erasure(super::ErasureReply),
-    /// To `Apps`.
+    /// Reply to `Apps`.
     Apps(super::AppsReply),
-    /// To `Profile`.
+    /// Reply to `Profile`.
     Profile(super::ProfileReply),
-    /// To `ListMembers`.
+    /// Reply to `ListMembers`.
     MemberPage(super::MemberPage),
-    /// To `Limits`.
+    /// Reply to `Limits`.
     Limits(super::LimitsReply),
-    /// To `Notify`.
+    /// Reply to `Notify`.
     Notify(Box<super::NotifyReply>),
-    /// To `Devices`.
+    /// Reply to `Devices`.
     Devices(super::DeviceReply),
-    /// To `Push`.
+    /// Reply to `Push`.
     Push(Box<super::push::PushReply>),
-    /// To `Departed`, in its order: the users who are not members, or have rejoined since their grant. All if the group is gone.
+    /// Reply to `Departed`, in its order: the users who are not members, or have rejoined since their grant. All if the group is gone.
     Departed(Vec<UserNumber>),
-    /// To `GroupChanges`.
+    /// Reply to `GroupChanges`.
     GroupChanges {
         /// The log index through which changes are known.
         index: u64,
         /// The changes, with those of a group adjacent; `None` if the change log does not reach back far enough.
         changes: Option<Vec<super::GroupChange>>,
     },
-    /// To `GroupNews` with `until`.
+    /// Reply to `GroupNews` with `until`.
     ListUpdates {
         /// The log index through which they go.
         index: u64,
         /// The requested groups that have changed.
         groups: Vec<super::GroupUpdate>,
     },
-    /// To `Delivery` and `SetDelivery`.
+    /// Reply to `Delivery` and `SetDelivery`.
     Delivery {
         /// The settings of exactly that group or channel.
         own: super::DeliverySettings,
@@ -280,18 +268,18 @@ pub enum Reply {
         #[serde(with = "crate::cluster::encoding::DeliveryPolicy")]
         effective: crate::model::DeliveryPolicy,
     },
-    /// To `Presence`: whether each user is online. The state of a user who is left out is unknown.
+    /// Reply to `Presence`: whether each user is online. The state of a user who is left out is unknown.
     Presence(Vec<(UserNumber, bool)>),
-    /// To `Typing`, in its order: the verdict on each typist.
+    /// Reply to `Typing`, in its order: the verdict on each typist.
     Typing(Vec<Result<(), Refusal>>),
-    /// To `Numbers`, in its order.
+    /// Reply to `Numbers`, in its order.
     Users(Vec<UserNumber>),
-    /// To `DeliverBatch`.
+    /// Reply to `DeliverBatch`.
     Delivered {
         /// The number of leading records that the shard has committed, now or earlier.
         count: u32,
     },
-    /// To `Remove`.
+    /// Reply to `Remove`.
     Removed {
         /// The number of memberships that it ended.
         removed: u32,
@@ -302,16 +290,16 @@ pub enum Reply {
         /// As in `Fenced`.
         more: u32,
     },
-    /// To `Inventory`.
+    /// Reply to `Inventory`.
     Inventory(super::InventoryReply),
-    /// To `GrantLifetime`.
+    /// Reply to `GrantLifetime`.
     GrantLifetime {
         /// The node's `grant_lifetime_seconds`.
         seconds: u32,
     },
     /// The reply to a request about inboxes.
     Inbox(Box<super::inbox::InboxReply>),
-    /// To `OpenDirect`.
+    /// Reply to `OpenDirect`.
     Direct {
         /// The chat's channel.
         #[serde(with = "encoding::ChannelInfo")]
@@ -319,7 +307,7 @@ pub enum Reply {
         /// Whether this attempt created the chat.
         created: bool,
     },
-    /// To `Blocks`: the blocked users, ascending by number.
+    /// Reply to `Blocks`: the blocked users, ascending by number.
     Blocks(Vec<(UserNumber, crate::model::ids::UserId)>),
     /// The reply to a request about events.
     Events(Box<super::events::EventsReply>),

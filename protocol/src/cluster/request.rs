@@ -15,50 +15,39 @@ use crate::model::ids::{
     UserNumber,
 };
 
-/// A request of one node to another; answered by exactly one [`Answer`](super::Answer).
+/// An RPC from one node to another, which gets exactly one [`Answer`](super::Answer).
 ///
-/// Postcard numbers variants by their order: a new one goes to the end of its enum.
+/// Postcard encodes variants by position, so add a new one at the end of its enum.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Request {
     /// To the meta shard.
     Meta(MetaRequest),
     /// To the management shard of a group.
     Group {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
-        /// What is asked.
         request: GroupRequest,
     },
-    /// To the management shard of a group, which tells the group's message shards.
+    /// To the management shard of a group, which propagates the change to the group's message shards.
     Fence {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
-        /// What changes.
         request: FenceRequest,
     },
-    /// To the message shard of a channel, which reads its log.
+    /// A read of a channel's log, to the channel's message shard.
     Channel {
-        /// The message shard of the channel.
         shard: ShardId,
-        /// The channel.
         channel: ChannelNumber,
-        /// What is asked.
         request: ChannelRequest,
     },
-    /// To a shard.
+    /// To the leader of the given shard.
     Shard {
-        /// The shard.
         shard: ShardId,
-        /// What is asked.
         request: ShardRequest,
     },
-    /// To a shard of a user.
+    /// To the shard that holds a user's directory entry or session state.
     User(UserRequest),
-    /// To the node itself.
+    /// To the receiving node itself.
     Node(NodeRequest),
     /// About the erasure of users.
     Erasure(super::ErasureRequest),
@@ -76,42 +65,36 @@ pub enum Request {
     Events(Box<super::events::EventsRequest>),
 }
 
-/// What is asked of the meta shard: the cluster's map, apps and their keys.
+/// A request to the meta shard, about the cluster map or about apps and their keys.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MetaRequest {
-    /// The cluster's map; any node answers from what it holds.
+    /// Reads the cluster map. Any node answers from its local copy.
     Map,
     /// An app's token keys, from the leader; older releases answer from any replica.
     App {
-        /// The app.
         app: AppId,
     },
     /// Registers an app or replaces its keys. Admin only.
     PutApp {
-        /// The app.
         app: AppId,
-        /// Its keys.
+        /// Its token keys.
         #[serde(with = "As::<Vec<encoding::AppKey>>")]
         keys: Vec<AppKey>,
     },
-    /// Adds a key that a back end of an app uses the Server API with. Idempotent. Admin only.
+    /// Adds a Server API key to an app. Idempotent. Admin only.
     AddApiKey {
-        /// The app.
         app: AppId,
-        /// The key.
         #[serde(with = "encoding::ApiKey")]
         key: ApiKey,
     },
-    /// Removes such a key. Idempotent. Admin only.
+    /// Removes a Server API key. Idempotent. Admin only.
     RemoveApiKey {
-        /// The app.
         app: AppId,
-        /// Its id.
+        /// The key id.
         kid: String,
     },
-    /// An app's keys of the Server API. Linearizable; not from edges.
+    /// Reads an app's Server API keys. Linearizable; not from edges.
     ApiKeys {
-        /// The app.
         app: AppId,
     },
     /// Lists or changes apps, or polls their token keys.
@@ -124,108 +107,95 @@ impl From<MetaRequest> for Request {
     }
 }
 
-/// What is asked of a group at its management shard.
+/// A request to a group's management shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum GroupRequest {
-    /// Creates a group, its creator being the first member. Idempotent for the same creator.
+    /// Creates a group with its creator as the first member. Idempotent for the same creator.
     CreateGroup {
         /// The creator.
         user: UserId,
-        /// The creator's number.
         number: UserNumber,
     },
-    /// Creates a channel. Idempotent: answers with the channel if a member creates it again.
+    /// Creates a channel. Idempotent: if a member repeats it, the reply has the existing channel.
     CreateChannel {
-        /// The channel.
         channel: ChannelId,
-        /// Who asks, a member; `None` for the app itself, not from edges.
+        /// The requesting member; `None` for the app's back end, which edges may not send.
         by: Option<UserNumber>,
-        /// Whether a new one is private, with nobody on its access list; not from edges.
+        /// Whether a new channel is private, with an empty access list. Edges may not set this.
         private: bool,
     },
     /// Joins a group. Idempotent.
     Join {
-        /// The user.
         user: UserId,
-        /// The user's number.
         number: UserNumber,
     },
     /// Leaves a group. Idempotent.
     Leave {
-        /// The user's number.
         number: UserNumber,
     },
-    /// A grant for a member.
+    /// Issues a grant for a member.
     Grant {
-        /// The user.
         user: UserId,
-        /// The user's number.
         number: UserNumber,
     },
-    /// A channel by name. Linearizable.
+    /// Resolves a channel by name. Linearizable.
     Channel {
-        /// The channel.
         channel: ChannelId,
     },
-    /// What a group is. Linearizable; not from edges.
+    /// Reads the [`GroupInfo`](super::GroupInfo). Linearizable; not from edges.
     Info,
-    /// Members of a group by ascending number. Linearizable; not from edges.
+    /// A page of the group's members, by ascending user number. Linearizable; not from edges.
     Members {
-        /// The last number of the page before; 0 for the first page.
+        /// The last user number of the previous page; 0 for the first page.
         after: UserNumber,
-        /// Most members, at most [`MEMBERS_PAGE_MAX`](super::MEMBERS_PAGE_MAX).
+        /// The page size, at most [`MEMBERS_PAGE_MAX`](super::MEMBERS_PAGE_MAX).
         limit: u32,
     },
-    /// Channels of a group in the order of their names. Linearizable; not from edges.
+    /// A page of the group's channels, sorted by name. Linearizable; not from edges.
     Channels {
-        /// The last name of the page before.
+        /// The last name of the previous page; `None` for the first page.
         after: Option<ChannelId>,
-        /// Most channels, at most [`CHANNELS_PAGE_MAX`](super::CHANNELS_PAGE_MAX).
+        /// The page size, at most [`CHANNELS_PAGE_MAX`](super::CHANNELS_PAGE_MAX).
         limit: u32,
     },
-    /// Makes many users members, in one step. Idempotent; not from edges.
+    /// Adds many members in one command. Idempotent; not from edges.
     JoinAll {
-        /// The users with their numbers, at most [`MEMBERS_PAGE_MAX`](super::MEMBERS_PAGE_MAX).
+        /// At most [`MEMBERS_PAGE_MAX`](super::MEMBERS_PAGE_MAX).
         members: Vec<(UserId, UserNumber)>,
     },
-    /// The roles of a group in the order of their names, `everyone` among them if the group has changed it.
-    /// Linearizable; not from edges.
+    /// The group's roles, sorted by name, including `everyone` if the group has changed it. Linearizable; not from edges.
     Roles,
-    /// How far a group has come, and where mentions in it are kept. Linearizable.
+    /// The group version, and the shards that store the group's mentions. Linearizable.
     Extent {
-        /// Whose mentions are to be read; `None` if none are.
+        /// The user whose mentions will be read, if any; the reply then includes that user's session shard.
         user: Option<UserId>,
     },
-    /// Who gets into channels of a group. Linearizable; not from edges.
+    /// Queries the group's access lists and user groups. Linearizable; not from edges.
     ReadAccess {
-        /// The question.
         question: AccessQuestion,
     },
-    /// Those of some channels that a member gets into, as management knows it. Linearizable.
+    /// Filters channels down to those that a member can access. Linearizable.
     Accessible {
-        /// The member.
         number: UserNumber,
-        /// The channels, at most [`MENTIONS_PAGE_MAX`](crate::model::limits::MENTIONS_PAGE_MAX); others are not looked at.
+        /// At most [`MENTIONS_PAGE_MAX`](crate::model::limits::MENTIONS_PAGE_MAX); further ones are ignored.
         channels: Vec<ChannelId>,
     },
-    /// The channels of a group that a member gets into, a page of them in the order of their names. Linearizable.
+    /// A page of the channels that a member can access, sorted by name. Linearizable.
     MemberChannels {
-        /// The member.
         number: UserNumber,
-        /// The last channel of the page before; `None` for the first.
+        /// The last name of the previous page; `None` for the first page.
         after: Option<ChannelId>,
     },
-    /// Which of some users are members of a group. Linearizable.
+    /// Checks which of the given users are members. Linearizable.
     MembersAmong {
-        /// The users, at most [`TARGETS_MAX`](crate::model::limits::TARGETS_MAX); others are not looked at.
+        /// At most [`TARGETS_MAX`](crate::model::limits::TARGETS_MAX); further ones are ignored.
         users: Vec<UserNumber>,
     },
-    /// When a member became one, and channels that let the member in, a page of them in the order of their names. Answered with
-    /// `Memberships`, of this group alone; `more` is about the channels.
+    /// A member's join time and a page of their accessible channels, sorted by name. The reply is `Memberships` with only this group, and
+    /// its `more` refers to the channels.
     Membership {
-        /// The member's number.
         number: UserNumber,
-        /// Channels with a name after this one; `None` for the first.
+        /// The last name of the previous page; `None` for the first page.
         after: Option<ChannelId>,
     },
     /// Members of a group, for a member with the permission `list_members`. Linearizable.
@@ -269,7 +239,7 @@ pub enum GroupRequest {
 }
 
 impl GroupRequest {
-    /// The request about a group.
+    /// Addresses the request to a group.
     pub fn of(self, app: &AppId, group: &GroupId) -> Request {
         Request::Group {
             app: app.clone(),
@@ -279,85 +249,70 @@ impl GroupRequest {
     }
 }
 
-/// A change of a group that its message shards must hear of: most of them as a fence in the logs of its channels. Answered
-/// with `Fenced`; idempotent.
+/// An idempotent change of a group that must reach its message shards, usually as a fence in its channels' logs. The reply is `Fenced`,
+/// except for `Remove`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FenceRequest {
-    /// Ends a membership against the member's will. Idempotent until the
-    /// user comes back, and with `since` for ever.
+    /// Removes a member from the group. A retry would also end a later membership of the user, unless `since` is set.
     Kick {
-        /// Who is kicked.
         user: UserId,
-        /// That user's number.
         number: UserNumber,
-        /// The member who asks; `None` for the app itself, not from edges.
+        /// The requesting member; `None` for the app's back end, which edges may not send.
         by: Option<UserNumber>,
-        /// The version at which the membership began that is to end; `None` for whichever there is.
+        /// Restricts the kick to the membership that began at this group version; `None` for the current one.
         since: Option<u64>,
     },
-    /// Takes the right to send away until a moment.
+    /// Revokes a member's right to send until `until_ms`.
     Mute {
-        /// Who is muted.
         user: UserId,
-        /// That user's number.
         number: UserNumber,
-        /// Until when, Unix milliseconds; 0 gives the right back.
+        /// The end of the mute in Unix milliseconds; 0 unmutes.
         until_ms: u64,
-        /// The member who asks; `None` for the app itself, not from edges.
+        /// The requesting member; `None` for the app's back end, which edges may not send.
         by: Option<UserNumber>,
     },
-    /// Ends writing to a channel by members, or lets it go on. Not from edges.
+    /// Makes a channel read-only for members, or writable again. Not from edges.
     ArchiveChannel {
-        /// The channel.
         channel: ChannelId,
-        /// Whether it is to be archived.
         archived: bool,
-        /// The member who asks, with the permission `manage`; `None` for the app itself.
+        /// The requesting member, who needs the permission `manage`; `None` for the app's back end.
         by: Option<UserNumber>,
     },
-    /// Makes a role of a group, or gives it other permissions. Not from edges.
+    /// Creates a role, or replaces its permissions. Not from edges.
     PutRole {
-        /// The role; `everyone` is what all members have.
+        /// The role `everyone` applies to all members.
         role: RoleId,
-        /// What it lets do.
         #[serde(with = "encoding::Permissions")]
         permissions: Permissions,
     },
     /// Removes a role. Not from edges.
     RemoveRole {
-        /// The role.
         role: RoleId,
     },
-    /// Gives a member roles, and takes others away. Not from edges.
+    /// Replaces a member's roles. Not from edges.
     AssignRoles {
-        /// The member.
         user: UserId,
-        /// The member's number.
         number: UserNumber,
-        /// The roles, at most [`MEMBER_ROLES_MAX`](super::MEMBER_ROLES_MAX).
+        /// At most [`MEMBER_ROLES_MAX`](super::MEMBER_ROLES_MAX).
         roles: Vec<RoleId>,
     },
-    /// Says how long the entries of a channel are kept. Not from edges.
+    /// Sets a channel's retention policy. Not from edges.
     SetRetention {
-        /// The channel.
         channel: ChannelId,
-        /// How long.
         #[serde(with = "encoding::Retention")]
         retention: Retention,
-        /// The member who asks, with the permission `manage`; `None` for the app itself.
+        /// The requesting member, who needs the permission `manage`; `None` for the app's back end.
         by: Option<UserNumber>,
     },
-    /// Changes who gets into channels of a group. Not from edges.
+    /// Applies an [`AccessChange`], such as to an access list or a user group. Not from edges.
     ChangeAccess {
-        /// The change.
         #[serde(with = "encoding::AccessChange")]
         change: AccessChange,
-        /// The member who asks, with the permission `manage`; `None` for the app itself.
+        /// The requesting member, who needs the permission `manage`; `None` for the app's back end.
         by: Option<UserNumber>,
     },
-    /// Sets the limits of a group. Not from edges.
+    /// Replaces all limits of the group. Not from edges.
     SetLimits {
-        /// All of them.
         #[serde(with = "encoding::GroupLimits")]
         limits: GroupLimits,
     },
@@ -376,7 +331,7 @@ pub enum FenceRequest {
 }
 
 impl FenceRequest {
-    /// The request about a group.
+    /// Addresses the request to a group.
     pub fn of(self, app: &AppId, group: &GroupId) -> Request {
         Request::Fence {
             app: app.clone(),
@@ -386,89 +341,82 @@ impl FenceRequest {
     }
 }
 
-/// What is read of a channel's log at its message shard, confirmed by a quorum.
+/// A read of a channel's log at its message shard, confirmed by a quorum.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ChannelRequest {
     /// A page of a channel's log.
     Page {
-        /// The anchor.
         anchor: Anchor,
-        /// Which way.
         direction: Direction,
-        /// Most entries, at most `PAGE_ENTRIES_MAX`.
+        /// The page size, at most `PAGE_ENTRIES_MAX`.
         limit: u32,
-        /// Whom the page is for, judged against the fences of the group; `None` for operators and
-        /// for what an edge repairs on its own behalf.
+        /// The reader's grant, which is checked against the group's fences. `None` for operators, and for an edge that repairs a gap in its
+        /// feed.
         grant: Option<Grant>,
-        /// Whether the fences that lie within the page are wanted. Not together with a grant: who
-        /// else was removed is no reader's business.
+        /// Whether to include the fences located within the page. Not allowed with a grant, because readers must not learn of other users'
+        /// removals.
         fences: bool,
     },
-    /// Which messages of a range have changed after an entry. Answered with a page of
-    /// them as they are now.
+    /// The messages of a range that have changed after `since`. The reply is a `Page` with their current state.
     Changes {
         /// The first entry of the range.
         from: Position,
-        /// The last one, at most [`CHANGES_RANGE_MAX`] further; of the same epoch.
+        /// The last entry of the range, in the same epoch. The range spans at most [`CHANGES_RANGE_MAX`] entries.
         ///
         /// [`CHANGES_RANGE_MAX`]: crate::model::limits::CHANGES_RANGE_MAX
         to: Seq,
-        /// Changes up to this entry are known.
+        /// The reader already has the changes up to this seq.
         since: Seq,
-        /// Whom it is for.
+        /// The reader's grant.
         grant: Grant,
     },
-    /// Keys of a message's expansion.
+    /// A page of a message's key-value extensions.
     Expansion {
         /// The message.
         target: Position,
-        /// Keys after this one; empty for the first.
+        /// The page starts after this key; empty for the first page.
         after: String,
-        /// Whom it is for; `None` for the app itself, not from edges.
+        /// The reader's grant; `None` for the app's back end, which edges may not send.
         grant: Option<Grant>,
     },
-    /// What is stored under a key of a member. Answered with `Appended`.
+    /// Looks up the entry that a member has stored under an idempotency key. Answered with `Changed`.
     Sent {
         /// The key.
         client_message_id: ClientMessageId,
-        /// Whose key it is.
+        /// The grant of the member who used the key.
         grant: Grant,
     },
-    /// Messages by their places, ascending. Answered with a page of those there are, as they are
-    /// now.
+    /// Reads messages by seq. The reply is a `Page` with the current state of those that exist.
     Messages {
-        /// The incarnation of its log.
         epoch: Epoch,
-        /// The places, at most `PAGE_ENTRIES_MAX`.
+        /// Ascending; at most `PAGE_ENTRIES_MAX`.
         seqs: Vec<Seq>,
-        /// Whom it is for; `None` for the app itself, not from edges.
+        /// The reader's grant; `None` for the app's back end, which edges may not send.
         grant: Option<Grant>,
     },
-    /// Which blocks of a range have changed after an entry. Answered with `Versions`.
+    /// The blocks of a range that have changed after `since`. Answered with `Versions`.
     Versions {
         /// The first entry of the range.
         from: Position,
-        /// The last one, of the same epoch, however far away.
+        /// The last entry of the range, in the same epoch. The range may have any length.
         to: Seq,
-        /// Changes up to this entry are known.
+        /// The reader already has the changes up to this seq.
         since: Seq,
-        /// Whom it is for.
+        /// The reader's grant.
         grant: Grant,
     },
-    /// Entries of a log for an edge that keeps them and judges for whom they are, at most two blocks. Answered with `Stretch`.
+    /// At most two blocks of unfiltered entries for an edge's history cache; the edge filters them per reader. Answered with `Stretch`.
     Stretch {
-        /// The incarnation of the log.
         epoch: Epoch,
-        /// The first entry.
+        /// The inclusive start.
         from: Seq,
-        /// The entry after the last one. What would take the answer over [`STRETCH_BYTES_MAX`](super::STRETCH_BYTES_MAX)
-        /// is left out.
+        /// The exclusive end. The reply is truncated at [`STRETCH_BYTES_MAX`](super::STRETCH_BYTES_MAX).
         to: Seq,
     },
 }
 
 impl ChannelRequest {
-    /// The request about a channel, to its shard.
+    /// Addresses the request to a channel on its shard.
     pub fn of(self, shard: ShardId, channel: ChannelNumber) -> Request {
         Request::Channel {
             shard,
@@ -478,47 +426,44 @@ impl ChannelRequest {
     }
 }
 
-/// What the leader of a shard carries out that is no reading of one channel's log.
+/// A request to a shard's leader, other than a read of one channel's log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ShardRequest {
     /// Appends a message to a channel's log.
     Append(Append),
-    /// Groups of an app on one management shard, in the order of their names. Linearizable; not from edges.
+    /// A page of an app's groups on one management shard, sorted by name. Linearizable; not from edges.
     Groups {
-        /// The app.
         app: AppId,
-        /// The last name of the page before; `None` for the first page.
+        /// The last name of the previous page; `None` for the first page.
         after: Option<GroupId>,
-        /// Most groups, at most [`GROUPS_PAGE_MAX`](super::GROUPS_PAGE_MAX).
+        /// The page size, at most [`GROUPS_PAGE_MAX`](super::GROUPS_PAGE_MAX).
         limit: u32,
     },
     /// Appends a change to a channel's log. Answered with `Changed`.
     Change(AppendChange),
-    /// Passes a signal on to whoever is online. Answered with `Done`.
+    /// Forwards a signal to online users. Answered with `Done`.
     Signal(Signal),
-    /// Where the holder of a grant was mentioned, as one shard knows it, confirmed by a quorum: on a message shard with
-    /// others, on a session shard by name.
+    /// A user's mentions on one shard, confirmed by a quorum. Message shards store wide mentions and those in private channels; session
+    /// shards store mentions by name.
     Mentions {
-        /// Only records after this place.
+        /// The exclusive lower bound of the records' log indexes.
         after: u64,
-        /// Only records before this place.
+        /// The exclusive upper bound.
         before: u64,
-        /// Most mentions, at most [`MENTIONS_PAGE_MAX`](crate::model::limits::MENTIONS_PAGE_MAX).
+        /// The page size, at most [`MENTIONS_PAGE_MAX`](crate::model::limits::MENTIONS_PAGE_MAX).
         limit: u32,
-        /// Whom it is for.
+        /// The grant of the mentioned user.
         grant: Grant,
     },
-    /// Groups of an app on one management shard that a user is in, in the order of their names. Linearizable.
+    /// A page of a user's groups on one management shard, sorted by name. Linearizable.
     Memberships {
-        /// The app.
         app: AppId,
-        /// The user's number.
         number: UserNumber,
-        /// Groups with a name after this one; `None` for the first.
+        /// The last name of the previous page; `None` for the first page.
         after: Option<GroupId>,
-        /// Most groups, at most [`GROUPS_PAGE_MAX`](super::GROUPS_PAGE_MAX).
+        /// The page size, at most [`GROUPS_PAGE_MAX`](super::GROUPS_PAGE_MAX).
         limit: u32,
-        /// Whether what the user may read there is wanted too.
+        /// Whether to include the user's grant and accessible channels for each group.
         open: bool,
         /// Whether `open` includes titles. An older node, which has none, ignores it.
         #[serde(with = "Since::<3>")]
@@ -531,22 +476,22 @@ pub enum ShardRequest {
         #[serde(with = "Since::<3>")]
         select: super::Selection,
     },
-    /// Takes note up to where users have read channels, on their session shard. Idempotent.
+    /// Stores a batch of read positions on their users' session shard. Idempotent.
     Read {
-        /// Up to where, at most [`READS_MAX`](super::READS_MAX).
+        /// At most [`READS_MAX`](super::READS_MAX).
         reads: Vec<UserRead>,
     },
-    /// What the holder of grants has not read of channels on one message shard, confirmed by a quorum.
+    /// Counts a user's unread messages in channels of one message shard, confirmed by a quorum.
     Unread {
-        /// The channels by their groups, at most [`UNREAD_CHANNELS_MAX`](super::UNREAD_CHANNELS_MAX) in all.
+        /// At most [`UNREAD_CHANNELS_MAX`](super::UNREAD_CHANNELS_MAX) channels in total.
         groups: Vec<GroupAsk>,
     },
-    /// Which groups have changed on one message shard. Answered with `News`.
+    /// Polls a message shard for the groups that have changed. Answered with `News`.
     News {
         /// After this log index.
         since: u64,
     },
-    /// What has come to channels of groups on one message shard, for the lists of their members. Answered with `GroupNews`.
+    /// Fetches the channel list updates of some groups from one message shard. Answered with `GroupNews`.
     GroupNews {
         /// After this log index.
         since: u64,
@@ -556,21 +501,18 @@ pub enum ShardRequest {
         #[serde(with = "Since::<3>")]
         until: u64,
     },
-    /// Tells devices of users that something in their lists has changed, by their session shard. Core nodes only.
+    /// Makes a session shard notify these users' devices that their channel lists have changed. Not from edges.
     Listed {
-        /// The users.
         users: Vec<UserNumber>,
     },
-    /// Where pages of logs on one message shard lie, and who may read them, confirmed by a quorum. Answered with `Pages`.
+    /// Revalidates cached history pages on one message shard and authorizes their readers, confirmed by a quorum. Answered with `Pages`.
     Pages {
-        /// The pages, with at most [`PAGE_READERS_MAX`](super::PAGE_READERS_MAX) readers in all.
+        /// At most [`PAGE_READERS_MAX`](super::PAGE_READERS_MAX) readers in total.
         questions: Vec<PageQuestion>,
     },
     /// Whether the shard still holds data of a deleted group, or of a group's deleted channels. Linearizable; not from edges.
     Deletion {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
         /// For a message shard: its log index through which all session shards have removed the drafts of deleted channels.
         forgotten: u64,
@@ -595,7 +537,6 @@ pub enum ShardRequest {
     Blocks(super::BlocksQuery),
     /// A linearizable read of a management shard's part of an app's user directory. Answer: `Directory`. Not from edges.
     Directory {
-        /// The app.
         app: AppId,
         /// The page starts after this name.
         after: Option<UserId>,
@@ -607,121 +548,99 @@ pub enum ShardRequest {
 }
 
 impl ShardRequest {
-    /// The request to a shard.
+    /// Addresses the request to a shard.
     pub fn to(self, shard: ShardId) -> Request {
         let request = self;
         Request::Shard { shard, request }
     }
 }
 
-/// What is asked of a user.
+/// A request about a user's directory entry or session state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum UserRequest {
-    /// A user's number, issued at the first call.
+    /// Returns a user's number, and issues one on the first call.
     Number {
-        /// The app.
         app: AppId,
-        /// The user.
         user: UserId,
     },
-    /// A user's number, if one was issued. Linearizable.
+    /// Looks up a user's number without issuing one. Linearizable.
     KnownNumber {
-        /// The app.
         app: AppId,
-        /// The user.
         user: UserId,
     },
-    /// Hides messages of a channel from the holder of a grant, on the user's session shard. Whoever asks has made sure that
-    /// the user may read the channel and that it has them. Idempotent.
+    /// Hides messages of a channel for one user, on the user's session shard. The sender has verified that the user may read the channel
+    /// and that the messages exist. Idempotent.
     Hide {
-        /// Whom they are hidden from.
+        /// The grant of the user who hides them.
         grant: Grant,
-        /// The channel.
         channel: ChannelNumber,
-        /// The incarnation of its log.
         epoch: Epoch,
         /// The messages, at most [`HIDDEN_SEQS_MAX`](crate::model::limits::HIDDEN_SEQS_MAX).
         seqs: Vec<Seq>,
     },
-    /// What the holder of a grant has hidden of a channel. Linearizable.
+    /// A page of the seqs that a user has hidden in a channel. Linearizable.
     Hidden {
-        /// Whose it is.
+        /// Identifies the user.
         grant: Grant,
-        /// The channel.
         channel: ChannelNumber,
-        /// The incarnation of its log.
         epoch: Epoch,
-        /// Messages after this place.
+        /// The page starts after this seq.
         after: Seq,
     },
-    /// At which edges a user is online, as the leader of the user's session shard has heard. Admin only.
+    /// The edges at which a user is online, according to the leader of the user's session shard. Admin only.
     Online {
-        /// The app.
         app: AppId,
-        /// The user.
         user: UserId,
-        /// The user's number.
         number: UserNumber,
     },
-    /// Who a user is, with grants and channels of places that the user is about to open. The node asks the shards of these
-    /// itself, for a moment, and leaves out what does not come by then.
+    /// Resolves a user at login, and prefetches grants and channels for `opens`. The receiving node queries their shards with a short
+    /// timeout, and omits late results.
     Arrive {
-        /// The app.
         app: AppId,
-        /// The user.
         user: UserId,
-        /// Whether a name that nobody has gets a number, as with `Number`.
+        /// Whether to issue a number for an unknown name, like `Number`.
         registers: bool,
-        /// Groups, and channels of them, at most [`INTENTS_MAX`](crate::model::limits::INTENTS_MAX); others are not looked at.
+        /// The client's prefetch hints, at most [`INTENTS_MAX`](crate::model::limits::INTENTS_MAX); further ones are ignored.
         opens: Vec<(GroupId, Option<ChannelId>)>,
     },
-    /// Up to where a user has read channels. Linearizable.
+    /// A user's read positions and list settings in some channels. Linearizable.
     Reads {
-        /// The app.
         app: AppId,
-        /// The user.
         user: UserId,
-        /// The channels, at most [`UNREAD_CHANNELS_MAX`](super::UNREAD_CHANNELS_MAX).
+        /// At most [`UNREAD_CHANNELS_MAX`](super::UNREAD_CHANNELS_MAX).
         channels: Vec<ChannelNumber>,
         /// To read notification settings too: the user's number, and at most [`LIST_GROUPS_MAX`](crate::model::limits::LIST_GROUPS_MAX)
         /// groups. An older node, which has none, ignores it.
         #[serde(with = "Since::<3>")]
         settings: Option<(UserNumber, Vec<GroupId>)>,
     },
-    /// Takes note that a user has read everything that there was at a moment, on the user's session shard. Idempotent.
+    /// Marks all of a user's channels as read up to a point in time, on the user's session shard. Idempotent.
     ReadAll {
-        /// The app.
         app: AppId,
-        /// The user.
         user: UserId,
-        /// The user's number.
         number: UserNumber,
-        /// How far each message shard had come then, ascending.
+        /// That point, as a log index of each message shard; ascending by shard.
         shards: Vec<(ShardId, u64)>,
     },
-    /// Changes what the holder of a grant keeps of a channel, on the user's session shard. Idempotent.
+    /// Changes a user's pin, hidden state or draft for a channel, on the user's session shard. Idempotent.
     Keep {
-        /// Whose it is.
+        /// Identifies the user.
         grant: Grant,
-        /// The channel.
         channel: ChannelNumber,
-        /// The change.
         change: KeepChange,
         /// The channel's name in the grant's group, for the notification of the user's devices. Without it they request their lists.
         #[serde(with = "Since::<3>")]
         name: Option<ChannelId>,
     },
-    /// What the holder of a grant has begun to write in a channel. Linearizable.
+    /// Reads a user's draft in a channel. Linearizable.
     Draft {
-        /// Whose it is.
+        /// Identifies the user.
         grant: Grant,
-        /// The channel.
         channel: ChannelNumber,
     },
     /// The numbers of many users, issued as by `Number`. A back end's node splits the request by directory shard; between
     /// nodes, all users belong to one shard.
     Numbers {
-        /// The app.
         app: AppId,
         /// The users, at most [`MEMBERS_PAGE_MAX`](super::MEMBERS_PAGE_MAX).
         users: Vec<UserId>,

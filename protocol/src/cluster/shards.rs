@@ -20,7 +20,6 @@ pub enum ShardsChange {
     },
     /// Moves one replica, or one vote of the meta shard.
     Move {
-        /// The shard.
         shard: ShardId,
         /// The node that has it in the map.
         from: NodeId,
@@ -36,7 +35,6 @@ pub enum ShardsChange {
     },
     /// Closes a message shard to new channels, or reopens it.
     SetClosed {
-        /// The shard.
         shard: ShardId,
         /// Whether it is closed afterwards.
         closed: bool,

@@ -11,18 +11,16 @@ use crate::model::code::Code;
 use crate::model::ids::{ChannelNumber, UserId, UserNumber};
 use crate::model::limits::{CONTENT_TYPE_BYTES_MAX, SIGNAL_BODY_BYTES_MAX, TARGETS_MAX};
 
-/// A signal to whoever is online. It is judged as a message would be, and never stored.
+/// An ephemeral message for online users. It is authorized like a message, but never stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Signal {
-    /// Chosen by chance. A session that hears of the same one again, from another shard or by another attempt,
-    /// tells its client nothing.
+    /// A random id for deduplication: a session drops a second copy that arrives through another shard or attempt.
     pub id: u64,
-    /// The channel whose subscribers get it; `None` for those of all channels of the group on the shard. A session shard,
-    /// which has no channels, passes it on to the users that it names, wherever they are online.
+    /// The channel whose subscribers receive the signal; `None` for all of the group's channels on this shard. A session shard, which has
+    /// no channels, instead forwards it to the edges of the named recipients.
     pub channel: Option<ChannelNumber>,
-    /// By which right.
+    /// The sender's authorization.
     pub by: By,
-    /// What it says.
     pub content: SignalContent,
     /// Whether another shard has admitted this signal. A signal for several shards goes to one first, which charges its rate
     /// limits. The copies for the others are never limited, so no limit causes a partial delivery.
@@ -30,16 +28,15 @@ pub struct Signal {
     pub is_copy: bool,
 }
 
-/// What a signal says, and to whom.
+/// A signal's payload and recipients.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SignalContent {
-    /// Whom it is for; empty for everybody. 0 stands for a name that nobody has.
+    /// The recipients; empty for everyone. 0 stands for an unknown user name.
     pub users: Vec<UserNumber>,
-    /// What it is, for applications.
+    /// The application-defined type.
     pub content_type: String,
-    /// Whether it is dropped before others.
+    /// Low priority: dropped before other signals.
     pub low: bool,
-    /// The body, opaque.
     pub body: Bytes,
 }
 
@@ -59,7 +56,7 @@ impl SignalContent {
         self.content_type == TYPING && self.users.is_empty() && self.body.is_empty()
     }
 
-    /// Why it cannot be a signal.
+    /// Checks the protocol's limits. The error has the code and text for the sender.
     pub fn check(&self) -> Result<(), (Code, &'static str)> {
         if self.users.len() > TARGETS_MAX {
             return Err((Code::InvalidField, "a signal names too many users"));
@@ -74,22 +71,19 @@ impl SignalContent {
     }
 }
 
-/// A signal that a shard has let through, as its feeds bring it.
+/// A signal that a shard has accepted, as delivered to edges.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FedSignal {
     /// As in [`Signal`].
     pub id: u64,
-    /// Whether it is for the whole group.
+    /// Whether it is addressed to the whole group instead of one channel.
     pub to_group: bool,
-    /// Who sent it.
     pub sender: UserId,
-    /// Who sent it, by number; 0 for the app itself.
+    /// 0 for the app's back end.
     pub sender_number: UserNumber,
-    /// When it was let through, Unix milliseconds.
+    /// When the shard accepted it, in Unix milliseconds.
     pub sent_ms: u64,
-    /// The version of the last fence the shard knew of then. Who has not been told of it cannot say who may hear
-    /// the signal.
+    /// The version of the shard's last fence at that time. An edge that lacks this fence cannot decide who may receive the signal.
     pub fenced: u64,
-    /// What it says.
     pub content: SignalContent,
 }

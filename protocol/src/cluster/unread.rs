@@ -15,44 +15,40 @@ use crate::model::ids::{
 };
 use crate::model::limits::LIST_ROWS_MAX;
 
-/// Most places that one command takes note of: those that an edge has gathered in a second, some 100 bytes each.
+/// The most read positions in one command: an edge's batch of one second, at about 100 bytes each.
 pub const READS_MAX: usize = 1_000;
 
-/// Most hidden messages that the counts of one answer leave out, in all its channels: each is looked at.
+/// The most hidden messages that one reply subtracts from unread counts, over all its channels. Each costs a lookup.
 pub const HIDDEN_UNREAD_MAX: usize = 1_000;
 
-/// Most channels that one request to a shard is about: all of a list. A count reads some ten records, and a node lets others have a turn
-/// between.
+/// The most channels in one request to a shard: a whole channel list. Each count reads about ten records, and the node yields to other work
+/// in between.
 pub const UNREAD_CHANNELS_MAX: usize = LIST_ROWS_MAX;
 
-/// That a user has read a channel up to a place.
+/// A user's report of a read position.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UserRead {
-    /// The app.
     pub app: AppId,
-    /// The user.
     pub user: UserId,
-    /// The user's number, by which the user's other devices are found.
+    /// Used to find the user's other devices.
     pub number: UserNumber,
-    /// The channel.
     pub channel: ChannelNumber,
-    /// The place, with the generation that the device knew.
+    /// The position, with the generation that the device last saw.
     pub read: ReadUpTo,
-    /// Whether the user marks what comes after it as unread again.
+    /// Whether this marks the later messages as unread again, moving the position backwards.
     pub back: bool,
     /// The channel's name, for the notification of the user's devices. Without it they request their lists.
     #[serde(with = "Since::<3>")]
     pub name: Option<(GroupId, ChannelId)>,
 }
 
-/// What a user keeps of a channel in the list of all channels.
+/// A user's settings for one channel in the channel list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct KeptChannel {
-    /// Whether it stands before others.
     pub pinned: bool,
-    /// Up to which entry it is not shown.
+    /// The channel is hidden until it has a message after this position.
     pub hidden: Position,
-    /// Whether the user has begun to write something.
+    /// Whether the user has a saved draft.
     pub draft: bool,
 }
 
@@ -63,33 +59,32 @@ impl KeptChannel {
     }
 }
 
-/// What a session shard knows of a user's reading of a channel.
+/// A user's read state in one channel, from the user's session shard.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ChannelRead {
-    /// Up to where; `None` for a channel that was not read yet.
+    /// `None` if the user has never reported a position in this channel.
     pub read: Option<ReadUpTo>,
-    /// Whether what the user has read of all channels counts here: nothing was marked as unread since.
+    /// Whether the user's last `ReadAll` applies to this channel, which has not been marked as unread since.
     pub all: bool,
-    /// The log of which the user has hidden something last; 0 if of none.
+    /// The latest epoch in which the user has hidden messages; 0 if there is none.
     pub hidden_epoch: Epoch,
-    /// What the user has hidden of that after what was read, at most [`HIDDEN_UNREAD_MAX`] in all channels of an answer.
+    /// The hidden seqs of that epoch after the read position; at most [`HIDDEN_UNREAD_MAX`] over all channels of a reply.
     pub hidden: Vec<Seq>,
-    /// The last that the user has hidden of it, wherever: the last message may be among them.
+    /// The highest hidden seqs of that epoch, read or not. The last-message preview must skip them.
     pub hidden_last: Vec<Seq>,
-    /// What the user keeps of it.
     pub kept: KeptChannel,
-    /// How far the shard had come when something of this changed last.
+    /// The session shard's log index of the last change to this state.
     pub changed: u64,
 }
 
-/// What a session shard knows of a user's reading.
+/// A user's read state in the requested channels, from the user's session shard.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct UserReads {
-    /// How far the shard had come.
+    /// The session shard's log index that this reflects.
     pub index: u64,
-    /// How far message shards had come when the user had read everything, ascending.
+    /// The log index of each message shard up to which the user has marked everything as read; ascending by shard.
     pub all: Vec<(ShardId, u64)>,
-    /// The channels, in the order of the question.
+    /// One per channel, in the order of the request.
     pub channels: Vec<ChannelRead>,
     /// The user's notification settings; empty unless they were requested.
     #[serde(with = "Since::<3>")]
@@ -102,48 +97,46 @@ pub struct UserReads {
     pub all_changed: u64,
 }
 
-/// A channel whose unread messages are to be counted.
+/// The query for one channel's unread counts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnreadAsk {
-    /// The channel.
     pub channel: ChannelNumber,
-    /// The last entry that was read, if any was.
+    /// The user's read position, if any.
     pub position: Option<Position>,
-    /// Whether the user has marked something there as unread: what lies before the moment from which on the cluster counts may count too.
+    /// Whether the user has ever marked the channel as unread. If so, messages from before the upgrade to cluster version 2 may count.
     pub again: bool,
-    /// How far the shard had come when the user had read everything; 0 for never.
+    /// The message shard's log index up to which the user has marked everything as read; 0 for none.
     pub all: u64,
-    /// When the user got into the channel, Unix milliseconds; 0 where nobody wrote it down.
+    /// When the user gained access to the channel, in Unix milliseconds; 0 if that was not recorded.
     pub since_ms: u64,
-    /// The log of which the user has hidden something.
+    /// The epoch of `hidden` and `hidden_last`.
     pub hidden_epoch: Epoch,
-    /// Messages of that which do not count.
+    /// Hidden messages to exclude from the counts.
     pub hidden: Vec<Seq>,
-    /// Messages of that which are not shown as the last.
+    /// Hidden messages to skip when choosing the last message.
     pub hidden_last: Vec<Seq>,
-    /// How far the shard had come when the user was told of the channel last: without a change since, there is no count. 0 for a count in
-    /// any case.
+    /// The shard's log index at the client's last sync of this channel. If nothing has changed since, the result is [`Counted::Same`]. 0
+    /// forces a count.
     pub known: u64,
-    /// Whether the last message is wanted too.
+    /// Whether to return the last message too.
     pub last: bool,
 }
 
-/// What a user has not read of a channel.
+/// A user's unread counts in one channel.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChannelUnread {
-    /// The incarnation of its log.
     pub epoch: Epoch,
-    /// The last entry that the count knows of.
+    /// The last entry included in the counts.
     pub head: Seq,
-    /// The oldest entry kept.
+    /// The oldest retained seq.
     pub oldest: Seq,
-    /// The last entry that the user has read, here or with everything; 0 for none.
+    /// The last entry that the user has read, by a read position or by `ReadAll`; 0 for none.
     pub read: Seq,
-    /// How many messages count.
+    /// The number of unread messages.
     pub count: u64,
-    /// How many of them mention the user.
+    /// The number of unread messages that mention the user.
     pub mentions: u64,
-    /// The last message that the user may see.
+    /// The last message that is visible to the user, if requested.
     pub last: Option<LastEntry>,
     /// How many of the mentions are by name.
     #[serde(with = "Since::<3>")]
@@ -183,20 +176,16 @@ impl ChannelUnread {
     }
 }
 
-/// The last message of a channel.
+/// The preview of a channel's last message.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastEntry {
-    /// Its place.
     pub seq: Seq,
-    /// Its time stamp.
     pub ts: Ts,
-    /// Who sent it.
     pub sender: UserId,
-    /// The type of its content.
     pub content_type: String,
     /// Whether it was recalled or deleted.
     pub gone: bool,
-    /// Its body; `None` for one that is longer than a list shows.
+    /// `None` if the body is too long for a preview.
     pub body: Option<Bytes>,
 }
 
@@ -216,38 +205,36 @@ impl From<LastEntry> for LastMessage {
     }
 }
 
-/// What comes of the question about one channel.
+/// The result of one [`UnreadAsk`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Counted {
-    /// It is not there for the user.
+    /// The channel does not exist, or the user has no access.
     Closed,
-    /// Nothing has changed.
+    /// The channel has not changed since [`UnreadAsk::known`].
     Same,
-    /// What is unread.
     Unread(Box<ChannelUnread>),
 }
 
-/// Channels of one group whose unread messages are to be counted.
+/// The unread queries for the channels of one group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupAsk {
-    /// Whose question it is.
+    /// The user's grant for the group.
     pub grant: Grant,
-    /// The channels.
     pub channels: Vec<UnreadAsk>,
 }
 
-/// Says how far the shard of a channel had come when the user was told of the channel last; 0 for never.
+/// Returns the log index of a channel's shard at the client's last sync of that channel; 0 if it was never synced.
 pub type KnownUpTo<'a> = &'a dyn Fn(&Membership, &ChannelPlace, &ChannelRead) -> u64;
 
-/// The questions for what a user has not read of groups, by the shards of their channels, each with as many channels as one request may
-/// have. For a list, `known` says up to where the user knows a channel.
+/// Builds a user's unread queries, batched by message shard with at most [`UNREAD_CHANNELS_MAX`] channels per request. For a channel list,
+/// `known` supplies [`UnreadAsk::known`], and last messages are requested too.
 pub fn group_asks(
     groups: &[Membership],
     reads: &UserReads,
     known: Option<KnownUpTo<'_>>,
 ) -> Vec<(ShardId, Vec<GroupAsk>)> {
     let mut asks: Vec<(ShardId, Vec<GroupAsk>)> = Vec::new();
-    // The last question to each shard, and how many channels it has.
+    // For each shard: the index of its current batch in `asks`, and the number of channels in that batch.
     let mut last: BTreeMap<ShardId, (usize, usize)> = BTreeMap::new();
     let all: BTreeMap<ShardId, u64> = reads.all.iter().copied().collect();
     let mut reads = reads.channels.iter();

@@ -9,24 +9,23 @@ use serde::{Deserialize, Serialize};
 use super::PeerId;
 use crate::model::ids::{EdgeId, NodeId};
 
-/// What is asked with [`NodeRequest::Upgrade`](super::NodeRequest::Upgrade).
+/// The payload of [`NodeRequest::Upgrade`](super::NodeRequest::Upgrade).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum UpgradeRequest {
-    /// The level of the cluster, as the node has it.
+    /// The cluster version, as the receiving node knows it.
     Level,
-    /// What the node runs and may store, and which edges it knows. Core nodes only.
+    /// The node's release, data format and known edges. Core nodes only.
     Look,
-    /// Stores what belongs to a level from now on, if it is to, and takes no older nodes any more. Core nodes only.
+    /// Prepares the node for a cluster version: it may then store that version's data, and rejects older nodes. Core nodes only.
     Hold {
-        /// The number of the level.
         level: u16,
     },
-    /// What all nodes run, and which of them keep the level from rising. Admin only.
+    /// Lists the releases of all nodes, and the nodes that block an upgrade. Admin only.
     Survey {
-        /// Edges that are not waited for if they are away.
+        /// Edges that do not block the upgrade if they are unreachable.
         without: Vec<EdgeId>,
     },
-    /// The same, after the level has risen if nobody keeps it from that. For the leader of the meta shard. Admin only.
+    /// Raises the cluster version unless a node blocks it, and replies like `Survey`. For the leader of the meta shard. Admin only.
     Finish {
         /// As in `Survey`.
         without: Vec<EdgeId>,
@@ -40,85 +39,83 @@ pub enum UpgradeRequest {
     },
 }
 
-/// What is answered with [`Reply::Upgrade`](super::Reply::Upgrade).
+/// The payload of [`Reply::Upgrade`](super::Reply::Upgrade).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum UpgradeReply {
-    /// To `Level`: its number.
+    /// Reply to `Level`.
     Level(u16),
-    /// To `Look`.
+    /// Reply to `Look`.
     Node(NodeVersions),
-    /// To `Hold`.
+    /// Reply to `Hold`.
     Held,
-    /// To `Survey` and `Finish`.
+    /// Reply to `Survey` and `Finish`.
     Cluster(ClusterVersions),
 }
 
-/// What a core node runs and knows.
+/// A core node's report on its own versions and those of its edges.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeVersions {
-    /// The node.
     pub node: NodeId,
-    /// What it runs.
+    /// Its build's version string.
     pub build: String,
-    /// The newest version of this wire that it speaks.
+    /// The newest wire version that it supports.
     pub wire: u16,
-    /// The highest level it knows.
+    /// The highest cluster version that it supports.
     pub newest: u16,
-    /// The level whose records its folder may hold, which is also the number of the folder's format.
+    /// The format of its data directory: the highest cluster version whose records it may contain.
     pub format: u16,
-    /// The lowest level among its replicas.
+    /// The lowest cluster version among its replicas.
     pub level: u16,
     /// The edges that have been connected to it since it started.
     pub edges: Vec<EdgeVersions>,
 }
 
-/// An edge, as a core node knows it.
+/// An edge's versions, as a core node knows them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EdgeVersions {
-    /// The edge.
     pub edge: EdgeId,
-    /// What it runs; `None` for the first release, which does not say it.
+    /// Its build's version string; `None` for the first release, which does not send one.
     pub build: Option<String>,
-    /// The version of this wire that it spoke last.
+    /// The wire version of its last connection.
     pub wire: u16,
     /// Whether it is connected now.
     pub connected: bool,
 }
 
-/// What all nodes of a cluster run.
+/// The versions of all nodes in a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterVersions {
-    /// The level of the cluster.
+    /// The current cluster version.
     pub level: u16,
-    /// The highest one that the asked node knows: the level is to rise to it.
+    /// The highest cluster version that the responding node supports, which is the target of the upgrade.
     pub newest: u16,
-    /// All core nodes and the edges they know, each in order.
+    /// All core nodes and the edges that they know, each kind sorted by id.
     pub nodes: Vec<KnownNode>,
 }
 
-/// A node of a cluster, as far as it is known.
+/// The known versions of one core node or edge.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KnownNode {
     /// The node.
     pub peer: PeerId,
-    /// What it runs, if it has said so.
+    /// Its build's version string, if it has reported one.
     pub build: Option<String>,
-    /// The version of this wire that it speaks, if it was heard.
+    /// Its wire version, if known.
     pub wire: Option<u16>,
-    /// The format of its folder; `None` for edges, and where nobody knows.
+    /// The format of its data directory; `None` for an edge, or if unknown.
     pub format: Option<u16>,
-    /// The lowest level among its replicas; `None` for edges, and where nobody knows.
+    /// The lowest cluster version among its replicas; `None` for an edge, or if unknown.
     pub level: Option<u16>,
-    /// Why the level cannot rise on account of it.
+    /// Why it blocks the upgrade, if it does.
     pub holds_back: Option<HoldsBack>,
 }
 
-/// Why the level of a cluster cannot rise on account of a node.
+/// Why a node prevents raising the cluster version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum HoldsBack {
     /// It runs an older release.
     Older,
-    /// It does not answer, or is not connected.
+    /// It does not respond, or is not connected.
     Away,
 }
 
@@ -132,7 +129,7 @@ impl ClusterVersions {
         }
     }
 
-    /// The nodes on whose account the level cannot rise.
+    /// The nodes that block the upgrade, each with the reason.
     pub fn holding_back(&self) -> impl Iterator<Item = (PeerId, HoldsBack)> {
         let nodes = self.nodes.iter();
         nodes.filter_map(|node| Some((node.peer, node.holds_back?)))

@@ -13,19 +13,19 @@ use crate::model::ids::{ChannelNumber, NodeId};
 
 pub(super) use requests::{decode_request, encode_request};
 
-/// The numbers of its codes, in its order.
+/// The numbers of that release's error codes, in the order of its enum.
 const PLACES: [u16; 36] = [
     100, 101, 102, 103, 104, 105, 106, 107, 108, 200, 201, 202, 300, 301, 302, 303, 304, 305, 306, 307, 308,
     309, 310, 400, 401, 402, 403, 404, 405, 406, 407, 500, 501, 502, 503, 504,
 ];
 
-/// The place of `Err` in a result.
+/// The variant index of `Err` in a `Result`.
 const REFUSED: u8 = 1;
 
-/// The place of [`FeedEvent::Refused`].
+/// The variant index of [`FeedEvent::Refused`].
 const FEED_REFUSED: u8 = 3;
 
-/// A refusal with the place of its code.
+/// A refusal in that release's encoding, with the code as an index into [`PLACES`].
 #[derive(Serialize, Deserialize)]
 enum Refusal {
     NotLeader { leader: Option<NodeId> },
@@ -86,12 +86,12 @@ impl TryFrom<Refusal> for reply::Refusal {
     }
 }
 
-/// Whether an answer is a refusal.
+/// Whether an encoded answer is a refusal.
 pub(super) fn is_refused(answer: &[u8]) -> bool {
     answer.first() == Some(&REFUSED)
 }
 
-/// An answer that is a refusal.
+/// Encodes a refusal as a whole answer.
 pub(super) fn encode_refused(refusal: &reply::Refusal) -> Bytes {
     encode(&(REFUSED, Refusal::from(refusal)))
 }
@@ -101,7 +101,7 @@ pub(super) fn decode_refused(answer: &[u8]) -> Result<reply::Refusal, ClusterDec
     refusal.try_into()
 }
 
-/// Whether an event of a feed is [`FeedEvent::Refused`].
+/// Whether an encoded feed event is [`FeedEvent::Refused`].
 pub(super) fn is_feed_refused(event: &[u8]) -> bool {
     event.first() == Some(&FEED_REFUSED)
 }
@@ -133,7 +133,7 @@ mod tests {
 
     #[test]
     fn codes_are_written_as_they_always_were() {
-        // An answer, on a connection of the first release and on one of this.
+        // Each code's refusal in the first wire version and in the newest.
         let golden: [(Code, &[u8], &[u8]); 5] = [
             (
                 Code::MalformedFrame,
@@ -206,7 +206,7 @@ mod tests {
 
     #[test]
     fn a_code_of_a_later_release_is_heard_as_the_nearest_one() {
-        // Numbers that nobody has, with each class.
+        // Unassigned numbers, with each class.
         for (bytes, heard) in [
             (&[1, 1, 0xdb, 4, 0, 0], Code::Unavailable),
             (&[1, 1, 0xdb, 4, 1, 0], Code::Draining),

@@ -9,19 +9,19 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use crate::model::code::Code;
 use crate::model::limits::FRAME_BYTES_MAX;
 
-/// Most bytes of a frame's header: three of length and the type.
+/// The longest frame header: three bytes of length and one of type.
 pub const HEADER_BYTES_MAX: usize = 4;
 
-/// One frame, its payload not looked at.
+/// One frame, with its payload not yet decoded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Frame {
-    /// The frame type.
+    /// The frame type, which determines the payload's table.
     pub kind: u8,
-    /// The payload.
+    /// The unverified FlatBuffers payload.
     pub payload: Bytes,
 }
 
-/// Why bytes are not a frame.
+/// A framing error, after which the stream cannot be read any further.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
     /// The length is not a shortest-form varint of at most three bytes.
@@ -33,7 +33,7 @@ pub enum FrameError {
 }
 
 impl FrameError {
-    /// The code the other side is told.
+    /// The error code to send to the peer.
     pub fn code(self) -> Code {
         match self {
             Self::Length => Code::MalformedFrame,
@@ -42,8 +42,8 @@ impl FrameError {
     }
 }
 
-/// Takes the first frame off `buffer`, or `None` while more bytes are needed. Nothing is taken
-/// unless a whole frame is there; an oversized frame is refused by its header alone.
+/// Removes the first frame from `buffer`. Returns `None` and consumes nothing if the frame is incomplete. An oversized frame is rejected by
+/// its length prefix alone.
 pub fn decode(buffer: &mut BytesMut) -> Result<Option<Frame>, FrameError> {
     let Some((length, length_bytes)) = decode_length(buffer)? else {
         return Ok(None);
@@ -53,7 +53,7 @@ pub fn decode(buffer: &mut BytesMut) -> Result<Option<Frame>, FrameError> {
     }
     let header = length_bytes + 1;
     if buffer.len() < header + length {
-        // One reservation per frame, however small the reads; bounded by FRAME_BYTES_MAX.
+        // Reserve once per frame, however small the reads are. `FRAME_BYTES_MAX` bounds the allocation.
         buffer.reserve(header + length - buffer.len());
         return Ok(None);
     }
@@ -65,7 +65,7 @@ pub fn decode(buffer: &mut BytesMut) -> Result<Option<Frame>, FrameError> {
     }))
 }
 
-/// How many bytes the first frame has, its header with it; `None` while not all of them are there.
+/// The length of the first frame including its header; `None` if `buffer` does not hold all of it yet.
 pub fn whole(buffer: &[u8]) -> Result<Option<usize>, FrameError> {
     let Some((length, length_bytes)) = decode_length(buffer)? else {
         return Ok(None);
@@ -85,7 +85,7 @@ fn decode_length(buffer: &[u8]) -> Result<Option<(usize, usize)>, FrameError> {
         };
         length |= usize::from(byte & 0x7f) << (7 * place);
         if byte & 0x80 == 0 {
-            // A last byte of zero behind others is a longer form of a shorter number.
+            // A trailing zero byte means that the varint is not in its shortest form.
             let shortest = place == 0 || byte != 0;
             return if shortest {
                 Ok(Some((length, place + 1)))
@@ -97,7 +97,7 @@ fn decode_length(buffer: &[u8]) -> Result<Option<(usize, usize)>, FrameError> {
     Err(FrameError::Length)
 }
 
-/// Writes a frame: header and payload in one buffer, ready to be shared.
+/// Encodes a frame's header and payload into one shareable buffer.
 pub fn encode(kind: u8, payload: &[u8]) -> Bytes {
     let mut out = BytesMut::with_capacity(HEADER_BYTES_MAX + payload.len());
     encode_header(kind, payload.len(), &mut out);

@@ -94,7 +94,7 @@ pub struct ListRow {
     pub mentions: u64,
     /// The user's read position; seq 0 if nothing in this epoch was read.
     pub read: ReadUpTo,
-    /// The last message that the user may see, if there is one.
+    /// The last message that is visible to the user, if any.
     pub last: Option<LastMessage>,
 }
 
@@ -128,7 +128,7 @@ impl ListRow {
 pub struct LastMessage {
     /// The message's seq.
     pub seq: Seq,
-    /// When it was stored, Unix seconds.
+    /// When the message was stored, in Unix seconds.
     pub at_s: u64,
     /// Whether it was recalled or deleted.
     pub gone: bool,
@@ -143,11 +143,11 @@ pub struct LastContent {
     pub sender: UserId,
     /// The application-defined content type.
     pub content_type: String,
-    /// Its body, at most [`LIST_BODY_BYTES_MAX`].
+    /// The body, at most [`LIST_BODY_BYTES_MAX`] bytes.
     pub body: Bytes,
 }
 
-/// Packs rows, which ascend by the bytes of their names. `now_s` is the time from which ages are told. `titles` and `levels` must be
+/// Packs rows, which must ascend by the bytes of their names. Times are encoded as ages relative to `now_s`. `titles` and `levels` must be
 /// empty unless the client has requested them.
 pub fn pack(rows: &[ListRow], titles: &ChannelTitles, levels: &ChannelLevels, now_s: u64) -> Vec<u8> {
     let (mut out, mut before) = (Vec::with_capacity(rows.len() * 24), "");
@@ -200,7 +200,7 @@ pub fn pack(rows: &[ListRow], titles: &ChannelTitles, levels: &ChannelLevels, no
     out
 }
 
-/// A name, without what it begins with like the one before it.
+/// Writes a name, prefix-compressed against the previous one.
 fn put_name(out: &mut Vec<u8>, before: &str, name: &str) {
     let both = name.bytes().zip(before.bytes());
     let shared = both.take_while(|(one, other)| one == other).count();
@@ -208,7 +208,7 @@ fn put_name(out: &mut Vec<u8>, before: &str, name: &str) {
     put_bytes(out, &name.as_bytes()[shared..]);
 }
 
-/// The last message of a channel that ends at `head`.
+/// Writes a last-message preview, with its seq relative to `head` and its time relative to `now_s`.
 fn put_last(out: &mut Vec<u8>, head: Seq, last: &LastMessage, now_s: u64) {
     put(out, head.0.saturating_sub(last.seq.0));
     put(out, now_s.saturating_sub(last.at_s));
@@ -242,27 +242,27 @@ fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     out.extend_from_slice(bytes);
 }
 
-/// Why bytes are no rows.
+/// Why packed rows cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum RowsError {
-    /// They end within a row.
+    /// The input ends in the middle of a row.
     #[error("the packed rows are truncated")]
     Short,
-    /// A number has more than 64 bits.
+    /// A varint does not fit into 64 bits.
     #[error("a number has more than 64 bits")]
     Number,
-    /// A name is none, or does not come after the one before it.
+    /// A channel name is invalid, or does not sort after the previous one.
     #[error("a name is invalid or out of order")]
     Name,
-    /// A field is outside its limits.
+    /// A field is out of range, too long or otherwise invalid.
     #[error("a field is outside its limits")]
     Field,
-    /// There are more than [`LIST_ROWS_MAX`].
+    /// There are more than [`LIST_ROWS_MAX`] rows.
     #[error("more than {LIST_ROWS_MAX} rows")]
     Many,
 }
 
-/// Reads what [`pack`] has written.
+/// Decodes the output of [`pack`], given the same `now_s`.
 pub fn unpack(bytes: &Bytes, now_s: u64) -> Result<(Vec<ListRow>, ChannelTitles, ChannelLevels), RowsError> {
     let mut reader = Reader { bytes, at: 0 };
     let mut rows: Vec<ListRow> = Vec::new();
@@ -369,7 +369,7 @@ impl Reader<'_> {
         })
     }
 
-    /// The place that lies so far before the end of the log.
+    /// The seq `behind` entries before `head`; an error on underflow.
     fn before(&self, head: Seq, behind: u64) -> Result<Seq, RowsError> {
         head.0.checked_sub(behind).map(Seq).ok_or(RowsError::Field)
     }
@@ -509,7 +509,7 @@ mod tests {
         assert_eq!(of(&row(b"")), Err(RowsError::Name));
         assert_eq!(of(&row(b"a")[..5]), Err(RowsError::Short));
         assert_eq!(of(&[0xff; 20]), Err(RowsError::Number));
-        // Read further than the log goes.
+        // A read position that lies before the start of the log.
         assert_eq!(of(&[0, 0, 1, b'a', 1, 9, 1, 0, 0, 11, 0]), Err(RowsError::Field));
     }
 }

@@ -7,7 +7,7 @@
 #[macro_use]
 mod declare;
 
-// The files of messages, whose lists `kinds` joins.
+// Each of these modules lists its frames in a macro; `kinds` joins the lists.
 #[macro_use]
 mod change;
 #[macro_use]
@@ -97,22 +97,22 @@ pub use crate::model::{
     Anchor, Direction, EntryKind, Hole, InboxState, Mentions, OnlineState, Qualities, Quote,
 };
 
-/// The client protocol's ALPN.
+/// The ALPN protocol id of the client protocol.
 pub const ALPN: &[u8] = b"throng/1";
 
-/// The versions this build speaks, newest first.
+/// The protocol versions that this build supports, newest first.
 pub const VERSIONS: &[u16] = &[1];
 
 /// Request types from here on are served only by edges that list them in [`Capabilities`].
 pub const NEGOTIATED_KINDS_FROM: u8 = 67;
 
-/// Frame types from here on must not be skipped by a receiver that does not know them.
+/// Frame types from this one on are critical: a receiver that does not know one must not skip it.
 pub const CRITICAL_KINDS_FROM: u8 = 128;
 
-/// Ties an answer to its request: chosen by the client, not 0. 0 in an error means the connection.
+/// Matches a response to its request. The client chooses it, and it is never 0; an error with id 0 concerns the connection.
 pub type RequestId = u64;
 
-/// The id of a request that is not sent yet: it gets one on its way out.
+/// The placeholder id of a request that has not been sent yet. The session assigns the real id.
 pub const UNSENT: RequestId = 0;
 
 #[cfg(test)]

@@ -2,82 +2,82 @@
 
 use crate::model::ids::{ChannelId, ChannelNumber, RoleId, UserGroupId, UserId, UserNumber};
 
-/// A change of who gets into channels. Each may be asked for again.
+/// An idempotent change of a group that affects access to its channels.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AccessChange {
-    /// Says whether a channel is private, and which roles and user groups are on its access list.
+    /// Sets whether a channel is private, and replaces the roles and user groups on its access list.
     SetList {
-        /// The channel.
+        /// The channel's name.
         channel: ChannelId,
-        /// Whether only who is on the list gets in.
+        /// Whether access is restricted to the access list.
         private: bool,
-        /// The roles, all of them.
+        /// The complete new set of roles.
         roles: Vec<RoleId>,
-        /// The user groups, all of them.
+        /// The complete new set of user groups.
         user_groups: Vec<UserGroupId>,
     },
-    /// Puts members on the access list of a channel.
+    /// Adds members to a channel's access list.
     LetIn {
-        /// The channel.
+        /// The channel's name.
         channel: ChannelId,
-        /// The members, as many as fit into a page.
+        /// The members to add; at most one page.
         members: Vec<(UserId, UserNumber)>,
     },
-    /// Takes a user off the access list of a channel.
+    /// Removes a user from a channel's access list.
     PutOut {
-        /// The channel.
+        /// The channel's name.
         channel: ChannelId,
-        /// The user.
+        /// The user to remove.
         user: UserId,
-        /// The user's number.
+        /// The user's numeric id.
         number: UserNumber,
     },
-    /// Makes a user group.
+    /// Creates a user group.
     PutUserGroup {
-        /// Its name.
+        /// The user group's name.
         user_group: UserGroupId,
     },
-    /// Removes a user group, whoever is in it.
+    /// Deletes a user group, even if it has members.
     RemoveUserGroup {
-        /// Its name.
+        /// The user group's name.
         user_group: UserGroupId,
     },
-    /// Puts members into a user group.
+    /// Adds members to a user group.
     Fill {
-        /// The user group.
+        /// The user group's name.
         user_group: UserGroupId,
-        /// The members, as many as fit into a page.
+        /// The members to add; at most one page.
         members: Vec<(UserId, UserNumber)>,
     },
-    /// Takes a member out of a user group.
+    /// Removes a member from a user group.
     TakeOut {
-        /// The user group.
+        /// The user group's name.
         user_group: UserGroupId,
-        /// The member.
+        /// The member to remove.
         user: UserId,
-        /// The member's number.
+        /// The member's numeric id.
         number: UserNumber,
     },
-    /// Deletes a channel with all that is in it.
+    /// Deletes a channel and all its entries.
     DeleteChannel {
-        /// The channel.
+        /// The channel's name.
         channel: ChannelId,
-        /// Its number: another one that has the name since stays.
+        /// The channel's numeric id, so that a retry does not delete a newer channel of the same name.
         number: ChannelNumber,
     },
-    /// Names the default channel of the group, or none.
+    /// Sets or clears the group's default channel.
     SetDefault {
-        /// The channel.
+        /// The new default channel; `None` clears it.
         channel: Option<ChannelId>,
     },
-    /// Says whether users become members by the app alone, and not by joining.
+    /// Sets whether the group is closed.
     SetClosed {
-        /// Whether they do.
+        /// If true, users cannot join by themselves; only the app's back end adds members.
         closed: bool,
     },
-    /// Deletes the group with all that is in it.
+    /// Deletes the group and all its content.
     DeleteGroup {
-        /// The version at which it began: another one that has the name since stays.
+        /// The version at which the group was created, so that a retry does not delete a newer group of the same name.
         since: u64,
     },
 }

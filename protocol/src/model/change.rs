@@ -66,7 +66,7 @@ impl Hole {
 pub enum Change {
     /// Edits the message: replaces its body.
     Modify {
-        /// The body, opaque.
+        /// The new payload, which throng does not interpret.
         body: Bytes,
         /// The new mentions; `None` keeps the current ones.
         mentions: Option<Box<Mentions>>,
@@ -96,31 +96,31 @@ impl Change {
     }
 }
 
-/// Why a change is not one.
+/// Why a change is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ChangeError {
-    /// The body is over the limit.
+    /// The body is over [`BODY_BYTES_MAX`].
     #[error("a body of {0} bytes is over the limit of {BODY_BYTES_MAX}")]
     BodyTooLarge(usize),
-    /// Too few or too many keys.
+    /// The change has no keys, or more than [`EXPANSION_KEYS_PER_CHANGE_MAX`].
     #[error("a request sets or removes 1 to {EXPANSION_KEYS_PER_CHANGE_MAX} extension keys, not {0}")]
     KeyCount(usize),
-    /// A key is outside its limits.
+    /// A key is empty, too long, or contains a control character.
     #[error("an extension key has 1 to {EXPANSION_KEY_BYTES_MAX} bytes and no control character")]
     Key,
-    /// A value is outside its limits.
+    /// A value is over [`EXPANSION_VALUE_BYTES_MAX`].
     #[error("an extension value or reaction of {0} bytes is over the limit of {EXPANSION_VALUE_BYTES_MAX}")]
     Value(usize),
-    /// Too many are mentioned.
+    /// There are more than [`MENTIONS_MAX`] mentions.
     #[error("{0} mentions are over the limit of {MENTIONS_MAX}")]
     Mentions(usize),
-    /// A key would get two values, or be set and removed.
+    /// A key occurs more than once among those to set and to remove.
     #[error("an extension key is named twice")]
     KeyTwice,
 }
 
 impl ChangeError {
-    /// The code for whoever asks.
+    /// The error code to return to the caller.
     pub fn code(&self) -> Code {
         match self {
             Self::BodyTooLarge(_) => Code::MessageTooLarge,
@@ -131,7 +131,7 @@ impl ChangeError {
     }
 }
 
-/// Whether a key of an expansion is within its limits. Keys are compared byte by byte.
+/// Validates an extension key. Keys are compared bytewise, without normalization.
 pub fn check_expansion_key(key: &str) -> Result<(), ChangeError> {
     let fits = (1..=EXPANSION_KEY_BYTES_MAX).contains(&key.len());
     match fits && !key.chars().any(char::is_control) {
@@ -160,7 +160,7 @@ impl Change {
     }
 }
 
-/// Whether keys to set and to remove are within their limits, each named once.
+/// Validates the extensions to set and to remove: their number, each key and value, and that no key occurs twice.
 pub fn check_expansion(set: &[(String, String)], remove: &[String]) -> Result<(), ChangeError> {
     let count = set.len() + remove.len();
     if count > EXPANSION_KEYS_PER_CHANGE_MAX {

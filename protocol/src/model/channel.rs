@@ -2,23 +2,23 @@
 
 use crate::model::ids::{AppId, ChannelId, ChannelNumber, GroupId, GroupRef, ShardId};
 
-/// A channel as edges know it.
+/// A resolved channel: its full name, numeric id and shard.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChannelInfo {
-    /// The app.
+    /// The app that owns the channel.
     pub app: AppId,
-    /// The group.
+    /// The channel's group.
     pub group: GroupId,
-    /// The channel's name.
+    /// The channel's name within its group.
     pub channel: ChannelId,
-    /// Its number.
+    /// The channel's numeric id.
     pub number: ChannelNumber,
     /// The message shard that holds its log.
     pub shard: ShardId,
 }
 
 impl ChannelInfo {
-    /// Its group.
+    /// The fully qualified name of the channel's group.
     pub fn group_ref(&self) -> GroupRef<'_> {
         GroupRef {
             app: &self.app,
@@ -39,7 +39,7 @@ pub enum EntryKind {
     Recall,
     /// A deletion of a message for everyone.
     Delete,
-    /// Keys of a message's expansion were set or removed.
+    /// A change to a message's key-value extensions.
     Expand,
     /// A notice that a quoted message in another channel has changed.
     Quoted,

@@ -115,7 +115,7 @@ codes! {
     TargetUnknown = 403, "target_unknown", Fatal, false;
     /// The message to change was recalled or deleted.
     TargetGone = 404, "target_gone", Fatal, false;
-    /// The message's expansion would have more keys than allowed.
+    /// The message would have more extension keys than allowed.
     ExpansionFull = 405, "expansion_full", Fatal, false;
     /// No send is stored under the queried idempotency key.
     SendUnknown = 406, "send_unknown", Fatal, false;

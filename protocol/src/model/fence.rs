@@ -5,22 +5,22 @@ use crate::model::ids::{ChannelNumber, UserNumber};
 /// Most pending channels that the response to a kick or mute names: enough for a person to read, and bounded.
 pub const PENDING_CHANNELS_MAX: usize = 100;
 
-/// How a fence changed what its user may do.
+/// The kind of revocation that a fence stands for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum FenceKind {
-    /// The membership was ended by another: no sends, no reads.
+    /// The user was removed from the group, and can no longer send or read.
     Kick,
-    /// The user has left: no sends, no reads.
+    /// The user has left the group, and can no longer send or read.
     Left,
-    /// The user may not send until a moment; reading goes on.
+    /// The user cannot send for a time, but can still read.
     Mute,
-    /// The user may do less than before; reading goes on.
+    /// The user has lost permissions, but can still read.
     Rights,
-    /// The user has lost a role, a user group or a place on an access list, and maybe private channels with it;
-    /// of number 0: everybody may have. Reading of public channels goes on.
+    /// The user has lost a role, a user group or an access list entry, and so perhaps access to private channels. With user number 0, this
+    /// may apply to any member. Public channels stay readable.
     Access,
-    /// Whoever is in this channel may be no more: it has become private, or something went off its access list.
+    /// Any member may have lost access to this channel: it has become private, or its access list has shrunk.
     Channel(ChannelNumber),
 }
 
@@ -37,19 +37,19 @@ impl FenceKind {
         }
     }
 
-    /// Whether the user reads nothing after the fence.
+    /// Whether the fence ends the user's read access to the whole group.
     pub fn ends_reading(self) -> bool {
         matches!(self, Self::Kick | Self::Left)
     }
 }
 
-/// A fence as followers of a channel are told of it.
+/// A fence as a channel's feed delivers it to edges.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Fence {
-    /// The version of the group's management state that made it; ascending per group.
+    /// The group version of the change that caused the fence; ascending within a group.
     pub version: u64,
-    /// Whom it touches; 0 for everybody.
+    /// The affected user; 0 for all members.
     pub number: UserNumber,
-    /// What it does.
+    /// The kind of revocation.
     pub kind: FenceKind,
 }

@@ -6,41 +6,40 @@ use crate::model::ids::{AppId, GroupId, GroupRef, RoleId, UserGroupId, UserId, U
 /// Most roles of a member: a grant is made from all of them.
 pub const MEMBER_ROLES_MAX: usize = 32;
 
-/// What a user may do in a group, as management knew it at `version`.
+/// The content of a grant: a member's rights in a group as of the group version `version`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GrantClaims {
-    /// The app.
+    /// The app that owns the group.
     pub app: AppId,
-    /// The group.
+    /// The group that the grant is valid for.
     pub group: GroupId,
-    /// The member.
+    /// The member's name.
     pub user: UserId,
-    /// The member's number.
+    /// The member's numeric id.
     pub number: UserNumber,
-    /// The version of the group's management state the grant was made from.
+    /// The group version at which the grant was issued.
     pub version: u64,
-    /// Management version at which the user became a member.
+    /// The group version at which the user became a member.
     pub since: u64,
-    /// When the grant was made, Unix milliseconds.
+    /// When the grant was issued, in Unix milliseconds.
     pub issued_ms: u64,
-    /// Entries with a time stamp before this are not taken of the user, Unix milliseconds; 0 for a
-    /// user who is not muted.
+    /// The end of the user's mute in Unix milliseconds: entries with an earlier timestamp are refused. 0 if not muted.
     pub muted_until: u64,
-    /// The version of the last fence that touched the user; 0 for none. A shard that has not heard
-    /// of that fence yet must not go by this grant.
+    /// The version of the last fence that affected the user; 0 for none. A shard that has not applied this fence yet must not accept the
+    /// grant.
     pub fenced: u64,
-    /// What the member may do.
+    /// The member's effective permissions.
     pub permissions: Permissions,
-    /// The member's roles.
+    /// The member's roles, without the implicit `everyone`.
     pub roles: Vec<MemberBadge<RoleId>>,
-    /// The member's user groups.
+    /// The user groups that the member belongs to.
     pub user_groups: Vec<MemberBadge<UserGroupId>>,
-    /// Limits of the group, where they are lower than the protocol's.
+    /// The group's limits, if any are lower than the protocol's.
     pub limits: Option<GroupLimits>,
 }
 
 impl GrantClaims {
-    /// The group that it is for.
+    /// The fully qualified name of the grant's group.
     pub fn group_ref(&self) -> GroupRef<'_> {
         GroupRef {
             app: &self.app,

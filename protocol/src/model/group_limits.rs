@@ -7,27 +7,27 @@ use crate::model::limits::{
     BODY_BYTES_MAX, EXPANSION_KEYS_MAX, EXPANSION_VALUE_BYTES_MAX, MENTIONS_MAX, TARGETS_MAX,
 };
 
-/// Most channels of a group: far above the 500 of Discord; keeps a group's channel list one scan.
+/// The most channels per group: far above Discord's 500, and few enough to list in one scan.
 pub const CHANNELS_PER_GROUP_MAX: u32 = 10_000;
 
-/// Limits of a group. What is not given is as the cluster is configured, and without that as the protocol allows.
+/// A group's own limits. An unset one falls back to the cluster's configuration, and then to the protocol's maximum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct GroupLimits {
-    /// Bytes of a message's body, up to [`BODY_BYTES_MAX`].
+    /// The largest message body, up to [`BODY_BYTES_MAX`].
     pub body_bytes: Option<u32>,
-    /// Keys of a message's expansion, up to [`EXPANSION_KEYS_MAX`].
+    /// The most extension keys per message, up to [`EXPANSION_KEYS_MAX`].
     pub expansion_keys: Option<u32>,
-    /// Bytes of a value in it, up to [`EXPANSION_VALUE_BYTES_MAX`].
+    /// The largest extension value, up to [`EXPANSION_VALUE_BYTES_MAX`].
     pub expansion_value_bytes: Option<u32>,
-    /// Members a message may be for alone, up to [`TARGETS_MAX`].
+    /// The most recipients of a targeted message, up to [`TARGETS_MAX`].
     pub targets: Option<u32>,
-    /// Roles, user groups and users that a message mentions together, up to [`MENTIONS_MAX`].
+    /// The most roles, user groups and users that a message mentions in total, up to [`MENTIONS_MAX`].
     pub mentions: Option<u32>,
-    /// Channels of the group, up to [`CHANNELS_PER_GROUP_MAX`].
+    /// The most channels in the group, up to [`CHANNELS_PER_GROUP_MAX`].
     pub channels: Option<u32>,
 }
 
-/// A limit that is above what the protocol allows.
+/// A group limit is above the protocol's maximum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("{name} is {value}, the protocol allows {most}")]
 pub struct LimitTooHigh {
@@ -36,7 +36,7 @@ pub struct LimitTooHigh {
     most: u32,
 }
 
-/// What is over a limit of its group.
+/// A message or change exceeds a limit of its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("{count} {what}, the group allows {most}")]
 pub struct OverLimit {
@@ -45,7 +45,7 @@ pub struct OverLimit {
     most: usize,
 }
 
-/// The protocol's bounds, in the order of the fields.
+/// The protocol's maximums, in the order of the fields of [`GroupLimits`].
 const MOST: [u32; 6] = [
     BODY_BYTES_MAX as u32,
     EXPANSION_KEYS_MAX as u32,
@@ -86,7 +86,7 @@ impl GroupLimits {
         }
     }
 
-    /// Whether none is above what the protocol allows.
+    /// Checks that no limit is above the protocol's maximum.
     pub fn check(&self) -> Result<(), LimitTooHigh> {
         let names = [
             "body_bytes",
@@ -104,20 +104,20 @@ impl GroupLimits {
         Ok(())
     }
 
-    /// These, and those of `other` where they say nothing.
+    /// These limits, with the unset ones taken from `other`.
     #[must_use]
     pub fn or(&self, other: &Self) -> Self {
         let (own, other) = (self.fields(), other.fields());
         Self::of(std::array::from_fn(|place| own[place].or(other[place])))
     }
 
-    /// What holds: every limit with its value.
+    /// These limits, with the unset ones replaced by the protocol's maximums.
     #[must_use]
     pub fn whole(&self) -> Self {
         self.or(&Self::of(MOST.map(Some)))
     }
 
-    /// Whether somebody may be allowed less by `after` than by these, whatever the cluster is configured to.
+    /// Whether changing to `after` may lower an effective limit. Unsetting one counts, since the cluster's default may be lower.
     pub fn shrink_to(&self, after: &Self) -> bool {
         let shrinks = |((before, after), most): ((Option<u32>, Option<u32>), u32)| match (before, after) {
             (Some(before), Some(after)) => after < before,
@@ -132,17 +132,17 @@ impl GroupLimits {
             .any(shrinks)
     }
 
-    /// Most keys of an expansion.
+    /// The most extension keys per message; the protocol's maximum if unset.
     pub fn expansion_keys(&self) -> usize {
         within(self.expansion_keys, EXPANSION_KEYS_MAX)
     }
 
-    /// Most channels.
+    /// The most channels in the group; the protocol's maximum if unset.
     pub fn channels(&self) -> u32 {
         self.channels.unwrap_or(CHANNELS_PER_GROUP_MAX)
     }
 
-    /// Judges a message by them.
+    /// Checks a new message against these limits. `body` is the size of its body in bytes.
     pub fn judge(
         &self,
         body: usize,
@@ -159,7 +159,7 @@ impl GroupLimits {
         self.judge_values(expansion)
     }
 
-    /// Judges a change by them; how many keys its message has then is known where it is made.
+    /// Checks a change against these limits, except for the resulting number of extension keys, which depends on the target.
     pub fn judge_change(&self, change: &Change) -> Result<(), OverLimit> {
         match change {
             Change::Modify { body, mentions } => {
@@ -243,7 +243,7 @@ mod tests {
         assert!(bodies(10).shrink_to(&bodies(9)) && none.shrink_to(&bodies(9)));
         assert!(
             bodies(10).shrink_to(&none),
-            "the cluster may be configured to less"
+            "the cluster's default may be lower"
         );
     }
 

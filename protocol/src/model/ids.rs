@@ -27,7 +27,7 @@ pub enum NameError {
     Control,
 }
 
-/// A name as an app gave it, if it may be one. Most are short enough to need no memory of their own.
+/// Validates a name. Most names are short enough to be stored inline, without an allocation.
 fn name(name: &str) -> Result<SmolStr, NameError> {
     let is_control = match name.is_ascii() {
         true => name.bytes().any(|byte| byte.is_ascii_control()),
@@ -41,7 +41,7 @@ fn name(name: &str) -> Result<SmolStr, NameError> {
     }
 }
 
-/// Reads a name out of what it is written in, without a copy of the text.
+/// Deserializes a name from a borrowed string, without an intermediate `String`.
 struct NameVisitor<T>(PhantomData<T>);
 
 impl<T: for<'a> TryFrom<&'a str, Error = NameError>> Visitor<'_> for NameVisitor<T> {
@@ -213,11 +213,11 @@ number!(
     Badge(u64)
 );
 number!(
-    /// A core process.
+    /// The id of a core node.
     NodeId(u64)
 );
 number!(
-    /// An edge process.
+    /// The id of an edge.
     EdgeId(u64)
 );
 number!(
@@ -307,7 +307,7 @@ pub struct UserRef<'a> {
 /// One incarnation of a channel's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LogRef {
-    /// The channel.
+    /// The channel's numeric id.
     pub channel: ChannelNumber,
     /// The log's epoch, which changes when the log is rebuilt.
     pub epoch: Epoch,

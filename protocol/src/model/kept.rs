@@ -3,57 +3,57 @@
 use super::{Change, Mentions, Qualities, QualityError, Quote};
 use crate::model::ids::{ShardId, UserNumber};
 
-/// What nodes know of whom a message mentions.
+/// The data that nodes resolve for a message's mentions.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Found {
-    /// A version that the group's management state had come to before the message was stored: who became a member
-    /// later is not mentioned. Found out by whoever forwards the message.
+    /// A group version from before the message was stored; users who joined after it are not mentioned. The node that forwards the message
+    /// sets it.
     pub as_of: u64,
-    /// The session shards of the users, in the same order; none if their inboxes are not told of the message. Found out
-    /// by the node that stores it.
+    /// The session shard of each mentioned user, in the same order; empty if the mention is not sent to the users' inboxes. The node that
+    /// stores the message sets it.
     pub inboxes: Vec<ShardId>,
-    /// The log index under which its shard finds them, as long as no inbox is told.
+    /// The Raft log index that keys the mention record on the message shard, if `inboxes` is empty.
     pub place: u64,
 }
 
-/// Whom a message mentions.
+/// A message's mentions, with the data resolved for them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct KeptMentions {
-    /// Whom its sender named.
+    /// The mentions as the sender gave them.
     pub said: Mentions,
-    /// What is known of them.
+    /// The data that nodes have resolved.
     pub found: Found,
 }
 
-/// A message that another one refers to.
+/// A quote, with the location of its original.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeptQuote {
-    /// Which one.
+    /// The quote as the sender gave it.
     pub said: Quote,
-    /// The shard of its channel.
+    /// The message shard of the original's channel.
     pub shard: ShardId,
 }
 
-/// What becomes of a message.
+/// A change to a message, with the data resolved for it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeptChange {
-    /// What is to become of it.
+    /// The change as the sender gave it.
     pub said: Change,
-    /// What is known of whom it mentions from then on.
+    /// The data resolved for the new mentions of an edit.
     pub found: Found,
 }
 
-/// What a message is beside its body. Most messages are nothing else.
+/// Message options, with the data resolved for them. Most messages have none.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct KeptQualities {
-    /// What its sender said.
+    /// The options as the sender gave them.
     pub said: Qualities,
-    /// The shard of the channel of the message it refers to.
+    /// The message shard of the quoted message's channel.
     pub quoted: ShardId,
-    /// What is known of whom it mentions.
+    /// The data resolved for the mentions.
     pub found: Found,
-    /// The numbers of whom it is for, in the same order. A change to such a message has that of the message's sender after
-    /// them.
+    /// The user numbers of `said.targets`, in the same order. A change to a targeted message also has the number of that message's sender
+    /// at the end.
     pub target_numbers: Vec<UserNumber>,
     /// Replaces the body in push notifications; empty for none. Readers never receive it.
     pub push_text: String,
@@ -62,7 +62,7 @@ pub struct KeptQualities {
 }
 
 impl From<Qualities> for KeptQualities {
-    /// Of which nothing is found out yet.
+    /// Wraps the sender's options, with nothing resolved yet.
     fn from(said: Qualities) -> Self {
         Self {
             said,
@@ -79,14 +79,14 @@ impl From<Change> for KeptChange {
 }
 
 impl KeptQualities {
-    /// The message it refers to.
+    /// The quote with its original's shard, if the message has one.
     pub fn quote(&self) -> Option<KeptQuote> {
         let said = self.said.quote.clone()?;
         let shard = self.quoted;
         Some(KeptQuote { said, shard })
     }
 
-    /// Those of something that refers to a message and says nothing else.
+    /// Options that consist of only a quote.
     pub fn quoting(quote: KeptQuote) -> Self {
         Self {
             said: Qualities {
@@ -98,7 +98,7 @@ impl KeptQualities {
         }
     }
 
-    /// Whom it mentions.
+    /// A copy of the mentions, with their resolved data.
     pub fn mentions(&self) -> KeptMentions {
         KeptMentions {
             said: self.said.mentions.clone(),
@@ -106,17 +106,17 @@ impl KeptQualities {
         }
     }
 
-    /// Lets it mention others.
+    /// Replaces the mentions and their resolved data.
     pub fn mention(&mut self, mentions: KeptMentions) {
         (self.said.mentions, self.found) = (mentions.said, mentions.found);
     }
 
-    /// Whether a user is among the targets, or everybody is.
+    /// Whether the message is untargeted, or `reader` is among its recipients.
     pub fn are_for(&self, reader: UserNumber) -> bool {
         self.said.targets.is_empty() || self.target_numbers.contains(&reader)
     }
 
-    /// What is left of them when nothing is left of the message: for whom it was, and that it does not count.
+    /// The options that remain after a recall or deletion: the targets and `uncounted`.
     pub fn of_hole(self) -> Option<Box<Self>> {
         let said = self.said.of_hole();
         let left = Self {
@@ -141,17 +141,17 @@ impl KeptQualities {
         (*self != Self::default()).then_some(self)
     }
 
-    /// As a message holds them: nothing for an ordinary one.
+    /// The form stored in a message: `None` if no option is set.
     pub fn boxed(self) -> Option<Box<Self>> {
         (self != Self::default()).then(|| Box::new(self))
     }
 
-    /// About how many bytes they take in a page, rounded up.
+    /// The approximate encoded size in a page, in bytes, rounded up.
     pub fn size(&self) -> usize {
         self.said.size() + self.push_text.len()
     }
 
-    /// Whether they are within their limits.
+    /// Checks the sender's options against the protocol's limits.
     pub fn check(&self) -> Result<(), QualityError> {
         self.said.check()
     }

@@ -4,12 +4,12 @@ use std::fmt;
 
 use bytes::Bytes;
 
-/// A key of the Server API, as the cluster keeps it.
+/// A Server API key, as the cluster stores it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ApiKey {
-    /// Its name among the keys of the app.
+    /// The key id, unique within the app.
     pub kid: String,
-    /// SHA-256 of its secret, which has 32 random bytes: whoever reads the store cannot use it.
+    /// The SHA-256 of the 32-byte random secret, so that read access to the store does not reveal a usable key.
     pub digest: [u8; 32],
 }
 
@@ -26,7 +26,7 @@ impl fmt::Debug for ApiKey {
 pub struct AppKey {
     /// The `kid` of tokens signed with it.
     pub kid: String,
-    /// The one algorithm of this key; tokens naming another are refused.
+    /// The only algorithm accepted for this key; tokens that name another are rejected.
     pub algorithm: TokenAlgorithm,
     /// The secret (HS256) or the public key (Ed25519, raw 32 bytes).
     pub material: Bytes,
@@ -41,7 +41,7 @@ impl fmt::Debug for AppKey {
     }
 }
 
-/// Signature algorithms of tokens; fixed per key, so that a token cannot choose.
+/// The signature algorithm of tokens. It is fixed per key, which prevents algorithm confusion attacks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum TokenAlgorithm {

@@ -13,8 +13,8 @@ pub const BODY_BYTES_MAX: usize = 128 * 1024;
 /// page of many small entries.
 pub const FRAME_BYTES_MAX: usize = 192 * 1024;
 
-/// Bytes of entries after which a page or a deliver frame is closed; leaves room for one largest
-/// body plus envelopes below [`FRAME_BYTES_MAX`].
+/// The size of entries at which a page or `Deliver` frame is cut. It leaves room within [`FRAME_BYTES_MAX`] for one more entry with the
+/// largest body.
 pub const PAGE_BYTES_TARGET: usize = 32 * 1024;
 
 /// Most entries in a page: Centrifugo's recovery limit and Telegram's hard difference limit are 300.
@@ -23,10 +23,10 @@ pub const PAGE_ENTRIES_MAX: u32 = 300;
 /// Entries in a page when the client names no limit: Telegram's channel difference default.
 pub const PAGE_ENTRIES_DEFAULT: u32 = 100;
 
-/// Most positions in one resume frame; a client with more sends several.
+/// Most positions in one `Resume`; a client with more subscriptions sends several.
 pub const RESUME_POSITIONS_MAX: usize = 500;
 
-/// Most versions a hello may offer.
+/// Most versions that a `Hello` may offer.
 pub const HELLO_VERSIONS_MAX: usize = 16;
 
 /// Longest token in bytes; a JWT with our claims has about 250.
@@ -43,8 +43,7 @@ pub const SUBSCRIPTIONS_MAX: usize = 1_000;
 /// that one client can pin to this many bodies.
 pub const REQUESTS_IN_FLIGHT_MAX: usize = 64;
 
-/// Milliseconds within which a retry of a send is recognised: 48 h, twice Matrix's transaction
-/// window. Named in `welcome`.
+/// The time within which a retried send is deduplicated: 48 h, twice Matrix's transaction window. `Welcome` announces it.
 pub const IDEMPOTENCY_WINDOW_MS: u64 = 48 * 3_600 * 1_000;
 
 /// Milliseconds between a client's pings: Centrifugo's 25 s, below common NAT timeouts of 30 s.
@@ -53,30 +52,30 @@ pub const PING_INTERVAL_MS: u32 = 25_000;
 /// Idle timeout of a connection in milliseconds: two ping intervals and some slack.
 pub const IDLE_TIMEOUT_MS: u32 = 60_000;
 
-/// Milliseconds a client has from the handshake to its `authenticate`; slow-loris guard.
+/// The time that a client has from the transport handshake to its `Authenticate`. It guards against Slowloris attacks.
 pub const AUTHENTICATE_TIMEOUT_MS: u64 = 5_000;
 
 /// Milliseconds from the first byte of a frame on the control stream to its last. The largest frame takes 26
 /// s at 64 kbit/s. Without this limit, a trickling frame could keep a session open indefinitely.
 pub const FRAME_TIMEOUT_MS: u64 = 30_000;
 
-/// Live lanes a server opens; a channel hashes to one of them, so that one lost packet does not
-/// stall all channels. Four keeps quinn's per-stream memory small.
+/// The number of live lanes that a server opens. Each channel hashes to one, so that a lost packet does not block all channels. Four keeps
+/// quinn's per-stream memory small.
 pub const LIVE_LANES: u8 = 4;
 
-/// Out-of-order entries a client buffers per channel before it syncs instead.
+/// Most out-of-order entries that a client buffers per channel; it fetches the others again with `Sync`.
 pub const REORDER_ENTRIES_MAX: usize = 512;
 
-/// Most keys that one change may set and remove of an expansion: RongCloud's limit.
+/// Most extension keys that one change may set and remove in total: RongCloud's limit.
 pub const EXPANSION_KEYS_PER_CHANGE_MAX: usize = 20;
 
-/// Most keys of a message's expansion: RongCloud's limit.
+/// Most extension keys per message: RongCloud's limit.
 pub const EXPANSION_KEYS_MAX: usize = 300;
 
-/// Longest key of an expansion in bytes: RongCloud's limit.
+/// Longest extension key in bytes: RongCloud's limit.
 pub const EXPANSION_KEY_BYTES_MAX: usize = 32;
 
-/// Longest value of an expansion in bytes: RongCloud's limit.
+/// Longest extension value in bytes: RongCloud's limit.
 pub const EXPANSION_VALUE_BYTES_MAX: usize = 4_096;
 
 /// Most bytes of keys and values for which an expansion is inlined in its entry; a larger one is fetched
@@ -86,7 +85,7 @@ pub const EXPANSION_INLINE_BYTES_MAX: usize = 16 * 1024;
 /// Longest content type in bytes, the same as for a name.
 pub const CONTENT_TYPE_BYTES_MAX: usize = 64;
 
-/// Most roles, user groups and users that one message mentions together: Discord's limit for either.
+/// Most roles, user groups and users that one message mentions in total: Discord's limit for roles and for users.
 pub const MENTIONS_MAX: usize = 100;
 
 /// Most recipients of a targeted message: RongCloud's limit.
@@ -226,8 +225,7 @@ pub const BLOCKS_LISTED_MAX: usize = 1_000;
 /// FlatBuffers verifier: nesting of tables. The schema's deepest is 5.
 pub const VERIFIER_DEPTH_MAX: usize = 8;
 
-/// FlatBuffers verifier: tables in one payload: a page's entries with their qualities and quotes, and
-/// slack.
+/// FlatBuffers verifier: most tables in one payload. It covers a full page whose entries all have options and quotes, with some slack.
 pub const VERIFIER_TABLES_MAX: usize = 1_024;
 
 /// The default lifetime of a grant, in seconds: long enough to repair the management plane while members keep sending.

@@ -5,19 +5,19 @@ use throng_planted::planted;
 use super::{GrantClaims, KeptMentions};
 use crate::model::ids::{Badge, ChannelId, ChannelNumber, Position, Ts, UserId, UserNumber};
 
-/// A role that a member has, or a user group that a member is in.
+/// A role or user group that a member holds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberBadge<N> {
-    /// Its name.
+    /// The name of the role or user group.
     pub name: N,
-    /// Which one of that name: what access lists hold of it.
+    /// Its id in access lists, which distinguishes it from earlier ones of the same name.
     pub badge: Badge,
-    /// The version of the group's management state from which on the member has had it without a break.
+    /// The group version since which the member has held it continuously.
     pub since: u64,
 }
 
 impl<N: PartialEq> MemberBadge<N> {
-    /// Whether it is one of those, and the member has had it since a version of the group or before.
+    /// Whether it is among `names`, and the member already held it at the group version `version`.
     fn is_among(&self, names: &[N], version: u64) -> bool {
         self.since <= version && names.contains(&self.name)
     }
@@ -26,7 +26,7 @@ impl<N: PartialEq> MemberBadge<N> {
 /// How a member is mentioned; several flags may be set.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct How {
-    /// By a mention of everybody.
+    /// By a mention of everyone.
     pub all: bool,
     /// By a role.
     pub role: bool,
@@ -55,12 +55,12 @@ pub struct Mention {
     pub how: How,
 }
 
-/// The role that every member has, and no grant names.
+/// The implicit role of every member, which grants do not list.
 pub const EVERYONE: &str = "everyone";
 
 impl GrantClaims {
-    /// By what a message mentions the holder of the grant; `None` if by nothing. Whoever became a member after the
-    /// message is not meant by it, not by name either.
+    /// How a message mentions the grant's holder; `None` if it does not. A user who joined after the message is not mentioned, not even by
+    /// name.
     pub fn mentioned(&self, mentions: &KeptMentions) -> Option<How> {
         let (as_of, mentions) = (mentions.found.as_of, &mentions.said);
         if self.since > as_of && !planted!("newcomers_mentioned") {
@@ -82,7 +82,7 @@ impl GrantClaims {
         (how != How::default()).then_some(how)
     }
 
-    /// What access lists may name of the holder's.
+    /// The ids of the holder's roles and user groups, to match against access lists.
     pub fn badges(&self) -> impl Iterator<Item = Badge> {
         let roles = self.roles.iter().map(|held| held.badge);
         roles.chain(self.user_groups.iter().map(|held| held.badge))
@@ -111,7 +111,7 @@ mod tests {
         RoleId::new(name).expect("valid")
     }
 
-    /// A member since version 5, a helper since 9 and one of the staff since 11.
+    /// A member since version 5, in the role `helper` since 9, and in the user group `staff` since 11.
     fn ann() -> GrantClaims {
         GrantClaims {
             limits: Default::default(),

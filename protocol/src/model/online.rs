@@ -4,7 +4,7 @@
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub enum OnlineState {
-    /// The cluster cannot tell right now, or the user is not a member of the group in question.
+    /// The state is unavailable right now, or the user is not a member of the group in question.
     #[default]
     Unknown,
     /// The user has a session.

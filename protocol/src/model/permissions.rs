@@ -1,41 +1,40 @@
 //! Member permissions.
 
-/// What a member may do: a set, as bits. The numbers are stored and travel.
+/// A set of permissions as a bit mask. The bit positions are part of the storage and wire formats.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Permissions(pub u32);
 
 impl Permissions {
-    /// None of them.
+    /// The empty set.
     pub const NONE: Self = Self(0);
-    /// All of them: a group's creator.
+    /// All permissions, which a group's creator has.
     pub const ALL: Self = Self(u32::MAX);
-    /// Modify messages of others.
+    /// Edit other users' messages.
     pub const MODIFY_OTHERS: Self = Self(1);
-    /// Recall messages of others.
+    /// Recall other users' messages.
     pub const RECALL_OTHERS: Self = Self(1 << 1);
-    /// Delete messages for all.
+    /// Delete messages for everyone.
     pub const DELETE: Self = Self(1 << 2);
-    /// Send and modify own messages.
+    /// Send messages and edit one's own.
     pub const SEND: Self = Self(1 << 3);
-    /// Set and remove keys of expansions.
+    /// Set and remove key-value extensions.
     pub const EXPAND: Self = Self(1 << 4);
     /// Create channels.
     pub const CREATE_CHANNELS: Self = Self(1 << 5);
-    /// Kick members who may not.
+    /// Kick members who do not have this permission themselves.
     pub const KICK: Self = Self(1 << 6);
-    /// Mute members who may not.
+    /// Mute members who do not have this permission themselves.
     pub const MUTE: Self = Self(1 << 7);
-    /// Mention more than single users: everybody, roles, user groups.
+    /// Mention everyone, roles and user groups.
     pub const MENTION_ALL: Self = Self(1 << 8);
-    /// Decide about channels, by the back end of the app: who gets in, whether they are archived, how long they keep
-    /// what is written, whether there are any.
+    /// Manage channels through the app's back end: their access lists, archiving, retention and deletion.
     pub const MANAGE: Self = Self(1 << 9);
     /// List, count and look up the group's members.
     pub const LIST_MEMBERS: Self = Self(1 << 10);
-    /// What members may do unless a group says otherwise.
+    /// The default permissions of all members, unless the group changes its role `everyone`.
     pub const EVERYONE: Self = Self(Self::SEND.0 | Self::EXPAND.0 | Self::CREATE_CHANNELS.0);
 
-    /// Their names in the Server API.
+    /// Each permission with its name in the Server API.
     pub const NAMES: [(&'static str, Self); 11] = [
         ("modify_others", Self::MODIFY_OTHERS),
         ("recall_others", Self::RECALL_OTHERS),
@@ -50,13 +49,13 @@ impl Permissions {
         ("list_members", Self::LIST_MEMBERS),
     ];
 
-    /// These and others.
+    /// The union of both sets.
     #[must_use]
     pub fn with(self, others: Self) -> Self {
         Self(self.0 | others.0)
     }
 
-    /// Whether all of these are among them.
+    /// Whether this set contains all of `wanted`.
     pub fn has(self, wanted: Self) -> bool {
         self.0 & wanted.0 == wanted.0
     }

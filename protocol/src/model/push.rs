@@ -81,7 +81,7 @@ pub type Spans = BTreeMap<ChannelNumber, Span>;
 pub struct RoundKey {
     /// The app.
     pub app: AppId,
-    /// The group.
+    /// The group's name.
     pub group: GroupId,
     /// The kind.
     pub kind: RoundKind,

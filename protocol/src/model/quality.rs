@@ -6,7 +6,7 @@ use crate::model::ids::{
 };
 use crate::model::limits::{CONTENT_TYPE_BYTES_MAX, MENTIONS_MAX, NAME_BYTES_MAX, TARGETS_MAX};
 
-// Fields that are deprecated stay for programs that name them: once the SDK shared these types with nodes.
+// The deprecated fields remain for source compatibility: the SDK once shared these types with the nodes.
 
 /// A reference to another message, as in a reply. It holds only the position; the content is fetched from the
 /// original.
@@ -19,7 +19,7 @@ pub struct Quote {
     /// The channel's numeric id in a received message; 0 when sending.
     pub number: ChannelNumber,
     /// Always 0.
-    #[deprecated = "nodes alone know the shard of a channel"]
+    #[deprecated = "only nodes know the shard of a channel"]
     pub shard: ShardId,
 }
 
@@ -35,18 +35,18 @@ pub struct Mentions {
     /// Individual users, by name.
     pub users: Vec<UserId>,
     /// Always 0.
-    #[deprecated = "nodes alone know the version of the members"]
+    #[deprecated = "only nodes know the group version"]
     pub as_of: u64,
     /// Always empty.
-    #[deprecated = "nodes alone know the shards of the users"]
+    #[deprecated = "only nodes know the shards of the users"]
     pub inboxes: Vec<ShardId>,
     /// Always 0.
-    #[deprecated = "nodes alone know where mentions are recorded"]
+    #[deprecated = "only nodes know where mentions are recorded"]
     pub place: u64,
 }
 
 impl Mentions {
-    /// Whether nobody is mentioned.
+    /// Whether there are no mentions.
     pub fn is_empty(&self) -> bool {
         !self.is_wide() && self.users.is_empty()
     }
@@ -79,7 +79,7 @@ impl Mentions {
     }
 }
 
-/// Each name once.
+/// The names, sorted and deduplicated.
 fn in_order<T: Ord + Clone>(names: &[T]) -> Vec<T> {
     let mut names = names.to_vec();
     crate::util::sort::sort_by(&mut names, Ord::cmp);
@@ -101,31 +101,31 @@ pub struct Qualities {
     /// The only users besides the sender who may read the message; empty for everybody.
     pub targets: Vec<UserId>,
     /// Always empty.
-    #[deprecated = "nodes alone know the numbers of users"]
+    #[deprecated = "only nodes know the numbers of users"]
     pub target_numbers: Vec<UserNumber>,
     /// Low priority: the message is rejected first when its shard is overloaded.
     pub low: bool,
 }
 
-/// Why a message cannot be as it is wanted.
+/// Why message options are invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum QualityError {
-    /// The type of the content is too long.
+    /// The content type is over [`CONTENT_TYPE_BYTES_MAX`].
     #[error("a content type of {0} bytes is over the limit of {CONTENT_TYPE_BYTES_MAX}")]
     ContentType(usize),
-    /// The message referred to has no place.
+    /// The quote's epoch or seq is 0.
     #[error("a quote names an epoch and a seq, of which none is 0")]
     Quote,
-    /// Too many are mentioned.
+    /// There are more than [`MENTIONS_MAX`] mentions.
     #[error("{0} mentions are over the limit of {MENTIONS_MAX}")]
     Mentions(usize),
-    /// It is for too many.
+    /// There are more than [`TARGETS_MAX`] recipients.
     #[error("{0} targets are over the limit of {TARGETS_MAX}")]
     Targets(usize),
-    /// It is for some, and mentions those who may not read it.
+    /// A targeted message mentions everyone, a role or a user group, which would include users who cannot read it.
     #[error("a message for some members mentions single users only")]
     WideMention,
-    /// Its expansion is none.
+    /// The key-value extensions are invalid.
     #[error(transparent)]
     Expansion(#[from] ChangeError),
 }
@@ -137,7 +137,7 @@ impl Qualities {
     }
 
     /// Whether the message is visible to `reader`.
-    #[deprecated = "whoever is told of a message may read it; whom it names is in `targets`"]
+    #[deprecated = "a client receives only messages that it may read; the recipients are in `targets`"]
     #[expect(deprecated, reason = "programs may have filled in the numbers")]
     pub fn are_for(&self, reader: UserNumber) -> bool {
         self.targets.is_empty() || self.target_numbers.contains(&reader)
@@ -154,7 +154,7 @@ impl Qualities {
         let names = roles.iter().map(RoleId::as_str);
         let names = names.chain(user_groups.iter().map(UserGroupId::as_str));
         let names = names.chain(users.iter().chain(&self.targets).map(UserId::as_str));
-        // A quote names a channel.
+        // `NAME_BYTES_MAX` allows for the channel name in a quote.
         names.map(|name| name.len() + 16).sum::<usize>() + self.content_type.len() + NAME_BYTES_MAX + 64
     }
 
@@ -212,7 +212,7 @@ mod tests {
         assert_eq!(uncounted.clone().boxed(), Some(Box::new(uncounted)));
     }
 
-    /// As a program of the first release may.
+    /// Source compatibility with programs written for the first release.
     #[test]
     #[expect(deprecated, reason = "programs may name every field that there ever was")]
     fn every_released_field_can_be_named() {

@@ -2,51 +2,49 @@
 
 use crate::model::ids::Ts;
 
-/// Shortest time entries are kept for, in milliseconds: a client that has lost its connection is back within a
-/// minute, and finds what it missed.
+/// The lowest allowed `max_age_ms`: a disconnected client that returns within a minute can still catch up.
 pub const RETENTION_AGE_MS_MIN: u64 = 60_000;
 
-/// Fewest entries a channel keeps: what a busy one gets in a second or so, so that whoever follows it finds
-/// everything even when a moment behind.
+/// The lowest allowed `max_entries`: about one second of a busy channel, so that a slightly lagging reader misses nothing.
 pub const RETENTION_ENTRIES_MIN: u64 = 1_000;
 
-/// Fewest bytes a channel keeps: eight of the largest bodies, so that the newest entries are there whatever they are.
+/// The lowest allowed `max_bytes`: eight of the largest bodies, so that the newest entries are always retained.
 pub const RETENTION_BYTES_MIN: u64 = 1 << 20;
 
-/// How long the entries of a channel are kept. All bounds hold at once; without any they are kept for ever.
+/// A channel's retention policy. All limits that are set apply together; without any, entries are kept forever.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Retention {
-    /// Entries of a higher age go, in milliseconds.
+    /// Entries older than this are removed.
     pub max_age_ms: Option<u64>,
-    /// The oldest entries go while there are more; news of messages in other channels that this one quotes do not count.
+    /// The oldest entries are removed while there are more than this many. `Quoted` notices do not count.
     pub max_entries: Option<u64>,
-    /// The oldest entries go while the bodies of all messages together have more bytes.
+    /// The oldest entries are removed while the total size of the message bodies exceeds this.
     pub max_bytes: Option<u64>,
 }
 
-/// Why entries cannot be kept for so long.
+/// A retention limit is below its minimum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum RetentionError {
-    /// The time is too short.
+    /// `max_age_ms` is below [`RETENTION_AGE_MS_MIN`].
     #[error("entries are kept for {RETENTION_AGE_MS_MIN} ms at least, not {0} ms")]
     Age(u64),
-    /// The number is too small.
+    /// `max_entries` is below [`RETENTION_ENTRIES_MIN`].
     #[error("{RETENTION_ENTRIES_MIN} entries are kept at least, not {0}")]
     Entries(u64),
-    /// The size is too small.
+    /// `max_bytes` is below 1 MiB.
     #[error("{RETENTION_BYTES_MIN} bytes are kept at least, not {0}")]
     Bytes(u64),
 }
 
 impl Retention {
-    /// Entries are kept for ever.
+    /// The policy that never removes entries.
     pub const FOREVER: Self = Self {
         max_age_ms: None,
         max_entries: None,
         max_bytes: None,
     };
 
-    /// Whether the bounds are not below the lowest ones.
+    /// Checks that no limit is below its minimum.
     pub fn check(&self) -> Result<(), RetentionError> {
         match *self {
             Self {
@@ -65,13 +63,13 @@ impl Retention {
         }
     }
 
-    /// Whether an entry of time `ts` is young enough at time `now`.
+    /// Whether an entry with the timestamp `ts` is within the age limit at `now`.
     pub fn keeps(&self, ts: Ts, now: Ts) -> bool {
         let young = |age_ms: u64| ts.millis().saturating_add(age_ms) >= now.millis();
         self.max_age_ms.is_none_or(young)
     }
 
-    /// Whether so many entries are kept, with messages of so many bytes together.
+    /// Whether a log with this many entries and bytes of bodies is within the count and size limits.
     pub fn holds(&self, entries: u64, bytes: u64) -> bool {
         self.max_entries.is_none_or(|most| entries <= most) && self.max_bytes.is_none_or(|most| bytes <= most)
     }

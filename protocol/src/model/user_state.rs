@@ -32,14 +32,14 @@ impl ReadUpTo {
     }
 }
 
-/// What a user changes of a channel in the list of all channels.
+/// A change to a user's settings for one channel in the channel list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KeepChange {
-    /// Whether it stands before others.
+    /// Pins the channel to the top of the list, or unpins it.
     Pin(bool),
-    /// It is not shown up to this entry.
+    /// Hides the channel until it has a message after this position.
     Hide(Position),
-    /// What the user has begun to write, at most [`DRAFT_BYTES_MAX`](crate::limits::DRAFT_BYTES_MAX) bytes; empty for nothing.
+    /// Saves a draft of at most [`DRAFT_BYTES_MAX`](crate::limits::DRAFT_BYTES_MAX) bytes; an empty one deletes it.
     Draft(Bytes),
 }
 

@@ -3,12 +3,12 @@
 //! A bucket is two integers, with time in whole milliseconds and no floating point. It stores the tokens
 //! consumed and not yet refilled, so the zero value is a full bucket.
 
-/// How often something may happen.
+/// The parameters of a token bucket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rate {
-    /// Times a second, in the long run.
+    /// The refill rate, in tokens per second.
     pub per_second: u32,
-    /// Times at once after a pause.
+    /// The capacity, in tokens.
     pub burst: u32,
 }
 
@@ -18,16 +18,16 @@ impl Rate {
     }
 }
 
-/// What was taken of a [`Rate`].
+/// The state of a token bucket, whose [`Rate`] is passed to each call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Bucket {
-    /// Thousandths of a time; those taken and not yet given back.
+    /// The tokens consumed and not yet refilled, in thousandths.
     taken: u64,
     at_ms: u64,
 }
 
 impl Bucket {
-    /// Takes one if it is there.
+    /// Takes one token if it is available, and returns whether it was.
     pub fn take(&mut self, rate: Rate, now_ms: u64) -> bool {
         self.settle(rate, now_ms);
         let fits = self.taken + 1_000 <= rate.room();
@@ -37,8 +37,7 @@ impl Bucket {
         fits
     }
 
-    /// Takes `times` whether they are there or not; returns the milliseconds until the bucket owes
-    /// nothing any more, 0 if it does not now.
+    /// Takes `times` tokens, going into debt if necessary. Returns the milliseconds until the debt is repaid; 0 if there is none.
     pub fn owe(&mut self, rate: Rate, now_ms: u64, times: u32) -> u64 {
         self.settle(rate, now_ms);
         self.taken = self.taken.saturating_add(u64::from(times) * 1_000);
@@ -49,14 +48,14 @@ impl Bucket {
         }
     }
 
-    /// Whether nothing is taken: the bucket need not be kept.
+    /// Whether the bucket is full, so that its state can be dropped.
     pub fn is_untouched(&mut self, rate: Rate, now_ms: u64) -> bool {
         self.settle(rate, now_ms);
         self.taken == 0
     }
 
     fn settle(&mut self, rate: Rate, now_ms: u64) {
-        // `per_second` times a second are as many thousandths a millisecond.
+        // Tokens per second equal thousandths of a token per millisecond.
         let passed = now_ms.saturating_sub(self.at_ms);
         let back = passed.saturating_mul(u64::from(rate.per_second));
         self.taken = self.taken.saturating_sub(back);

@@ -6,24 +6,23 @@
 
 use throng_planted::planted;
 
-/// Milliseconds by which a clock may be set and is followed at once: more than time servers correct at a time.
+/// The largest clock step that is followed at once: more than a routine NTP correction.
 pub const FOLLOWED_MS: u64 = 1_000;
 
-/// Milliseconds after which a clock that was set by more is believed: longer than a wrong time server lasts among others.
+/// How long a larger step must persist before it is adopted: longer than NTP takes to outvote a faulty time server.
 pub const BELIEVED_AFTER_MS: u64 = 5 * 60 * 1_000;
 
-/// What a process takes for the time. Told the machine's clock, in Unix milliseconds, and the milliseconds that have passed since any
-/// fixed moment.
+/// The filtered wall clock. Callers pass in the system time (`unix_ms`) and a monotonic clock with any origin (`passed_ms`).
 #[derive(Debug, Clone, Copy)]
 pub struct Steady {
-    /// What the clock said when nothing had passed.
+    /// The accepted offset of wall time from the monotonic clock.
     began: i64,
-    /// What it says differently now, and since when.
+    /// A differing offset that is not accepted yet, and the monotonic time at which it first appeared.
     doubted: Option<(i64, u64)>,
 }
 
 impl Steady {
-    /// Believes a clock.
+    /// Starts the clock, trusting the current system time.
     pub fn start(unix_ms: u64, passed_ms: u64) -> Self {
         Self {
             began: beginning(unix_ms, passed_ms),
@@ -31,7 +30,7 @@ impl Steady {
         }
     }
 
-    /// The time, in Unix milliseconds.
+    /// The filtered time, in Unix milliseconds.
     pub fn now(&mut self, unix_ms: u64, passed_ms: u64) -> u64 {
         if planted!("clock_leaps") {
             return unix_ms;
@@ -54,8 +53,8 @@ impl Steady {
     }
 }
 
-/// Milliseconds by which one clock is ahead of another, which was asked at `ours_ms` of the first and has answered after a round trip.
-/// The answer was given in the middle of the way there and back, most likely.
+/// Estimates by how many milliseconds our clock is ahead of a peer's, from a query sent at `ours_ms`. It assumes that the peer read its
+/// clock halfway through the round trip.
 pub fn ahead_by(ours_ms: u64, round_trip_ms: u64, theirs_ms: u64) -> i64 {
     ours_ms
         .cast_signed()
@@ -104,7 +103,7 @@ mod tests {
         let mut steady = Steady::start(NOW, 0);
         let set = NOW + 3 * DAY;
         assert_eq!(steady.now(set + 10, 10), NOW + 10);
-        // It was right for a moment in between.
+        // The system clock is briefly correct again, which restarts the wait.
         assert_eq!(steady.now(NOW + 20, 20), NOW + 20);
         assert_eq!(steady.now(set + 30, 30), NOW + 30);
         let last = 30 + BELIEVED_AFTER_MS;

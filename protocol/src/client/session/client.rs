@@ -73,37 +73,35 @@ pub use rate_limits::{LIMITED_WAIT_MS_MAX, LimitedWait};
 pub use signal::{SIGNAL_DEADLINE_MS, Signal};
 use subscriptions::Subscriptions;
 
-/// Milliseconds from the connection to `Welcome`; twice what the server allows for its half.
+/// The timeout from connecting to `Welcome`: twice the time that the server allows a client to authenticate.
 pub const HANDSHAKE_TIMEOUT_MS: u64 = 10_000;
 
-/// Milliseconds a gap may last before it is asked for: Telegram's 0.5 s for the same race.
+/// How long a gap may last before the missing entries are fetched. Telegram uses the same 0.5 s for this race.
 pub const GAP_WAIT_MS: u64 = 500;
 
-/// Milliseconds without progress after which entries before the end of a membership are given up:
-/// no page brings them any more, and a slow network takes so long for the largest frame.
+/// How long to wait without progress for the last entries of an ended membership. They can no longer be fetched, and a slow network needs
+/// this long for the largest frame.
 pub const LAST_ENTRIES_WAIT_MS: u64 = 30_000;
 
-/// Entries after which a cumulative ack goes out at once, at most; bounds what an edge believes undelivered.
+/// The most entries of a channel that arrive before a cumulative ack is sent. It bounds the entries that an edge counts as undelivered.
 pub const ACK_ENTRIES: u32 = 64;
 
-/// Milliseconds after the first entry without an ack until one goes out, at most. Nothing waits for an ack, and
-/// each is a packet both ways and keeps a phone's radio awake; what an edge believes undelivered when a
-/// client vanishes is no more than came in this time.
+/// The longest delay of a cumulative ack. Nothing waits for acks, and each costs a packet in both directions and keeps a phone's radio
+/// awake. If a client vanishes, the edge wrongly counts at most this period's entries as undelivered.
 pub const ACK_DELAY_MS: u64 = 5_000;
 
-/// When a session acks. Subscribers of a channel get the same entries at the same moment, and if all of them
-/// acked by the same figures their acks would come back to the edge as one burst: each session has figures
-/// of its own, in the upper half of what is allowed.
+/// The ack thresholds of a session. A channel's subscribers receive the same entries at the same time, so equal thresholds would cause a
+/// burst of acks at the edge. Each session therefore has its own, between half the maximum and the maximum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AckPace {
-    /// Entries after which an ack goes out at once.
+    /// The number of unacked entries in a channel that triggers an immediate ack.
     pub entries: u32,
-    /// Milliseconds after the first entry without an ack.
+    /// The delay from the first unacked entry to the ack.
     pub delay_ms: u64,
 }
 
 impl AckPace {
-    /// That of a session.
+    /// Derives the thresholds from a session's id.
     pub fn of(session: SessionId) -> Self {
         let sooner = u32::try_from(session.0 % u64::from(ACK_ENTRIES / 2)).unwrap_or(0);
         Self {
@@ -113,28 +111,26 @@ impl AckPace {
     }
 }
 
-/// Milliseconds a drained connection is kept for the answers still due; an edge needs at most
-/// 1.5 s for one (it follows leaders no longer than that).
+/// How long a draining connection stays open for outstanding responses. An edge follows leader redirects for at most 1.5 s per request.
 pub const LEAVE_WAIT_MS: u64 = 2_000;
 
-/// What a [`ClientMachine`] is made from.
+/// The configuration of a [`ClientMachine`].
 #[derive(Debug, Clone)]
 pub struct ClientMachineConfig {
-    /// Name and version of the client's software, for operators.
+    /// The name and version of the client software, sent in `Hello` for operators.
     pub client: String,
-    /// The device.
+    /// The device id to authenticate with.
     pub device: DeviceId,
-    /// Seed of the jitter of retries.
+    /// The seed of the retry jitter.
     pub seed: u64,
-    /// Milliseconds after which a command without an answer is given up.
+    /// The time after which an unanswered command fails, including all retries.
     pub request_deadline_ms: u64,
-    /// Most commands without an answer; the next one is refused.
+    /// The most pending commands; further ones fail with [`CommandError::QueueFull`].
     pub operations_max: usize,
 }
 
 impl ClientMachineConfig {
-    /// Two minutes for a request, and 1,024 commands at once: more than any person types, and
-    /// bounded.
+    /// The defaults: a deadline of two minutes and 1,024 pending commands, which is ample for a human user and still bounds memory.
     pub fn new(device: DeviceId, seed: u64) -> Self {
         Self {
             client: concat!("throng-rust/", env!("CARGO_PKG_VERSION")).to_owned(),
@@ -146,7 +142,7 @@ impl ClientMachineConfig {
     }
 }
 
-/// A channel by its names.
+/// Identifies a channel by its group's name and its own.
 type Key = (GroupId, ChannelId);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -156,20 +152,20 @@ enum Phase {
     Token,
     Authenticating,
     Open,
-    /// A drain notice came: no new requests, answers still welcome until then.
+    /// The connection is draining: no new requests are sent, and responses are awaited until `until_ms`.
     Leaving {
         until_ms: u64,
     },
-    /// The shell was told to close; frames are ignored until it says so.
+    /// [`ClientEvent::Disconnect`] has been emitted; frames are ignored until the shell reports the disconnect.
     Dead,
 }
 
-/// What a request in flight is for.
+/// Why a request was sent, which decides how its response is handled.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Purpose {
     Operation(OpId),
     Subscribe(Key),
-    /// A history request that finds out the epoch, for a subscription from the start.
+    /// A history request that discovers the epoch, for a subscription from the start of the log.
     Probe(Key),
     Resume(BTreeSet<Key>),
     Unsubscribe(Key),
@@ -177,7 +173,7 @@ enum Purpose {
     Activity,
 }
 
-/// Something to look at when its time comes. Entries may be stale; who fires checks.
+/// A scheduled wake-up. Timers may be stale, so each handler rechecks its condition.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Timer {
     Deadline(OpId),
@@ -203,22 +199,22 @@ impl std::fmt::Debug for Frames {
     }
 }
 
-/// The client's session, across connections.
+/// The client's sans-IO session state machine, which persists across connections.
 #[derive(Debug)]
 pub struct ClientMachine {
     config: ClientMachineConfig,
     phase: Phase,
     phase_since_ms: u64,
-    /// The welcome of this or the last connection, and when it came.
+    /// The `Welcome` of the current or last connection, with its local arrival time.
     welcome: Option<(Welcome, u64)>,
-    /// The name of this connection's edge, once it has said it.
+    /// The edge's name from `HelloOk`; `None` until that arrives on this connection.
     edge: Option<String>,
     /// Those of this connection's edge; empty if it is too old to send any.
     capabilities: Capabilities,
     sends_wait_ms: u64,
-    /// The shell has its next link up before it leaves this one.
+    /// Make-before-break: the shell establishes the next link before it leaves this one.
     moves_first: bool,
-    /// A connection that is to be left stays until the shell's next link is up.
+    /// The draining connection is kept open for the shell's next link, even if no request is in flight.
     awaits_next: bool,
     next_request: RequestId,
     in_flight: VecMap<RequestId, InFlight>,
@@ -236,7 +232,7 @@ pub struct ClientMachine {
 }
 
 impl ClientMachine {
-    /// A machine without a connection.
+    /// Creates a machine in the disconnected state.
     pub fn new(config: ClientMachineConfig) -> Self {
         Self {
             jitter: Jitter::new(config.seed),
@@ -264,7 +260,7 @@ impl ClientMachine {
         }
     }
 
-    /// A connection is up; the control stream is open.
+    /// Starts the handshake. Call it when a new connection's control stream is open.
     pub fn handle_connected(&mut self, now_ms: u64) {
         self.transmit.0.clear();
         self.enter(Phase::Hello, now_ms);
@@ -278,7 +274,7 @@ impl ClientMachine {
         self.transmit(hello);
     }
 
-    /// The connection is gone. Requests in flight go out again on the next one.
+    /// Handles the loss of the connection. Commands in flight, except signals, are resent on the next one.
     pub fn handle_disconnected(&mut self, now_ms: u64) {
         self.enter(Phase::Disconnected, now_ms);
         self.transmit.0.clear();
@@ -294,8 +290,8 @@ impl ClientMachine {
         self.subscriptions_lost();
     }
 
-    /// The token asked for by [`ClientEvent::TokenNeeded`], or one that was there before: given right after
-    /// [`Self::handle_connected`] it spares a round trip.
+    /// Supplies the token that [`ClientEvent::TokenNeeded`] requests. Passing a cached token right after [`Self::handle_connected`] saves a
+    /// round trip.
     pub fn authenticate(&mut self, token: String) {
         if !self.wants_token() {
             return;
@@ -311,7 +307,7 @@ impl ClientMachine {
         });
     }
 
-    /// A frame came, on whichever stream.
+    /// Handles a frame from any of the connection's streams.
     pub fn handle_frame(&mut self, now_ms: u64, frame: &Frame) {
         if matches!(self.phase, Phase::Disconnected | Phase::Dead) {
             return;
@@ -352,7 +348,7 @@ impl ClientMachine {
             }
             (_, Message::Pong(pong)) => self.keepalive.ponged(now_ms, pong.nonce),
             (Phase::Open | Phase::Leaving { .. }, message) => self.handle_session(now_ms, message),
-            // On a stream of its own it overtakes `Welcome`.
+            // A signal travels on its own stream, so it can overtake `Welcome`.
             (Phase::Authenticating, Message::Signalled(_)) => {}
             (_, message) => self.out_of_order(message.kind()),
         }
@@ -458,7 +454,7 @@ impl ClientMachine {
         }
     }
 
-    /// Time has passed: call it at the time [`Self::poll_timeout`] names, or later.
+    /// Fires the timers that are due. Call it at or after the time that [`Self::poll_timeout`] returns.
     pub fn handle_timeout(&mut self, now_ms: u64) {
         while let Some((at_ms, _)) = self.timers.first()
             && *at_ms <= now_ms
@@ -482,7 +478,7 @@ impl ClientMachine {
         self.pump(now_ms);
     }
 
-    /// When to call [`Self::handle_timeout`] next, and what for.
+    /// When to call [`Self::handle_timeout`] next, and why.
     pub fn poll_timeout(&self) -> Option<(u64, Reason)> {
         let timer = self.timers.first().map(|(at_ms, timer)| {
             let reason = match timer {
@@ -510,22 +506,22 @@ impl ClientMachine {
             .min_by_key(|due| due.0)
     }
 
-    /// The next frame for the control stream.
+    /// Takes the next encoded frame to write to the control stream.
     pub fn poll_transmit(&mut self) -> Option<Bytes> {
         self.transmit.0.pop_front()
     }
 
-    /// The next event.
+    /// Takes the next event for the shell to handle.
     pub fn poll_event(&mut self) -> Option<ClientEvent> {
         self.events.pop_front()
     }
 
-    /// Whether requests go out now.
+    /// Whether the session is authenticated and not draining, so that requests can be sent.
     pub fn is_open(&self) -> bool {
         self.phase == Phase::Open
     }
 
-    /// The cluster's clock as this client knows it, Unix milliseconds; 0 before the first welcome.
+    /// An estimate of the cluster's clock in Unix milliseconds, based on the last `Welcome`; 0 before the first.
     pub fn server_time_ms(&self, now_ms: u64) -> u64 {
         self.welcome.as_ref().map_or(0, |(welcome, at_ms)| {
             welcome
@@ -534,13 +530,13 @@ impl ClientMachine {
         })
     }
 
-    /// The shell stops (or goes on) reading delivery streams because its application is slow. Gaps
-    /// are not asked for meanwhile: what fills them is likely waiting in a stream.
+    /// Reports that the shell has paused or resumed reading the delivery streams (backpressure from the application). Gaps are not fetched
+    /// during a pause, because the missing entries are probably buffered in a stream.
     pub fn set_paused(&mut self, paused: bool) {
         self.paused = paused;
     }
 
-    /// Ends every command with `error`; nothing is sent any more. For a shell that closes for good.
+    /// Disconnects and fails all pending commands with `error`. Call it when the client closes permanently.
     pub fn abort(&mut self, now_ms: u64, error: &RequestError) {
         self.handle_disconnected(now_ms);
         for op in self.operations.ids() {
@@ -553,7 +549,7 @@ impl ClientMachine {
         self.phase_since_ms = now_ms;
     }
 
-    /// Tells the shell to close; once per connection.
+    /// Emits [`ClientEvent::Disconnect`], at most once per connection.
     fn die(&mut self, reason: DisconnectReason) {
         if !matches!(self.phase, Phase::Dead | Phase::Disconnected) {
             self.phase = Phase::Dead;

@@ -37,40 +37,39 @@ use crate::model::limits::{
 
 pub use event::{Reason, ServerEvent, ServerRequest};
 
-/// Resumes that may wait for their end at once: as many as name all subscriptions a session may have.
+/// The most `Resume` requests in flight: just enough to cover a session's maximum number of subscriptions.
 const RESUMES_IN_FLIGHT_MAX: usize = SUBSCRIPTIONS_MAX.div_ceil(RESUME_POSITIONS_MAX);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
     Hello,
     Token,
-    /// The shell verifies a token.
+    /// The shell is verifying the token.
     Authenticating,
     Open,
-    /// Told to leave; requests are still served until the deadline.
+    /// `Drain` has been sent; requests are still served until the deadline.
     Draining {
         until_ms: u64,
     },
     Closed,
 }
 
-/// How many answers a request in flight has.
+/// Which response completes a request in flight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum InFlight {
-    /// The first answer or error ends it.
+    /// The first response or error.
     One,
-    /// A resume: any number of answers and errors, then `Done`.
+    /// `Done`: a `Resume` has any number of responses and errors before it.
     UntilDone,
 }
 
-/// What a frame type is for; decided before the payload is looked at, so that the order of frames
-/// is judged first.
+/// The class of a frame type. It does not depend on the payload, so frame order is checked before decoding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Role {
     Hello,
     Authenticate,
     Request,
-    /// Ping, pong, error: allowed at any time after hello.
+    /// `Ping`, `Pong` and `Error`, which are allowed at any time after `Hello`.
     Attention,
     ServerOnly,
     Unknown,
@@ -80,7 +79,7 @@ fn role(kind: u8) -> Role {
     match kind {
         1 => Role::Hello,
         3 => Role::Authenticate,
-        // Acks of deliveries, which have no answer.
+        // `ClientAck` needs an open session like a request, but has no response.
         16 => Role::Request,
         20 | 21 | 23 => Role::Attention,
         kind if ServerRequest::is_kind(kind) => Role::Request,
@@ -89,18 +88,18 @@ fn role(kind: u8) -> Role {
     }
 }
 
-/// The state of one client's connection.
+/// The sans-IO state machine of one client connection.
 #[derive(Debug)]
 pub struct ServerSession {
     edge: String,
     phase: Phase,
     authenticate_by_ms: u64,
     heard_ms: u64,
-    /// When the frame that has begun must be whole; `u64::MAX` while none has.
+    /// The deadline for completing a partly received frame; `u64::MAX` if there is none.
     frame_by_ms: u64,
     token_expires_ms: u64,
     in_flight: BTreeMap<RequestId, InFlight>,
-    /// Whether the edge serves, as the client believes it to.
+    /// The availability last reported to the client, which initially assumes true.
     serves: bool,
     /// Whether `Authenticate` has requested `Capabilities`.
     sends_capabilities: bool,
@@ -109,7 +108,7 @@ pub struct ServerSession {
 }
 
 impl ServerSession {
-    /// A connection whose handshake is done now. `edge` is the name clients are told.
+    /// Creates the session of a connection whose transport handshake has just finished. `edge` is the name sent in `HelloOk`.
     pub fn new(now_ms: u64, edge: impl Into<String>) -> Self {
         Self {
             edge: edge.into(),
@@ -126,12 +125,12 @@ impl ServerSession {
         }
     }
 
-    /// Takes note that the first bytes of a frame have come, and the rest has not.
+    /// Reports a partly received frame, and starts its timeout unless that is already running.
     pub fn frame_begun(&mut self, now_ms: u64) {
         self.frame_by_ms = self.frame_by_ms.min(now_ms.saturating_add(FRAME_TIMEOUT_MS));
     }
 
-    /// Takes a frame of the control stream.
+    /// Handles a frame from the control stream.
     pub fn handle_frame(&mut self, now_ms: u64, frame: &Frame) {
         if self.phase == Phase::Closed {
             return;
@@ -148,7 +147,7 @@ impl ServerSession {
         }
         match Message::decode(frame) {
             Ok(Some(message)) => self.handle_message(now_ms, message),
-            // Skippable: a newer client's extra.
+            // An unknown, skippable frame type, as a newer client may send.
             Ok(None) => {}
             Err(error) if error.code().closes() => self.close(error.code(), error.to_string()),
             Err(error) if self.in_flight.contains_key(&error.request()) => {
@@ -158,12 +157,12 @@ impl ServerSession {
         }
     }
 
-    /// Takes bytes that are no frame; the stream cannot be read any further.
+    /// Closes the session after a framing error, from which the stream cannot recover.
     pub fn handle_frame_error(&mut self, error: FrameError) {
         self.close(error.code(), error.to_string());
     }
 
-    /// To be called when [`Self::poll_timeout`] is reached; calling it early does nothing.
+    /// Call this at the time that [`Self::poll_timeout`] returns; an early call does nothing.
     pub fn handle_timeout(&mut self, now_ms: u64) {
         let Some((at_ms, reason)) = self.poll_timeout() else {
             return;
@@ -186,13 +185,13 @@ impl ServerSession {
         }
     }
 
-    /// What the shell has to do next.
+    /// Takes the next event for the shell to handle.
     pub fn poll_event(&mut self) -> Option<ServerEvent> {
         self.events.pop_front()
     }
 
-    /// The next frame for the control stream. The shell takes all of them before it reads another
-    /// frame, which bounds the queue to the answers of the requests in flight.
+    /// Takes the next frame to write to the control stream. The shell drains the queue before it reads another frame, which bounds it to
+    /// the responses to the requests in flight.
     pub fn poll_transmit(&mut self) -> Option<Bytes> {
         self.transmits.pop_front()
     }
@@ -216,7 +215,7 @@ impl ServerSession {
         let idle = idle.min((self.frame_by_ms, Reason::Frame));
         let expiry = (self.token_expires_ms, Reason::TokenExpiry);
         match self.phase {
-            // Shorter than a frame may take.
+            // This deadline always precedes the frame and idle timeouts.
             Phase::Hello | Phase::Token => Some((self.authenticate_by_ms, Reason::Authenticate)),
             Phase::Authenticating => Some(idle),
             Phase::Open => Some(idle.min(expiry)),
@@ -225,7 +224,7 @@ impl ServerSession {
         }
     }
 
-    /// The token is good: opens the session.
+    /// Opens the session after the shell has verified the token.
     pub fn authenticated(&mut self, now_ms: u64, welcome: Welcome) {
         if self.phase != Phase::Authenticating {
             return;
@@ -240,8 +239,8 @@ impl ServerSession {
         self.handle_timeout(now_ms);
     }
 
-    /// The token is refused, or cannot be verified now. Ends the connection whatever the code: a
-    /// session that is not open has nothing to go on with.
+    /// Rejects a token that is invalid or cannot be verified now. The connection closes for any code, because an unauthenticated session
+    /// cannot continue.
     pub fn refuse(&mut self, code: Code, text: impl Into<String>) {
         self.refuse_with(code, message::Error::new(0, code, text));
     }
@@ -253,8 +252,8 @@ impl ServerSession {
         }
     }
 
-    /// Answers a request and frees its slot; a resume's is freed by its `Done` alone. Messages that
-    /// answer nothing in flight are dropped.
+    /// Sends a response and frees its request's slot; only `Done` frees the slot of a `Resume`. A message that matches no request in flight
+    /// is dropped.
     pub fn respond(&mut self, message: &Message) {
         let Some(request) = message.answers() else { return };
         let Some(in_flight) = self.in_flight.get(&request) else {
@@ -266,7 +265,7 @@ impl ServerSession {
         self.transmit(message);
     }
 
-    /// Refuses a request and frees its slot, or one place of a resume. A code that closes ends the
+    /// Fails a request and frees its slot, or fails one channel of a `Resume`. A code for which [`Code::closes`] is true ends the
     /// connection.
     pub fn error(&mut self, request: RequestId, code: Code, text: impl Into<String>, retry_after_ms: u32) {
         let mut error = message::Error::new(request, code, text);
@@ -291,8 +290,7 @@ impl ServerSession {
         self.transmit(&error.into());
     }
 
-    /// Asks the client to leave within `deadline_ms` milliseconds; afterwards the connection is
-    /// closed. A session that is not open is closed at once.
+    /// Sends `Drain`, and closes the connection after `deadline_ms` milliseconds. A session that is not open yet is closed at once.
     pub fn drain(&mut self, now_ms: u64, deadline_ms: u32, reason: impl Into<String>, edges: Vec<String>) {
         match self.phase {
             Phase::Hello | Phase::Token | Phase::Authenticating => {
@@ -316,8 +314,7 @@ impl ServerSession {
         }
     }
 
-    /// Tells the client whether this edge can carry out requests, unless it believes just that. To be called again when the
-    /// session opens: one that is not open is told nothing.
+    /// Notifies the client if the edge's availability has changed. It does nothing before the session is open, so call it again then.
     pub fn service(&mut self, service: &Service) {
         if self.is_open() && self.serves != service.serves {
             self.serves = service.serves;
@@ -325,7 +322,7 @@ impl ServerSession {
         }
     }
 
-    /// Tells the client that something in the list of its channels has changed.
+    /// Notifies the client that its channel list has changed.
     pub fn list_changed(&mut self) {
         self.rows_changed(ListChanged::default());
     }
@@ -337,8 +334,8 @@ impl ServerSession {
         }
     }
 
-    /// Tells the client news of that list: encoded [`ListNews`](message::ListNews) and [`ListRead`](message::ListRead), which are the same for
-    /// many clients.
+    /// Sends channel list updates: [`ListNews`](message::ListNews) and [`ListRead`](message::ListRead) frames, encoded once for many
+    /// clients.
     pub fn list_news(&mut self, frames: impl IntoIterator<Item = Bytes>) {
         if self.is_open() {
             self.transmits.extend(frames);
@@ -359,7 +356,7 @@ impl ServerSession {
         }
     }
 
-    /// Ends the connection for an error that is not about one request.
+    /// Closes the connection with a connection-level error.
     pub fn close(&mut self, code: Code, text: impl Into<String>) {
         self.close_with(code, message::Error::new(0, code, text));
     }
@@ -375,17 +372,17 @@ impl ServerSession {
         self.events.push_back(ServerEvent::Close { code, reason });
     }
 
-    /// Whether requests are served.
+    /// Whether the session serves requests, which it also does while draining.
     pub fn is_open(&self) -> bool {
         matches!(self.phase, Phase::Open | Phase::Draining { .. })
     }
 
-    /// Whether the connection is over for this machine.
+    /// Whether the session has ended, so that further input is ignored.
     pub fn is_closed(&self) -> bool {
         self.phase == Phase::Closed
     }
 
-    /// Requests that wait for an answer.
+    /// The number of requests that await a response.
     pub fn requests_in_flight(&self) -> usize {
         self.in_flight.len()
     }
@@ -434,7 +431,7 @@ impl ServerSession {
                 .into(),
             ),
             Message::ClientAck(ack) => self.events.push_back(ServerEvent::ClientAck(ack)),
-            // A pong only says that the client is there; a client that reports an error closes.
+            // A pong only proves liveness, and a client that reports an error closes the connection itself.
             Message::Pong(_) | Message::Error(_) => {}
             request => {
                 if let Some(request) = ServerRequest::from_message(request) {
@@ -494,7 +491,7 @@ impl ServerSession {
         self.events.push_back(ServerEvent::Request(request));
     }
 
-    /// For an id that is in flight already: its answers could not be told apart.
+    /// Closes the session because a request id was reused while in flight, which would make its responses ambiguous.
     fn close_repeated(&mut self, id: RequestId) {
         self.close(Code::OutOfOrder, format!("request {id} is already in flight"));
     }

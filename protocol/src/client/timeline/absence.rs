@@ -32,7 +32,7 @@ pub enum Row<'a> {
     NotLoaded(NotLoaded),
 }
 
-/// Whether a client that goes on after `held` would be too far from the end of the log, and begins there instead.
+/// Whether a client at `held` is so far behind that it should skip to `head` instead of resuming.
 pub fn begins_at_head(held: Seq, head: Seq) -> bool {
     head.0.saturating_sub(held.0) > ABSENCE_ENTRIES_MAX
 }

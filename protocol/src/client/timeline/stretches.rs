@@ -15,11 +15,11 @@ pub struct Held {
     pub since: Seq,
 }
 
-/// Entries from one up to another, both included.
+/// A loaded range up to and including `to`. Its first seq is its key in [`Stretches`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Stretch {
     pub to: Seq,
-    /// Changes up to this entry are in its messages.
+    /// Its messages include all changes up to this seq.
     pub since: Seq,
 }
 
@@ -135,14 +135,14 @@ impl Stretches {
         }
     }
 
-    /// Puts neighbours together that know the same changes.
+    /// Merges adjacent ranges that are current up to the same seq.
     fn merge(&mut self) {
         let mut merged: Vec<(Seq, Stretch)> = Vec::with_capacity(self.0.len());
         for (from, mut stretch) in std::mem::take(&mut self.0) {
             stretch.since = stretch.since.max(stretch.to);
             match merged.last_mut() {
                 Some((_, last)) if last.to.next() == from && last.since.max(stretch.to) == stretch.since => {
-                    // What the earlier one does not know of the later one's changes, the later one holds.
+                    // Any changes that the earlier range lacked are entries of the later one, and have been applied.
                     (last.to, last.since) = (stretch.to, stretch.since);
                 }
                 _ => merged.push((from, stretch)),

@@ -11,7 +11,7 @@ use crate::model::{Mentions, Qualities};
 
 const EPOCH: Epoch = Epoch(1);
 
-/// What is written into a log.
+/// An operation that appends one entry to the log.
 #[derive(Debug, Clone)]
 enum Write {
     Message,
@@ -20,11 +20,11 @@ enum Write {
     Expand { target: usize, key: u8, set: bool },
 }
 
-/// A log as the cluster has it: the naive way, by doing everything from the first entry on.
+/// A reference model of a channel's log, which computes each message by replaying all writes.
 #[derive(Debug, Default)]
 struct Log {
     writes: Vec<Write>,
-    /// Entries up to here are gone.
+    /// Retention has removed the entries up to this seq.
     gone: u64,
 }
 
@@ -51,7 +51,7 @@ fn mentioning(number: u64) -> Option<Box<Qualities>> {
     .boxed()
 }
 
-/// A message with a version.
+/// An empty message with this seq and version.
 pub(crate) fn message(seq: u64, version: u64) -> Entry {
     Entry {
         version: Seq(version),
@@ -71,7 +71,7 @@ impl Log {
         messages.map(|(seq, _)| seq).collect()
     }
 
-    /// A change of a message of which something is left is written; any other write is a message.
+    /// Appends a write. A change targets a retained message that is not a hole, or becomes a new message if there is none.
     fn write(&mut self, write: &Write) {
         let mut messages = self.messages();
         messages.retain(|seq| self.message(*seq, self.head()).hole == 0);
@@ -87,7 +87,7 @@ impl Log {
         self.writes.push(write);
     }
 
-    /// A message as it is when the log ends at `head`.
+    /// The state of a message when the log ends at `head`.
     fn message(&self, seq: u64, head: u64) -> Entry {
         let mut entry = blank(seq, EntryKind::Message);
         entry.body = Bytes::from(format!("first {seq}"));
@@ -95,7 +95,7 @@ impl Log {
             let version = match *write {
                 Write::Modify(target) if target as u64 == seq && entry.hole == 0 => {
                     entry.body = Bytes::from(format!("body of {at}"));
-                    // One in three changes whom it mentions, and one in three that it mentions anybody.
+                    // A third of the edits replace the mentions, and a third remove them.
                     match at % 3 {
                         0 => entry.qualities = mentioning(at),
                         1 => entry.qualities = None,
@@ -124,7 +124,7 @@ impl Log {
         entry
     }
 
-    /// An entry as it is read when the log ends at `head`.
+    /// The entry that a read returns when the log ends at `head`.
     fn entry(&self, seq: u64, head: u64) -> Entry {
         let of = |target: usize, kind| {
             let mut entry = blank(seq, kind);
@@ -163,7 +163,7 @@ impl Log {
         (from..=to).map(|seq| self.entry(seq, head)).collect()
     }
 
-    /// The messages of a stretch that have changed after `since`.
+    /// The messages in the stale range that have changed after its `since`.
     fn changed(&self, stale: Stale) -> Vec<Entry> {
         let messages = self.messages().into_iter();
         let within = messages.filter(|seq| (stale.from.0..=stale.to.0).contains(seq));
@@ -177,20 +177,20 @@ impl Log {
 #[derive(Debug, Clone)]
 enum Step {
     Write(Write),
-    /// The live stream brings some more.
+    /// The live stream delivers up to this many entries.
     Live(u64),
-    /// It is begun anew at the end of the log.
+    /// The live stream restarts at the head.
     Jump,
-    /// A page is read; it arrives later.
+    /// A page is read now and arrives later.
     Read {
         from: u64,
         count: u64,
     },
-    /// A page that was read arrives.
+    /// One of the pages in flight arrives.
     Arrive(usize),
-    /// What is stale first is asked for.
+    /// The changes of the first stale range are fetched.
     Refresh,
-    /// Some more entries are gone by retention.
+    /// Retention removes up to this many entries.
     Sweep(u64),
 }
 
@@ -216,7 +216,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// A page on its way.
+/// A page in flight.
 #[derive(Clone)]
 struct Page {
     prev: u64,
@@ -229,10 +229,10 @@ struct Page {
 struct World {
     log: Log,
     timeline: Timeline,
-    /// The live stream has brought everything up to here.
+    /// The position of the live stream.
     live: u64,
     pages: Vec<Page>,
-    /// What must be held.
+    /// The seqs that the timeline has received.
     held: BTreeSet<u64>,
 }
 
@@ -288,14 +288,14 @@ impl World {
     fn check(&mut self) {
         let head = self.log.head();
         let oldest = self.timeline.oldest.0;
-        assert!(oldest <= self.log.gone + 1, "more is gone here than there");
+        assert!(oldest <= self.log.gone + 1, "the timeline has dropped retained entries");
         for seq in 1..=head {
             let held = self.held.contains(&seq);
             match self.timeline.get(Seq(seq)) {
                 Shown::Gone => assert!(seq < oldest, "{seq} is not gone"),
                 Shown::NotLoaded => assert!(!held && seq >= oldest, "{seq} is held, or gone"),
                 Shown::Message(_) | Shown::Change => assert!(held && seq >= oldest, "{seq} is not held"),
-                Shown::Hidden => panic!("nobody has hidden {seq}"),
+                Shown::Hidden => panic!("{seq} was never hidden"),
             }
         }
         let missing = (1..=head).filter(|seq| *seq >= oldest && !self.held.contains(seq));
@@ -304,7 +304,7 @@ impl World {
         let told: Vec<u64> = gaps.iter().flat_map(|(from, to)| from.0..=to.0).collect();
         assert_eq!(told, missing);
         self.check_rows(&missing);
-        // What is not said to be stale is as it is now.
+        // Every message outside the stale ranges must be current.
         let stale = self.timeline.stale(Seq(head));
         for entry in self.timeline.messages() {
             if !stale
@@ -316,7 +316,7 @@ impl World {
         }
     }
 
-    /// A screen shows each message once, and each gap before the last entry that is held, in the order of the log.
+    /// Checks that the rows list, in log order, each message once and each gap before the last loaded entry.
     fn check_rows(&self, missing: &[u64]) {
         let last = self.timeline.last().map_or(0, |last| last.seq.0);
         let (mut told, mut shown, mut upto) = (Vec::new(), Vec::new(), 0);
@@ -359,7 +359,7 @@ proptest! {
         while !world.timeline.stale(Seq(world.log.head())).is_empty() {
             world.step(&Step::Refresh);
             rounds += 1;
-            prop_assert!(rounds < 200, "asking comes to an end");
+            prop_assert!(rounds < 200, "refreshing terminates");
         }
         world.check();
         for entry in world.timeline.messages() {
@@ -387,7 +387,7 @@ fn another_epoch_voids_what_is_held() {
     assert_eq!(
         timeline.stale(Seq(6)).len(),
         1,
-        "changes of another epoch say nothing"
+        "changes of another epoch are ignored"
     );
 }
 
@@ -432,7 +432,7 @@ fn a_modification_leaves_what_it_says_nothing_of() {
     timeline.deliver(EPOCH, Seq(0), &[said]);
     timeline.deliver(EPOCH, Seq(1), &[changed(2, 1, 0, "better")]);
     let Shown::Message(held) = timeline.get(Seq(1)) else {
-        panic!("it is held")
+        panic!("the message is cached")
     };
     let left = Qualities {
         content_type: "text/markdown".to_owned(),
@@ -449,7 +449,7 @@ fn a_page_that_was_read_earlier_takes_nothing_back() {
     timeline.deliver(EPOCH, Seq(1), &[changed(2, 1, 0, "better")]);
     timeline.page(EPOCH, Seq(0), Seq(1), &[old]);
     assert_eq!(body(&timeline, 1), "better");
-    // The same change once more does nothing either.
+    // A duplicate of the change has no effect either.
     timeline.deliver(EPOCH, Seq(1), &[changed(2, 1, 0, "worse")]);
     assert_eq!(body(&timeline, 1), "better");
 }
@@ -462,13 +462,13 @@ fn what_is_gone_stays_gone_whatever_was_read_before() {
     };
     let mut timeline = Timeline::new(EPOCH);
     timeline.deliver(EPOCH, Seq(0), &[blank(1, EntryKind::Message)]);
-    // Read after the recall: a modification that shows the hole already.
+    // An edit that was read after the recall, and so already shows the hole.
     let late = Entry {
         hole: 1,
         ..changed(2, 1, 0, "")
     };
     timeline.deliver(EPOCH, Seq(1), &[late]);
-    // Read before it, by an edge that is behind.
+    // A page that a lagging edge read before the recall.
     let page = Entry {
         version: Seq(2),
         body: Bytes::from_static(b"a secret"),
@@ -477,7 +477,7 @@ fn what_is_gone_stays_gone_whatever_was_read_before() {
     timeline.page(EPOCH, Seq(0), Seq(2), &[page]);
     timeline.deliver(EPOCH, Seq(2), &[recall]);
     let Shown::Message(entry) = timeline.get(Seq(1)) else {
-        panic!("it is held")
+        panic!("the message is cached")
     };
     assert_eq!((entry.hole, entry.body.len(), entry.version), (1, 0, Seq(3)));
 }
@@ -581,7 +581,7 @@ fn what_retention_removed_is_gone_here_too_and_never_asked_for() {
     assert_eq!(
         timeline.messages().count(),
         0,
-        "what was read before comes in vain"
+        "an older page restores nothing"
     );
 }
 
@@ -589,14 +589,14 @@ fn what_retention_removed_is_gone_here_too_and_never_asked_for() {
 fn what_its_user_has_hidden_is_not_shown_whatever_comes_of_it() {
     let mut timeline = Timeline::new(EPOCH);
     let shown = |timeline: &Timeline| timeline.messages().map(|entry| entry.seq.0).collect::<Vec<_>>();
-    // Before it is delivered, and behind it.
+    // Hide one message before its delivery, and one after.
     timeline.hide(EPOCH, &[Seq(2)]);
     timeline.deliver(EPOCH, Seq(0), &[message(1, 0), message(2, 0), message(3, 0)]);
     timeline.hide(EPOCH, &[Seq(3)]);
     assert_eq!(shown(&timeline), [1]);
     assert_eq!(timeline.get(Seq(2)), Shown::Hidden);
     assert!(matches!(timeline.get(Seq(1)), Shown::Message(_)));
-    // A change to it brings nothing back, and neither does a page.
+    // Neither a change nor a page unhides it.
     let change = Entry {
         target: Seq(3),
         ..blank(4, EntryKind::Modify)
@@ -606,12 +606,12 @@ fn what_its_user_has_hidden_is_not_shown_whatever_comes_of_it() {
     assert_eq!(shown(&timeline), [1]);
     assert_eq!(timeline.get(Seq(3)), Shown::Hidden);
     assert_eq!(timeline.gaps(Seq(1), Seq(4)), [], "nothing is loaded for it");
-    // The places are of one log.
+    // Hidden seqs belong to one epoch.
     timeline.hide(Epoch(2), &[Seq(1)]);
     assert_eq!(shown(&timeline), [1]);
     timeline.deliver(Epoch(2), Seq(0), &[message(1, 0), message(2, 0)]);
     assert_eq!(shown(&timeline), [1, 2]);
-    // What retention removed is gone for everybody.
+    // Removal by retention takes precedence over hiding.
     timeline.hide(Epoch(2), &[Seq(1)]);
     timeline.kept_from(Epoch(2), Seq(2));
     assert_eq!(timeline.get(Seq(1)), Shown::Gone);

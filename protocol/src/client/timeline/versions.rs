@@ -32,7 +32,7 @@ impl Timeline {
         self.kept_from(found.epoch, found.oldest);
         let through = found.through.min(asked.to);
         for stale in self.stale(found.head) {
-            // What was loaded since the question may know less than it supposed: blocks are missing that changed before.
+            // A range loaded since the request may be older than `asked.since`, and the response omits the blocks that changed before that.
             if stale.since >= asked.since {
                 let (from, to) = (stale.from.max(asked.from), stale.to.min(through));
                 for (from, to) in unchanged(from, to, stale.since, found) {
@@ -43,7 +43,7 @@ impl Timeline {
     }
 }
 
-/// The parts of a stretch in whose blocks nothing has changed after an entry.
+/// The parts of `from..=to` whose blocks have not changed after `since`.
 fn unchanged(from: Seq, to: Seq, since: Seq, found: &BlockVersions) -> Vec<(Seq, Seq)> {
     let mut parts = Vec::new();
     let mut next = from;

@@ -139,7 +139,6 @@ pub enum WebhookProgress {
 /// A webhook that the node must deliver.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ActiveWebhook {
-    /// The app.
     pub app: AppId,
     /// The webhook's name.
     pub name: String,

@@ -114,12 +114,12 @@ impl Name {
     }
 }
 
-/// What a hash over the channels of a group says.
+/// The result of comparing a group's current state with its hash in a version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Set {
-    /// They are the same.
+    /// The group is unchanged.
     Same,
-    /// They are others, or the version has no entry for this group alone.
+    /// The group has changed, or the version has no entry for this group alone.
     Other,
 }
 
@@ -187,7 +187,7 @@ impl ListVersion {
         groups.iter().map(held).collect()
     }
 
-    /// Whether it knows these groups and no others. They are given in the order of their names.
+    /// Whether the version covers exactly these groups, which are given in the order of their names.
     pub fn has_all(&self, groups: &[Membership]) -> bool {
         let mut names = groups.iter().map(|found| Name::of(&found.group));
         if self.owner().is_some() {
@@ -196,7 +196,7 @@ impl ListVersion {
         self.groups.len() == groups.len() && names.all(|name| self.groups.contains_key(&name.key()))
     }
 
-    /// Whether a group has the channels for its user that it had. One in which the user has become a member anew has others.
+    /// Whether the group's state, including the user's channels, is unchanged since this version. Rejoining counts as a change.
     pub fn set(&self, membership: &Membership) -> Set {
         match self.has(&GroupDigest::new(membership, &[])) {
             true => Set::Same,
@@ -204,7 +204,7 @@ impl ListVersion {
         }
     }
 
-    /// Adds the entry of one group: `told` if the client has received it whole, or `None` if it must be sent again.
+    /// Adds the entry of one group: its membership if the client has received it whole, or `None` if it must be sent again.
     pub fn note(&mut self, group: &GroupId, told: Option<&Membership>) {
         self.insert(Name::of(group), told.map(|found| hash_of_state(found, &[])));
     }

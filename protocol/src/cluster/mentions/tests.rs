@@ -8,10 +8,10 @@ use crate::model::ids::{ChannelId, ChannelNumber, Epoch, Position, Seq, Ts, User
 
 const SHARDS: [ShardId; 3] = [ShardId(101), ShardId(102), ShardId(201)];
 
-/// Records a shard looks at for one answer.
+/// The most records that a shard scans per response.
 const LOOKED_MAX: usize = 4;
 
-/// What shards have recorded: the place of each record, and the number of its mention if it is one of the reader.
+/// The shards' records by log index, each with the number of its mention if it mentions the reader.
 #[derive(Debug, Default)]
 struct Shards {
     records: BTreeMap<ShardId, BTreeMap<u64, Option<u64>>>,
@@ -56,7 +56,7 @@ impl Shards {
         page
     }
 
-    /// Reads a page while some shards are away.
+    /// Reads a page while the shards in `away` do not respond.
     fn read(&self, text: &str, newer: bool, away: &[ShardId], limit: u32) -> Digest {
         let cursor = Cursor::open(text, &SHARDS, newer).expect("a cursor");
         let answer = |ask: Ask| {
@@ -68,7 +68,7 @@ impl Shards {
     }
 }
 
-/// The mention of a number; clocks differ by some.
+/// The mention with this number. Timestamps are slightly out of order, to simulate clock skew.
 fn mention(made: u64) -> Mention {
     Mention {
         channel: ChannelId::new("c").expect("valid"),
@@ -94,7 +94,7 @@ fn told(digest: &Digest) -> Vec<u64> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(throng_tools::cases(256)))]
 
-    /// Whatever is recorded and whoever is away meanwhile: every mention is told, and none twice.
+    /// Holds for any records and any outages of shards.
     #[test]
     fn every_mention_is_told_once(
         steps in proptest::collection::vec((0_usize..3, 1_u64..4, any::<bool>(), 0_usize..4, 1_u32..6), 1..80),
@@ -103,22 +103,22 @@ proptest! {
         for (shard, step, mentions, away, limit) in steps {
             shards.add(SHARDS[shard], step, mentions);
             shards.add(SHARDS[(shard + 1) % 3], 1, !mentions);
-            // Every other time somebody reads.
+            // Read a page after some of the steps.
             if step % 2 == 0 {
                 let digest = shards.read(&text, false, &SHARDS[away.min(3)..], limit);
                 prop_assert!(digest.mentions.len() <= limit as usize);
                 for made in told(&digest) {
-                    prop_assert!(seen.insert(made), "{} was told twice", made);
+                    prop_assert!(seen.insert(made), "{} was returned twice", made);
                 }
                 text = digest.next;
             }
         }
         let mut quiet = 0;
-        // What is left, and then once more for what came since.
+        // Drain the remaining pages, and then once more for the mentions added since.
         while quiet < 2 {
             let digest = shards.read(&text, false, &[], 5);
             for made in told(&digest) {
-                prop_assert!(seen.insert(made), "{} was told twice", made);
+                prop_assert!(seen.insert(made), "{} was returned twice", made);
             }
             quiet += usize::from(!digest.more);
             text = digest.next;
@@ -151,7 +151,7 @@ fn only_what_is_new_comes_without_the_rest_of_what_is_old() {
     shards.add(SHARDS[2], 1, true);
     assert_eq!(told(&shards.read(&nothing.next, true, &[], 2)), [7]);
     assert_eq!(told(&shards.read(&first.next, true, &[], 2)), [7]);
-    // Whoever goes on gets the old ones as well.
+    // Without `newer`, the cursor continues with the older mentions.
     assert_eq!(shards.read(&first.next, false, &[], 4).mentions.len(), 4);
 }
 

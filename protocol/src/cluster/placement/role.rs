@@ -86,7 +86,6 @@ impl fmt::Display for NodeRole {
 /// An app, or one of its groups, as the subject of an assignment to a pool.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Tenant {
-    /// The app.
     pub app: AppId,
     /// `None` for all groups without an assignment of their own. The group need not exist yet.
     pub group: Option<GroupId>,

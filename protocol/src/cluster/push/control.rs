@@ -38,7 +38,6 @@ pub enum WorkerState {
 /// One provider's rounds on one management shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProviderStatus {
-    /// The app.
     pub app: AppId,
     /// The provider's name.
     pub provider: String,
@@ -90,7 +89,6 @@ pub enum QuotaState {
 /// The result of a test notification for one device.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TestResult {
-    /// The device.
     pub device: DeviceId,
     /// Its provider.
     pub provider: String,
@@ -179,7 +177,6 @@ pub struct Explanation {
 /// How far a provider's round has come for a user and a message.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RoundProgress {
-    /// The stage.
     pub stage: RoundStage,
     /// Whether the provider is paused.
     pub paused: bool,

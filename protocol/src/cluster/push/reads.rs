@@ -17,7 +17,6 @@ pub enum MessageSelection {
     /// The messages that entries of a range make due in rounds of a kind, newest entry first, without [excluded](Exclusion) ones.
     /// An edit stands for its message, which may therefore occur twice.
     Range {
-        /// The kind.
         kind: RoundKind,
         /// The entry before the first.
         after: Seq,
@@ -35,11 +34,8 @@ pub enum MessageSelection {
 /// Messages of one channel.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChannelMessages {
-    /// The channel's name.
     pub channel: ChannelId,
-    /// The epoch of its log.
     pub epoch: Epoch,
-    /// The messages.
     pub messages: Vec<Candidate>,
     /// If the selection is incomplete: the newest entry that was not examined.
     pub next: Option<Seq>,
@@ -89,7 +85,6 @@ pub struct Candidate {
     pub index: u64,
     /// Its timestamp.
     pub ts: Ts,
-    /// The sender.
     pub sender: UserId,
     /// The sender's number; 0 for the app itself.
     pub sender_number: UserNumber,
@@ -114,7 +109,6 @@ pub enum MemberSelection {
     Listed(Vec<UserNumber>),
     /// The next page of the members in any of these audiences, ascending. [`Audience::User`] selects nobody.
     Walk {
-        /// The audiences.
         audiences: Vec<Audience>,
         /// The end of the previous page; 0 for the first.
         after: UserNumber,
@@ -134,7 +128,6 @@ pub struct AudiencePage {
     pub policy: PushPolicy,
     /// The titles of the requested channels, in their order; `None` for a deleted channel.
     pub channel_titles: Vec<Option<String>>,
-    /// The members.
     pub members: Vec<AudienceMember>,
     /// The `after` of the next page of a walk; `None` if no member follows. The reads of a page are bounded, so a page before the last
     /// may be short, and in a walk of roles or user groups even empty.
@@ -151,9 +144,7 @@ impl AudiencePage {
 /// A member's rights.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AudienceMember {
-    /// The user.
     pub user: UserId,
-    /// The user's number.
     pub number: UserNumber,
     /// The group version at which the membership began.
     pub since: u64,
@@ -169,7 +160,6 @@ pub struct AudienceMember {
 pub struct RecipientsRequest {
     /// The session shard.
     pub shard: ShardId,
-    /// The app.
     pub app: AppId,
     /// The group whose settings are read; `None` for devices only.
     pub group: Option<GroupId>,
@@ -199,7 +189,6 @@ pub struct RecipientChannel {
 /// A user's state on the session shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recipient {
-    /// The user's number.
     pub number: UserNumber,
     /// Whether a session of the user is active.
     pub active: bool,

@@ -7,20 +7,20 @@ use super::Request;
 use crate::cluster::{NodesRequest, UpgradeRequest};
 use crate::model::ids::{NodeId, ShardId};
 
-/// What a node is asked about itself, and what core nodes ask each other.
+/// A query or command for a node itself, or an internal request between core nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NodeRequest {
-    /// What this node hosts and which shards it leads. Admin only.
+    /// The status of this node's replicas. Admin only.
     Status,
     /// An outbox record of another shard, for the leader of `shard`. Core nodes only.
     Deliver {
-        /// The shard it is for.
+        /// The target shard.
         shard: ShardId,
-        /// The shard whose outbox it is from.
+        /// The shard whose outbox holds the record.
         source: ShardId,
-        /// Its number in the outbox of `source` towards `shard`.
+        /// The record's sequence number in the outbox from `source` to `shard`.
         number: u64,
-        /// What it says, as the core nodes encode it.
+        /// The encoded payload, which only core nodes interpret.
         delivery: Bytes,
     },
     /// Leases a range of user numbers to a management shard; for the leader of the meta shard. Core
@@ -28,33 +28,31 @@ pub enum NodeRequest {
     LeaseNumbers {
         /// The management shard.
         shard: ShardId,
-        /// How many numbers.
+        /// The size of the range.
         count: u32,
-        /// The request; asking again with the same one returns the same range.
+        /// An idempotency key: a retry with the same one gets the same range.
         request: u64,
     },
     /// The receiver's clock. Core nodes and edges only.
     Clock,
-    /// Which shards this node leads with a quorum. Edges and admins only.
+    /// The shards that this node leads with a quorum. Edges and admins only.
     Leads,
-    /// Who leads this node's shards and who is to lead them; and hands some of those that it leads to another node first.
-    /// Answered when that is done or has failed. Admin only.
+    /// Reports the current and preferred leaders of this node's shards, after an optional leadership transfer. The reply waits until the
+    /// transfer has finished or failed. Admin only.
     Leaders {
-        /// The shards to hand over, and who is to lead them.
+        /// The shards whose leadership to transfer, and the target node.
         hand_over: Option<(Vec<ShardId>, NodeId)>,
     },
-    /// What nodes run, and the level of the cluster.
+    /// Surveys the nodes' releases, or raises the cluster version.
     Upgrade(UpgradeRequest),
-    /// Which core nodes there are, and changes of that.
+    /// Lists or changes the core nodes and the placement of shards.
     Nodes(NodesRequest),
     /// Makes all replicas of a shard compute a digest of their state at one log index. For the leader of `shard`. Admin only.
     StartDigest {
-        /// The shard.
         shard: ShardId,
     },
     /// The digest of this node's replica. Admin only.
     Digest {
-        /// The shard.
         shard: ShardId,
         /// The log index that `StartDigest` returned.
         index: u64,

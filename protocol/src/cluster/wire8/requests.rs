@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use super::super::{ClusterDecodeError, Request};
 use super::{decode, encode};
 
-/// The places of requests in that list, in the order of today's enums. What is not here came later.
+/// The index in that flat list of each variant of today's enums, in their order. Later variants have none.
 const META: &[u8] = &[0, 1, 2, 18, 19, 25];
 const GROUP: &[u8] = &[4, 5, 6, 7, 8, 9, 21, 22, 23, 24, 36, 39, 42, 47, 48, 49];
 const FENCE: &[u8] = &[16, 17, 32, 33, 34, 35, 38, 41, 46];
@@ -18,7 +18,7 @@ const SHARD: &[u8] = &[10, 20, 27, 37, 40];
 const USER: &[u8] = &[3, 26, 44, 45];
 const NODE: &[u8] = &[12, 13, 14, 15];
 
-/// The place of a request, what comes first of it, and the request in its enum.
+/// Splits a request into its flat index, its encoded address, and its encoded inner enum.
 fn parts(request: &Request) -> (Option<u8>, Bytes, Bytes) {
     let (places, first, request) = match request {
         Request::Meta(request) => (META, Bytes::new(), encode(request)),
@@ -42,12 +42,12 @@ fn parts(request: &Request) -> (Option<u8>, Bytes, Bytes) {
             return (None, Bytes::new(), Bytes::new());
         }
     };
-    // An enum begins with the place in it, of one byte below 128.
+    // An encoded enum starts with its variant index, which is one byte below 128.
     let place = request.first().and_then(|place| places.get(usize::from(*place)));
     (place.copied(), first, request)
 }
 
-/// A request as the first release writes it; `None` for one that it does not know.
+/// Encodes a request for the first release; `None` if that release does not have it.
 pub(in super::super) fn encode_request(request: &Request) -> Option<Bytes> {
     let (place, first, request) = parts(request);
     Some([&[place?], &first[..], &request[1..]].concat().into())
@@ -94,12 +94,12 @@ pub(in super::super) fn decode_request(bytes: &[u8]) -> Result<Request, ClusterD
     Ok(Request::Node(request(at, rest)?))
 }
 
-/// A request by its place in its enum and its fields.
+/// Decodes an inner enum from its variant index and encoded fields.
 fn request<T: DeserializeOwned>(at: u8, fields: &[u8]) -> Result<T, ClusterDecodeError> {
     decode(&[&[at], fields].concat())
 }
 
-/// What comes first of a request, and its fields.
+/// Decodes a request's address, and returns it with the remaining bytes.
 fn first<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8]), ClusterDecodeError> {
     postcard::take_from_bytes(bytes).map_err(|error| ClusterDecodeError(error.to_string()))
 }

@@ -16,7 +16,7 @@ const SENDER_SHIFT: u32 = 3;
 const LAST: u64 = 1;
 const CONTENT: u64 = 1 << 1;
 const GONE: u64 = 1 << 2;
-/// The channel itself.
+/// The channel was deleted, whereas `GONE` refers to its last message.
 const CHANNEL_GONE: u64 = 1 << 3;
 /// Only in personal updates.
 const BUSY: u64 = 1 << 4;
@@ -24,24 +24,24 @@ const BUSY: u64 = 1 << 4;
 /// The flags that every client can read; frozen like those of list rows (LI-5.10-M18).
 const BASE_FLAGS: u64 = 0x0f;
 
-/// What has come to a channel, or that it is gone.
+/// A list update for one channel: its new entries, or its deletion.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewsRow {
     /// The channel; a private one only in a personal update.
     pub channel: ChannelId,
-    /// The incarnation of its log.
+    /// The log's epoch.
     pub epoch: Epoch,
-    /// The news are all that came after this entry.
+    /// The update covers the entries after this seq.
     pub from: Seq,
-    /// The last entry that they know of.
+    /// The last entry that the update covers.
     pub head: Seq,
-    /// The oldest entry that there is.
+    /// The oldest retained entry.
     pub oldest: Seq,
-    /// What changes counts, in the order of the log.
+    /// The entries that affect unread counts, in log order.
     pub items: Vec<NewsItem>,
-    /// The last message of the channel that is for everybody, if it is new or was changed.
+    /// The channel's last untargeted message, if it is new or has changed.
     pub last: Option<LastMessage>,
-    /// Whether the channel was deleted. Then nothing else is said.
+    /// Whether the channel was deleted. If so, only `channel` and `epoch` are meaningful.
     pub gone: bool,
     /// In a personal update: whether the items are a summary. An update without it follows when the channel has calmed down.
     #[serde(skip)]
@@ -49,7 +49,7 @@ pub struct NewsRow {
 }
 
 impl NewsRow {
-    /// Says that a channel was deleted.
+    /// The update that reports a channel's deletion.
     pub fn gone(channel: ChannelId, epoch: Epoch) -> Self {
         Self {
             channel,
@@ -65,19 +65,19 @@ impl NewsRow {
     }
 }
 
-/// A message, or that one was recalled or deleted. Both are for everybody.
+/// A new message, or the recall or deletion of one. Targeted messages are not reported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewsItem {
-    /// The entry.
+    /// The seq of the message, or of the entry that removes one.
     pub seq: Seq,
-    /// The message that it removes; 0 for a message.
+    /// The seq of the removed message; 0 for a new message.
     pub removes: Seq,
     /// Who sent the message; 0 in a personal update.
     pub sender: UserNumber,
     /// Whether the message mentions everybody; never set for a removal. In a personal update: whether it mentions the user in any way,
     /// also for a removal.
     pub mentions_all: bool,
-    /// Whether the message counts for nobody.
+    /// Whether the message is excluded from unread counts.
     pub uncounted: bool,
     /// In a personal update: whether the message mentions the user by name.
     #[serde(skip)]
@@ -88,7 +88,7 @@ pub struct NewsItem {
     pub more: u64,
 }
 
-/// Packs rows, which ascend by the bytes of their names.
+/// Packs the rows of a base update, which must ascend by the bytes of their names.
 pub fn pack_news(rows: &[NewsRow], now_s: u64) -> Vec<u8> {
     pack_update(rows, now_s, false)
 }
@@ -137,7 +137,7 @@ pub fn pack_update(rows: &[NewsRow], now_s: u64, personal: bool) -> Vec<u8> {
     out
 }
 
-/// Reads what [`pack_news`] has written.
+/// Decodes the output of [`pack_news`], given the same `now_s`.
 pub fn unpack_news(bytes: &bytes::Bytes, now_s: u64) -> Result<Vec<NewsRow>, RowsError> {
     unpack_update(bytes, now_s, false)
 }
@@ -217,7 +217,7 @@ impl Reader<'_> {
         })
     }
 
-    /// The place that lies so far after another one.
+    /// Reads an offset and adds it to the seq `than`; an error on overflow.
     fn later(&mut self, than: Seq) -> Result<Seq, RowsError> {
         let after = self.number()?;
         than.0.checked_add(after).map(Seq).ok_or(RowsError::Field)
@@ -303,7 +303,7 @@ mod tests {
         let row = |items: &[u8]| [&[0, 1, b'a', 1, 9, 3, 1], items, &[0]].concat();
         assert_eq!(of(&row(&[0])), Ok(1));
         assert_eq!(of(&row(&[2, 1, 8, 2, 8])), Ok(1));
-        // Twice the same entry, one after the end, one that removes what never was, and one too few.
+        // A duplicate seq, a seq beyond the head, a removal of a seq before the log's start, and a missing item.
         for items in [&[2, 1, 8, 0, 8][..], &[1, 4, 8], &[1, 1, 1, 99], &[2, 1, 8]] {
             assert!(of(&row(items)).is_err(), "{items:?}");
         }

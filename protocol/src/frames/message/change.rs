@@ -12,17 +12,17 @@ use crate::model::{self, Mentions, Qualities};
 macro_rules! change {
     ($($listed:tt)*) => {
         list! { $($listed)*
-            /// Client: change a message.
+            /// Client: edits, recalls, deletes or extends a message.
             Change = 29 asks Ack of channel,
-            /// Client: what has changed of a range of entries.
+            /// Client: fetches the changed messages of a range.
             Changes = 30 asks Page of channel,
-            /// Client: the expansion of a message.
+            /// Client: fetches a message's key-value extensions.
             ReadExpansion = 31 asks Expansion of channel,
-            /// Server: the expansion.
+            /// Server: a page of key-value extensions.
             Expansion = 32 answers request,
-            /// Client: messages by their places.
+            /// Client: fetches messages by seq.
             ReadMessages = 33 asks Page of channel,
-            /// Client: what became of a send.
+            /// Client: looks up the outcome of a send by its idempotency key.
             QuerySend = 34 asks Ack of channel,
         }
     };
@@ -31,19 +31,19 @@ macro_rules! change {
 /// See [`Message::Change`](super::Message::Change).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Change {
-    /// Answered with it.
+    /// The request id, which the response echoes.
     pub request: RequestId,
-    /// The group.
+    /// The group's name.
     pub group: GroupId,
-    /// The channel.
+    /// The channel's name.
     pub channel: ChannelId,
-    /// The sender's key, of the same numbers as those of messages; a retry carries the same.
+    /// The idempotency key, which a retry must repeat. Messages and changes share one key space.
     pub client_message_id: ClientMessageId,
-    /// As in a send.
+    /// See [`Send::first_attempt_ms`](super::Send::first_attempt_ms).
     pub first_attempt_ms: u64,
-    /// The message.
+    /// The position of the message to change.
     pub target: Position,
-    /// What becomes of it.
+    /// The change to apply.
     pub change: model::Change,
 }
 
@@ -53,77 +53,77 @@ tables! {
     /// See [`Message::Changes`](super::Message::Changes).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Changes: Request<ChangesArgs> where check_range {
-        /// Answered with it.
+        /// The request id, which the response echoes.
         pub request: RequestId,
-        /// The group.
+        /// The group's name.
         pub group: GroupId,
-        /// The channel.
+        /// The channel's name.
         pub channel: ChannelId,
         /// The first entry of the range.
         pub from: Position as (epoch, from),
-        /// Its last entry, of the same epoch; the range has at most `CHANGES_RANGE_MAX`.
+        /// The last entry of the range, in the same epoch. The range spans at most `CHANGES_RANGE_MAX` entries.
         pub to: Seq,
-        /// Changes up to this entry are known.
+        /// The client already has the changes up to this seq.
         pub since: Seq,
     }
 
     /// See [`Message::ReadExpansion`](super::Message::ReadExpansion).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct ReadExpansion: Request<ReadExpansionArgs> {
-        /// Answered with it.
+        /// The request id, which the response echoes.
         pub request: RequestId,
-        /// The group.
+        /// The group's name.
         pub group: GroupId,
-        /// The channel.
+        /// The channel's name.
         pub channel: ChannelId,
-        /// The message.
+        /// The position of the message.
         pub target: Position as (epoch, seq) where check_target,
-        /// Keys after this one in the order of their bytes; empty for the first.
+        /// The page starts after this key, in byte order; empty for the first page.
         pub after: String = Text(EXPANSION_KEY_BYTES_MAX),
     }
 
     /// See [`Message::ReadMessages`](super::Message::ReadMessages).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct ReadMessages: Request<ReadMessagesArgs> where check_messages {
-        /// Answered with it.
+        /// The request id, which the response echoes.
         pub request: RequestId,
-        /// The group.
+        /// The group's name.
         pub group: GroupId,
-        /// The channel.
+        /// The channel's name.
         pub channel: ChannelId,
-        /// The incarnation of its log.
+        /// The epoch of the channel's log.
         pub epoch: Epoch,
-        /// The messages, ascending; 1 to `PAGE_ENTRIES_MAX`.
+        /// The messages' seqs, ascending; 1 to `PAGE_ENTRIES_MAX`.
         pub seqs: Vec<Seq> = MESSAGES,
     }
 
     /// See [`Message::QuerySend`](super::Message::QuerySend).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct QuerySend: Request<QuerySendArgs> {
-        /// Answered with it.
+        /// The request id, which the response echoes.
         pub request: RequestId,
-        /// The group.
+        /// The group's name.
         pub group: GroupId,
-        /// The channel.
+        /// The channel's name.
         pub channel: ChannelId,
-        /// The key that the user sent under.
+        /// The idempotency key of the earlier send or change.
         pub client_message_id: ClientMessageId,
     }
 
     /// See [`Message::Expansion`](super::Message::Expansion).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Expansion: Response<ExpansionArgs> {
-        /// The request it answers.
+        /// The id of the request that this answers.
         pub request: RequestId,
-        /// The channel.
+        /// The channel's numeric id.
         pub channel: ChannelNumber,
-        /// The message.
+        /// The position of the message.
         pub target: Position as (epoch, seq),
-        /// The last change of the message; 0 for none.
+        /// The seq of the message's last change; 0 if there is none.
         pub version: Seq,
         /// Keys and their values, ascending by the keys' bytes.
         pub expansion: Vec<(String, String)> as (keys, values),
-        /// Whether there are more after the last.
+        /// Whether another page follows.
         pub more: bool,
     }
 }
@@ -177,7 +177,7 @@ impl Table for Change {
     }
 }
 
-/// Whom a modified message mentions from then on; `None` if that stays.
+/// Decodes the new mentions of an edit; `None` if they are unchanged. Any other option is an error.
 fn mentions(fields: &Fields<'_>, table: Option<v1::Qualities<'_>>) -> Result<Option<Mentions>, DecodeError> {
     if table.is_none() {
         return Ok(None);

@@ -8,9 +8,9 @@ use crate::model::limits::CHANNELS_LISTED_MAX;
 macro_rules! channel {
     ($($listed:tt)*) => {
         list! { $($listed)*
-            /// Client: which channels of a group the user is in.
+            /// Client: lists the channels of a group that the user can access.
             ReadChannels = 45 asks Channels of group,
-            /// Server: the channels.
+            /// Server: a page of channels.
             Channels = 46 answers request,
         }
     };
@@ -22,22 +22,22 @@ tables! {
     /// See [`Message::ReadChannels`](super::Message::ReadChannels).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct ReadChannels: Request<ReadChannelsArgs> {
-        /// Answered with it.
+        /// The request id, which the response echoes.
         pub request: RequestId,
-        /// The group.
+        /// The group's name.
         pub group: GroupId,
-        /// Those with a name after this one; `None` for the first.
+        /// The page starts after this name; `None` for the first page.
         pub after: Option<ChannelId> as (after_name) = NameOrEmpty,
     }
 
-    /// A channel that the user is in.
+    /// A channel that the user can access.
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct ListedChannel: Element<ListedChannelArgs> {
         /// The channel's name.
         pub channel: ChannelId,
         /// The channel's numeric id.
         pub number: ChannelNumber,
-        /// Whether only members on its access list are in it.
+        /// Whether only the members on its access list have access.
         pub private: bool,
         /// Whether it is read-only for members.
         pub archived: bool,
@@ -46,13 +46,13 @@ tables! {
     /// See [`Message::Channels`](super::Message::Channels).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Channels: Response<ChannelsArgs> {
-        /// The request it answers.
+        /// The id of the request that this answers.
         pub request: RequestId,
         /// The channels, ascending by name; at most `CHANNELS_LISTED_MAX`.
         pub channels: Vec<ListedChannel> = CHANNELS,
-        /// The one that clients open first.
+        /// The group's default channel, which clients open first, if the user can access it.
         pub default_channel: Option<ChannelId> = NameOrEmpty,
-        /// Whether there are more after the last.
+        /// Whether another page follows.
         pub more: bool,
     }
 }

@@ -2,16 +2,16 @@
 
 use crate::model::code::Code;
 
-/// Why a frame is not a message.
+/// Why a frame cannot be decoded into a message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
-    /// The payload does not verify as the table of its type.
+    /// The payload fails FlatBuffers verification as the table of its frame type.
     #[error("the payload of {} failed verification", name(*kind))]
     Malformed {
         /// The frame type.
         kind: u8,
     },
-    /// A type that must not be skipped, and that this build does not know.
+    /// The frame type is critical, and this build does not know it.
     #[error("frame type {kind} is unknown and must not be skipped")]
     UnknownCritical {
         /// The frame type.
@@ -23,11 +23,11 @@ pub enum DecodeError {
     Field {
         /// The frame type.
         kind: u8,
-        /// The request the error answers; 0 if the frame carries none.
+        /// The id of the frame's request; 0 if it has none.
         request: u64,
-        /// The field.
+        /// The field's name in the schema.
         field: &'static str,
-        /// What is wrong with it.
+        /// A human-readable description of the problem.
         reason: String,
         /// The code to report.
         code: Code,
@@ -39,7 +39,7 @@ fn name(kind: u8) -> &'static str {
 }
 
 impl DecodeError {
-    /// The code the other side is told.
+    /// The error code to send to the peer.
     pub fn code(&self) -> Code {
         match self {
             Self::Malformed { .. } => Code::MalformedFrame,
@@ -48,7 +48,7 @@ impl DecodeError {
         }
     }
 
-    /// The request the error answers; 0 for the connection.
+    /// The id of the request that has failed; 0 for a connection-level error.
     pub fn request(&self) -> u64 {
         match self {
             Self::Field { request, .. } => *request,

@@ -49,7 +49,7 @@ tables! {
     /// See [`Message::Devices`](super::Message::Devices).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Devices: Response<DevicesArgs> {
-        /// The request it answers.
+        /// The id of the request that this answers.
         pub request: RequestId,
         /// In the order of their names.
         pub devices: Vec<ListedDevice> = list(DEVICES_MAX),

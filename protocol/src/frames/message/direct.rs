@@ -35,7 +35,7 @@ tables! {
     /// See [`Message::Direct`](super::Message::Direct).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Direct: Response<DirectArgs> {
-        /// The request that it answers.
+        /// The id of the request that this answers.
         pub request: RequestId,
         /// The chat's group.
         pub group: GroupId,
@@ -66,7 +66,7 @@ tables! {
     /// See [`Message::Blocks`](super::Message::Blocks).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Blocks: Response<BlocksArgs> {
-        /// The request that it answers.
+        /// The id of the request that this answers.
         pub request: RequestId,
         /// At most `BLOCKS_LISTED_MAX`. A page may be short, even empty, without being the last.
         pub users: Vec<UserId> = names(BLOCKS_LISTED_MAX),

@@ -40,7 +40,7 @@ macro_rules! names {
 
 names!(ChannelId, DeviceId, GroupId, RoleId, UserGroupId, UserId);
 
-/// The context of one frame while its fields are read.
+/// The context for decoding one frame's fields: its type and request id for errors, and its payload for zero-copy slices.
 pub(super) struct Fields<'a> {
     pub kind: u8,
     pub request: u64,
@@ -62,7 +62,7 @@ impl Fields<'_> {
         }
     }
 
-    /// Whoever asks must be able to tell the answers apart; 0 means the connection.
+    /// Rejects the request id 0, which is reserved for connection-level errors.
     pub fn request_given(&self) -> Result<(), DecodeError> {
         if self.request == 0 {
             Err(self.error("request", "0 is not a request id"))
@@ -71,7 +71,7 @@ impl Fields<'_> {
         }
     }
 
-    /// A place in a log is named by a position or by a time stamp.
+    /// Returns the timestamp, unless the frame also has a position: the two are mutually exclusive.
     pub fn one_place(&self, by_position: bool, ts: u64) -> Result<Ts, DecodeError> {
         if by_position && ts != 0 {
             return Err(self.error("ts", "cannot be combined with a position"));
@@ -179,7 +179,7 @@ impl Fields<'_> {
         Ok(self.payload.slice_ref(body.bytes()))
     }
 
-    /// Keys of an expansion, each within its limits.
+    /// Decodes extension keys, and checks each key and their number.
     pub fn keys(
         &self,
         field: &'static str,
@@ -196,7 +196,7 @@ impl Fields<'_> {
         Ok(out)
     }
 
-    /// Keys of an expansion with their values.
+    /// Decodes key-value extensions from parallel vectors.
     pub fn pairs(
         &self,
         keys: Option<Offsets<'_, &str>>,
@@ -222,7 +222,7 @@ impl Fields<'_> {
         Ok(out)
     }
 
-    /// The expansion a message begins with: as much as one change may set.
+    /// Decodes a new message's initial extensions, which have the same limits as one change.
     pub fn first_expansion(
         &self,
         keys: Option<Offsets<'_, &str>>,

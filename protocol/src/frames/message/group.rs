@@ -6,13 +6,13 @@ use crate::model::ids::{ChannelId, GroupId};
 macro_rules! group {
     ($($listed:tt)*) => {
         list! { $($listed)*
-            /// Client: create a group.
+            /// Client: creates a group.
             CreateGroup = 5 asks Done of nothing,
-            /// Client: create a channel.
+            /// Client: creates a channel.
             CreateChannel = 6 asks Done of group,
-            /// Client: become a member.
+            /// Client: joins a group.
             Join = 7 asks Done of group,
-            /// Client: cease to be a member.
+            /// Client: leaves a group.
             Leave = 8 asks Done of group,
         }
     };
@@ -22,38 +22,38 @@ tables! {
     /// See [`Message::CreateGroup`](super::Message::CreateGroup).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct CreateGroup: Request<CreateGroupArgs> {
-        /// Answered with it.
+        /// The request id, which the response echoes.
         pub request: RequestId,
-        /// The group.
+        /// The group's name.
         pub group: GroupId,
     }
 
     /// See [`Message::CreateChannel`](super::Message::CreateChannel).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct CreateChannel: Request<CreateChannelArgs> {
-        /// Answered with it.
+        /// The request id, which the response echoes.
         pub request: RequestId,
-        /// The group.
+        /// The group's name.
         pub group: GroupId,
-        /// The channel.
+        /// The channel's name.
         pub channel: ChannelId,
     }
 
     /// See [`Message::Join`](super::Message::Join).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Join: Request<JoinArgs> {
-        /// Answered with it.
+        /// The request id, which the response echoes.
         pub request: RequestId,
-        /// The group.
+        /// The group's name.
         pub group: GroupId,
     }
 
     /// See [`Message::Leave`](super::Message::Leave).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Leave: Request<LeaveArgs> {
-        /// Answered with it.
+        /// The request id, which the response echoes.
         pub request: RequestId,
-        /// The group.
+        /// The group's name.
         pub group: GroupId,
     }
 }

@@ -10,11 +10,11 @@ use crate::model::limits::HIDDEN_SEQS_MAX;
 macro_rules! hidden {
     ($($listed:tt)*) => {
         list! { $($listed)*
-            /// Client: hide messages from the user.
+            /// Client: hides messages for this user only.
             Hide = 40 asks Done of channel,
-            /// Client: what the user has hidden.
+            /// Client: lists the messages that the user has hidden.
             ReadHidden = 41 asks Hidden of channel,
-            /// Server: the hidden messages.
+            /// Server: a page of hidden messages.
             Hidden = 42 answers request,
         }
     };
@@ -24,43 +24,43 @@ tables! {
     /// See [`Message::Hide`](super::Message::Hide).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Hide: Request<HideArgs> where check_epoch {
-        /// Answered with it.
+        /// The request id, which the response echoes.
         pub request: RequestId,
-        /// The group.
+        /// The group's name.
         pub group: GroupId,
-        /// The channel.
+        /// The channel's name.
         pub channel: ChannelId,
-        /// The incarnation of its log.
+        /// The epoch of the channel's log.
         pub epoch: Epoch,
-        /// The messages, ascending; 1 to `HIDDEN_SEQS_MAX`.
+        /// The messages' seqs, ascending; 1 to `HIDDEN_SEQS_MAX`.
         pub seqs: Vec<Seq> = Seqs(1, HIDDEN_SEQS_MAX),
     }
 
     /// See [`Message::ReadHidden`](super::Message::ReadHidden).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct ReadHidden: Request<ReadHiddenArgs> {
-        /// Answered with it.
+        /// The request id, which the response echoes.
         pub request: RequestId,
-        /// The group.
+        /// The group's name.
         pub group: GroupId,
-        /// The channel.
+        /// The channel's name.
         pub channel: ChannelId,
-        /// Messages after this place; 0 for the first.
+        /// The page starts after this seq; 0 for the first page.
         pub after: Seq,
     }
 
     /// See [`Message::Hidden`](super::Message::Hidden).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Hidden: Response<HiddenArgs> {
-        /// The request it answers.
+        /// The id of the request that this answers.
         pub request: RequestId,
-        /// The channel.
+        /// The channel's numeric id.
         pub channel: ChannelNumber,
-        /// The incarnation of its log, of which the places are.
+        /// The epoch that the seqs belong to.
         pub epoch: Epoch,
-        /// The messages, ascending; at most `HIDDEN_SEQS_MAX`.
+        /// The hidden seqs, ascending; at most `HIDDEN_SEQS_MAX`.
         pub seqs: Vec<Seq> = Seqs(0, HIDDEN_SEQS_MAX),
-        /// Whether there are more after the last.
+        /// Whether another page follows.
         pub more: bool,
     }
 }

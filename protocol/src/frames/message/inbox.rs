@@ -41,7 +41,7 @@ tables! {
     /// A change of one channel: the user's entries after `prev`, up to and including `head`, are due.
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct InboxItem: Element<InboxItemArgs> {
-        /// The group.
+        /// The group's name.
         pub group: GroupId,
         /// The channel's name.
         pub channel: ChannelId,
@@ -66,7 +66,7 @@ tables! {
     /// See [`Message::Inbox`](super::Message::Inbox).
     #[derive(Debug, Clone, Default, PartialEq, Eq)]
     pub struct Inbox: Response<InboxArgs> {
-        /// The request that it answers.
+        /// The id of the request that this answers.
         pub request: RequestId,
         /// The position after the items.
         pub cursor: Bytes = Cursor,

@@ -6,12 +6,12 @@ use crate::frames::wire::v1;
 use crate::model::ids::{ChannelId, GroupId};
 
 tables! {
-    /// A group, or a channel of it, that a client is about to ask for.
+    /// A prefetch hint: a group or channel that the client is about to use.
     #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
     pub struct Intent: Element<IntentArgs> where check_channel {
-        /// The group.
+        /// The group's name.
         pub group: GroupId,
-        /// The channel; `None` for the group alone.
+        /// The channel's name; `None` for the group alone.
         pub channel: Option<ChannelId>,
     }
 }

@@ -22,22 +22,22 @@ macro_rules! messages {
         $name:ident = $kind:literal
         $(asks $answer:ident of $place:ident)? $(follows $followed:ident)? $(answers $field:ident)?,
     )*) => {
-        /// One message of the client wire.
+        /// A decoded frame of the client protocol.
         #[derive(Debug, Clone, PartialEq, Eq)]
         pub enum Message { $($(#[$doc])* $name($name),)* }
 
         impl Message {
-            /// The frame type.
+            /// The type byte of the message's frame.
             pub fn kind(&self) -> u8 {
                 match self { $(Self::$name(_) => $kind,)* }
             }
 
-            /// The name of a frame type, for logs and vectors.
+            /// The name of a frame type, for logs and test vectors; `None` if it is unknown.
             pub fn kind_name(kind: u8) -> Option<&'static str> {
                 match kind { $($kind => Some(stringify!($name)),)* _ => None }
             }
 
-            /// Verifies and reads a frame. `None` for a type this build does not know and may skip.
+            /// Verifies and decodes a frame. Returns `None` for an unknown type that may be skipped.
             pub fn decode(frame: &Frame) -> Result<Option<Self>, DecodeError> {
                 let payload = Payload { kind: frame.kind, bytes: &frame.payload };
                 match frame.kind {
@@ -47,8 +47,8 @@ macro_rules! messages {
                 }
             }
 
-            /// The same of what an edge sends. `None` also for requests, which only clients send: so a client has no code to read them,
-            /// which would be a fiftieth of the library for phones.
+            /// Like [`Self::decode`], for frames from an edge. It also returns `None` for requests, so that clients do not link their
+            /// decoders, which would be 2% of the mobile library.
             pub fn decode_of_edge(frame: &Frame) -> Result<Option<Self>, DecodeError> {
                 let payload = Payload { kind: frame.kind, bytes: &frame.payload };
                 match frame.kind {
@@ -58,15 +58,15 @@ macro_rules! messages {
                 }
             }
 
-            /// The whole frame. Callers keep bodies, pages and texts below their limits; a frame is then
-            /// below `FRAME_BYTES_MAX`.
+            /// Encodes the whole frame. The caller must keep bodies, pages and texts within their limits, which keeps the payload within
+            /// `FRAME_BYTES_MAX`.
             pub fn encode(&self) -> Bytes {
                 let mut builder = Builder::with_capacity(256);
                 match self { $(Self::$name(message) => message.build(&mut builder),)* }
                 frame::encode(self.kind(), builder.finished_data())
             }
 
-            /// The request that it answers; `None` for what is no answer. An error may answer any.
+            /// The id of the request that this message responds to; `None` for other messages, including `Error`.
             pub fn answers(&self) -> Option<RequestId> {
                 match self {
                     $($(Self::$name(answer) => Some(answer.$field),)?)*
@@ -77,7 +77,7 @@ macro_rules! messages {
 
         $(
             impl $name {
-                /// Verifies and reads a frame that holds nothing else.
+                /// Verifies and decodes a frame that must be of this type.
                 pub fn decode(frame: &Frame) -> Result<Self, DecodeError> {
                     match frame.kind {
                         $kind => Self::read(&Payload { kind: $kind, bytes: &frame.payload }),
@@ -120,7 +120,7 @@ macro_rules! of_edge {
 
 macro_rules! requests {
     ($($name:ident $kind:literal $answer:ident,)*) => {
-        /// A request of a client.
+        /// A client request: a message that has a request id and gets a response.
         #[derive(Debug, Clone, PartialEq, Eq)]
         pub enum Request {
             $(
@@ -130,7 +130,7 @@ macro_rules! requests {
         }
 
         impl Request {
-            /// Whether frames of a type are requests.
+            /// Whether `kind` is the frame type of a request.
             pub fn is_kind(kind: u8) -> bool {
                 matches!(kind, $($kind)|*)
             }
@@ -140,7 +140,7 @@ macro_rules! requests {
                 match self { $(Self::$name(_) => $kind,)* }
             }
 
-            /// The request's id.
+            /// The request id, or [`UNSENT`](super::UNSENT).
             pub fn request(&self) -> RequestId {
                 match self { $(Self::$name(request) => request.request,)* }
             }
@@ -150,7 +150,7 @@ macro_rules! requests {
                 match self { $(Self::$name(_) => stringify!($name),)* }
             }
 
-            /// The request that a message is, if it is one.
+            /// Converts a message into a request; `None` if it is not one.
             pub fn from_message(message: Message) -> Option<Self> {
                 match message {
                     $(Message::$name(request) => Some(Self::$name(request)),)*
@@ -158,7 +158,7 @@ macro_rules! requests {
                 }
             }
 
-            /// The message that it is, under an id.
+            /// Converts the request into a message with the request id `id`.
             pub fn into_message(self, id: RequestId) -> Message {
                 match self {
                     $(Self::$name(mut request) => {
@@ -168,7 +168,7 @@ macro_rules! requests {
                 }
             }
 
-            /// Passes it to the handler's [`CarryOut`] for its type.
+            /// Dispatches the request to the handler's [`CarryOut`] implementation for its type.
             pub fn carry_out_by<H, T>(self, handler: H) -> T
             where
                 $(H: CarryOut<$name, T>,)*
@@ -176,7 +176,7 @@ macro_rules! requests {
                 match self { $(Self::$name(request) => handler.carry_out(request),)* }
             }
 
-            /// Whether a message is the answer that it has when it succeeds.
+            /// Whether `answer` has the type of this request's success response.
             pub fn takes(&self, answer: &Message) -> bool {
                 matches!((self, answer), $((Self::$name(_), Message::$answer(_)))|*)
             }
@@ -184,19 +184,19 @@ macro_rules! requests {
     };
 }
 
-/// Carries out requests of one type. A handler that has this for every type takes any [`Request`].
+/// A handler for requests of type `R`. One that implements this for every request type can handle any [`Request`].
 pub trait CarryOut<R, T> {
-    /// Begins with a request, or does it.
+    /// Executes the request, or starts executing it.
     fn carry_out(self, request: R) -> T;
 }
 
-/// What applications ask for: a request that has one answer and needs nothing else of the session.
+/// A request that applications issue directly: it has one response, and needs no subscription state.
 pub trait Ask: Into<Request> {
-    /// What answers it when it succeeds.
+    /// The type of its success response.
     type Answer: TryFrom<Message>;
 }
 
-/// Something that is asked for, whatever it is.
+/// A type-erased [`Ask`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Asked(pub(crate) Request);
 
@@ -240,7 +240,7 @@ macro_rules! asks {
         )*
 
         impl Request {
-            /// The group, and the channel, that must be there for it; `None` if there are none, and for subscriptions.
+            /// The group and channel that must exist for the request; `None` if there are none, and for subscription requests.
             pub fn place(&self) -> Option<(&GroupId, Option<&ChannelId>)> {
                 match self {
                     $(Self::$name(ask) => place!(ask $place),)*
@@ -251,7 +251,7 @@ macro_rules! asks {
     };
 }
 
-/// Joins what the files of messages list, and makes the messages of it.
+/// Concatenates the frame lists of the named modules, and passes the result to `messages!`.
 macro_rules! list {
     (() $($messages:tt)*) => { messages! { $($messages)* } };
     (($file:ident $($more:ident)*) $($messages:tt)*) => { $file! { ($($more)*) $($messages)* } };

@@ -25,19 +25,19 @@ use crate::model::{KeepChange, ReadUpTo};
 macro_rules! listing {
     ($($listed:tt)*) => {
         list! { $($listed)*
-            /// Client: the user's channels, or what has changed of them.
+            /// Client: fetches the user's channel list, or its changes since a version.
             ReadList = 58 asks List of nothing,
-            /// Server: that.
+            /// Server: the channel list, or its changes.
             List = 59 answers request,
-            /// Client: changes what the user keeps of a channel in the list.
+            /// Client: pins or hides a channel in the list, or saves its draft.
             KeepChannel = 60 asks Done of channel,
-            /// Client: what the user has begun to write in a channel.
+            /// Client: fetches the user's draft in a channel.
             ReadDraft = 61 asks KeptDraft of channel,
-            /// Server: that.
+            /// Server: the saved draft.
             KeptDraft = 62 answers request,
-            /// Client: the user has read everything that a list knows of.
+            /// Client: marks everything that a list version covers as read.
             MarkAllRead = 63 asks Done of nothing,
-            /// Server: something in the list has changed.
+            /// Server: the channel list has changed, and should be synced.
             ListChanged = 64,
             /// Server: new entries in the channels of a group.
             ListNews = 65,
@@ -51,11 +51,11 @@ tables! {
     /// See [`Message::ReadList`](super::Message::ReadList).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct ReadList: Request<ReadListArgs> {
-        /// Answered with it.
+        /// The request id, which the response echoes.
         pub request: RequestId,
-        /// The version of the last answer; empty for the whole list.
+        /// The version of the last response; empty for the full list.
         pub version: Bytes = Version,
-        /// Whether the client wants to hear from now on when something changes.
+        /// Whether to subscribe to live updates of the list.
         pub live: bool,
         /// Whether the client wants the titles of groups and channels.
         pub titles: bool,
@@ -74,20 +74,20 @@ tables! {
     /// See [`Message::ReadDraft`](super::Message::ReadDraft).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct ReadDraft: Request<ReadDraftArgs> {
-        /// Answered with it.
+        /// The request id, which the response echoes.
         pub request: RequestId,
-        /// The group.
+        /// The group's name.
         pub group: GroupId,
-        /// The channel.
+        /// The channel's name.
         pub channel: ChannelId,
     }
 
     /// See [`Message::KeptDraft`](super::Message::KeptDraft).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct KeptDraft: Response<KeptDraftArgs> {
-        /// The request it answers.
+        /// The id of the request that this answers.
         pub request: RequestId,
-        /// What the user has begun to write; opaque, and empty if nothing.
+        /// The user's draft, opaque to throng; empty if there is none.
         pub draft: Bytes = Body(DRAFT_BYTES_MAX),
     }
 
@@ -101,11 +101,11 @@ tables! {
     /// See [`Message::ListRead`](super::Message::ListRead).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct ListRead: Notice<ListReadArgs> where check_epoch {
-        /// The group.
+        /// The group's name.
         pub group: GroupId,
-        /// The channel.
+        /// The channel's name.
         pub channel: ChannelId,
-        /// Up to where, and the generation that the device has heard of last.
+        /// The read position, with the generation that the reporting device last saw.
         pub read: ReadUpTo as (epoch, seq, generation),
         /// With personal updates: whether this is the stored position.
         pub stored: bool,
@@ -115,14 +115,14 @@ tables! {
 /// A channel and its group.
 pub type ChannelName = (GroupId, ChannelId);
 
-/// Rows of one group.
+/// The channel list's rows of one group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListGroup {
-    /// The group.
+    /// The group's name.
     pub group: GroupId,
-    /// Whether these are all channels of the group that the user is in; else those that have changed.
+    /// Whether `rows` has all of the user's channels in the group, instead of only the changed ones.
     pub whole: bool,
-    /// The channels, ascending by the bytes of their names.
+    /// The rows, ascending by the bytes of their channel names.
     pub rows: Vec<ListRow>,
     /// The group's current title; empty if it has none, or titles were not requested.
     pub title: String,
@@ -158,19 +158,19 @@ impl ListGroup {
 /// See [`Message::List`](super::Message::List).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct List {
-    /// The request it answers.
+    /// The id of the request that this answers.
     pub request: RequestId,
-    /// What the next question names; opaque.
+    /// The opaque sync token to send in the next [`ReadList`].
     pub version: Bytes,
-    /// When it was made, Unix seconds.
+    /// When the response was built, in Unix seconds. Message times are encoded relative to it.
     pub now_s: u64,
-    /// Whether the user is in other groups than those that the version knew.
+    /// Whether the user's set of groups differs from that of the request's version.
     pub others: bool,
     /// All groups that the user is in, with `others`; the current ones, with `partial`; otherwise none.
     pub all: Vec<GroupId>,
-    /// Groups with something new, in the order in which people want to see them.
+    /// The groups that have changes, in display order.
     pub groups: Vec<ListGroup>,
-    /// Whether not everything had room: ask again at once.
+    /// Whether the response is incomplete, so that the client should send another request at once.
     pub more: bool,
     /// Whether the list is cut at a limit, so that some of the user's channels are missing.
     pub truncated: bool,
@@ -185,39 +185,39 @@ pub struct List {
 /// See [`Message::KeepChannel`](super::Message::KeepChannel).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeepChannel {
-    /// Answered with `Done`.
+    /// The request id, which the response echoes.
     pub request: RequestId,
-    /// The group.
+    /// The group's name.
     pub group: GroupId,
-    /// The channel.
+    /// The channel's name.
     pub channel: ChannelId,
-    /// The change.
+    /// The setting to change, with its new value.
     pub change: KeepChange,
 }
 
 /// See [`Message::MarkAllRead`](super::Message::MarkAllRead).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MarkAllRead {
-    /// Answered with `Done`.
+    /// The request id, which the response echoes.
     pub request: RequestId,
     /// The version of the list that the user saw.
     pub version: Bytes,
-    /// The last news of each shard that the list has taken in since.
+    /// The log index of the last [`ListNews`] that the list has applied since, for each shard.
     pub news: Vec<(ShardId, u64)>,
 }
 
 /// See [`Message::ListNews`](super::Message::ListNews).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListNews {
-    /// The group.
+    /// The group's name.
     pub group: GroupId,
-    /// When they were made, Unix seconds.
+    /// When the update was built, in Unix seconds. Message times are encoded relative to it.
     pub now_s: u64,
-    /// The shard of the channels.
+    /// The message shard that holds the channels.
     pub shard: ShardId,
-    /// How far the shard had come.
+    /// The shard's log index through which the update goes.
     pub index: u64,
-    /// The channels, ascending by the bytes of their names.
+    /// The updated channels, ascending by the bytes of their names.
     pub rows: Vec<NewsRow>,
     /// Whether the rows list only the entries that count for this user.
     pub personal: bool,

@@ -19,19 +19,19 @@ type Entries<'a> = WIPOffset<Offsets<'a, v1::Entry<'a>>>;
 macro_rules! log {
     ($($listed:tt)*) => {
         list! { $($listed)*
-            /// Client: a message for a channel.
+            /// Client: sends a message to a channel.
             Send = 10 asks Ack of channel,
-            /// Server: the message is committed by a quorum and on disk there.
+            /// Server: the message or change is committed and fsynced on a quorum.
             Ack = 11 answers request,
-            /// Server: entries of a channel.
+            /// Server: entries of a subscribed channel.
             Deliver = 15,
-            /// Client: entries have arrived.
+            /// Client: a cumulative acknowledgement of delivered entries.
             ClientAck = 16,
-            /// Client: entries after a position.
+            /// Client: fetches the entries after a position or timestamp.
             Sync = 17 asks Page of channel,
-            /// Client: a page of history.
+            /// Client: fetches a page of history.
             History = 18 asks Page of channel,
-            /// Server: a page.
+            /// Server: a page of entries.
             Page = 19 answers request,
         }
     };
@@ -40,21 +40,21 @@ macro_rules! log {
 /// See [`Message::Send`](super::Message::Send).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Send {
-    /// Answered with it.
+    /// The request id, which the response echoes.
     pub request: RequestId,
-    /// The group.
+    /// The group's name.
     pub group: GroupId,
-    /// The channel.
+    /// The channel's name.
     pub channel: ChannelId,
-    /// The sender's key; a retry carries the same.
+    /// The idempotency key, which a retry must repeat.
     pub client_message_id: ClientMessageId,
-    /// When it was first tried, server time as the client knows it, Unix milliseconds.
+    /// The time of the first attempt, in Unix milliseconds by the client's estimate of the server's clock.
     pub first_attempt_ms: u64,
-    /// The body, opaque.
+    /// The payload, which throng does not interpret.
     pub body: Bytes,
-    /// What it is beside its body; `None` for an ordinary message.
+    /// The message options; `None` for a plain message.
     pub qualities: Option<Box<Qualities>>,
-    /// The expansion it begins with.
+    /// The initial key-value extensions.
     pub expansion: Vec<(String, String)>,
     /// Replaces the body in push notifications; empty for none.
     pub push_text: String,
@@ -65,34 +65,34 @@ pub struct Send {
 /// See [`Message::Ack`](super::Message::Ack).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Ack {
-    /// The send it answers.
+    /// The id of the request that this answers.
     pub request: RequestId,
-    /// The channel.
+    /// The channel's numeric id.
     pub channel: ChannelNumber,
-    /// Its epoch.
+    /// The epoch of the channel's log.
     pub epoch: Epoch,
-    /// The message's position.
+    /// The seq assigned to the entry.
     pub seq: Seq,
-    /// Its time stamp.
+    /// The timestamp assigned to the entry.
     pub ts: Ts,
-    /// Whether an earlier attempt had stored it.
+    /// Whether an earlier attempt had already stored the entry.
     pub repeat: bool,
-    /// Of a change: the last change of its target before it; 0 for none.
+    /// For a change: the seq of its target's previous change; 0 if there is none.
     pub before: Seq,
 }
 
 /// See [`Message::Deliver`](super::Message::Deliver).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Deliver {
-    /// The channel.
+    /// The channel's numeric id.
     pub channel: ChannelNumber,
-    /// Its epoch.
+    /// The epoch of the channel's log.
     pub epoch: Epoch,
-    /// The entry before the first, for this subscription.
+    /// The seq that precedes the first entry for this subscription. A client whose position is below it has a gap.
     pub prev: Seq,
-    /// The entries, ascending; at least one.
+    /// The entries in ascending order; never empty.
     pub entries: Vec<Entry>,
-    /// Entries before it are gone by retention; said where some are missing after `prev`, and 0 elsewhere.
+    /// The oldest retained seq, if retention has removed entries after `prev`; otherwise 0.
     pub oldest: Seq,
 }
 
@@ -141,32 +141,32 @@ tables! {
     /// See [`Message::ClientAck`](super::Message::ClientAck).
     #[derive(Debug, Clone, Copy, PartialEq, Eq)]
     pub struct ClientAck: Notice<ClientAckArgs> {
-        /// The channel.
+        /// The channel's numeric id.
         pub channel: ChannelNumber,
-        /// Everything up to here has arrived.
+        /// All entries up to this position have arrived.
         pub position: Position as (epoch, seq),
     }
 
     /// See [`Message::Sync`](super::Message::Sync).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Sync: Request<SyncArgs> {
-        /// Answered with it.
+        /// The request id, which the response echoes.
         pub request: RequestId,
-        /// The group.
+        /// The group's name.
         pub group: GroupId,
-        /// The channel.
+        /// The channel's name.
         pub channel: ChannelId,
-        /// The position held.
+        /// The client's position; the page starts after it.
         pub position: Position as (epoch, seq),
-        /// Most entries; 0 leaves it to the server.
+        /// The page size; 0 for the server's default.
         pub limit: u32,
-        /// Not 0: the entries with a later time stamp, whatever the position.
+        /// If not 0, the page starts after this timestamp instead. `position` must then be unset.
         pub ts: Ts where check_sync,
     }
 }
 
 impl Sync {
-    /// Asks for what follows what a client holds.
+    /// Builds a request for the entries after a position or timestamp.
     pub fn after(group: GroupId, channel: ChannelId, from: impl Into<SyncFrom>, limit: u32) -> Self {
         let (position, ts) = match from.into() {
             SyncFrom::Position(position) => (position, Ts(0)),
@@ -207,24 +207,24 @@ impl From<Ts> for SyncFrom {
 /// See [`Message::History`](super::Message::History).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct History {
-    /// Answered with it.
+    /// The request id, which the response echoes.
     pub request: RequestId,
-    /// The group.
+    /// The group's name.
     pub group: GroupId,
-    /// The channel.
+    /// The channel's name.
     pub channel: ChannelId,
-    /// The entry to start from, itself not part of the page. With `Before`, 0 means after the head.
+    /// The exclusive starting point of the page. With `Before`, 0 selects the newest page.
     pub anchor: Seq,
-    /// Which way.
+    /// On which side of the anchor the page lies.
     pub direction: Direction,
-    /// Most entries; 0 leaves it to the server.
+    /// The page size; 0 for the server's default.
     pub limit: u32,
-    /// Not 0: the entries with an earlier or a later time stamp, whatever the anchor.
+    /// If not 0, this timestamp is the anchor instead. `anchor` must then be 0.
     pub ts: Ts,
 }
 
 impl History {
-    /// Asks for a page next to an entry or a time stamp.
+    /// Builds a request for the page before or after a seq or timestamp.
     pub fn at(
         group: GroupId,
         channel: ChannelId,
@@ -234,7 +234,7 @@ impl History {
     ) -> Self {
         let (anchor, ts) = match anchor.into() {
             Anchor::Seq(seq) => (seq, Ts(0)),
-            // On the wire a stamp of 0 is none. No entry is as old as 1 either.
+            // On the wire, timestamp 0 means "none". Timestamp 1 is equivalent here, since it also precedes every entry.
             Anchor::Ts(Ts(0)) if direction == Direction::Before => (Seq(0), Ts(1)),
             Anchor::Ts(ts) => (Seq(0), ts),
         };
@@ -253,19 +253,19 @@ impl History {
 /// See [`Message::Page`](super::Message::Page).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Page {
-    /// The sync or history it answers.
+    /// The id of the request that this answers.
     pub request: RequestId,
-    /// The channel.
+    /// The channel's numeric id.
     pub channel: ChannelNumber,
-    /// Its epoch.
+    /// The epoch of the channel's log.
     pub epoch: Epoch,
-    /// The entry before the first of the page.
+    /// The seq that precedes the page's first entry.
     pub prev: Seq,
-    /// The last entry of the log.
+    /// The last seq of the log when the page was read.
     pub head: Seq,
     /// The entries, ascending.
     pub entries: Vec<Entry>,
-    /// The oldest entry that is kept: one after the head if none is.
+    /// The oldest retained seq; `head + 1` if no entry is retained.
     pub oldest: Seq,
 }
 
@@ -464,7 +464,7 @@ pub(super) fn entries<'a>(b: &mut Builder<'a>, entries: &[Entry]) -> Entries<'a>
                 false => ((None, None), None),
             };
             let qualities = quality::build(b, entry.qualities.as_deref());
-            // Wide fields before narrow ones: there is no padding between them.
+            // Add wide fields before narrow ones, to avoid padding.
             let mut table = v1::EntryBuilder::new(b);
             if of_change {
                 table.add_version(entry.version.0);
@@ -496,7 +496,7 @@ pub(super) fn entries<'a>(b: &mut Builder<'a>, entries: &[Entry]) -> Entries<'a>
     b.create_vector(&tables)
 }
 
-/// Whether an entry is a change, or a message that was changed: most are neither, and are spared its fields.
+/// Whether an entry needs the fields for changes, holes and extensions. Most do not, and skip encoding them.
 fn is_of_change(entry: &Entry) -> bool {
     entry.target.0 | entry.version.0 | u64::from(entry.hole) != 0
         || entry.keys_elsewhere

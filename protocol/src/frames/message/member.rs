@@ -30,7 +30,7 @@ tables! {
     pub struct ReadMembers: Request<ReadMembersArgs> where check_limit {
         /// The request id.
         pub request: RequestId,
-        /// The group.
+        /// The group's name.
         pub group: GroupId,
         /// Restricts the page to the members who can access this channel.
         pub channel: Option<ChannelId>,
@@ -45,7 +45,7 @@ tables! {
     pub struct FindMembers: Request<FindMembersArgs> {
         /// The request id.
         pub request: RequestId,
-        /// The group.
+        /// The group's name.
         pub group: GroupId,
         /// At most `MEMBERS_MAX` users; none to read only the count.
         pub users: Vec<UserId> = names(MEMBERS_MAX),
@@ -54,7 +54,7 @@ tables! {
     /// See [`Message::Members`](super::Message::Members).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Members: Response<MembersArgs> {
-        /// The request it answers.
+        /// The id of the request that this answers.
         pub request: RequestId,
         /// At most `MEMBERS_MAX` members. A page may be short, even empty, without being the last.
         pub members: Vec<Member> = list(MEMBERS_MAX),

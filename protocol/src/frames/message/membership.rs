@@ -10,9 +10,9 @@ use crate::model::limits::GROUPS_LISTED_MAX;
 macro_rules! membership {
     ($($listed:tt)*) => {
         list! { $($listed)*
-            /// Client: which groups the user is in.
+            /// Client: lists the user's groups.
             ReadGroups = 50 asks Groups of nothing,
-            /// Server: the groups.
+            /// Server: a page of groups.
             Groups = 51 answers request,
         }
     };
@@ -22,20 +22,20 @@ tables! {
     /// See [`Message::ReadGroups`](super::Message::ReadGroups).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct ReadGroups: Request<ReadGroupsArgs> {
-        /// Answered with it.
+        /// The request id, which the response echoes.
         pub request: RequestId,
-        /// Those with a name after this one; `None` for the first.
+        /// The page starts after this name; `None` for the first page.
         pub after: Option<GroupId> as (after_name) = NameOrEmpty,
     }
 
     /// See [`Message::Groups`](super::Message::Groups).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Groups: Response<GroupsArgs> {
-        /// The request it answers.
+        /// The id of the request that this answers.
         pub request: RequestId,
         /// The groups, ascending by name; at most `GROUPS_LISTED_MAX`.
         pub groups: Vec<GroupId> = names(GROUPS_LISTED_MAX) where check_order,
-        /// Whether there are more after the last.
+        /// Whether another page follows.
         pub more: bool,
     }
 }

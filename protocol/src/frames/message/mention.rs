@@ -11,9 +11,9 @@ use crate::model::limits::{MENTIONS_CURSOR_BYTES_MAX, MENTIONS_PAGE_MAX};
 macro_rules! mention {
     ($($listed:tt)*) => {
         list! { $($listed)*
-            /// Client: where the user was mentioned.
+            /// Client: lists the user's mentions in a group.
             ReadMentions = 38 asks Mentioned of group,
-            /// Server: the mentions.
+            /// Server: a page of mentions.
             Mentioned = 39 answers request,
         }
     };
@@ -25,30 +25,30 @@ tables! {
     /// See [`Message::ReadMentions`](super::Message::ReadMentions).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct ReadMentions: Request<ReadMentionsArgs> where check_limit {
-        /// Answered with it.
+        /// The request id, which the response echoes.
         pub request: RequestId,
-        /// The group.
+        /// The group's name.
         pub group: GroupId,
-        /// The `next` of an answer before; empty for the newest mentions.
+        /// The `next` cursor of an earlier response; empty to start at the newest mention.
         pub since: String = Text(MENTIONS_CURSOR_BYTES_MAX),
-        /// Only what came after the first answer that `since` goes back to.
+        /// Whether to skip the remaining older mentions of `since`, and return only new ones.
         pub newer: bool,
-        /// Most mentions; 0 leaves it to the server.
+        /// The page size; 0 for the server's default.
         pub limit: u32,
     }
 
     /// See [`Message::Mentioned`](super::Message::Mentioned).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Mentioned: Response<MentionedArgs> {
-        /// The request it answers.
+        /// The id of the request that this answers.
         pub request: RequestId,
-        /// The mentions, the newest first.
+        /// The mentions, newest first.
         pub mentions: Vec<Mention> = MENTIONS,
-        /// What to ask with for those that follow.
+        /// The cursor to pass as `since` in the next request.
         pub next: String = Text(MENTIONS_CURSOR_BYTES_MAX),
-        /// Whether there may be more now.
+        /// Whether further mentions may be available now.
         pub more: bool,
-        /// Parts of the cluster that did not answer; what they hold comes with `next`.
+        /// The number of shards that did not respond. A request with `next` queries them again.
         pub missing: u32,
     }
 }

@@ -39,7 +39,7 @@ pub struct ReadNotifications {
 /// See [`Message::Notifications`](super::Message::Notifications).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Notifications {
-    /// The request it answers.
+    /// The id of the request that this answers.
     pub request: RequestId,
     /// The settings, without expired ones.
     pub preferences: Preferences,

@@ -12,11 +12,11 @@ use crate::model::limits::{
 macro_rules! opening {
     ($($listed:tt)*) => {
         list! { $($listed)*
-            /// Client: the versions it speaks.
+            /// Client: offers protocol versions.
             Hello = 1,
-            /// Server: the version chosen.
+            /// Server: the negotiated version.
             HelloOk = 2,
-            /// Client: who it is.
+            /// Client: presents its token and device id.
             Authenticate = 3,
             /// Server: the session is open.
             Welcome = 4,
@@ -29,7 +29,7 @@ macro_rules! opening {
 /// See [`Message::Hello`](super::Message::Hello).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hello {
-    /// Versions, newest first; 1 to `HELLO_VERSIONS_MAX`.
+    /// The supported protocol versions, newest first; 1 to `HELLO_VERSIONS_MAX`.
     pub versions: Vec<u16>,
     /// Name and version of the client's software, for operators.
     pub client: String,
@@ -44,7 +44,7 @@ tables! {
     pub struct HelloOk: Notice<HelloOkArgs> {
         /// The version both sides use from here on.
         pub version: u16,
-        /// The edge's name.
+        /// The edge's name, for diagnostics.
         pub edge: String = Text(TEXT_BYTES_MAX),
         /// The edge's clock, Unix milliseconds.
         pub server_time_ms: u64,
@@ -53,11 +53,11 @@ tables! {
     /// See [`Message::Authenticate`](super::Message::Authenticate).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Authenticate: Notice<AuthenticateArgs> {
-        /// A JWT of the app.
+        /// The access token: a JWT signed with one of the app's keys.
         pub token: String = Text(TOKEN_BYTES_MAX),
-        /// The device.
+        /// The id of this client installation.
         pub device: DeviceId,
-        /// What the client is about to ask for, the first thing first; at most `INTENTS_MAX`. A hint that changes no answer.
+        /// Prefetch hints in the order of expected use; at most `INTENTS_MAX`. They affect only latency.
         pub opens: Vec<Intent> = HINTS,
         /// Whether the client wants [`Capabilities`] before [`Welcome`].
         pub capabilities: bool,
@@ -66,25 +66,25 @@ tables! {
     /// See [`Message::Welcome`](super::Message::Welcome).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Welcome: Notice<WelcomeArgs> {
-        /// The session at this edge.
+        /// The session's id at this edge.
         pub session: SessionId,
-        /// The user the token is for.
+        /// The authenticated user, from the token.
         pub user: UserId,
-        /// The user's number.
+        /// The user's numeric id.
         pub user_number: UserNumber,
         /// The edge's clock, Unix milliseconds.
         pub server_time_ms: u64,
-        /// When the token expires and the connection with it, Unix milliseconds.
+        /// When the token expires and the edge closes the connection, in Unix milliseconds.
         pub token_expires_ms: u64,
-        /// Milliseconds within which a retried send is recognised.
+        /// How long after its first attempt a retried send is still deduplicated.
         pub idempotency_window_ms: u64,
-        /// Milliseconds between pings the server expects.
+        /// The interval at which the client should send pings.
         pub ping_interval_ms: u32,
-        /// Largest body in bytes.
+        /// The largest allowed message body.
         pub body_bytes_max: u32,
-        /// Most requests in flight.
+        /// The most requests that the session may have in flight.
         pub requests_in_flight_max: u32,
-        /// Most subscriptions of a session.
+        /// The most subscriptions that the session may have.
         pub subscriptions_max: u32,
     }
 }

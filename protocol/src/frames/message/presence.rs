@@ -37,7 +37,7 @@ tables! {
     /// See [`Message::Audience`](super::Message::Audience).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Audience: Notice<AudienceArgs> {
-        /// The channel.
+        /// The channel's numeric id.
         pub channel: ChannelNumber,
         /// At most `TYPISTS_NAMED_MAX` of the typists. They may include the recipient.
         pub typists: Vec<Typist> = optional_list(TYPISTS_NAMED_MAX),
@@ -62,7 +62,7 @@ tables! {
 /// See [`Message::Online`](super::Message::Online).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Online {
-    /// The request that it answers.
+    /// The id of the request that this answers.
     pub request: RequestId,
     /// One for each user, in the order of the request.
     pub states: Vec<OnlineState>,

@@ -63,7 +63,7 @@ tables! {
     /// See [`Message::Profiles`](super::Message::Profiles).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Profiles: Response<ProfilesArgs> {
-        /// The request it answers.
+        /// The id of the request that this answers.
         pub request: RequestId,
         /// Omits users who are unknown, erased or without a profile.
         pub profiles: Vec<Profile> = list(PROFILES_MAX),
@@ -74,7 +74,7 @@ tables! {
     pub struct ReadGroupProfile: Request<ReadGroupProfileArgs> {
         /// The request id.
         pub request: RequestId,
-        /// The group.
+        /// The group's name.
         pub group: GroupId,
         /// At most `CHANNEL_PROFILES_MAX` of its channels.
         pub channels: Vec<ChannelId> = names(CHANNEL_PROFILES_MAX),
@@ -121,7 +121,7 @@ pub struct SetProfile {
 /// See [`Message::GroupProfile`](super::Message::GroupProfile).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupProfile {
-    /// The request it answers.
+    /// The id of the request that this answers.
     pub request: RequestId,
     /// The group's title; empty if unset.
     pub title: String,
@@ -136,7 +136,7 @@ pub struct GroupProfile {
 pub struct SetGroupProfile {
     /// The request id.
     pub request: RequestId,
-    /// The group.
+    /// The group's name.
     pub group: GroupId,
     /// The channel to change; `None` for the group itself.
     pub channel: Option<ChannelId>,

@@ -12,7 +12,7 @@ use crate::model::limits::{MENTIONS_MAX, NAME_BYTES_MAX, TARGETS_MAX};
 use crate::model::{Mentions, Qualities, Quote};
 
 impl Fields<'_> {
-    /// What a message is beside its body.
+    /// Decodes and validates message options; `None` for a plain message.
     pub fn qualities(&self, table: Option<v1::Qualities<'_>>) -> Result<Option<Box<Qualities>>, DecodeError> {
         let Some(t) = table else { return Ok(None) };
         let quote = match t.quote() {
@@ -43,7 +43,7 @@ impl Fields<'_> {
         Ok(qualities.boxed())
     }
 
-    /// Whether something is of low priority.
+    /// Decodes a priority, and returns whether it is low.
     pub(super) fn low(&self, priority: u8) -> Result<bool, DecodeError> {
         match priority {
             0 => Ok(false),
@@ -62,7 +62,7 @@ impl Fields<'_> {
     }
 }
 
-/// The table of a message's qualities; absent for an ordinary message.
+/// Encodes message options; `None` for a plain message.
 pub(super) fn build<'a>(
     b: &mut Builder<'a>,
     qualities: Option<&Qualities>,

@@ -12,23 +12,23 @@ use crate::model::{MEMBER_ROLES_MAX, PENDING_CHANNELS_MAX};
 macro_rules! rights {
     ($($listed:tt)*) => {
         list! { $($listed)*
-            /// Client: end a membership.
+            /// Client: removes a member from a group.
             Kick = 25 asks Fenced of group,
-            /// Client: take the right to send away for a while.
+            /// Client: revokes a member's right to send for a time, or restores it.
             Mute = 26 asks Fenced of group,
-            /// Server: a right has been taken, and where it may still hold.
+            /// Server: the result of a kick or mute, with the channels in which it is still pending.
             Fenced = 27 answers request,
-            /// Server: a subscription is over.
+            /// Server: a subscription has ended.
             Ended = 28,
-            /// Client: what the user may do in a group.
+            /// Client: fetches the user's permissions in a group.
             ReadRights = 48 asks Rights of group,
-            /// Server: what the user may do.
+            /// Server: the user's permissions, roles and mute.
             Rights = 49 answers request,
         }
     };
 }
 
-/// Most permissions that [`Rights`] names: as many as there are numbers for.
+/// The most permissions in a [`Rights`]: one per bit of the permission mask.
 const PERMISSIONS_MAX: usize = 32;
 
 const PENDING: Bounded = list(PENDING_CHANNELS_MAX).of("channels");
@@ -37,61 +37,61 @@ tables! {
     /// See [`Message::Kick`](super::Message::Kick).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Kick: Request<KickArgs> {
-        /// Answered with it.
+        /// The request id, which the response echoes.
         pub request: RequestId,
-        /// The group.
+        /// The group's name.
         pub group: GroupId,
-        /// Whose membership ends.
+        /// The member to remove.
         pub user: UserId,
     }
 
     /// See [`Message::Mute`](super::Message::Mute).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Mute: Request<MuteArgs> {
-        /// Answered with it.
+        /// The request id, which the response echoes.
         pub request: RequestId,
-        /// The group.
+        /// The group's name.
         pub group: GroupId,
-        /// Who may not send.
+        /// The member to mute.
         pub user: UserId,
-        /// Until when, server time, Unix milliseconds; 0 gives the right back.
+        /// The end of the mute, in Unix milliseconds on the server's clock; 0 unmutes.
         pub until_ms: u64,
     }
 
     /// See [`Message::Fenced`](super::Message::Fenced).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Fenced: Response<FencedArgs> {
-        /// The kick or mute it answers.
+        /// The id of the request that this answers.
         pub request: RequestId,
-        /// The version of the group that the change made.
+        /// The group version that the change created.
         pub version: u64,
-        /// Channels in which it does not hold yet; empty when it holds everywhere.
+        /// The channels in which the change is not in effect yet; empty if it is in effect everywhere.
         pub pending: Vec<ChannelId> = PENDING,
-        /// Further such channels that are not named.
+        /// The number of further pending channels that are not listed.
         pub more: u32,
     }
 
     /// See [`Message::Ended`](super::Message::Ended).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Ended: Notice<EndedArgs> {
-        /// The subscribe or resume that began the subscription, so that a late end is not taken for that of a later one.
+        /// The `Subscribe` or `Resume` that started the subscription, so that a late `Ended` is not applied to a later one.
         pub request: RequestId,
-        /// The channel.
+        /// The channel's numeric id.
         pub channel: ChannelNumber,
-        /// No entry after it comes; entries up to it may still be on their way on another stream.
+        /// The last position of the subscription. Entries up to it may still be in flight on another stream.
         pub position: Position as (epoch, seq),
-        /// Why: a code's number, as in an error.
+        /// The reason, as the number of an error [`Code`].
         pub code: u16,
-        /// Why, for people.
+        /// A human-readable reason.
         pub message: String = Text(TEXT_BYTES_MAX),
     }
 
     /// See [`Message::ReadRights`](super::Message::ReadRights).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct ReadRights: Request<ReadRightsArgs> {
-        /// Answered with it.
+        /// The request id, which the response echoes.
         pub request: RequestId,
-        /// The group.
+        /// The group's name.
         pub group: GroupId,
     }
 }
@@ -106,13 +106,13 @@ impl Ended {
 /// See [`Message::Rights`](super::Message::Rights).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rights {
-    /// The request it answers.
+    /// The id of the request that this answers.
     pub request: RequestId,
-    /// What the user may do, by the names of the Server API.
+    /// The user's permissions, by their names in the Server API.
     pub permissions: Vec<String>,
-    /// The user's roles.
+    /// The user's roles in the group.
     pub roles: Vec<RoleId>,
-    /// Until when the user may not write, server time, Unix milliseconds; 0 for a user who is not muted.
+    /// The end of the user's mute, in Unix milliseconds on the server's clock; 0 if not muted.
     pub muted_until_ms: u64,
 }
 

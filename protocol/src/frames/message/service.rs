@@ -8,7 +8,7 @@ use crate::model::limits::TEXT_BYTES_MAX;
 macro_rules! service {
     ($($listed:tt)*) => {
         list! { $($listed)*
-            /// Server: whether it can carry out requests.
+            /// Server: the edge's availability has changed.
             Service = 47,
         }
     };
@@ -18,11 +18,11 @@ tables! {
     /// See [`Message::Service`](super::Message::Service).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Service: Notice<ServiceArgs> where check_edges {
-        /// Whether it can. The connection goes on either way.
+        /// Whether the edge can serve requests. The connection stays open either way.
         pub serves: bool,
-        /// Why not, for people; empty if it can.
+        /// A human-readable reason if it cannot; otherwise empty.
         pub reason: String = Text(TEXT_BYTES_MAX),
-        /// Other edges, `host:port`; may be empty.
+        /// Alternative edges as `host:port`; may be empty.
         pub edges: Vec<String> = Text(TEXT_BYTES_MAX),
     }
 }

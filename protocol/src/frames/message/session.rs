@@ -12,15 +12,15 @@ use crate::model::rate_limit::Exceeded;
 macro_rules! session {
     ($($listed:tt)*) => {
         list! { $($listed)*
-            /// Server: a request without another answer succeeded.
+            /// Server: the success response of requests that return no data.
             Done = 9 answers request,
-            /// Either: are you there.
+            /// Either side: a liveness probe.
             Ping = 20,
-            /// Either: yes.
+            /// Either side: the response to a ping.
             Pong = 21,
-            /// Server: connect elsewhere.
+            /// Server: the edge is draining, so the client should connect to another one.
             Drain = 22,
-            /// Either: something went wrong.
+            /// Either side: a request or the connection has failed.
             Error = 23,
         }
     };
@@ -30,7 +30,7 @@ tables! {
     /// See [`Message::Done`](super::Message::Done).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Done: Response<DoneArgs> {
-        /// The request it answers.
+        /// The id of the request that this answers.
         pub request: RequestId,
     }
 
@@ -39,9 +39,9 @@ tables! {
     pub struct Drain: Notice<DrainArgs> where check_edges {
         /// Milliseconds until the edge closes the connection.
         pub deadline_ms: u32,
-        /// Why, for people.
+        /// A human-readable reason.
         pub reason: String = Text(TEXT_BYTES_MAX),
-        /// Other edges, `host:port`; may be empty.
+        /// Alternative edges as `host:port`; may be empty.
         pub edges: Vec<String> = Text(TEXT_BYTES_MAX),
     }
 }
@@ -49,38 +49,38 @@ tables! {
 /// See [`Message::Ping`](super::Message::Ping).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Ping {
-    /// Comes back in the pong.
+    /// An arbitrary value that the pong echoes.
     pub nonce: u64,
 }
 
 /// See [`Message::Pong`](super::Message::Pong).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Pong {
-    /// Of the ping.
+    /// The nonce of the ping.
     pub nonce: u64,
-    /// The answering side's clock, Unix milliseconds.
+    /// The responder's clock, in Unix milliseconds.
     pub time_ms: u64,
 }
 
 /// See [`Message::Error`](super::Message::Error).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Error {
-    /// The request it answers; 0 for the connection.
+    /// The id of the failed request; 0 for a connection-level error.
     pub request: RequestId,
-    /// The code's number; one this build does not know is still carried.
+    /// The number of the error [`Code`]. Numbers that this build does not know are preserved.
     pub code: u16,
-    /// What to do about it.
+    /// Whether to retry, to move to another edge, or to give up.
     pub class: Class,
-    /// What happened, for people.
+    /// A human-readable description.
     pub message: String,
-    /// Milliseconds to wait before a retry; 0 leaves it to the client.
+    /// The least wait before a retry; 0 leaves the backoff to the client.
     pub retry_after_ms: u32,
     /// With [`Code::RateLimited`]: the limit, if this build knows its scope and kind.
     pub limit: Option<Exceeded>,
 }
 
 impl Error {
-    /// An error of a known code.
+    /// Builds an error with the class of `code`. The message is truncated to `TEXT_BYTES_MAX`.
     pub fn new(request: RequestId, code: Code, message: impl Into<String>) -> Self {
         let mut message = message.into();
         if message.len() > TEXT_BYTES_MAX {
@@ -146,7 +146,7 @@ impl Table for Error {
         let class = match t.class() {
             v1::ErrorClass::Retryable => Class::Retryable,
             v1::ErrorClass::Redirect => Class::Redirect,
-            // A class from the future is the cautious one.
+            // Treat an unknown class as fatal, which is the safe choice.
             _ => Class::Fatal,
         };
         let scope = t.scope().and_then(|name| name.parse().ok());

@@ -12,9 +12,9 @@ use crate::model::limits::{CONTENT_TYPE_BYTES_MAX, SIGNAL_BODY_BYTES_MAX, TARGET
 macro_rules! signal {
     ($($listed:tt)*) => {
         list! { $($listed)*
-            /// Client: a signal to whoever is online.
+            /// Client: sends a signal to online users.
             Signal = 36 asks Done of either,
-            /// Server: a signal of somebody.
+            /// Server: an incoming signal.
             Signalled = 37,
         }
     };
@@ -24,19 +24,19 @@ tables! {
     /// See [`Message::Signal`](super::Message::Signal).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Signal: Request<SignalArgs> {
-        /// Answered with it.
+        /// The request id, which the response echoes.
         pub request: RequestId,
-        /// The group.
+        /// The group's name.
         pub group: GroupId,
-        /// The channel whose subscribers get it; `None` for those of all channels of the group.
+        /// The channel whose subscribers receive the signal; `None` for the subscribers of all of the group's channels.
         pub channel: Option<ChannelId>,
-        /// Whom of them it is for, at most `TARGETS_MAX`; empty for everybody.
+        /// Restricts the recipients to these users, at most `TARGETS_MAX`; empty for everyone.
         pub users: Vec<UserId> = names(TARGETS_MAX),
-        /// What it is, for applications.
+        /// The application-defined content type.
         pub content_type: String = Text(CONTENT_TYPE_BYTES_MAX),
-        /// Whether it is dropped before others.
+        /// Low priority: dropped before other signals.
         pub low: bool as (priority) = Priority,
-        /// The body, opaque; at most `SIGNAL_BODY_BYTES_MAX`.
+        /// The payload, which throng does not interpret; at most `SIGNAL_BODY_BYTES_MAX`.
         pub body: Bytes = Body(SIGNAL_BODY_BYTES_MAX),
     }
 
@@ -45,7 +45,7 @@ tables! {
     pub struct Signalled: Notice<SignalledArgs> {
         /// The group that it was sent to.
         pub group: GroupId,
-        /// The channel; `None` for the whole group.
+        /// The channel that it was sent to; `None` for the whole group.
         pub channel: Option<ChannelId>,
         /// The sender's name.
         pub sender: UserId,
@@ -55,7 +55,7 @@ tables! {
         pub sent_ms: u64,
         /// The application-defined content type.
         pub content_type: String = Text(CONTENT_TYPE_BYTES_MAX),
-        /// The body, opaque.
+        /// The payload, which throng does not interpret.
         pub body: Bytes = Body(SIGNAL_BODY_BYTES_MAX),
     }
 }

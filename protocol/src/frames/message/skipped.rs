@@ -64,9 +64,9 @@ impl SkipReason {
 /// See [`Message::Skipped`](super::Message::Skipped).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Skipped {
-    /// The channel.
+    /// The channel's numeric id.
     pub channel: ChannelNumber,
-    /// Its epoch.
+    /// The epoch of the channel's log.
     pub epoch: Epoch,
     /// The entry before the skipped range.
     pub prev: Seq,

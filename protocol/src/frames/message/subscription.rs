@@ -11,13 +11,13 @@ use crate::model::limits::RESUME_POSITIONS_MAX;
 macro_rules! subscription {
     ($($listed:tt)*) => {
         list! { $($listed)*
-            /// Client: deliver a channel.
+            /// Client: subscribes to a channel.
             Subscribe = 12 follows Subscribed,
-            /// Server: deliveries of the channel begin.
+            /// Server: a subscription has started.
             Subscribed = 13 answers request,
-            /// Client: stop delivering a channel.
+            /// Client: ends a subscription.
             Unsubscribe = 14 follows Done,
-            /// Client: subscribe to many channels after positions held.
+            /// Client: subscribes to many channels at once, each from a saved position.
             Resume = 24 follows Done,
         }
     };
@@ -36,15 +36,15 @@ tables! {
     /// See [`Message::Subscribe`](super::Message::Subscribe).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Subscribe: Request<SubscribeArgs> {
-        /// Answered with it.
+        /// The request id, which the response echoes.
         pub request: RequestId,
-        /// The group.
+        /// The group's name.
         pub group: GroupId,
-        /// The channel.
+        /// The channel's name.
         pub channel: ChannelId,
-        /// The position held; epoch 0 starts after the head.
+        /// The client's position, after which delivery starts; epoch 0 starts after the head.
         pub position: Position as (epoch, seq),
-        /// Not 0: begins after the last entry whose time stamp is not later, whatever the position.
+        /// If not 0, delivery starts after the last entry with at most this timestamp. `position` must then be unset.
         pub ts: Ts where check_subscribe,
         /// The optional behaviour.
         pub options: SubscribeOptions as (allow_skip, audience),
@@ -53,39 +53,39 @@ tables! {
     /// See [`Message::Subscribed`](super::Message::Subscribed).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Subscribed: Response<SubscribedArgs> {
-        /// The subscribe or resume it answers.
+        /// The id of the `Subscribe` or `Resume` that this answers.
         pub request: RequestId,
-        /// The group.
+        /// The group's name.
         pub group: GroupId,
         /// The channel's name.
         pub channel_name: ChannelId,
-        /// The channel's number, used by deliveries.
+        /// The channel's numeric id, by which later frames refer to it.
         pub channel: ChannelNumber,
-        /// Deliveries begin after it.
+        /// Delivery starts after this position.
         pub position: Position as (epoch, seq),
-        /// The last entry of the log now.
+        /// The current last seq of the log.
         pub head: Seq,
-        /// Why deliveries begin there.
+        /// Why the edge chose this position.
         pub start: Start,
-        /// The time stamp of the entry at the position; 0 if there is none or the edge does not hold it.
+        /// The timestamp of the entry at `position`; 0 if there is no such entry or the edge does not have it.
         pub ts: Ts,
     }
 
     /// See [`Message::Unsubscribe`](super::Message::Unsubscribe).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Unsubscribe: Request<UnsubscribeArgs> {
-        /// Answered with it.
+        /// The request id, which the response echoes.
         pub request: RequestId,
-        /// The channel.
+        /// The channel's numeric id.
         pub channel: ChannelNumber,
     }
 
     /// See [`Message::Resume`](super::Message::Resume).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Resume: Request<ResumeArgs> where check_places {
-        /// Answered with it, once per place and with a final `Done`.
+        /// The request id, echoed by one `Subscribed` or `Error` per channel and by a final `Done`.
         pub request: RequestId,
-        /// The channels; 1 to `RESUME_POSITIONS_MAX`.
+        /// The channels with their positions; 1 to `RESUME_POSITIONS_MAX`.
         pub places: Vec<Place> = list(RESUME_POSITIONS_MAX),
         /// The optional behaviour, for all places.
         pub options: SubscribeOptions as (allow_skip, audience),
@@ -100,7 +100,7 @@ tables! {
         pub channel: ChannelId,
         /// The client's position; epoch 0 starts after the head.
         pub position: Position as (epoch, seq),
-        /// As in [`Subscribe`].
+        /// See [`Subscribe::ts`].
         pub ts: Ts where check_place,
     }
 }

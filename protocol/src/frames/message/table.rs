@@ -14,21 +14,21 @@ pub(super) type Strings<'a> = WIPOffset<Vector<'a, ForwardsUOffset<&'a str>>>;
 
 /// The decoder and encoder of a message. [`tables!`] implements it for most.
 pub(super) trait Table: Sized {
-    /// Verifies and reads it; every field is checked against its limit.
+    /// Verifies and decodes the payload, and checks every field against its limit.
     fn read(payload: &Payload<'_>) -> Result<Self, DecodeError>;
 
-    /// Writes it, and finishes the builder.
+    /// Encodes the message and finishes the builder.
     fn build(&self, b: &mut Builder<'_>);
 }
 
-/// What a frame holds, beside its type.
+/// A frame's type and undecoded payload.
 pub(super) struct Payload<'a> {
     pub kind: u8,
     pub bytes: &'a Bytes,
 }
 
 impl<'a> Payload<'a> {
-    /// The table, verified.
+    /// Runs the FlatBuffers verifier, and returns the root table.
     pub fn table<T>(&self) -> Result<T::Inner, DecodeError>
     where
         T: Follow<'a> + Verifiable + 'a,
@@ -43,7 +43,7 @@ impl<'a> Payload<'a> {
         flatbuffers::root_with_opts::<T>(&options, self.bytes).map_err(|_| DecodeError::Malformed { kind })
     }
 
-    /// Its fields, of which an error names the request.
+    /// The context for decoding fields, whose errors carry the id `request`.
     pub fn fields(&self, request: RequestId) -> Fields<'a> {
         Fields {
             kind: self.kind,
@@ -52,7 +52,7 @@ impl<'a> Payload<'a> {
         }
     }
 
-    /// The fields of a request, which must have an id.
+    /// Like [`Self::fields`] for a request frame, whose id must not be 0.
     pub fn request(&self, request: RequestId) -> Result<Fields<'a>, DecodeError> {
         let fields = self.fields(request);
         fields.request_given()?;
@@ -65,7 +65,7 @@ pub(super) fn optional_string<'a>(b: &mut Builder<'a>, text: &str) -> Option<WIP
     (!text.is_empty()).then(|| b.create_string(text))
 }
 
-/// Texts as a field; absent if there are none, since most entries have none.
+/// Writes a vector of strings. An empty one, as most entries have, is omitted.
 pub(super) fn strings<'a, 't>(
     b: &mut Builder<'a>,
     texts: impl Iterator<Item = &'t str>,
@@ -74,7 +74,7 @@ pub(super) fn strings<'a, 't>(
     (!texts.is_empty()).then(|| b.create_vector(&texts))
 }
 
-/// Keys and values as two fields.
+/// Writes key-value pairs as two parallel vectors, which are omitted if there are no pairs.
 pub(super) fn pairs<'a>(
     b: &mut Builder<'a>,
     pairs: &[(String, String)],

@@ -11,17 +11,17 @@ use crate::model::limits::{CHANNELS_LISTED_MAX, GROUPS_LISTED_MAX};
 macro_rules! unread {
     ($($listed:tt)*) => {
         list! { $($listed)*
-            /// Client: up to where the user has read a channel.
+            /// Client: reports the user's read position in a channel.
             MarkRead = 52 asks ReadUpTo of channel,
-            /// Server: up to where the user has read it, on all devices.
+            /// Server: the resulting read position, which all of the user's devices share.
             ReadUpTo = 53 answers request,
-            /// Client: what the user has not read of a group.
+            /// Client: fetches the unread counts of a group's channels.
             ReadUnread = 54 asks Unread of group,
-            /// Server: that, by channel.
+            /// Server: a page of unread counts per channel.
             Unread = 55 answers request,
-            /// Client: what the user has not read, by group.
+            /// Client: fetches the unread counts of the user's groups.
             ReadTotals = 56 asks Totals of nothing,
-            /// Server: that.
+            /// Server: a page of unread counts per group.
             Totals = 57 answers request,
         }
     };
@@ -34,35 +34,35 @@ tables! {
     /// See [`Message::MarkRead`](super::Message::MarkRead).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct MarkRead: Request<MarkReadArgs> where check_epoch {
-        /// Answered with what holds.
+        /// The request id, which the response echoes.
         pub request: RequestId,
-        /// The group.
+        /// The group's name.
         pub group: GroupId,
-        /// The channel.
+        /// The channel's name.
         pub channel: ChannelId,
-        /// The last entry that was read, with the last generation that the client has heard of.
+        /// The last entry that was read, with the latest generation that the client has seen.
         pub read: Read as (epoch, seq, generation),
-        /// Whether the user marks what comes after it as unread again.
+        /// Whether this marks the later messages as unread again, moving the position backwards.
         pub back: bool,
     }
 
     /// See [`Message::ReadUpTo`](super::Message::ReadUpTo).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct ReadUpTo: Response<ReadUpToArgs> {
-        /// The request it answers.
+        /// The id of the request that this answers.
         pub request: RequestId,
-        /// Up to where.
+        /// The position now in effect, which may differ from the requested one.
         pub read: Read as (epoch, seq, generation),
     }
 
     /// See [`Message::ReadUnread`](super::Message::ReadUnread).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct ReadUnread: Request<ReadUnreadArgs> where check_after {
-        /// Answered with it.
+        /// The request id, which the response echoes.
         pub request: RequestId,
-        /// The group.
+        /// The group's name.
         pub group: GroupId,
-        /// Channels with a name after this one; `None` for the first.
+        /// The page starts after this channel name; `None` for the first page.
         pub after: Option<ChannelId> as (after_name) = NameOrEmpty,
     }
 
@@ -90,20 +90,20 @@ tables! {
     /// See [`Message::Unread`](super::Message::Unread).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Unread: Response<UnreadArgs> {
-        /// The request it answers.
+        /// The id of the request that this answers.
         pub request: RequestId,
-        /// Channels that the user is in, ascending by name; at most `CHANNELS_LISTED_MAX`.
+        /// The user's channels, ascending by name; at most `CHANNELS_LISTED_MAX`.
         pub channels: Vec<UnreadChannel> = CHANNELS,
-        /// Whether there are more after the last.
+        /// Whether another page follows.
         pub more: bool,
     }
 
     /// See [`Message::ReadTotals`](super::Message::ReadTotals).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct ReadTotals: Request<ReadTotalsArgs> {
-        /// Answered with it.
+        /// The request id, which the response echoes.
         pub request: RequestId,
-        /// Groups with a name after this one; `None` for the first.
+        /// The page starts after this group name; `None` for the first page.
         pub after: Option<GroupId> as (after_name) = NameOrEmpty,
     }
 
@@ -121,11 +121,11 @@ tables! {
     /// See [`Message::Totals`](super::Message::Totals).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Totals: Response<TotalsArgs> {
-        /// The request it answers.
+        /// The id of the request that this answers.
         pub request: RequestId,
-        /// Groups that the user is in, ascending by name; at most `GROUPS_LISTED_MAX`.
+        /// The user's groups, ascending by name; at most `GROUPS_LISTED_MAX`.
         pub groups: Vec<GroupTotal> = GROUPS,
-        /// Whether there are more after the last.
+        /// Whether another page follows.
         pub more: bool,
     }
 }

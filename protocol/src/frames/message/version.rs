@@ -12,7 +12,7 @@ use crate::model::limits::VERSIONS_MAX;
 macro_rules! version {
     ($($listed:tt)*) => {
         list! { $($listed)*
-            /// Client: which blocks of a range have changed.
+            /// Client: fetches the versions of the changed blocks in a range.
             ReadVersions = 43 asks Versions of channel,
             /// Server: the changed blocks.
             Versions = 44 answers request,
@@ -24,17 +24,17 @@ tables! {
     /// See [`Message::ReadVersions`](super::Message::ReadVersions).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct ReadVersions: Request<ReadVersionsArgs> where check_range {
-        /// Answered with it.
+        /// The request id, which the response echoes.
         pub request: RequestId,
-        /// The group.
+        /// The group's name.
         pub group: GroupId,
-        /// The channel.
+        /// The channel's name.
         pub channel: ChannelId,
         /// The first entry of the range.
         pub from: Position as (epoch, from),
-        /// Its last entry, of the same epoch, however far away.
+        /// The last entry of the range, in the same epoch. The range may have any length.
         pub to: Seq,
-        /// Changes up to this entry are known.
+        /// The client already has the changes up to this seq.
         pub since: Seq,
     }
 }
@@ -42,11 +42,11 @@ tables! {
 /// See [`Message::Versions`](super::Message::Versions).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Versions {
-    /// The request it answers.
+    /// The id of the request that this answers.
     pub request: RequestId,
-    /// The channel.
+    /// The channel's numeric id.
     pub channel: ChannelNumber,
-    /// What has changed.
+    /// The changed blocks, with the bounds of the log.
     pub found: BlockVersions,
 }
 

@@ -10,19 +10,19 @@ use crate::client::timeline::begins_at_head;
 use crate::frames::message::{SubscribeOptions, Subscribed};
 use crate::model::ids::{ChannelId, ChannelNumber, GroupId, Seq};
 
-/// What a subscription does about entries that came while its client was away.
+/// How a subscription handles the backlog that built up while the client was offline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Absence {
-    /// It takes them all.
+    /// Receive the whole backlog.
     TakesAll,
-    /// It begins at the head if there are too many.
+    /// Skip to the head if the backlog is too large.
     NewestFirst,
-    /// There were too many: it asks for the head, which lies at this entry or after it.
+    /// The backlog was too large, so the client is resubscribing at the head, which is at or after this seq.
     ToHead(Seq),
 }
 
 impl Subscription {
-    /// Whether the edge would begin too far from the head, which is then asked for.
+    /// Whether the subscription would start too far behind the head. If so, it switches to [`Absence::ToHead`].
     pub(super) fn is_too_far(&mut self, subscribed: &Subscribed) -> bool {
         let too_far =
             self.absence == Absence::NewestFirst && begins_at_head(subscribed.position.seq, subscribed.head);
@@ -32,12 +32,12 @@ impl Subscription {
         too_far
     }
 
-    /// Whether the head is to be asked for, or was.
+    /// Whether a resubscription at the head is due or in flight.
     pub(super) fn wants_head(&self) -> bool {
         matches!(self.absence, Absence::ToHead(_))
     }
 
-    /// [`Self::wants_head`], which is over by that.
+    /// Returns [`Self::wants_head`] and clears that state.
     pub(super) fn take_wants_head(&mut self) -> bool {
         let wanted = self.wants_head();
         if wanted {
@@ -46,7 +46,7 @@ impl Subscription {
         wanted
     }
 
-    /// Whether a delivery is of what is left out: it was on its way when the head was asked for.
+    /// Whether a delivery belongs to the backlog that is being skipped: it was already in flight when the client resubscribed.
     pub(super) fn leaves_out(&self, live: &Live) -> bool {
         matches!((self.absence, live.last()), (Absence::ToHead(head), Some(last)) if last <= head)
     }
@@ -54,9 +54,8 @@ impl Subscription {
 
 impl ClientMachine {
     /// [`Self::subscribe`] for an application that wants the newest entries first. If more than
-    /// [`ABSENCE_ENTRIES_MAX`](crate::limits::ABSENCE_ENTRIES_MAX) are missing, the subscription begins at the head: now, and
-    /// whenever a connection comes after a long time without one. The answer or a
-    /// [`ClientEvent::Reset`](super::ClientEvent::Reset) names the place.
+    /// [`ABSENCE_ENTRIES_MAX`](crate::limits::ABSENCE_ENTRIES_MAX) are missing, now or at any later reconnect, the subscription starts at
+    /// the head. The command's result or a [`ClientEvent::Reset`](super::ClientEvent::Reset) gives the new position.
     pub fn subscribe_newest_first(
         &mut self,
         now_ms: u64,
@@ -67,7 +66,7 @@ impl ClientMachine {
         self.subscribe_with(now_ms, group, channel, from, SubscribeOptions::default(), true)
     }
 
-    /// Begins a subscription anew that the edge has begun too far from the head.
+    /// Drops the deliveries buffered for the channel and queues a resubscription at the head.
     pub(super) fn ask_for_head(&mut self, key: &Key, number: ChannelNumber) {
         self.orphans.take(number);
         self.subscriptions.todo.insert(key.clone());

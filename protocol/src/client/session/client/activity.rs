@@ -76,7 +76,7 @@ impl ClientMachine {
         }
     }
 
-    /// Sends a report if one is due. The caller has checked for an open slot.
+    /// Sends a report if one is due. The caller has checked for a free request slot.
     pub(super) fn start_activity(&mut self, now_ms: u64) -> bool {
         let active = self.activity.idle_at_ms.is_some_and(|at_ms| now_ms < at_ms);
         let report = self.activity.report;

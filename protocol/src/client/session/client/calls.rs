@@ -10,7 +10,7 @@ use crate::model::Change;
 use crate::model::ids::{ChannelId, ClientMessageId, Epoch, GroupId, Position, Seq, UserId};
 
 impl ClientMachine {
-    /// Sends a message. The answer comes once, however often it has to be tried.
+    /// Sends a message, with `id` as its idempotency key. The command has exactly one result, however often it is retried.
     pub fn send(
         &mut self,
         now_ms: u64,
@@ -22,7 +22,7 @@ impl ClientMachine {
         self.send_since(now_ms, group, channel, id, draft, None)
     }
 
-    /// Changes a message. The answer comes once, however often it has to be tried.
+    /// Changes the message at `target`, with `id` as the idempotency key. The command has exactly one result, however often it is retried.
     pub fn change(
         &mut self,
         now_ms: u64,
@@ -43,7 +43,7 @@ impl ClientMachine {
         self.ask(now_ms, change)
     }
 
-    /// Asks which messages of a range have changed after an entry.
+    /// Fetches the messages in `from..=to` that have changed after the seq `since`.
     pub fn changes(
         &mut self,
         now_ms: u64,
@@ -63,7 +63,7 @@ impl ClientMachine {
         self.ask(now_ms, changes)
     }
 
-    /// Asks for the keys of a message's expansion after one; after the empty one for the first.
+    /// Fetches a page of a message's key-value extensions, starting after the key `after`; empty for the first page.
     pub fn expansion(
         &mut self,
         now_ms: u64,
@@ -81,7 +81,7 @@ impl ClientMachine {
         self.ask(now_ms, read)
     }
 
-    /// Asks what became of a send or a change under a key.
+    /// Looks up the outcome of an earlier send or change by its idempotency key.
     pub fn query_send(
         &mut self,
         now_ms: u64,
@@ -97,7 +97,7 @@ impl ClientMachine {
         self.ask(now_ms, query)
     }
 
-    /// Asks for messages by their places, ascending.
+    /// Fetches messages by seq. `seqs` must be ascending.
     pub fn messages(
         &mut self,
         now_ms: u64,
@@ -115,13 +115,13 @@ impl ClientMachine {
         self.ask(now_ms, read)
     }
 
-    /// Creates a group; succeeds again for its creator.
+    /// Creates a group. Repeating the call succeeds for the group's creator.
     pub fn create_group(&mut self, now_ms: u64, group: GroupId) -> Result<OpId, CommandError> {
         let request = UNSENT;
         self.ask(now_ms, CreateGroup { request, group })
     }
 
-    /// Creates a channel.
+    /// Creates a channel in an existing group.
     pub fn create_channel(
         &mut self,
         now_ms: u64,
@@ -136,26 +136,25 @@ impl ClientMachine {
         self.ask(now_ms, create)
     }
 
-    /// Joins a group; succeeds again for a member.
+    /// Joins a group. The call also succeeds if the user is already a member.
     pub fn join(&mut self, now_ms: u64, group: GroupId) -> Result<OpId, CommandError> {
         let request = UNSENT;
         self.ask(now_ms, Join { request, group })
     }
 
-    /// Leaves a group.
+    /// Leaves a group. On success, the active subscriptions to its channels end.
     pub fn leave(&mut self, now_ms: u64, group: GroupId) -> Result<OpId, CommandError> {
         let request = UNSENT;
         self.ask(now_ms, Leave { request, group })
     }
 
-    /// Ends a user's membership.
+    /// Removes another user from a group.
     pub fn kick(&mut self, now_ms: u64, group: GroupId, user: UserId) -> Result<OpId, CommandError> {
         let request = UNSENT;
         self.ask(now_ms, Kick { request, group, user })
     }
 
-    /// Takes a user's right to send away until a moment of the cluster's clock, Unix milliseconds;
-    /// 0 gives it back.
+    /// Mutes a member until `until_ms`, in Unix milliseconds on the cluster's clock; 0 unmutes.
     pub fn mute(
         &mut self,
         now_ms: u64,
@@ -172,7 +171,7 @@ impl ClientMachine {
         self.ask(now_ms, mute)
     }
 
-    /// Asks for a page of history.
+    /// Fetches a page of history before or after `anchor`.
     pub fn history(
         &mut self,
         now_ms: u64,
@@ -185,7 +184,7 @@ impl ClientMachine {
         self.ask(now_ms, History::at(group, channel, anchor, direction, limit))
     }
 
-    /// Asks for the entries after a position, or with a time stamp later than one.
+    /// Fetches the entries after a position or a timestamp.
     pub fn sync(
         &mut self,
         now_ms: u64,
@@ -197,7 +196,7 @@ impl ClientMachine {
         self.ask(now_ms, Sync::after(group, channel, from, limit))
     }
 
-    /// Sends a signal to whoever is online in a channel, or in a whole group. It is tried once.
+    /// Sends a signal to the online users of a channel, or of the whole group if `channel` is `None`. It is never retried.
     pub fn signal(
         &mut self,
         now_ms: u64,
@@ -208,7 +207,7 @@ impl ClientMachine {
         self.ask(now_ms, signal.into_request(group, channel))
     }
 
-    /// Hides messages of a channel from the user; 1 to `HIDDEN_SEQS_MAX`, in any order.
+    /// Hides messages of a channel for this user only: 1 to `HIDDEN_SEQS_MAX` seqs, in any order.
     pub fn hide(
         &mut self,
         now_ms: u64,
@@ -226,7 +225,7 @@ impl ClientMachine {
         self.ask(now_ms, hide)
     }
 
-    /// Asks what the user has hidden of a channel after a place; after 0 for the first.
+    /// Fetches a page of the seqs that the user has hidden in a channel, starting after `after`; 0 for the first page.
     pub fn hidden(&mut self, now_ms: u64, (group, channel): Key, after: Seq) -> Result<OpId, CommandError> {
         let read = ReadHidden {
             request: UNSENT,
@@ -237,8 +236,8 @@ impl ClientMachine {
         self.ask(now_ms, read)
     }
 
-    /// Asks where the user was mentioned in a group: the newest first with an empty `since`, what follows an earlier
-    /// answer with its `next`, and with `newer` only what came after the first of those answers.
+    /// Fetches the user's mentions in a group, newest first. `since` is empty for the first page, or the `next` of an earlier response to
+    /// continue from there. With `newer`, it returns only the mentions that arrived after the first of those responses.
     pub fn mentions(
         &mut self,
         now_ms: u64,
@@ -257,7 +256,7 @@ impl ClientMachine {
         self.ask(now_ms, read)
     }
 
-    /// Asks which blocks of a range have changed after an entry.
+    /// Fetches the versions of the blocks in `from..=to` that have changed after the seq `since`.
     pub fn versions(
         &mut self,
         now_ms: u64,
@@ -277,7 +276,7 @@ impl ClientMachine {
         self.ask(now_ms, read)
     }
 
-    /// Asks which channels of a group the user is in, those with a name after another; after none for the first.
+    /// Fetches a page of the group's channels that the user can access, starting after the name `after`; `None` for the first page.
     pub fn channels(
         &mut self,
         now_ms: u64,

@@ -11,10 +11,10 @@ use crate::model::limits::{
 use crate::model::push::PUSH_TEXT_BYTES_MAX;
 use crate::model::{KeepChange, Qualities, check_expansion};
 
-/// The most that the other fields of a `Send` take: two names, numbers, and the book-keeping of its table.
+/// An upper bound for the rest of a `Send`: two names, the numeric fields and the FlatBuffers table overhead.
 const ADDRESS_BYTES_MAX: usize = 512;
 
-/// The request as it may be sent.
+/// Validates a request and normalizes it for the wire.
 pub(super) fn checked(mut request: Request) -> Result<Request, CommandError> {
     match &mut request {
         Request::Send(send) => send.check()?,
@@ -50,7 +50,7 @@ pub(super) fn checked(mut request: Request) -> Result<Request, CommandError> {
                 .check()
                 .map_err(|error| invalid(error.field, error.problem))?;
         }
-        // In any order for applications; the wire wants them ascending.
+        // Applications may pass the seqs in any order; the wire requires them ascending and unique.
         Request::Hide(hide) => {
             crate::util::sort::sort_by(&mut hide.seqs, Ord::cmp);
             hide.seqs.dedup();
@@ -116,7 +116,7 @@ impl Send {
     }
 }
 
-/// Judges what there is to say in a message.
+/// Validates each part of a message's content, and checks that together they fit into one frame.
 pub(super) fn check_message(
     body: &[u8],
     qualities: Option<&Qualities>,

@@ -20,8 +20,8 @@ use crate::model::limits::REORDER_ENTRIES_MAX;
 use crate::util::vec_map::VecMap;
 
 impl Subscription {
-    /// Takes entries of the held epoch in, gives those out that come next. An entry comes next when
-    /// the one before it is at or below the position: for this subscriber nothing lies between.
+    /// Accepts entries of the current epoch, returns those that are now in order, and buffers the rest. An entry is in order if its
+    /// predecessor is at or below the position, because then nothing for this subscriber lies between.
     pub(super) fn extend(&mut self, mut prev: Seq, entries: Vec<Entry>) -> Vec<Entry> {
         let last = self.last_allowed();
         let Some(position) = self.position.as_mut() else {
@@ -53,7 +53,7 @@ impl Subscription {
         out
     }
 
-    /// Nothing after the end is this subscriber's, on whatever stream it came.
+    /// The last seq that may be emitted: entries after `Ended` are dropped, on whichever stream they arrive.
     pub(super) fn last_allowed(&self) -> Seq {
         self.end.as_ref().map_or(Seq(u64::MAX), |end| end.position.seq)
     }
@@ -64,7 +64,7 @@ impl Subscription {
     }
 }
 
-/// Keeps the lowest entries: they are emitted first, and a page brings the others again.
+/// Buffers an out-of-order entry. On overflow it evicts the highest, which is needed last and will be fetched again.
 fn hold(held: &mut VecMap<Seq, (Seq, Entry)>, must_reach: &mut Seq, prev: Seq, entry: Entry) {
     held.insert(entry.seq, (prev, entry));
     if held.len() > REORDER_ENTRIES_MAX
@@ -109,7 +109,7 @@ impl ClientMachine {
         if let Some(subscription) = self.subscriptions.all.get_mut(key) {
             subscription.must_reach = subscription.must_reach.max(lost);
         }
-        // The end first: what lies after it is among what is kept, if an edge broke the rules.
+        // Apply the end first: a misbehaving edge may have sent entries beyond it, and they would be among the buffered frames.
         if let Some(ended) = ended {
             self.take_end(now_ms, key, ended);
         }
@@ -133,7 +133,7 @@ impl ClientMachine {
         epoch >= held.epoch
     }
 
-    /// Entries came, by delivery or page. Tells whether the position moved.
+    /// Handles entries from a delivery or a page. Returns whether any were emitted.
     fn take_entries(&mut self, now_ms: u64, key: &Key, deliver: &Deliver) -> bool {
         if !self.enter_epoch(key, deliver.epoch, deliver.prev) {
             return false;
@@ -151,7 +151,7 @@ impl ClientMachine {
         moved
     }
 
-    /// Hands entries to the application that follow `prev`, and acks them.
+    /// Emits the entries that follow `prev` to the application, and sends or schedules their ack.
     pub(super) fn emit(
         &mut self,
         now_ms: u64,
@@ -200,7 +200,7 @@ impl ClientMachine {
         AckPace::of(session.unwrap_or(SessionId(0)))
     }
 
-    /// The position has moved, and is to be acked after the session's delay at the latest.
+    /// Marks the subscription's position as unacked, and starts the ack timer unless it is running.
     pub(super) fn plan_ack(&mut self, now_ms: u64, key: &Key) {
         let delay_ms = self.ack_pace().delay_ms;
         self.subscriptions.dirty.insert(key.clone());
@@ -228,7 +228,7 @@ impl ClientMachine {
         });
     }
 
-    /// Starts, restarts or ends the wait for what is missing.
+    /// Starts the gap timeout if there is a gap, restarts it if the position has `moved`, and clears it otherwise.
     pub(super) fn watch_gap(&mut self, now_ms: u64, key: &Key, moved: bool) {
         let Some(subscription) = self.subscriptions.all.get_mut(key) else {
             return;
@@ -246,7 +246,7 @@ impl ClientMachine {
         if moved || subscription.gap_at_ms.is_none() {
             subscription.gap_at_ms = Some(now_ms + GAP_WAIT_MS);
         }
-        // One timer per subscription: it looks again when it fires early.
+        // One timer per subscription suffices: `gap_due` rearms it if it fires early.
         if !subscription.gap_timer {
             subscription.gap_timer = true;
             let timer = Timer::Gap(key.clone());
@@ -275,7 +275,7 @@ impl ClientMachine {
                 return;
             }
             GapSync::No => at_ms,
-            // The page's arrival looks at the gap again.
+            // `gap_page` rechecks the gap when the page arrives.
             GapSync::Due | GapSync::InFlight => return,
         };
         subscription.gap_timer = true;
@@ -291,7 +291,7 @@ impl ClientMachine {
         if !subscription.wanted || subscription.wire != Wire::Active {
             return;
         }
-        // What the page would begin with and does not is gone: asking again would bring nothing else.
+        // Skip the entries that retention has removed: fetching them again would return the same page.
         let passed = self.pass_gone(now_ms, key, page.epoch, page.oldest);
         let deliver = Deliver {
             channel: page.channel,
@@ -302,7 +302,7 @@ impl ClientMachine {
         };
         let moved = self.take_entries(now_ms, key, &deliver) || passed;
         self.watch_gap(now_ms, key, false);
-        // A page that helped is followed by the next one at once; one that did not, after a wait.
+        // If the page made progress, fetch the next one at once; otherwise wait for the gap timer.
         if let Some(subscription) = self.subscriptions.all.get_mut(key)
             && moved
             && subscription.has_gap()
@@ -331,12 +331,12 @@ impl ClientMachine {
         if error.class != Class::Fatal {
             return self.watch_gap(now_ms + error.wait_ms(), key, false);
         }
-        // Of the group, or of a private channel.
+        // The user has lost access to the group, or to a private channel.
         let over = matches!(error.known_code(), Some(Code::NotMember | Code::ChannelUnknown));
         if !over || subscription.wire != Wire::Active {
             return self.end_subscription(key, error);
         }
-        // Pages end with the right to read; what was delivered before its end still arrives.
+        // The user can no longer fetch pages, but entries sent before the revocation may still be in flight.
         if subscription.has_gap() {
             subscription.refused = Some(error);
             subscription.gap_at_ms = Some(now_ms + LAST_ENTRIES_WAIT_MS);
@@ -361,7 +361,7 @@ impl ClientMachine {
         }
     }
 
-    /// Says up to where everything was received. For a shell that ends the connection: the edge knows then what was not.
+    /// Sends all pending acks now. Call it before closing a connection, so that the edge knows which entries were not delivered.
     pub fn flush_acks(&mut self) {
         self.ack_at_ms = None;
         while let Some(key) = self.subscriptions.dirty.first().cloned() {

@@ -12,7 +12,7 @@ use super::checks::check_message;
 /// A builder for an outgoing message: the body, plus optional message options and key-value extensions.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Draft {
-    /// The body, opaque.
+    /// The payload, which throng does not interpret.
     pub body: Bytes,
     /// The message options; `None` for a plain message.
     pub qualities: Option<Box<Qualities>>,
@@ -33,7 +33,7 @@ macro_rules! from_body {
     };
 }
 
-// Whatever `Bytes` are made from: a body alone.
+// Anything that converts into `Bytes` makes a draft with only a body.
 from_body!(Bytes, Vec<u8>, Box<[u8]>, String, &'static str, &'static [u8]);
 
 impl Draft {
@@ -75,7 +75,7 @@ impl Draft {
         self.with(|qualities| qualities.quote = Some(quote))
     }
 
-    /// Mentions members. Mentioning everybody, roles or user groups requires the permission `mention_all`.
+    /// Mentions members. Mentioning everyone, roles or user groups requires the permission `mention_all`.
     #[must_use]
     pub fn mentioning(self, mentions: Mentions) -> Self {
         self.with(|qualities| qualities.mentions = mentions)

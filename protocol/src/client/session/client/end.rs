@@ -11,7 +11,7 @@ use crate::model::code::{Class, Code};
 use crate::model::ids::{GroupId, Seq};
 
 impl ClientMachine {
-    /// An end of a subscription that was begun anew since is late news of the one before.
+    /// Handles `Ended`. One that overtakes its `Subscribed` is buffered, and one for an earlier subscription to the channel is ignored.
     pub(super) fn handle_ended(&mut self, now_ms: u64, ended: Ended) {
         let known = self.subscriptions.by_number.get(&ended.channel).cloned();
         let current = known.filter(|key| {
@@ -38,20 +38,20 @@ impl ClientMachine {
         }
         let last = ended.position.seq;
         subscription.held.retain(|seq, _| *seq <= last);
-        // What was dropped for want of room is not asked for beyond the end either.
+        // Fetch missing entries exactly up to the end, even if later ones were evicted from the reorder buffer.
         subscription.must_reach = last;
         subscription.end = Some(ended);
         self.watch_gap(now_ms, key, false);
         self.end_if_complete(now_ms, key);
     }
 
-    /// Ends a subscription whose last entry was emitted.
+    /// Finishes a subscription that the edge has ended, once its last entry has been emitted.
     pub(super) fn end_if_complete(&mut self, now_ms: u64, key: &Key) {
         let Some(subscription) = self.subscriptions.all.get_mut(key) else {
             return;
         };
         let held = subscription.position.unwrap_or_default();
-        // Of a log that was rebuilt meanwhile the client holds nothing, and gets nothing any more.
+        // If the end is in another epoch, the log was rebuilt and no more entries will arrive.
         let complete = |end: &mut Ended| end.position.epoch != held.epoch || end.position.seq <= held.seq;
         let Some(ended) = subscription.end.take_if(complete) else {
             return;
@@ -75,7 +75,7 @@ impl ClientMachine {
         };
         match class {
             Class::Fatal => self.end_subscription(key, error),
-            // The edge lost track of the right, not the user the right: asked again, it looks anew.
+            // The edge could not confirm the user's access, which may still be valid. Resubscribing makes it check again.
             Class::Retryable | Class::Redirect => self.subscribe_refused(now_ms, key, error),
         }
     }
@@ -85,20 +85,20 @@ impl ClientMachine {
         if let Some(subscription) = self.subscriptions.all.get_mut(key)
             && subscription.end.take().is_some()
         {
-            // The edge has ended it already.
+            // The edge has already ended the subscription, so no `Unsubscribe` is needed.
             subscription.wire = Wire::Idle;
         }
         self.end_subscription(key, error);
     }
 
-    /// The application has left the group: no edge delivers its channels any more.
+    /// Ends the active subscriptions in a group that the user has left, because the edge no longer delivers them.
     pub(super) fn group_left(&mut self, group: &GroupId) {
         let keys: Vec<Key> = self.subscriptions.all.keys().cloned().collect();
         for key in keys.into_iter().filter(|key| key.0 == *group) {
             let Some(subscription) = self.subscriptions.all.get_mut(&key) else {
                 continue;
             };
-            // One that is being asked for is judged by the edge.
+            // For a subscription that is not active yet, the edge's response decides.
             if subscription.wanted && subscription.wire == Wire::Active {
                 subscription.wire = Wire::Idle;
                 let error = message::Error::new(0, Code::NotMember, "the user left the group");

@@ -11,161 +11,161 @@ use crate::model::ids::{ChannelId, ChannelNumber, Epoch, GroupId, Position, Seq,
 use crate::model::profile::FieldError;
 use crate::model::{ChangeError, QualityError};
 
-/// A command given to the machine; answered by exactly one [`ClientEvent::Answered`].
+/// The id of a command given to the machine. Each command ends with exactly one [`ClientEvent::Answered`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct OpId(pub u64);
 
-/// What the shell has to do or to tell.
+/// An action for the shell to perform, or an event for it to pass on to the application.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ClientEvent {
     /// Call `authenticate` with a fresh token.
     TokenNeeded {
-        /// The edge's name.
+        /// The edge's name, from `HelloOk`.
         edge: String,
     },
-    /// The session is open; subscriptions and sends without an answer go out by themselves.
+    /// The session is open. Subscriptions are resumed and pending commands are sent automatically.
     Welcomed(Welcome),
-    /// A send goes out for the first time; a local store keeps the time for a retry after a restart.
+    /// A send or change is being transmitted for the first time. A local store should persist the time for a retry after a restart.
     Attempted {
-        /// The send.
+        /// The command that is being transmitted.
         op: OpId,
-        /// Server time, Unix milliseconds.
+        /// The time of the first attempt, in Unix milliseconds on the cluster's clock.
         first_attempt_ms: u64,
     },
-    /// A command's one answer.
+    /// A command has finished. This is emitted exactly once per command.
     Answered {
-        /// The command.
+        /// The id that was returned when the command was issued.
         op: OpId,
-        /// What came of it.
+        /// The response, or why the command failed.
         outcome: Result<Answer, RequestError>,
     },
-    /// Entries of a subscription: in order, without a gap, each once.
+    /// New entries of a subscription: in order, without gaps or duplicates.
     Entries(Entries),
-    /// The log was rebuilt, or the position was not of it: entries continue after another position.
+    /// The subscription has jumped to another position: the log was rebuilt, or entries are left out after a fence or a long absence.
     Reset {
-        /// The group.
+        /// The channel's group.
         group: GroupId,
-        /// The channel.
+        /// The subscribed channel.
         channel: ChannelId,
-        /// The position held until now.
+        /// The position before the reset.
         from: Position,
-        /// Entries continue after it.
+        /// The new position; entries continue after it.
         to: Position,
     },
-    /// Entries are gone by retention before they came, for good: no page brings them. What follows goes on after them.
+    /// Retention has permanently removed entries before they were delivered. The subscription continues after them.
     Gone {
-        /// The group.
+        /// The channel's group.
         group: GroupId,
-        /// The channel.
+        /// The subscribed channel.
         channel: ChannelId,
-        /// The position held until now: the entries after it are gone,
+        /// The previous position; the removed range starts after it.
         from: Position,
-        /// up to this one.
+        /// The last removed entry, which is the new position.
         to: Position,
     },
     /// The edge has skipped entries, which the subscription allows. Entries continue after them.
     Skipped {
-        /// The group.
+        /// The channel's group.
         group: GroupId,
-        /// The channel.
+        /// The subscribed channel.
         channel: ChannelId,
         /// The range, from the position held until now.
         skip: Skip,
     },
     /// The typists and viewers of a channel, which hold until the next such event.
     Audience {
-        /// The group.
+        /// The channel's group.
         group: GroupId,
-        /// The channel.
+        /// The subscribed channel.
         channel: ChannelId,
         /// The default once the subscription or the connection has ended.
         audience: Audience,
     },
-    /// A subscription is over: the membership has ended, or the channel is gone. Every entry it was
-    /// entitled to has been told, unless one had to be dropped for want of room.
+    /// A subscription has ended because the user lost access or the channel was deleted. All entries up to its end have been emitted,
+    /// unless some were missing and could no longer be fetched.
     SubscriptionEnded {
-        /// The group.
+        /// The channel's group.
         group: GroupId,
-        /// The channel.
+        /// The channel that is no longer subscribed.
         channel: ChannelId,
-        /// What the cluster said.
+        /// Why the subscription ended.
         error: message::Error,
     },
-    /// The edge asks its clients to leave; a [`ClientEvent::Disconnect`] follows once answers are in.
+    /// The edge is draining. A [`ClientEvent::Disconnect`] follows when the outstanding responses have arrived or timed out.
     Drain {
-        /// Why, for people.
+        /// A human-readable reason.
         reason: String,
-        /// Other edges, `host:port`; may be empty.
+        /// Alternative edges as `host:port`; may be empty.
         edges: Vec<String>,
     },
-    /// Write what `poll_transmit` still has, close the connection, call `handle_disconnected`.
+    /// Write the frames left in `poll_transmit`, close the connection, and call `handle_disconnected`.
     Disconnect(DisconnectReason),
-    /// Somebody signals something. Of signals some may be missing, none comes twice.
+    /// An incoming signal. Signals are delivered at most once.
     Signalled(message::Signalled),
-    /// Something in the list of the user's channels has changed.
+    /// The user's channel list has changed and should be synced.
     ListChanged,
     /// Only these rows of it have changed. It requires a `ReadList` with `personal`.
     ListRowsChanged(Vec<message::ChannelName>),
-    /// What has come to channels of that list.
+    /// Live updates to rows of the channel list.
     ListNews(message::ListNews),
-    /// Up to where another device of the user has read a channel of it.
+    /// Another of the user's devices has moved its read position in a listed channel.
     ListRead(message::ListRead),
     /// Watched profiles have changed, and their watches are disarmed.
     ProfilesChanged(message::ProfilesChanged),
     /// A live change of the inbox, for a [`Receiver`](crate::inbox::Receiver).
     InboxNews(message::InboxNews),
-    /// The edge has said whether it can carry out requests. The connection and all that waits go on either way.
+    /// The edge's availability has changed. The connection stays open and pending commands are kept either way.
     Service {
-        /// Whether it can.
+        /// Whether the edge can serve requests.
         serves: bool,
-        /// Why not, for people.
+        /// A human-readable reason if it cannot.
         reason: String,
-        /// Other edges, `host:port`; may be empty.
+        /// Alternative edges as `host:port`; may be empty.
         edges: Vec<String>,
     },
 }
 
-/// Entries of one subscription.
+/// A batch of in-order entries of one subscription.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entries {
-    /// The group.
+    /// The channel's group.
     pub group: GroupId,
-    /// The channel.
+    /// The subscribed channel.
     pub channel: ChannelId,
-    /// The channel's number.
+    /// The channel's numeric id.
     pub number: ChannelNumber,
-    /// The log's incarnation.
+    /// The incarnation of the channel's log.
     pub epoch: Epoch,
     /// The position before the first entry.
     pub prev: Seq,
-    /// At least one, ascending.
+    /// The entries in ascending order; never empty.
     pub entries: Vec<Entry>,
 }
 
-/// How a command was answered.
+/// The successful result of a command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
-    /// It succeeded.
+    /// Success without a payload.
     Done,
-    /// The message or the change is stored.
+    /// The message or change is committed.
     Sent(Ack),
-    /// Deliveries begin.
+    /// The subscription has started.
     Subscribed(SubscribedAt),
-    /// A page.
+    /// A page of entries.
     Page(Page),
-    /// A right was taken away.
+    /// The result of a revocation, such as a kick or a mute.
     Fenced(Fenced),
-    /// Keys of an expansion.
+    /// A page of a message's key-value extensions.
     Expansion(Expansion),
-    /// Mentions of the user.
+    /// A page of the user's mentions.
     Mentioned(Mentioned),
-    /// Blocks that have changed.
+    /// The versions of changed blocks.
     Versions(Versions),
-    /// Messages that the user has hidden.
+    /// A page of the seqs that the user has hidden.
     Hidden(Hidden),
-    /// Channels that the user is in.
+    /// A page of the channels that the user can access.
     Channels(Channels),
-    /// What answers anything else that was asked for.
+    /// The response to any other request.
     Other(Message),
 }
 
@@ -187,7 +187,7 @@ impl From<Message> for Answer {
 }
 
 impl Answer {
-    /// The message that it came in; `None` for a subscription, which needs more than one.
+    /// Converts the result back into a protocol message; `None` for [`Self::Subscribed`], which holds only part of one.
     pub fn into_message(self) -> Option<Message> {
         Some(match self {
             Self::Done => Done { request: UNSENT }.into(),
@@ -205,45 +205,44 @@ impl Answer {
     }
 }
 
-/// Where an application wants a subscription to begin.
+/// Where a new subscription should start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SubscribeFrom {
-    /// After the last entry: what comes from now on.
+    /// After the last entry: only new entries are delivered.
     Head,
-    /// Before the first entry: everything.
+    /// Before the first entry: the whole retained log is delivered.
     Start,
-    /// After a position held from earlier.
+    /// After a position that the application saved earlier.
     Position(Position),
-    /// After the last entry with this time stamp or an earlier one.
+    /// After the last entry whose timestamp is at most this one.
     Ts(Ts),
 }
 
-/// Where a new subscription begins.
+/// Where a new subscription has started.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SubscribedAt {
-    /// The channel's number.
+    /// The channel's numeric id.
     pub number: ChannelNumber,
-    /// Every entry after it will come.
+    /// Delivery starts after this position.
     pub position: Position,
-    /// The last entry of the log then.
+    /// The last seq of the log when the subscription started.
     pub head: Seq,
-    /// Why there.
+    /// Why the edge chose this position.
     pub start: Start,
-    /// The time stamp of the entry at the position; 0 if there is none or the edge does not hold it.
+    /// The timestamp of the entry at `position`; 0 if there is no such entry or the edge does not have it.
     pub ts: Ts,
 }
 
 /// Why a command failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RequestError {
-    /// The cluster refused it for good, or a rate limit does not admit it before its deadline.
+    /// The request was refused permanently, or a rate limit does not admit it before its deadline.
     #[error("{} ({})", .0.message, .0.code)]
     Refused(message::Error),
-    /// The cluster refused it for good, but only when it was tried again: an earlier attempt whose
-    /// answer was lost, or that was refused for the moment, may have been carried out.
+    /// A retry was refused permanently. An earlier attempt, whose response was lost or was a retryable error, may still have taken effect.
     #[error("{} ({}); an earlier attempt may have taken effect", .0.message, .0.code)]
     RefusedLater(message::Error),
-    /// No answer within the deadline. A send that was attempted may have been stored.
+    /// The deadline has passed without a result. A send that was attempted may have been stored.
     #[error("no response within the deadline{}", if *.attempted { "; the request may have taken effect" } else { "" })]
     Deadline {
         /// Whether an attempt may have taken effect. One that a rate limit refused had none.
@@ -251,36 +250,36 @@ pub enum RequestError {
         /// The last retryable refusal.
         last: Option<message::Error>,
     },
-    /// The subscription was given up before it began.
+    /// The application unsubscribed before the subscription started.
     #[error("the subscription was cancelled before it started")]
     Cancelled,
-    /// The client closed.
+    /// The client was closed while the command was pending.
     #[error("the client is closed: {0}")]
     Closed(String),
 }
 
-/// Why a command was not taken.
+/// Why a command was rejected locally, before anything was sent.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CommandError {
-    /// As many commands as allowed wait for an answer.
+    /// [`operations_max`](super::ClientMachineConfig::operations_max) commands are already pending.
     #[error("too many pending commands: {0}")]
     QueueFull(usize),
-    /// The body is over the limit.
+    /// The body is over [`BODY_BYTES_MAX`](crate::limits::BODY_BYTES_MAX).
     #[error("a body of {0} bytes is over the limit of 131072")]
     BodyTooLarge(usize),
-    /// Body, expansion and what else the message says do not fit into a frame together.
+    /// The body, extensions, options and push text together do not fit into one frame.
     #[error("a message of {0} bytes in all does not fit into a frame of 196608")]
     MessageTooLarge(usize),
     /// A draft is over [`DRAFT_BYTES_MAX`](crate::limits::DRAFT_BYTES_MAX).
     #[error("a draft of {0} bytes is over the limit of 4096")]
     DraftTooLarge(usize),
-    /// The change is outside the limits.
+    /// The change, or a message's key-value extensions, are invalid.
     #[error(transparent)]
     Change(ChangeError),
-    /// What the message is beside its body is outside the limits.
+    /// The message options are invalid.
     #[error(transparent)]
     Qualities(QualityError),
-    /// What is given as a cursor is longer than any.
+    /// The cursor is longer than any that a server returns.
     #[error("invalid cursor of {0} bytes: use the `next` of an earlier response")]
     Cursor(usize),
     /// A profile field is invalid.
@@ -304,71 +303,71 @@ pub enum CommandError {
         /// The requirement that it misses.
         problem: &'static str,
     },
-    /// The channel is subscribed to already.
+    /// The client already has a subscription to this channel.
     #[error("already subscribed to the channel")]
     AlreadySubscribed,
-    /// The channel is not subscribed to.
+    /// The client has no subscription to this channel.
     #[error("not subscribed to the channel")]
     NotSubscribed,
-    /// A signal is outside the limits.
+    /// A signal's content type, body or recipient list is over its limit.
     #[error("{length} {what} of a signal are over the limit of {max}")]
     Signal {
-        /// What there is too much of.
+        /// The quantity that is over its limit, such as `bytes of a body`.
         what: &'static str,
-        /// How much.
+        /// The actual size.
         length: usize,
-        /// What is allowed.
+        /// The largest allowed size.
         max: usize,
     },
 }
 
-/// Why the shell is told to close a connection.
+/// Why the shell must close the connection.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DisconnectReason {
     /// The cluster refused the session or revoked its token; another connection will not help.
     #[error("refused: {} ({})", .0.message, .0.code)]
     Refused(message::Error),
-    /// The cluster ended this connection; another may work.
+    /// The edge has ended this connection; another connection may work.
     #[error("ended by the edge: {} ({})", .0.message, .0.code)]
     Server(message::Error),
-    /// The other side broke the protocol.
+    /// The edge has violated the protocol.
     #[error("protocol error: {text}")]
     Protocol {
-        /// What it was told.
+        /// The error code that was sent to the edge.
         code: Code,
-        /// What happened.
+        /// A description of the violation.
         text: String,
     },
-    /// Nothing came for too long.
+    /// The edge did not respond to a ping in time.
     #[error("the edge is not responding")]
     Silent,
-    /// No welcome in time.
+    /// `Welcome` did not arrive in time.
     #[error("timed out waiting for Welcome")]
     Handshake,
-    /// The edge drains, and every answer it owed is in.
+    /// The connection has drained: the outstanding responses have arrived or timed out.
     #[error("the edge is draining")]
     Drained,
 }
 
-/// What a wake-up is for.
+/// Why the machine needs its next wake-up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reason {
-    /// The handshake takes too long.
+    /// The handshake is late or times out.
     Handshake,
-    /// A drained connection has had its time.
+    /// The wait for a draining connection ends.
     Leave,
-    /// A command has waited for too long.
+    /// A command reaches its deadline.
     Deadline,
-    /// Something is tried again.
+    /// A retry is due.
     Retry,
-    /// A gap is asked for.
+    /// A gap is due to be fetched.
     Gap,
-    /// Entries are acked.
+    /// A delayed ack is due.
     Ack,
-    /// A resume makes no progress.
+    /// A `Resume` is checked for progress.
     Resume,
     /// A ping is due.
     Ping,
-    /// The connection may be dead.
+    /// A pong is overdue, so the connection may be dead.
     Silence,
 }

@@ -1,9 +1,9 @@
 //! Retry jitter from xorshift64*, which spreads retries well enough and is deterministic for a given seed.
 
-/// First wait before a retry; doubles to [`RETRY_MS_MAX`], half of it jitter.
+/// The base backoff of the first retry. It doubles up to [`RETRY_MS_MAX`].
 const RETRY_MS_MIN: u64 = 100;
 
-/// Longest wait before a retry; an election takes less.
+/// The longest backoff. A leader election takes less time.
 const RETRY_MS_MAX: u64 = 2_000;
 
 #[derive(Debug)]
@@ -11,17 +11,17 @@ pub(super) struct Jitter(u64);
 
 impl Jitter {
     pub(super) fn new(seed: u64) -> Self {
-        // Any value but 0 works; the multiplication spreads small neighbouring seeds.
+        // The state must not be 0. The multiplication spreads small, similar seeds.
         Self(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1)
     }
 
-    /// The wait before attempt number `attempt` (from 1): exponential, the upper half random.
+    /// The backoff before retry number `attempt` (from 1): exponential, with jitter between half and the full value.
     pub(super) fn wait_ms(&mut self, attempt: u32) -> u64 {
         let full = (RETRY_MS_MIN << attempt.saturating_sub(1).min(10)).min(RETRY_MS_MAX);
         full / 2 + self.up_to_ms(full / 2)
     }
 
-    /// Any wait from 0 to `max_ms`.
+    /// A pseudo-random duration in `0..=max_ms`.
     pub(super) fn up_to_ms(&mut self, max_ms: u64) -> u64 {
         self.0 ^= self.0 >> 12;
         self.0 ^= self.0 << 25;

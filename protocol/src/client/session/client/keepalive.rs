@@ -23,23 +23,23 @@ pub const PONG_WAIT_MS: u64 = 8_000;
 /// The same while packets arrive and no frame does: the largest frame in each direction at 64 kbit/s.
 pub const PONG_WAIT_BUSY_MS: u64 = 60_000;
 
-/// Milliseconds a request waits in silence, at most, before a ping asks whether anybody is there.
+/// The longest that a request waits without any incoming frame before a ping probes the edge.
 pub const PROBE_AFTER_MS: u64 = 2_000;
 
-/// Milliseconds after which the answer to a request is late. The least is above what a busy edge takes for a pause, the
-/// most leaves time for the pong and another edge within three seconds.
+/// The bounds for the time after which a response is late. The lower one exceeds the pauses of a busy edge; the upper one leaves time for a
+/// ping and a move to another edge within three seconds.
 const ANSWER_LATE_MS: RangeInclusive<u64> = 400..=1_000;
 
-/// Milliseconds after which a pong is late while a request waits; bounds as of [`ANSWER_LATE_MS`].
+/// The bounds for the time after which a pong is late while a request is in flight; chosen like [`ANSWER_LATE_MS`].
 const PONG_LATE_MS: RangeInclusive<u64> = 400..=1_000;
 
-/// Milliseconds after which a pong is late while nothing is asked for: a phone's radio takes up to two seconds to wake.
+/// The time after which a pong is late on an idle connection: a phone's radio takes up to two seconds to wake.
 const PONG_LATE_AT_REST_MS: u64 = 2_000;
 
-/// Milliseconds without a frame after which an edge is late to open the session. It may have to ask the core about the token.
+/// The time without a frame after which the handshake is late. The edge may need a core node to verify the token.
 const OPENING_LATE_MS: u64 = 2_000;
 
-/// A wake-up later than this is the fault of this process.
+/// A timer that fires this late shows that our own process was stalled.
 const LATE_MS: u64 = 1_000;
 
 #[derive(Debug, Default)]
@@ -47,14 +47,14 @@ pub(super) struct KeepAlive {
     interval_ms: u64,
     ping_at_ms: u64,
     last_frame_ms: u64,
-    /// A ping after which nothing has come.
+    /// The oldest ping that no frame has followed.
     asked: Option<Asked>,
-    /// The edge is late to open the session.
+    /// Whether the handshake is late.
     opens_late: bool,
-    /// When the last ping went out, and its number.
+    /// When the last ping was sent; `nonce` is its nonce.
     pinged_ms: u64,
     nonce: u64,
-    /// Pings since the last answer to a request.
+    /// The number of probe pings since the last response to a request.
     probes: u32,
     answers: Pace,
     pongs: Pace,
@@ -93,7 +93,7 @@ impl KeepAlive {
         self.opens_late = false;
     }
 
-    /// The edge itself has answered, as it does a ping.
+    /// Records the round trip of `Hello` as a pong sample: the edge answers both without a core node.
     pub(super) fn greeted(&mut self, took_ms: u64) {
         self.pongs.note(took_ms);
     }
@@ -104,22 +104,21 @@ impl KeepAlive {
         }
     }
 
-    /// How long a request may wait in silence. Twice as long after each ping that shows the edge to be there: then it is
-    /// the cluster that takes its time.
+    /// How long a request may wait without any incoming frame before a probe ping. It doubles after each probe, because a pong shows that
+    /// the edge is alive and the cluster behind it is slow.
     fn patience_ms(&self) -> u64 {
         (self.answers.late_ms(&ANSWER_LATE_MS) << self.probes.min(3)).min(PROBE_AFTER_MS)
     }
 }
 
 impl ClientMachine {
-    /// Whether the edge owes a pong for longer than it takes for one, or is late to open the session: it may be gone, or the
-    /// network slow.
+    /// Whether a pong or the handshake is late: the edge may be down, or the network slow.
     pub fn is_silent(&self) -> bool {
         self.keepalive.opens_late || self.keepalive.asked.is_some_and(|asked| asked.late)
     }
 
-    /// Something has come over the link since the last ping went out, and maybe no frame. A pong is late only when nothing has
-    /// come for as long again, and `PONG_WAIT_MS` begins anew; `PONG_WAIT_BUSY_MS` without a frame end the connection all the same.
+    /// Reports that packets, though perhaps no complete frame, have arrived since the last ping. This restarts the timeout for a late pong
+    /// and `PONG_WAIT_MS`. The connection still ends after `PONG_WAIT_BUSY_MS` without a frame.
     pub fn link_heard(&mut self, now_ms: u64) {
         let late_at_ms = now_ms + self.pong_late_ms();
         if let Some(asked) = &mut self.keepalive.asked {
@@ -128,7 +127,7 @@ impl ClientMachine {
         }
     }
 
-    /// The client has another address. The way to the edge may not be there any more, so the edge is asked at once.
+    /// Reports a change of the client's network address. The path to the edge may be broken, so it is probed at once.
     pub fn handle_moved(&mut self, now_ms: u64) {
         if !matches!(self.phase, Phase::Open | Phase::Leaving { .. }) {
             return;
@@ -141,7 +140,7 @@ impl ClientMachine {
         }
     }
 
-    /// How long a pong may take.
+    /// The time after which a pong is late.
     fn pong_late_ms(&self) -> u64 {
         match self.in_flight.is_empty() {
             true => PONG_LATE_AT_REST_MS,
@@ -149,7 +148,7 @@ impl ClientMachine {
         }
     }
 
-    /// Measures how long an answer took.
+    /// Records a response's latency. Other messages are ignored.
     pub(super) fn note_pace(&mut self, now_ms: u64, message: &Message) {
         if let Some(flight) = message.answers().and_then(|request| self.in_flight.get(&request)) {
             self.keepalive
@@ -167,7 +166,7 @@ impl ClientMachine {
         Some(oldest.max(self.keepalive.last_frame_ms) + self.keepalive.patience_ms())
     }
 
-    /// When the session should have been opened; nobody waits for the edge while there is no token.
+    /// When the handshake becomes late; `None` if it already is, or if it is not waiting for the edge, as while a token is needed.
     pub(super) fn opening_late_at_ms(&self) -> Option<u64> {
         let waits = matches!(self.phase, Phase::Hello | Phase::Authenticating) && !self.keepalive.opens_late;
         waits.then(|| self.phase_since_ms.max(self.keepalive.last_frame_ms) + OPENING_LATE_MS)

@@ -21,14 +21,14 @@ pub(super) struct OwnMarks {
     ended: Range<u32>,
 }
 
-/// What keeps an order of its own.
+/// An ordering key: commands with the same key execute one at a time, in call order.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Line {
     /// Messages and changes of a channel.
     Channel(Key),
-    /// Mutes of a member: of one and its end, the later counts. A kick needs no place among them: it ends both.
+    /// Mutes and unmutes of a member, of which the last wins. A kick overrides both, so it needs no ordering.
     Mute(GroupId, UserId),
-    /// Whether the user itself is in a group.
+    /// Creating, joining and leaving a group, which change the user's own membership.
     Own(GroupId),
     /// Whether a channel is pinned.
     Pin(Key),
@@ -55,7 +55,7 @@ pub(super) enum Line {
 }
 
 impl Operations {
-    /// The lines that a new command joins. It is sent when it is the first in all of them.
+    /// The ordering keys of a new command. It is sent when it is first in the queues of all of them.
     pub(super) fn lines_for(&self, task: &Task) -> Vec<Line> {
         let Task::Ask(request) = task else {
             return Vec::new();
@@ -167,13 +167,13 @@ impl Operations {
 }
 
 impl ClientMachine {
-    /// Why something is tried again, the oldest command first or else a subscription: how it was refused last. `None` while
-    /// nothing is tried again. For an application that shows what it waits for. Rate limits are in [`Self::rate_limits`] instead.
+    /// The last error of the oldest command that is being retried, or else of such a subscription; `None` if there is none. It lets an
+    /// application show why it is waiting. Rate limits are in [`Self::rate_limits`] instead.
     pub fn refusal(&self) -> Option<&message::Error> {
         self.refusal_of(|_| true)
     }
 
-    /// The same of the operations that count, and of subscriptions.
+    /// Like [`Self::refusal`], but considers only the commands that `counts` accepts, and all subscriptions.
     pub fn refusal_of(&self, counts: impl Fn(OpId) -> bool) -> Option<&message::Error> {
         let operations = self.operations.refusals().filter(|(op, _)| counts(*op));
         let all = operations

@@ -7,16 +7,16 @@
 use super::{ClientEvent, ClientMachine, LEAVE_WAIT_MS, Phase};
 use crate::frames::message::{HelloOk, VERSIONS};
 
-// With a second version it is `HelloOk` that says what `Authenticate` looks like.
+// `Authenticate` is pipelined behind `Hello`. With several versions, its format would depend on `HelloOk`.
 const _: () = assert!(VERSIONS.len() == 1, "wait for HelloOk before Authenticate");
 
 impl ClientMachine {
-    /// Whether [`Self::authenticate`] is waited for.
+    /// Whether the machine is waiting for [`Self::authenticate`].
     pub fn wants_token(&self) -> bool {
         matches!(self.phase, Phase::Hello | Phase::Token)
     }
 
-    /// The name that the edge of this connection gave itself; empty before it has.
+    /// The name of the connected edge; empty until `HelloOk` arrives.
     pub fn edge(&self) -> &str {
         self.edge.as_deref().unwrap_or_default()
     }
@@ -31,14 +31,14 @@ impl ClientMachine {
         }
     }
 
-    /// From now on a connection that the edge wants to end stays until [`Self::leave_edge`] is called, or
-    /// [`LEAVE_WAIT_MS`] have passed: its deliveries go on meanwhile.
+    /// Enables make-before-break: a draining connection stays open and keeps delivering until [`Self::leave_edge`] is called, for at most
+    /// [`LEAVE_WAIT_MS`].
     pub fn move_first(&mut self) {
         self.moves_first = true;
     }
 
-    /// The next link is up. A [`ClientEvent::Disconnect`] follows once answers are in, at the latest after
-    /// [`LEAVE_WAIT_MS`]; requests wait for the next connection.
+    /// Reports that the next link is up. A [`ClientEvent::Disconnect`] follows when the outstanding responses have arrived, or after
+    /// [`LEAVE_WAIT_MS`] at the latest. New requests wait for the next connection.
     pub fn leave_edge(&mut self, now_ms: u64) {
         if self.phase == Phase::Open {
             self.start_leaving(now_ms + LEAVE_WAIT_MS);
@@ -47,7 +47,7 @@ impl ClientMachine {
         self.pump(now_ms);
     }
 
-    /// Whether this connection takes no requests any more.
+    /// Whether the connection is draining, so that no new requests are sent on it.
     pub fn is_leaving(&self) -> bool {
         matches!(self.phase, Phase::Leaving { .. })
     }

@@ -6,8 +6,8 @@ use crate::frames::message::Intent;
 use crate::model::limits::INTENTS_MAX;
 
 impl ClientMachine {
-    /// What waits for an answer, since somebody waits for it, and then the channels that are subscribed to: all of it is asked
-    /// for as soon as the session is open.
+    /// The groups and channels that the client will use as soon as the session opens, at most [`INTENTS_MAX`]. Those of pending commands
+    /// come before those of subscriptions, because a caller is waiting for them.
     pub(super) fn opens(&self) -> Vec<Intent> {
         let asked = self.operations.tasks().filter_map(Task::intent);
         let wanted = self
@@ -33,7 +33,7 @@ impl ClientMachine {
 }
 
 impl Task {
-    /// The group and the channel that it needs to be there.
+    /// The group and channel that the command addresses, if any.
     pub(super) fn intent(&self) -> Option<Intent> {
         let (group, channel) = match self {
             Self::Ask(request) => request.place()?,

@@ -18,17 +18,16 @@ use crate::model::ids::{ChannelId, ClientMessageId, GroupId};
 use crate::util::vec_map::{VecMap, VecSet};
 use throng_planted::planted;
 
-/// What a command does.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Task {
     Ask(Request),
-    /// Carried out by the subscription itself; here for its deadline.
+    /// The subscription sends its own requests; the command exists for its deadline and result.
     Subscribe(Key),
     Unsubscribe,
 }
 
 impl Task {
-    /// What is sent of it, when it was tried first at that moment.
+    /// The request to send, stamped with the time of its first attempt; `None` for subscribing and unsubscribing.
     fn request(&self, first_attempt_ms: u64) -> Option<Request> {
         let Self::Ask(request) = self else { return None };
         let mut request = request.clone();
@@ -40,12 +39,12 @@ impl Task {
         Some(request)
     }
 
-    /// Whether it writes an entry into a log, under a key of the caller's.
+    /// Whether the command appends a log entry under an idempotency key.
     fn writes(&self) -> bool {
         matches!(self, Self::Ask(Request::Send(_) | Request::Change(_)))
     }
 
-    /// Whether it is of the moment, and tried once.
+    /// Whether the command is a signal, which is never retried.
     fn is_signal(&self) -> bool {
         matches!(self, Self::Ask(Request::Signal(_)))
     }
@@ -53,11 +52,11 @@ impl Task {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
-    /// In `ready`, or behind another send of its channel, or without a connection.
+    /// Waiting to be sent: in `ready`, queued behind a command with the same ordering key, or without a connection.
     Waiting,
     InFlight,
     Backoff,
-    /// Given up while in flight; its channel waits for the answer or the end of the connection.
+    /// Timed out while in flight. It blocks its ordering keys until the response arrives or the connection ends.
     Abandoned,
 }
 
@@ -68,8 +67,8 @@ struct Operation {
     state: State,
     deadline_ms: u64,
     attempts: u32,
-    /// An earlier attempt may have been carried out: nobody heard its answer, or it was refused for
-    /// the moment, which a node also says that does not know. A refusal by a rate limit does not count.
+    /// An earlier attempt may have taken effect: its response was lost, or was a retryable error, which a node also returns when the
+    /// outcome is unknown. A refusal by a rate limit does not count.
     tried: bool,
     first_attempt_ms: Option<u64>,
     last: Option<Refusal>,
@@ -83,7 +82,7 @@ pub(super) struct Operations {
     pub(super) lines: VecMap<Line, VecDeque<OpId>>,
     /// The latest first.
     pub(super) own_marks: VecDeque<OwnMarks>,
-    /// Those that were refused for the moment and are tried again.
+    /// The commands that are being retried after a retryable error.
     refused: VecSet<OpId>,
 }
 
@@ -110,13 +109,13 @@ impl Operations {
         self.refused.iter().filter_map(last)
     }
 
-    /// The last refusal of the command that is first in the line of another.
+    /// The last refusal of the command at the front of `operation`'s first queue.
     fn refusal_ahead(&self, operation: &Operation) -> Option<&Refusal> {
         let first = self.lines.get(operation.lines.first()?)?.front()?;
         self.all.get(first)?.last.as_ref()
     }
 
-    /// Whether nothing stands before it in its lines.
+    /// Whether the command is a request at the front of all its queues.
     fn first_in_line(&self, op: OpId) -> bool {
         let is_first = |line| self.lines.get(line).and_then(VecDeque::front) == Some(&op);
         self.all.get(&op).is_some_and(|operation| {
@@ -142,7 +141,7 @@ impl Operations {
         }
     }
 
-    /// The next waits are as short as after a first refusal.
+    /// Resets the backoff of all commands.
     pub(super) fn forget_refusals(&mut self) {
         self.all.values_mut().for_each(|operation| operation.attempts = 0);
     }
@@ -177,15 +176,15 @@ impl Operations {
 }
 
 impl ClientMachine {
-    /// Asks for something; whatever it is, it has one answer, however often it has to be tried. The other calls for this are
-    /// made of it.
+    /// Issues any request as a command, which has exactly one result however often it is retried. The convenience methods are built on this
+    /// one.
     pub fn ask(&mut self, now_ms: u64, asked: impl Into<Asked>) -> Result<OpId, CommandError> {
         let request = checks::checked(asked.into().0)?;
         let op = self.command(now_ms, Task::Ask(request))?;
         Ok(self.begin(now_ms, op))
     }
 
-    /// Sends a message that an earlier run of this client may have sent already.
+    /// Sends a message that an earlier run of this client may already have sent, first at `first_attempt_ms`.
     pub fn send_since(
         &mut self,
         now_ms: u64,
@@ -214,17 +213,17 @@ impl ClientMachine {
         Ok(self.begin(now_ms, op))
     }
 
-    /// How long messages wait for an answer from now on, in place of the deadline of all requests.
+    /// Sets the deadline for later sends, overriding `request_deadline_ms`.
     pub fn let_sends_wait(&mut self, wait_ms: u64) {
         self.sends_wait_ms = wait_ms;
     }
 
-    /// Whether another command is taken.
+    /// Whether there is capacity for another command.
     pub fn has_room(&self) -> bool {
         self.operations.all.len() < self.config.operations_max
     }
 
-    /// Requests sent and not yet answered.
+    /// The number of requests that have been sent and await a response.
     pub fn requests_in_flight(&self) -> usize {
         self.in_flight.len()
     }
@@ -270,7 +269,7 @@ impl ClientMachine {
         op
     }
 
-    /// Sends the first command that is ready. The caller has checked for an open slot.
+    /// Sends the oldest ready command; returns false if there is none. The caller has checked for a free request slot.
     pub(super) fn start_operation(&mut self, now_ms: u64) -> bool {
         let server_ms = self.server_time_ms(now_ms);
         let Some(op) = self.operations.ready.pop_first() else {
@@ -303,8 +302,7 @@ impl ClientMachine {
         true
     }
 
-    /// An answer from the server; one of the wrong kind ends the connection, and the command goes
-    /// out again on the next.
+    /// Completes a command with its response. A response of the wrong type ends the connection, and the command is then treated as lost.
     pub(super) fn answer_with(&mut self, op: OpId, answer: Message) {
         let task = self.operations.task(op);
         let fits = match task {
@@ -328,7 +326,7 @@ impl ClientMachine {
         }
     }
 
-    /// Ends a command. Does nothing for one that has ended.
+    /// Finishes a command and emits its result, unless it has already finished or timed out.
     pub(super) fn answer(&mut self, op: OpId, outcome: Result<Answer, RequestError>) {
         let Some(operation) = self.operations.remove(op) else {
             return;
@@ -345,7 +343,7 @@ impl ClientMachine {
         };
         let is_last = operation.task.is_signal() || error.outlasts(now_ms, operation.deadline_ms);
         if operation.state == State::Abandoned || error.class == Class::Fatal || is_last {
-            // A conflict says itself that no attempt of this message was stored.
+            // An idempotency conflict proves that no attempt of this message was stored.
             let certain = !operation.tried || error.known_code() == Some(Code::IdempotencyConflict);
             let refused = if certain {
                 RequestError::Refused(error)
@@ -362,7 +360,7 @@ impl ClientMachine {
         self.timers.insert((now_ms + wait_ms, Timer::Retry(op)));
     }
 
-    /// The connection ended under a command in flight.
+    /// Handles a command whose connection ended while it was in flight.
     pub(super) fn operation_lost(&mut self, op: OpId) {
         let Some(operation) = self.operations.all.get_mut(&op) else {
             return;
@@ -413,7 +411,7 @@ impl ClientMachine {
             let outcome = Err(error);
             self.events.push_back(ClientEvent::Answered { op, outcome });
         } else {
-            // Its answer may never come: an edge of an older release skips a question that it does not know.
+            // Free the request slot: the response may never come, because an older edge skips requests that it does not know.
             let purpose = Purpose::Operation(op);
             self.in_flight.retain(|_, flight| flight.purpose != purpose);
             self.answer(op, Err(error));

@@ -33,7 +33,7 @@ impl Live {
         }
     }
 
-    /// What it counts against [`REORDER_ENTRIES_MAX`].
+    /// Its weight against [`REORDER_ENTRIES_MAX`].
     fn weight(&self) -> usize {
         match self {
             Self::Deliver(deliver) => deliver.entries.len(),
@@ -49,7 +49,7 @@ pub(super) struct Orphans {
     /// At most [`REORDER_ENTRIES_MAX`] entries and skips, and the newest `Audience` of each channel.
     waiting: VecDeque<Live>,
     entries: usize,
-    /// What did not fit: the highest position of each channel.
+    /// The highest seq of each channel's frames that were dropped on overflow.
     lost: VecMap<ChannelNumber, Seq>,
     /// Ends of subscriptions that have not begun here yet.
     ended: VecMap<ChannelNumber, Ended>,

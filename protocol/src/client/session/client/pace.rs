@@ -14,7 +14,7 @@ struct Known {
 }
 
 impl Pace {
-    /// An answer took so long.
+    /// Adds a round-trip sample.
     pub(super) fn note(&mut self, took_ms: u64) {
         self.0 = Some(match self.0 {
             None => Known {
@@ -28,8 +28,8 @@ impl Pace {
         });
     }
 
-    /// How long an answer may take until it is late, within bounds; the upper one before any has come. Where answers take as
-    /// long as that anyway, the upper one is half as long again as they take: else each of them would be late.
+    /// The time after which a response is late: the mean plus four deviations, clamped to `bounds`, or the upper bound without samples. On
+    /// a slow network the upper bound rises to 1.5 times the mean; otherwise every response would be late.
     pub(super) fn late_ms(&self, bounds: &RangeInclusive<u64>) -> u64 {
         self.0.map_or(*bounds.end(), |known| {
             let most_ms = (known.mean_ms * 3 / 2).max(*bounds.end());
@@ -53,12 +53,12 @@ mod tests {
         };
         assert_eq!(late_after(&[]), 1_000);
         assert_eq!(late_after(&[20; 10]), 400);
-        // A far core that always takes as long is late soon after that.
+        // With a distant core and steady latency, the threshold is just above that latency.
         let far = late_after(&[600; 30]);
         assert!((600..700).contains(&far), "{far}");
-        // One that takes now 100, now 600 ms gets the time for both.
+        // With latency alternating between 100 and 600 ms, the threshold covers both.
         assert_eq!(late_after(&[100, 600, 100, 600, 100, 600]), 1_000);
-        // On a slow network no answer comes within the bounds.
+        // On a slow network the threshold exceeds the upper bound.
         assert_eq!(late_after(&[1_600]), 2_400);
     }
 }

@@ -1,7 +1,7 @@
 //! Client-side pacing after `rate_limited`.
 //!
 //! The server knows when a limit admits the next request, so the client waits for that time and adds no backoff. A
-//! refused request keeps its place in its line, which paces the requests behind it. A limit is not a connection problem:
+//! refused request keeps its place in its queue, which paces the requests behind it. A limit is not a connection problem:
 //! [`ClientMachine::rate_limits`] reports it, and [`ClientMachine::refusal`] does not.
 
 use super::ClientMachine;

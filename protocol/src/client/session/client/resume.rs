@@ -8,7 +8,7 @@ use crate::frames::message::{self, Place, RequestId, Resume, SubscribeOptions};
 use crate::model::code::Code;
 use crate::model::ids::Ts;
 
-/// Milliseconds without progress after which a resume is taken apart into single subscribes.
+/// The time without progress after which a `Resume` is abandoned for individual `Subscribe` requests.
 const RESUME_STALL_MS: u64 = 10_000;
 
 impl ClientMachine {
@@ -46,8 +46,8 @@ impl ClientMachine {
         });
     }
 
-    /// An error with a resume's request is about one of its places, and does not say which; places
-    /// without an answer at the end are asked for one by one. Two codes are about the whole.
+    /// Handles an error for a `Resume`. It normally concerns one unnamed channel, so the channels left at the end are subscribed
+    /// individually. Two codes, and any error on a draining connection, fail the whole request.
     pub(super) fn resume_error(&mut self, now_ms: u64, error: &message::Error) {
         let whole = matches!(
             error.known_code(),

@@ -9,16 +9,16 @@ use super::{ClientEvent, ClientMachine, Key};
 use crate::frames::message::Entry;
 use crate::model::ids::{Epoch, Position, Seq};
 
-/// A part of what is told to the application.
+/// A segment of a batch, emitted to the application as one event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Part {
-    /// Entries after the first position are gone, up to the second.
+    /// Retention has removed the entries after the first seq, up to and including the second.
     Gone(Seq, Seq),
-    /// Entries that follow a position.
+    /// Entries, with the seq that precedes them.
     Entries(Seq, Vec<Entry>),
 }
 
-/// Entries that follow `prev`, apart where others are gone between them. `oldest` is the first that is kept.
+/// Splits the entries that follow `prev` at the ranges that retention has removed. `oldest` is the oldest retained seq.
 pub(super) fn parts(mut prev: Seq, oldest: Seq, entries: Vec<Entry>) -> Vec<Part> {
     let mut parts = Vec::with_capacity(1);
     let mut rest = entries;
@@ -46,7 +46,7 @@ pub(super) fn parts(mut prev: Seq, oldest: Seq, entries: Vec<Entry>) -> Vec<Part
     parts
 }
 
-/// What the application is told of entries that are gone.
+/// Builds the event for the removed range `from + 1..=to`.
 pub(super) fn gone((group, channel): &Key, epoch: Epoch, from: Seq, to: Seq) -> ClientEvent {
     let at = |seq| Position { epoch, seq };
     ClientEvent::Gone {
@@ -58,7 +58,7 @@ pub(super) fn gone((group, channel): &Key, epoch: Epoch, from: Seq, to: Seq) -> 
 }
 
 impl Subscription {
-    /// Takes what is held of the entries before `oldest`: nothing else of them comes any more.
+    /// Advances the position to at least just before `oldest`, and returns the buffered entries that no longer have to wait.
     fn pass(&mut self, oldest: Seq) -> Vec<Entry> {
         let Some(position) = self.position.as_mut() else {
             return Vec::new();
@@ -80,8 +80,7 @@ impl Subscription {
 }
 
 impl ClientMachine {
-    /// Entries before `oldest` do not come any more, unless they are here: goes on after them. Tells whether the
-    /// position moved.
+    /// Skips the removed entries before `oldest`, but still emits those that are buffered. Returns whether the position moved.
     pub(super) fn pass_gone(&mut self, now_ms: u64, key: &Key, epoch: Epoch, oldest: Seq) -> bool {
         let Some(subscription) = self.subscriptions.all.get_mut(key) else {
             return false;

@@ -6,8 +6,8 @@
 use super::{ClientEvent, ClientMachine, Timer};
 use crate::frames::message::Service;
 
-/// Milliseconds over which retries are spread once an edge serves. An edge tells its clients one after the other, and these
-/// come to the next one so; this is for those who hear it at the same moment.
+/// The jitter of retries when an edge becomes available. It prevents a burst from clients that are notified at the same moment; clients
+/// that move here from another edge already arrive staggered.
 const RETRY_SPREAD_MS: u64 = 100;
 
 impl ClientMachine {
@@ -27,8 +27,8 @@ impl ClientMachine {
         });
     }
 
-    /// What waits for another attempt waits no longer than the spread: the edge serves again, or it is another one, which may
-    /// carry out what the last one could not. If it cannot yet, it is asked again as soon as after a first refusal.
+    /// Brings all scheduled retries forward to within [`RETRY_SPREAD_MS`] and resets their backoff. Called when the edge becomes available
+    /// again and on a new connection, where a refused request may now succeed.
     pub(super) fn retry_soon(&mut self, now_ms: u64) {
         self.operations.forget_refusals();
         self.subscriptions.forget_refusals();

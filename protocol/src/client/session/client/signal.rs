@@ -1,7 +1,7 @@
 //! Outgoing signals, with at-most-once delivery.
 //!
 //! A signal is ephemeral, so it waits only briefly for a connection. It is not retried after a lost response
-//! or a retryable error, so nobody receives it twice.
+//! or a retryable error, so it is never delivered twice.
 
 use bytes::Bytes;
 
@@ -11,7 +11,7 @@ use crate::frames::message::TYPING;
 use crate::frames::message::{self, Signalled, UNSENT};
 use crate::model::ids::{ChannelId, GroupId, UserId};
 
-/// Milliseconds a signal waits for a connection and for its answer. Later it is of no use to anybody.
+/// The deadline of a signal, including any wait for a connection. An older signal is useless to its recipients.
 pub const SIGNAL_DEADLINE_MS: u64 = 3_000;
 
 /// An outgoing signal: an ephemeral event, such as a typing indicator.
@@ -19,9 +19,9 @@ pub const SIGNAL_DEADLINE_MS: u64 = 3_000;
 pub struct Signal {
     /// The application-defined type, such as `typing`. At most 64 bytes.
     pub content_type: String,
-    /// The body, opaque; at most 1,024 bytes.
+    /// The payload, which throng does not interpret; at most 1,024 bytes.
     pub body: Bytes,
-    /// The recipients, at most 300; empty for everybody.
+    /// The recipients, at most 300; empty for everyone.
     pub users: Vec<UserId>,
     /// Low priority: dropped before other signals. Use it for events sent many times per second.
     pub low: bool,
@@ -40,7 +40,7 @@ impl Signal {
         Self::new(TYPING)
     }
 
-    /// A signal of this type for everybody, with an empty body.
+    /// A signal of this type for everyone, with an empty body.
     pub fn new(content_type: impl Into<String>) -> Self {
         Self {
             content_type: content_type.into(),
@@ -76,7 +76,7 @@ impl Signal {
 }
 
 impl ClientMachine {
-    /// A datagram came: one signal, or something of a later version, which is nothing to this client.
+    /// Handles a datagram that holds one signal. Anything else, such as a frame of a later version, is ignored.
     pub fn handle_datagram(&mut self, now_ms: u64, datagram: Bytes) {
         let Some(frame) = whole(datagram) else { return };
         let open = matches!(self.phase, Phase::Open | Phase::Leaving { .. });
@@ -89,7 +89,7 @@ impl ClientMachine {
     }
 }
 
-/// The one frame that a datagram holds.
+/// Decodes a datagram; `None` unless it is exactly one frame.
 fn whole(datagram: Bytes) -> Option<Frame> {
     let mut bytes = bytes::BytesMut::from(datagram);
     let frame = frame::decode(&mut bytes).ok()??;

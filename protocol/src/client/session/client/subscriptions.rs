@@ -26,11 +26,11 @@ use crate::util::vec_map::{VecMap, VecSet};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Wire {
-    /// Not known at the edge.
+    /// The edge does not have the subscription.
     Idle,
     /// A probe, subscribe or resume is in flight.
     Asked,
-    /// Deliveries come.
+    /// The edge is delivering.
     Active,
     /// An unsubscribe is in flight.
     Closing,
@@ -59,30 +59,29 @@ pub(super) struct Subscription {
     pub(super) options: SubscribeOptions,
     pub(super) audience: AudienceState,
     pub(super) number: Option<ChannelNumber>,
-    /// The request that began it on this connection.
+    /// The request that started the subscription on this connection; `Ended` refers to it.
     pub(super) begun_by: RequestId,
-    /// The edge has ended it; it is over once everything up to there was emitted.
+    /// The edge's `Ended`, which takes effect once all entries up to its position have been emitted.
     pub(super) end: Option<message::Ended>,
-    /// Everything up to here was emitted; `None` before the first answer.
+    /// All entries up to here have been emitted; `None` before the first `Subscribed`.
     pub(super) position: Option<Position>,
     pub(super) wire: Wire,
-    /// The subscribe command while it has no answer.
+    /// The subscribe command, while it is pending.
     op: Option<OpId>,
-    /// False once given up; the edge may not know yet.
+    /// False once the subscription is cancelled locally; the edge may still be delivering.
     pub(super) wanted: bool,
     close_op: Option<OpId>,
     successor: Option<Intent>,
-    /// Entries after a gap, with the entry before each.
+    /// The reorder buffer: entries after a gap, each with its predecessor's seq.
     pub(super) held: VecMap<Seq, (Seq, Entry)>,
-    /// Entries up to here came and could not be held.
+    /// Entries up to here are known to exist, such as those evicted from `held`. A lower position is a gap.
     pub(super) must_reach: Seq,
-    /// Entries before it are gone by retention, as far as this connection has told.
+    /// The oldest retained seq, as last reported on this connection.
     pub(super) oldest: Seq,
     pub(super) gap_at_ms: Option<u64>,
     pub(super) gap_timer: bool,
     pub(super) sync: GapSync,
-    /// The edge gives no pages any more: the membership has ended, and its last entries may still be
-    /// on their way.
+    /// The error with which the edge refused to fill a gap after the user lost access. The last entries may still be in flight.
     pub(super) refused: Option<message::Error>,
     attempts: u32,
     pub(super) unacked: u32,
@@ -120,7 +119,7 @@ impl Subscription {
         self.wire == Wire::Active
     }
 
-    /// Forgets what belongs to one connection.
+    /// Clears the per-connection delivery state.
     pub(super) fn forget_deliveries(&mut self) {
         self.held.clear();
         self.must_reach = Seq(0);
@@ -133,14 +132,14 @@ impl Subscription {
         self.take_wants_head();
     }
 
-    /// The position or time stamp to ask with; `None` when the epoch must be found out first.
+    /// The position or timestamp for `Subscribe`; `None` if the epoch must be probed first.
     fn ask(&self) -> Option<(Position, Ts)> {
         if self.wants_head() {
             return Some((Position::default(), Ts(0)));
         }
         match (self.position, self.from) {
             (Some(position), _) | (None, SubscribeFrom::Position(position)) => Some((position, Ts(0))),
-            // On the wire a stamp of 0 is none; no entry is as old.
+            // On the wire, timestamp 0 means "none". It precedes every entry, so it is the same as `Start`.
             (None, SubscribeFrom::Start | SubscribeFrom::Ts(Ts(0))) => None,
             (None, SubscribeFrom::Ts(ts)) => Some((Position::default(), ts)),
             (None, SubscribeFrom::Head) => Some((Position::default(), Ts(0))),
@@ -155,12 +154,12 @@ pub(super) struct Subscriptions {
     pub(super) todo: VecSet<Key>,
     resumes: VecDeque<(SubscribeOptions, Vec<Key>)>,
     pub(super) dirty: VecSet<Key>,
-    /// Why those that are asked for again were refused last, and the rate limits that delay gap repairs.
+    /// The last refusal of each subscription that is being retried, and the rate limits that delay gap repairs.
     pub(super) refused: VecMap<Key, Refusal>,
 }
 
 impl Subscriptions {
-    /// A new connection: what holds a position is resumed, the rest asked for one by one.
+    /// On a new connection, queues `Resume` batches for the subscriptions with a position, and a `Subscribe` for each of the others.
     pub(super) fn resume_all(&mut self) {
         self.resumes.clear();
         for (key, subscription) in self.all.iter() {
@@ -177,7 +176,7 @@ impl Subscriptions {
         }
     }
 
-    /// The next waits are as short as after a first refusal.
+    /// Resets the backoff of all subscriptions.
     pub(super) fn forget_refusals(&mut self) {
         self.all
             .values_mut()
@@ -196,7 +195,7 @@ impl Subscriptions {
 }
 
 impl ClientMachine {
-    /// Subscribes to a channel; answered once deliveries begin.
+    /// Subscribes to a channel. The command completes when the edge has started the subscription.
     pub fn subscribe(
         &mut self,
         now_ms: u64,
@@ -246,7 +245,7 @@ impl ClientMachine {
         Ok(op)
     }
 
-    /// Gives up a subscription. None of its entries is emitted any more.
+    /// Cancels a subscription. No further entries of it are emitted.
     pub fn unsubscribe(
         &mut self,
         now_ms: u64,
@@ -279,7 +278,7 @@ impl ClientMachine {
         Ok(op)
     }
 
-    /// The positions of all subscriptions: a resume vector.
+    /// The resume vector: the position of every subscription that has one.
     pub fn positions(&self) -> Vec<Place> {
         let places = self.subscriptions.all.iter();
         places
@@ -295,8 +294,8 @@ impl ClientMachine {
             .collect()
     }
 
-    /// The command that asked for a subscription is over before the subscription began. One that waits for
-    /// the end of another must not begin afterwards: its application was told that it failed.
+    /// Cancels a subscription whose command has timed out. If it is a queued successor, it must not start later, because the application
+    /// has already seen it fail.
     pub(super) fn withdraw(&mut self, key: &Key, op: OpId) {
         match self.subscriptions.all.get_mut(key) {
             Some(closing) if closing.successor.as_ref().is_some_and(|next| next.op == op) => {
@@ -313,7 +312,7 @@ impl ClientMachine {
         subscription.wanted = false;
         subscription.audience = AudienceState::default();
         if subscription.wire == Wire::Idle && subscription.wants_head() {
-            // The edge has refused the head, and goes on with what it had begun.
+            // The resubscription at the head was refused, so the edge still has the original subscription.
             subscription.wire = Wire::Active;
         }
         subscription.forget_deliveries();
@@ -326,7 +325,7 @@ impl ClientMachine {
         }
     }
 
-    /// The edge does not know the subscription (any more) and nobody wants it.
+    /// Removes a cancelled subscription that the edge does not have, and starts its successor, if any.
     pub(super) fn forget(&mut self, key: &Key) {
         let Some(subscription) = self.subscriptions.all.remove(key) else {
             return;
@@ -369,7 +368,7 @@ impl ClientMachine {
         }
     }
 
-    /// Sends the next request a subscription needs. The caller has checked for an open slot.
+    /// Sends the next request that a subscription needs; returns false if there is none. The caller has checked for a free request slot.
     pub(super) fn start_subscription(&mut self, now_ms: u64) -> bool {
         if let Some((options, keys)) = self.subscriptions.resumes.pop_front() {
             self.start_resume(now_ms, options, keys);
@@ -427,7 +426,7 @@ impl ClientMachine {
                 }
                 .into()
             }),
-            // A position needs an epoch; the first page tells it, even an empty one.
+            // A position needs an epoch, which any page reports, even an empty one.
             None => self.request(now_ms, Purpose::Probe(key), |request| {
                 History {
                     request,
@@ -489,8 +488,8 @@ impl ClientMachine {
         self.activate(now_ms, &key, &subscribed);
     }
 
-    /// The answer to a resume that was given up here: its subscription has taken the place of the one that was asked for since,
-    /// and its request is what the edge names when it ends it.
+    /// Handles a late `Subscribed` for an abandoned `Resume`. At the edge it has replaced the individual subscription made since, so
+    /// `Ended` will refer to the `Resume`'s request id.
     fn begun_anew(&mut self, now_ms: u64, key: &Key, subscribed: &message::Subscribed) {
         let Some(subscription) = self.subscriptions.all.get_mut(key) else {
             return;
@@ -537,16 +536,16 @@ impl ClientMachine {
         match subscription.position {
             None => subscription.position = Some(start),
             Some(held) if at_head && held < subscribed.position => self.reset(key, subscribed.position),
-            // The same log, but what lies between was not for this user.
+            // Same epoch, but the user had no access to the entries in between.
             Some(_) if subscribed.start == Start::FullFence => self.reset(key, subscribed.position),
-            // The same log, and what lies between is gone for good.
+            // Same epoch, but retention has removed the entries in between.
             Some(held)
                 if subscribed.start == Start::FullRetention && held.epoch == subscribed.position.epoch =>
             {
                 self.pass_gone(now_ms, key, held.epoch, subscribed.position.seq.next());
             }
-            // The same log: what is held stays held. An edge that sees less of it sends entries
-            // again, which are dropped; one that begins later leaves a gap, which is asked for.
+            // Same epoch: keep our position. A lagging edge resends entries, which are dropped; an edge that starts later leaves a gap,
+            // which is fetched.
             Some(held) if held.epoch == subscribed.position.epoch => {
                 subscription.must_reach = subscription.must_reach.max(subscribed.position.seq);
                 if planted!("resume_off_by_one") {
@@ -586,7 +585,7 @@ impl ClientMachine {
         self.subscriptions.refused.insert(key.clone(), refusal);
     }
 
-    /// The cluster refuses the subscription for good.
+    /// Ends a subscription with a permanent error, reported as its command's result or else as `SubscriptionEnded`.
     pub(super) fn end_subscription(&mut self, key: &Key, error: message::Error) {
         let Some(subscription) = self.subscriptions.all.get_mut(key) else {
             return;

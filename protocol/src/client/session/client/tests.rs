@@ -1,4 +1,4 @@
-//! The machine against hand-written frames; `model` runs it against a whole scripted server.
+//! Tests of the client machine with hand-written frames; `model` runs it against a simulated server.
 
 mod absence;
 mod channels;
@@ -71,7 +71,7 @@ pub(super) fn welcome(server_time_ms: u64, in_flight: u32) -> Welcome {
     }
 }
 
-/// Connects, as far as the wait for a welcome, and drops what was sent and told on the way.
+/// Runs the handshake up to the wait for `Welcome`, and discards the frames and events so far.
 fn authenticating(machine: &mut ClientMachine, now_ms: u64) {
     machine.handle_connected(now_ms);
     let edge = "edge".to_owned();
@@ -90,7 +90,7 @@ fn authenticating(machine: &mut ClientMachine, now_ms: u64) {
     events(machine);
 }
 
-/// Connects and drops what was sent and told on the way, but not what follows the welcome.
+/// Opens the session. Only the frames and events caused by `Welcome` remain queued.
 fn open(machine: &mut ClientMachine, now_ms: u64) {
     authenticating(machine, now_ms);
     feed(machine, now_ms, welcome(1_000_000 + now_ms, 64));
@@ -175,7 +175,7 @@ fn subscribed(request: RequestId, position: Position, start: Start) -> Subscribe
     }
 }
 
-/// The positions of all entries emitted, each checked to follow the one before.
+/// The seqs of all emitted entries, in order of emission.
 fn emitted(events: &[ClientEvent]) -> Vec<u64> {
     let batches = events.iter().filter_map(|event| match event {
         ClientEvent::Entries(entries) => Some(entries),
@@ -314,7 +314,7 @@ fn a_refusal_says_whether_an_earlier_attempt_may_have_been_carried_out() {
         open(&mut machine, 0);
         send(&mut machine, 0, "a", 1);
         if lost {
-            // Its answer may have been on its way.
+            // The first attempt may have succeeded, with its response lost.
             machine.handle_disconnected(1);
             open(&mut machine, 2);
         }
@@ -435,7 +435,7 @@ fn what_is_allowed_alone_and_fits_into_no_frame_together_is_not_taken() {
 fn entries_are_acked_every_sixty_four_or_after_a_delay() {
     let mut machine = subscribed_machine(0);
     feed(&mut machine, 0, deliver(1, 0, &[1]));
-    // Session 1 is one sooner than the bounds.
+    // Session 1's thresholds are one below the maximums.
     let delay_ms = ACK_DELAY_MS - 1;
     assert_eq!(machine.poll_timeout(), Some((delay_ms, Reason::Ack)));
     machine.handle_timeout(delay_ms);

@@ -4,42 +4,42 @@ use crate::frames::message::{ClientAck, Intent};
 use crate::model::code::Code;
 use crate::model::ids::DeviceId;
 
-/// A request of a client, checked against every limit of the protocol.
+/// A client request that has been validated against the protocol's limits.
 pub use crate::frames::message::Request as ServerRequest;
 
-/// What the shell has to do.
+/// An action for the shell to perform.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ServerEvent {
-    /// Verify a token; answer with `authenticated` or `refuse`.
+    /// Verify the token, and then call `authenticated` or `refuse`.
     Authenticate {
-        /// The token.
+        /// The access token, not yet verified.
         token: String,
-        /// The device.
+        /// The device id that the client has sent.
         device: DeviceId,
-        /// What the client is about to ask for: a hint.
+        /// Prefetch hints: the groups and channels that the client is about to use.
         opens: Vec<Intent>,
     },
-    /// Carry out a request; answer with `respond` or `error`.
+    /// Execute the request, and then call `respond` or `error`.
     Request(ServerRequest),
-    /// Entries have arrived at the client.
+    /// The client has acknowledged delivered entries.
     ClientAck(ClientAck),
-    /// Write what `poll_transmit` still has, then close the connection with the code's number.
+    /// Write the frames left in `poll_transmit`, and then close the connection with the code's number.
     Close {
-        /// The code.
+        /// The application close code.
         code: Code,
-        /// Why, for people.
+        /// A human-readable reason.
         reason: String,
     },
 }
 
-/// Why a session wants to be woken.
+/// Which timeout the session's next wake-up is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reason {
     /// The client has not authenticated in time.
     Authenticate,
-    /// A frame that has begun was not finished in time.
+    /// A partly received frame was not completed in time.
     Frame,
-    /// The client was silent for too long.
+    /// The client has sent no frame within the idle timeout.
     Idle,
     /// The token expires.
     TokenExpiry,

@@ -396,7 +396,7 @@ fn a_client_ack_and_an_unsubscribe_reach_the_shell() {
         events(&mut session),
         vec![ServerEvent::ClientAck(ack), ServerEvent::Request(request)]
     );
-    // An ack waits for no answer.
+    // Only the `Unsubscribe` takes a slot: an ack has no response.
     assert_eq!(session.requests_in_flight(), 1);
 }
 
@@ -501,7 +501,7 @@ fn nothing_comes_in_or_out_of_a_closed_session() {
 fn a_frame_that_is_not_finished_in_time_closes() {
     let mut session = open();
     session.frame_begun(NOW + 1_000);
-    // More of the same frame changes nothing.
+    // More bytes of the same frame do not extend the deadline.
     session.frame_begun(NOW + 15_000);
     assert_eq!(session.poll_timeout(), Some((NOW + 31_000, Reason::Frame)));
     session.handle_timeout(NOW + 30_999);

@@ -1,4 +1,4 @@
-//! Coming back after an absence, and scrolling through what was not loaded.
+//! Returning after an absence, and scrolling through ranges that are not loaded.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
@@ -7,10 +7,10 @@ use proptest::test_runner::{RngAlgorithm, TestRng};
 use super::*;
 use crate::model::limits::ABSENCE_ENTRIES_MAX;
 
-/// Readers that are tried: a second's worth.
+/// The number of random runs; together they take about a second.
 const SEEDS: u64 = 150;
 
-/// Names the one reader to try again.
+/// The environment variable that selects a single seed to replay.
 const SEED: &str = "THRONG_SEED";
 
 fn gap(after: u64, before: u64) -> NotLoaded {
@@ -24,7 +24,7 @@ fn messages(seqs: std::ops::RangeInclusive<u64>) -> Vec<Entry> {
     seqs.map(|seq| message(seq, 0)).collect()
 }
 
-/// Entries 1 to 3 are held, 4 to 10 are not loaded, and 11 and 12 are the newest page.
+/// Entries 1 to 3 are cached, 4 to 10 are not loaded, and 11 and 12 are the newest page.
 fn back() -> Timeline {
     let mut timeline = Timeline::new(EPOCH);
     timeline.deliver(EPOCH, Seq(0), &messages(1..=3));
@@ -35,7 +35,7 @@ fn back() -> Timeline {
 #[test]
 fn a_client_begins_at_the_head_when_more_is_missing_than_a_page_brings() {
     let mut timeline = Timeline::new(EPOCH);
-    assert!(timeline.begins_at_head(Seq(0)), "it holds nothing");
+    assert!(timeline.begins_at_head(Seq(0)), "the timeline is empty");
     timeline.deliver(EPOCH, Seq(0), &messages(1..=7));
     let farthest = 7 + ABSENCE_ENTRIES_MAX;
     assert!(!timeline.begins_at_head(Seq(farthest)));
@@ -77,11 +77,11 @@ fn a_change_of_a_message_that_is_not_loaded_shows_nothing_until_its_message_come
     assert_eq!(timeline.not_loaded(), [gap(3, 11)]);
     assert_eq!(timeline.get(Seq(5)), Shown::NotLoaded);
     assert_eq!(timeline.messages().count(), 5);
-    // It was read before the changes.
+    // This page was read before the changes.
     timeline.page(EPOCH, Seq(3), Seq(12), &messages(4..=10));
     assert_eq!(body(&timeline, 5), "better");
     let Shown::Message(recalled) = timeline.get(Seq(6)) else {
-        panic!("it is held")
+        panic!("the message is cached")
     };
     assert_eq!((recalled.hole, recalled.version), (1, Seq(14)));
 }
@@ -91,7 +91,7 @@ fn what_was_not_loaded_and_is_gone_by_retention_is_no_gap_any_more() {
     let mut timeline = back();
     timeline.kept_from(EPOCH, Seq(8));
     assert_eq!(timeline.not_loaded(), [gap(7, 11)]);
-    // An empty page before the oldest entry says so.
+    // An empty page before the oldest entry reports the removal.
     timeline.page(EPOCH, Seq(0), Seq(12), &[]);
     timeline.kept_from(EPOCH, Seq(11));
     assert_eq!(timeline.not_loaded(), []);
@@ -116,7 +116,7 @@ fn an_empty_page_of_another_epoch_voids_what_is_held_and_what_is_not_loaded() {
     assert_eq!(timeline.rows().count(), 0);
 }
 
-/// One who comes and goes, and scrolls, while others write.
+/// A simulated user who goes offline, returns and scrolls while others write.
 struct Reader {
     world: World,
     random: TestRng,
@@ -157,7 +157,7 @@ impl Reader {
         }
     }
 
-    /// Others write, nobody hears of it, and the reader begins at the head.
+    /// Others write while the reader is offline, and the reader then restarts at the head.
     fn be_away(&mut self) {
         let count = self.below(30);
         self.write(count);
@@ -166,13 +166,13 @@ impl Reader {
         self.read_before(end);
     }
 
-    /// Reads the page before an entry.
+    /// Reads a page of random size that ends just before `before`.
     fn read_before(&mut self, before: u64) {
         let first = before.saturating_sub(1 + self.below(8));
         self.read(first.max(1), before - 1);
     }
 
-    /// Entries of the log as it is now are on their way, maybe twice.
+    /// Reads a page from the current log and puts it in flight, sometimes twice.
     fn read(&mut self, from: u64, to: u64) {
         let (head, gone) = (self.world.log.head(), self.world.log.gone);
         let from = from.max(gone + 1);
@@ -187,7 +187,7 @@ impl Reader {
         }
     }
 
-    /// Comes to an end of something that is not loaded.
+    /// Reads a page at either end of a random gap.
     fn scroll(&mut self) {
         let gaps = self.world.timeline.not_loaded();
         if gaps.is_empty() {
@@ -239,7 +239,7 @@ impl Reader {
             self.scroll();
             self.let_pages_arrive();
             rounds += 1;
-            assert!(rounds < 1_000, "scrolling comes to an end");
+            assert!(rounds < 1_000, "scrolling terminates");
         }
         let head = self.world.log.head();
         while !self.world.timeline.stale(Seq(head)).is_empty() {

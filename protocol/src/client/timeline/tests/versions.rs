@@ -1,4 +1,4 @@
-//! Versions of blocks, over logs of several blocks.
+//! Revalidation by block versions, on logs that span several blocks.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use super::*;
 use crate::model::block::{Block, BlockVersions, ChangedBlock};
 use crate::model::limits::{CHANGES_RANGE_MAX, VERSIONS_MAX};
 
-/// A log in which the messages come first, then changes: which message each one changes.
+/// A log of `messages` messages followed by changes, each given as its target's seq.
 struct Long {
     messages: u64,
     changes: Vec<u64>,
@@ -17,7 +17,7 @@ impl Long {
         self.messages + self.changes.len() as u64
     }
 
-    /// The changes with their places.
+    /// The changes as (seq, target).
     fn numbered(&self) -> impl Iterator<Item = (u64, u64)> {
         (self.messages + 1..).zip(self.changes.iter().copied())
     }
@@ -34,7 +34,7 @@ impl Long {
         (from..=to).map(entry).collect()
     }
 
-    /// Answers as a shard does that looks at so many blocks at most.
+    /// Computes the response of a shard that examines at most `most` block versions.
     fn versions(&self, asked: Stale, most: usize) -> BlockVersions {
         let numbered = self.numbered();
         let blocks: BTreeMap<_, _> = numbered
@@ -58,7 +58,7 @@ impl Long {
     }
 }
 
-/// Asks for versions until no more are wanted; returns how often, and up to where.
+/// Requests versions until the timeline wants no more. Returns the number of requests and the last seq covered.
 fn narrow(timeline: &mut Timeline, log: &Long, most: usize) -> (usize, Seq) {
     let (mut asked, mut after) = (0, Seq(0));
     while let Some(wanted) = timeline.versions_wanted(Seq(log.head()), after) {
@@ -145,7 +145,7 @@ fn an_answer_says_nothing_of_another_epoch_or_of_what_was_loaded_since_and_knows
         ..log.versions(asked, VERSIONS_MAX)
     };
     assert_eq!((asked.since, found.changed.len()), (Seq(1_001), 0));
-    // It was read before the change, and comes after the question.
+    // This page was read before the change, and arrives while the versions request is in flight.
     timeline.page(EPOCH, Seq(0), Seq(1_000), &log.page(1, 300, 1_000));
     let elsewhen = BlockVersions {
         epoch: Epoch(2),

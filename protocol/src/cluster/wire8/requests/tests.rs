@@ -1,11 +1,11 @@
-//! What the first release wrote.
+//! Golden bytes of the first release's requests.
 
 use bytes::Bytes;
 
 use crate::cluster::*;
 use crate::model::ids::*;
 
-/// What the first release wrote of each of [`requests`], in hexadecimal digits.
+/// The first release's encoding of each of [`requests`], in hexadecimal.
 const WRITTEN: [&str; 50] = [
     "00",
     "0103617070",
@@ -59,7 +59,7 @@ const WRITTEN: [&str; 50] = [
     "310361707004746f776e01ac02",
 ];
 
-/// One of each that the first release knows, in its order.
+/// One request of each variant that the first release has, in its order.
 #[expect(clippy::too_many_lines, reason = "a list")]
 fn requests() -> Vec<Request> {
     let (app, group) = (AppId::new("app").unwrap(), GroupId::new("town").unwrap());

@@ -1,12 +1,12 @@
-//! Coming back to a log that has gone on for long.
+//! Resubscribing after a long absence.
 
 use super::*;
 use crate::model::limits::ABSENCE_ENTRIES_MAX;
 
-/// More than is taken one after the other.
+/// The smallest backlog that is skipped.
 const FAR: u64 = ABSENCE_ENTRIES_MAX + 1;
 
-/// A machine that has asked for channel `a` after (1, 10), and its requests.
+/// A machine that is subscribing newest-first to channel `a` after (1, 10), and the requests that it has sent.
 fn asking() -> (ClientMachine, Vec<Message>) {
     let mut machine = machine();
     open(&mut machine, 0);
@@ -18,7 +18,7 @@ fn asking() -> (ClientMachine, Vec<Message>) {
     (machine, asked)
 }
 
-/// An answer of a log that ends at `head`.
+/// A `Subscribed` response for a log that ends at `head`.
 fn begun(asked: &Message, position: Position, start: Start, head: u64) -> Subscribed {
     Subscribed {
         head: Seq(head),
@@ -26,7 +26,7 @@ fn begun(asked: &Message, position: Position, start: Start, head: u64) -> Subscr
     }
 }
 
-/// What is asked for of channel `a`, by the positions given.
+/// The positions of the `Subscribe` requests among `messages`.
 fn subscribes(messages: &[Message]) -> Vec<Position> {
     let asked = messages.iter().filter_map(|message| match message {
         Message::Subscribe(subscribe) => Some(subscribe.position),
@@ -43,7 +43,7 @@ fn resets(events: &[ClientEvent]) -> Vec<(Position, Position)> {
     resets.collect()
 }
 
-/// Where the subscription was answered to begin.
+/// The start of each subscription, from the results of the commands.
 fn begins(events: &[ClientEvent]) -> Vec<(Position, Start)> {
     let answers = answers(events).into_iter();
     let begun = answers.map(|(_, outcome)| match outcome {
@@ -63,7 +63,7 @@ fn whoever_wants_the_newest_first_begins_at_the_head_if_too_much_is_missing() {
     );
     let again = sent(&mut machine);
     assert_eq!(subscribes(&again), [Position::default()]);
-    // What the edge had begun with is left out; what comes after the head may overtake the answer.
+    // The old subscription's entries are dropped. Entries after the head may overtake the response.
     feed(&mut machine, 2, deliver(1, 10, &[11, 12]));
     feed(&mut machine, 2, deliver(1, 12 + FAR, &[13 + FAR]));
     assert_eq!(events(&mut machine), []);
@@ -76,7 +76,7 @@ fn whoever_wants_the_newest_first_begins_at_the_head_if_too_much_is_missing() {
     assert_eq!(begins(&events), [(at(1, 12 + FAR), Start::Head)]);
     assert_eq!((resets(&events), emitted(&events)), (vec![], vec![13 + FAR]));
     machine.handle_timeout(3 + GAP_WAIT_MS);
-    assert_eq!(sent(&mut machine), [], "what was left out is no gap");
+    assert_eq!(sent(&mut machine), [], "the skipped backlog is not a gap");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Asking which channels there are.
+//! Listing a group's channels.
 
 use super::*;
 use crate::frames::message::{Channels, ReadChannels};
@@ -30,7 +30,7 @@ fn channels_are_listed_behind_a_name_and_no_other_answer_is_taken_for_them() {
         answers(&events(&mut machine)),
         [(op, Ok(Answer::Channels(channels)))]
     );
-    // An answer of another kind ends the connection, and the question is asked again on the next.
+    // A response of the wrong type does not complete the command.
     machine.channels(2, group(), None).unwrap();
     let ReadChannels { request, .. } = asked(&mut machine);
     feed(&mut machine, 3, Done { request });

@@ -39,7 +39,7 @@ fn a_gap_that_stays_is_asked_for_page_by_page_until_it_is_closed() {
     for (prev, seqs) in [(10, vec![11, 12]), (12, vec![13, 14])] {
         let asked = sent(&mut machine);
         let [Message::Sync(sync)] = &asked[..] else {
-            panic!("one sync is asked for, not {asked:?}");
+            panic!("expected one Sync, got {asked:?}");
         };
         assert_eq!(sync.position, at(1, prev));
         let page = Page {

@@ -1,4 +1,4 @@
-//! Ends of subscriptions, kicks and mutes, and time stamps against hand-written frames.
+//! Ended subscriptions, kicks, mutes and timestamp anchors, with hand-written frames.
 
 use proptest::prelude::*;
 
@@ -15,7 +15,7 @@ fn ended(request: RequestId, seq: u64, code: Code) -> Ended {
     }
 }
 
-/// A machine subscribed to channel `a` after (1, 10), and the request that began it.
+/// A machine subscribed to channel `a` after (1, 10), and the id of its `Subscribe` request.
 fn subscribed_by() -> (ClientMachine, RequestId) {
     let mut machine = machine();
     open(&mut machine, 0);
@@ -28,7 +28,7 @@ fn subscribed_by() -> (ClientMachine, RequestId) {
     (machine, request)
 }
 
-/// The codes of the subscriptions that are over.
+/// The error codes of the `SubscriptionEnded` events.
 fn over(events: &[ClientEvent]) -> Vec<u16> {
     let over = events.iter().filter_map(|event| match event {
         ClientEvent::SubscriptionEnded { error, .. } => Some(error.code),
@@ -51,16 +51,16 @@ fn a_subscription_is_over_once_everything_up_to_its_end_was_emitted() {
     let said = sent(&mut machine);
     assert!(
         !said.iter().any(|m| matches!(m, Message::Unsubscribe(_))),
-        "the edge knows of no subscription any more: {said:?}"
+        "the edge has already ended the subscription: {said:?}"
     );
 }
 
-/// Lets the machine ask for a page, and answers that the user is no member.
+/// Fires the gap timer, and refuses the resulting `Sync` with `not_member`.
 fn refuse_page(machine: &mut ClientMachine, now_ms: u64) {
     machine.handle_timeout(now_ms);
     let asked = sent(machine);
     let Some(Message::Sync(sync)) = asked.iter().find(|m| matches!(m, Message::Sync(_))) else {
-        panic!("no page is asked for: {asked:?}");
+        panic!("no Sync was sent: {asked:?}");
     };
     feed(machine, now_ms, error(sync.request, Code::NotMember));
 }
@@ -140,9 +140,9 @@ fn a_subscription_that_a_resume_given_up_has_begun_anew_ends_like_any_other() {
     machine.handle_timeout(11_000);
     let asked = sent(&mut machine);
     let alone = asked.iter().find(|m| matches!(m, Message::Subscribe(_)));
-    let alone = request_of(alone.expect("it is asked for alone"));
+    let alone = request_of(alone.expect("an individual Subscribe"));
     feed(&mut machine, 11_001, subscribed(alone, at(1, 10), Start::Resumed));
-    // The place of the resume had its turn later.
+    // The edge processes the abandoned `Resume` later.
     feed(
         &mut machine,
         11_002,
@@ -177,7 +177,7 @@ fn an_end_that_may_pass_has_the_subscription_asked_for_again() {
     machine.handle_timeout(10_000);
     let asked = sent(&mut machine);
     let Some(Message::Subscribe(again)) = asked.iter().find(|m| matches!(m, Message::Subscribe(_))) else {
-        panic!("not asked for again: {asked:?}");
+        panic!("not resubscribed: {asked:?}");
     };
     assert_eq!(again.position, at(1, 10));
 }
@@ -220,7 +220,7 @@ fn whoever_was_out_in_between_is_told_where_entries_go_on() {
     machine.handle_timeout(4 + GAP_WAIT_MS);
     assert!(
         !sent(&mut machine).iter().any(|m| matches!(m, Message::Sync(_))),
-        "what lies between is no gap"
+        "the inaccessible range is not a gap"
     );
 }
 
@@ -367,7 +367,7 @@ fn the_time_stamp_0_stands_before_every_entry_and_not_for_the_head() {
     let asked = sent(&mut machine);
     assert!(
         matches!(&asked[..], [Message::History(m)] if m.direction == message::Direction::After && m.anchor == Seq(0)),
-        "the epoch is found out, as for a subscription from the start: {asked:?}"
+        "the epoch is probed, as for a subscription from the start: {asked:?}"
     );
     for (direction, ts) in [
         (message::Direction::Before, Ts(1)),
@@ -384,7 +384,7 @@ fn the_time_stamp_0_stands_before_every_entry_and_not_for_the_head() {
     }
 }
 
-/// The entries of a log cut into frames, each on one of three streams.
+/// The frames of a log, each as its number of entries and one of three streams.
 fn frames() -> impl Strategy<Value = Vec<(u64, usize)>> {
     proptest::collection::vec((1u64..5, 0usize..3), 1..12)
 }
@@ -392,7 +392,7 @@ fn frames() -> impl Strategy<Value = Vec<(u64, usize)>> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: throng_tools::cases(512), failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// Whatever the order of the streams, and whatever an edge wrongly sends after the end.
+    /// Holds for any interleaving of the streams, and even if a misbehaving edge sends entries beyond the end.
     #[test]
     fn exactly_what_lies_up_to_the_end_is_emitted_and_then_it_is_over(
         frames in frames(), rogue: bool, on in 0usize..3, last in 0u64..30, order in proptest::collection::vec(0usize..3, 60)
@@ -420,10 +420,10 @@ proptest! {
             let events = events(&mut machine);
             told.extend(emitted(&events));
             if !over(&events).is_empty() {
-                prop_assert_eq!(over_at.replace(told.len()), None, "it is over once");
+                prop_assert_eq!(over_at.replace(told.len()), None, "the subscription ends once");
             }
         }
-        // What a rogue edge sends after the end may come before the end is known.
+        // A misbehaving edge's extra entries may be emitted before `Ended` arrives.
         let entitled: Vec<u64> = (11..=last).collect();
         prop_assert!(told.starts_with(&entitled), "{:?} of {:?}", told, entitled);
         prop_assert!(rogue || told == entitled, "{:?} of {:?}", told, entitled);

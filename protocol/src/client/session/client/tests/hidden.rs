@@ -45,7 +45,7 @@ fn what_is_hidden_is_read_behind_a_place_and_no_other_answer_is_taken_for_it() {
     };
     feed(&mut machine, 1, hidden.clone());
     assert_eq!(answers(&events(&mut machine)), [(op, Ok(Answer::Hidden(hidden)))]);
-    // An answer of another kind ends the connection, and the question is asked again on the next.
+    // A response of the wrong type does not complete the command.
     machine.hidden(2, (group(), channel("a")), Seq(0)).unwrap();
     let asked = sent(&mut machine);
     let [Message::ReadHidden(ReadHidden { request, .. })] = &asked[..] else {

@@ -1,4 +1,4 @@
-//! The order in which a client's commands are carried out.
+//! The execution order of a client's commands.
 
 use super::*;
 use crate::frames::message::{Fenced, KeepChannel, MarkAllRead, MarkRead, ReadDraft, UNSENT};
@@ -13,7 +13,7 @@ fn fenced(request: RequestId) -> Fenced {
     }
 }
 
-/// Who is muted until when, in the order of the requests.
+/// The `Mute` requests in order, each as its id and "user until_ms".
 fn mutes(messages: &[Message]) -> Vec<(RequestId, String)> {
     let of = |message: &Message| match message {
         Message::Mute(mute) => Some((mute.request, format!("{} {}", mute.user, mute.until_ms))),
@@ -33,7 +33,7 @@ fn a_mute_waits_for_the_one_of_the_same_member_before_it() {
     let said = |sent: &[(RequestId, String)]| sent.iter().map(|(_, text)| text.clone()).collect::<Vec<_>>();
     let first = mutes(&sent(&mut machine));
     assert_eq!(said(&first), ["bob 600", "eve 600"]);
-    // Refused for the moment, it is tried again before the next has its turn.
+    // After a retryable error, the mute is retried before the next one is sent.
     feed(&mut machine, 1, error(first[0].0, Code::Unavailable));
     assert_eq!(said(&mutes(&sent(&mut machine))), [""; 0]);
     machine.handle_timeout(20_000);
@@ -54,7 +54,7 @@ fn why_a_command_waits_is_known_until_it_is_answered() {
     feed(&mut machine, 1, refused.clone());
     assert_eq!(machine.refusal(), Some(&refused));
     machine.handle_timeout(20_000);
-    assert_eq!(machine.refusal(), Some(&refused), "it is under way again");
+    assert_eq!(machine.refusal(), Some(&refused), "the retry is in flight");
     let request = sends(&sent(&mut machine))[0].request;
     feed(&mut machine, 20_001, ack(request, 1));
     assert_eq!(machine.refusal(), None);

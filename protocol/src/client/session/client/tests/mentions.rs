@@ -1,4 +1,4 @@
-//! Asking where the user was mentioned.
+//! Fetching the user's mentions.
 
 use super::*;
 use crate::frames::message::{Mentioned, ReadMentions};

@@ -1,5 +1,5 @@
-//! The machine against a scripted server: streams that race, repeated and skipped deliveries,
-//! refusals after the fact, connections that end at any point.
+//! Property tests of the machine against a simulated server: racing streams, duplicated and dropped deliveries, errors after a commit, and
+//! disconnects at any point.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -9,21 +9,21 @@ use super::*;
 use crate::model::limits::ABSENCE_ENTRIES_MAX;
 
 const CHANNELS: usize = 3;
-/// Control stream, two lanes, bulk.
+/// The control stream, two live lanes and the bulk stream.
 const STREAMS: usize = 4;
-/// Where a subscription begins that leaves out what is too much.
+/// The `from` value of [`Step::Subscribe`] that selects a newest-first subscription.
 const NEWEST_FIRST: u8 = 3;
 
 #[derive(Debug, Clone)]
 enum Step {
     Send(usize),
     Append(usize, u16),
-    /// Retention removes some entries, and the edge may not know.
+    /// Retention removes entries: the channel, the count, and whether the edge learns of it.
     Sweep(usize, u8, bool),
     Subscribe(usize, u8),
-    /// The server handles the client's next frame, and refuses it by chance.
+    /// The server handles the client's next frame; the random byte may inject a refusal.
     Serve(u8),
-    /// The server delivers entries: channel, how many, stream, what goes wrong.
+    /// The server delivers entries: the channel, the count, the stream, and a random byte that may inject a fault.
     Push(usize, u8, usize, u8),
     Flow(usize),
     Disconnect,
@@ -47,7 +47,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// The same, of applications that want the newest first, and of logs that go on for long meanwhile.
+/// Like [`step`], plus newest-first subscriptions and backlogs large enough to be skipped.
 fn long_step() -> impl Strategy<Value = Step> {
     let ch = 0..CHANNELS;
     prop_oneof![
@@ -57,16 +57,16 @@ fn long_step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// One channel's log: who sent what, by client message id; 0 is somebody else.
+/// A channel's log, as the client message id of each entry; 0 for entries of other senders.
 type Log = Vec<u64>;
 
 #[derive(Default)]
 struct Server {
     logs: [Log; CHANNELS],
-    /// Entries up to here are gone, and those of which the edge knows it.
+    /// The last seq that retention has removed; the next field is the edge's lagging view of it.
     gone: [u64; CHANNELS],
     gone_told: [u64; CHANNELS],
-    /// Syncs that were asked for.
+    /// The number of `Sync` requests served.
     syncs: usize,
     connected: bool,
     inbox: VecDeque<Message>,
@@ -108,7 +108,7 @@ impl Server {
             _ if place.position.seq.0 < self.gone_told[ch] => (self.gone_told[ch], Start::FullRetention),
             _ => (place.position.seq.0, Start::Resumed),
         };
-        assert!(seq <= head, "the client claims no more than it can have");
+        assert!(seq <= head, "the position is beyond the head");
         self.cursors.insert(ch, seq);
         self.answer(Subscribed {
             request,
@@ -146,7 +146,7 @@ impl Server {
             self.logs[ch].len() - 1
         });
         if luck % 8 == 2 {
-            // Stored, and the leader was lost before it could say so.
+            // The message is stored, but the leader fails before it responds.
             return self.refuse(send.request);
         }
         let seq = place as u64 + 1;
@@ -214,7 +214,7 @@ impl Server {
             }),
             Message::ClientAck(ack) => {
                 let ch = ack.channel.0 as usize;
-                assert!(ack.position.seq.0 <= self.head(ch), "acked before it was there");
+                assert!(ack.position.seq.0 <= self.head(ch), "an ack beyond the head");
             }
             other => panic!("the client sent {other:?}"),
         }
@@ -225,7 +225,7 @@ impl Server {
         let Some(&cursor) = self.cursors.get(&ch) else {
             return;
         };
-        // By chance a batch is sent again from before the cursor, or skipped: a real gap.
+        // Inject faults at random: resend entries from before the cursor, or (below) drop the batch to create a real gap.
         let from = if luck % 4 == 1 {
             cursor.saturating_sub(2)
         } else {
@@ -260,16 +260,16 @@ struct World {
     server: Server,
     now_ms: u64,
     last_id: u64,
-    /// Ids sent, by channel, in order; and each send's answers.
+    /// The ids sent to each channel, in order. `ops` counts the results of each send.
     sent: [Vec<u64>; CHANNELS],
     ops: BTreeMap<OpId, u32>,
     subscribed: BTreeMap<usize, Option<u64>>,
     subscribes: BTreeMap<OpId, usize>,
     received: [Vec<u64>; CHANNELS],
-    /// What was said to be gone, and how far entries have come.
+    /// The seqs covered by `Gone` and `Reset` events. `reached` is each subscription's position.
     gone: [BTreeSet<u64>; CHANNELS],
     reached: [Option<u64>; CHANNELS],
-    /// Where entries may be left out.
+    /// The channels subscribed newest-first, which may skip entries.
     newest_first: BTreeSet<usize>,
 }
 
@@ -404,20 +404,20 @@ impl World {
                 } => {
                     let ch = index(&channel);
                     assert_eq!(self.reached[ch].replace(to.seq.0), Some(from.seq.0));
-                    assert!(from < to && to.seq.0 <= self.server.gone[ch], "it is there");
+                    assert!(from < to && to.seq.0 <= self.server.gone[ch], "invalid Gone range");
                     self.gone[ch].extend(from.seq.0 + 1..=to.seq.0);
                 }
                 ClientEvent::Reset {
                     channel, from, to, ..
                 } => {
                     let ch = index(&channel);
-                    assert!(self.newest_first.contains(&ch), "others get every entry");
+                    assert!(self.newest_first.contains(&ch), "only newest-first subscriptions may skip");
                     assert_eq!(self.reached[ch].replace(to.seq.0), Some(from.seq.0));
-                    assert!(from < to && to.seq.0 <= self.server.head(ch), "it is there");
+                    assert!(from < to && to.seq.0 <= self.server.head(ch), "invalid Reset range");
                     self.gone[ch].extend(from.seq.0 + 1..=to.seq.0);
                 }
                 ClientEvent::Disconnect(reason) => {
-                    assert_eq!(reason, DisconnectReason::Silent, "the server keeps the protocol");
+                    assert_eq!(reason, DisconnectReason::Silent, "the server follows the protocol");
                     self.disconnect();
                 }
                 ClientEvent::Welcomed(_) | ClientEvent::Attempted { .. } => {}
@@ -437,7 +437,7 @@ impl World {
     }
 
     fn answered(&mut self, op: OpId, outcome: Result<Answer, RequestError>) {
-        match outcome.expect("nothing is refused for good") {
+        match outcome.expect("no request fails permanently") {
             Answer::Sent(_) => *self.ops.get_mut(&op).unwrap() += 1,
             Answer::Subscribed(at) => {
                 let ch = self.subscribes.remove(&op).expect("answered once");
@@ -448,7 +448,7 @@ impl World {
         }
     }
 
-    /// Lets everything happen that is still to happen; then one more entry makes gaps show.
+    /// Runs without faults until quiescence. One more entry per channel exposes any trailing gap.
     fn settle(&mut self) {
         for round in 0..400 {
             self.run(&Step::Connect);
@@ -474,7 +474,7 @@ impl World {
     }
 
     fn check(&self) {
-        assert_eq!(self.server.syncs, 0, "what is gone is not asked for again");
+        assert_eq!(self.server.syncs, 0, "removed entries are not fetched again");
         assert!(
             self.ops.values().all(|answers| *answers == 1),
             "each send is answered once"

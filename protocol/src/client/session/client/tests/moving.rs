@@ -1,8 +1,8 @@
-//! When an edge counts as silent, and how a connection is left for the next.
+//! Detection of a silent edge, and migration to the next connection.
 
 use super::*;
 
-/// A machine that knows by `times` how long answers take here, and its clock.
+/// A machine that has measured the response latencies in `times`, and the current time.
 fn paced(times: &[u64]) -> (ClientMachine, u64) {
     let (mut machine, mut now_ms) = (machine(), 0);
     open(&mut machine, now_ms);
@@ -16,7 +16,7 @@ fn paced(times: &[u64]) -> (ClientMachine, u64) {
     (machine, now_ms)
 }
 
-/// Sends a message, lets time pass in silence, and says after how long a ping went out and the edge counted as silent.
+/// Sends a message that gets no response. Returns the delays until the probe ping and until the edge counts as silent.
 fn silence(machine: &mut ClientMachine, since_ms: u64) -> (u64, u64) {
     send(machine, since_ms, "a", 1_000);
     sent(machine);
@@ -36,7 +36,7 @@ fn silence(machine: &mut ClientMachine, since_ms: u64) -> (u64, u64) {
 fn an_edge_is_silent_when_the_answer_and_then_the_pong_are_late() {
     let (mut near, now_ms) = paced(&[20; 10]);
     assert_eq!(silence(&mut near, now_ms), (400, 800));
-    // The core is far, the edge is not.
+    // The core is distant, but the edge is near.
     let (mut far, now_ms) = paced(&[600; 30]);
     let (ping_ms, late_ms) = silence(&mut far, now_ms);
     assert!((600..700).contains(&ping_ms), "{ping_ms}");
@@ -52,7 +52,7 @@ fn whatever_comes_ends_the_silence_and_the_next_ping_waits_longer() {
     let pong_ms = now_ms + late_ms + 50;
     feed(&mut machine, pong_ms, Pong { nonce: 1, time_ms: 0 });
     assert!(!machine.is_silent());
-    // The edge is there, and the cluster takes its time: that costs ever fewer pings.
+    // The edge is alive and the cluster is slow, so the probes back off.
     let mut last_ms = pong_ms;
     for wait_ms in [800, 1_600, 2_000, 2_000] {
         assert_eq!(machine.poll_timeout(), Some((last_ms + wait_ms, Reason::Ping)));
@@ -73,7 +73,7 @@ fn an_edge_that_is_heard_below_the_frames_is_not_silent_and_still_has_to_answer(
     machine.link_heard(now_ms + late_ms);
     assert!(!machine.is_silent());
     machine.handle_timeout(now_ms + late_ms + 400);
-    assert!(machine.is_silent(), "nothing more was heard");
+    assert!(machine.is_silent(), "no further packet has arrived");
     let dead_ms = now_ms + ping_ms + keepalive::PONG_WAIT_BUSY_MS;
     assert_eq!(until_dead(&mut machine, u64::MAX), dead_ms);
 }
@@ -150,7 +150,7 @@ fn a_token_that_is_there_goes_out_with_the_hello() {
             server_time_ms,
         },
     );
-    assert!(events(&mut machine).is_empty(), "no second token is asked for");
+    assert!(events(&mut machine).is_empty(), "no second token is requested");
     assert_eq!(machine.edge(), "edge-1");
     feed(&mut machine, 2, welcome(1_000, 64));
     assert!(machine.is_open());

@@ -1,4 +1,4 @@
-//! What an edge is told that will be asked for.
+//! The prefetch hints in `Authenticate`.
 
 use super::*;
 use crate::frames::message::Intent;
@@ -11,7 +11,7 @@ fn intent(name: Option<&str>) -> Intent {
     }
 }
 
-/// Connects as far as the token, and gives what goes with it.
+/// Connects, and returns the hints that are sent with the token.
 fn opens(machine: &mut ClientMachine, now_ms: u64) -> Vec<Intent> {
     machine.handle_connected(now_ms);
     let edge = "edge".to_owned();

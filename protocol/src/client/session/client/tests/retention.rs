@@ -1,8 +1,8 @@
-//! Gaps of which nothing is left.
+//! Gaps whose entries retention has removed.
 
 use super::*;
 
-/// What was said to be gone.
+/// The ranges of the `Gone` events.
 fn gone(events: &[ClientEvent]) -> Vec<(u64, u64)> {
     let gone = events.iter().filter_map(|event| match event {
         ClientEvent::Gone { from, to, .. } => Some((from.seq.0, to.seq.0)),
@@ -49,7 +49,7 @@ fn a_delivery_that_says_what_is_gone_takes_the_place_of_the_entries_it_names() {
     feed(&mut machine, 1, late);
     assert!(
         emitted(&events(&mut machine)).is_empty(),
-        "11 and 12 are on their way"
+        "11 and 12 are in flight"
     );
     feed(&mut machine, 2, deliver(1, 10, &[11, 12]));
     let events = events(&mut machine);

@@ -1,4 +1,4 @@
-//! Asking what the user may do, also an edge that does not know the question.
+//! `ReadRights` against an edge that never answers it, like one of an older release.
 
 use super::*;
 use crate::frames::message::{ReadRights, Rights, UNSENT};
@@ -13,7 +13,7 @@ fn a_question_that_is_never_answered_leaves_its_place_at_its_deadline() {
     };
     let op = machine.ask(0, read).unwrap();
     let [Message::ReadRights(asked)] = &sent(&mut machine)[..] else {
-        panic!("it is asked");
+        panic!("expected a ReadRights");
     };
     let request = asked.request;
     assert_eq!(machine.requests_in_flight(), 1);
@@ -25,7 +25,7 @@ fn a_question_that_is_never_answered_leaves_its_place_at_its_deadline() {
     };
     assert_eq!(answers(&events(&mut machine)), [(op, Err(given_up))]);
     assert_eq!(machine.requests_in_flight(), 0);
-    // An answer that comes all the same is nobody's, and harms nothing.
+    // A late response is ignored.
     let rights = Rights {
         request,
         permissions: vec!["send".to_owned()],

@@ -1,4 +1,4 @@
-//! What becomes of requests that wait when the edge says that it serves again.
+//! Retries when the edge becomes available again.
 
 use super::*;
 use crate::frames::message::Service;
@@ -11,7 +11,7 @@ fn service(serves: bool) -> Service {
     }
 }
 
-/// Forty sends, each refused for the moment so often that it waits for at least a second.
+/// Issues 40 sends and refuses each until its backoff is at least a second. Returns the current time.
 fn refused(machine: &mut ClientMachine) -> u64 {
     for id in 0..40 {
         send(machine, 0, &format!("c{id}"), id);

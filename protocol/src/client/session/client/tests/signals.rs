@@ -1,4 +1,4 @@
-//! Signals of a client: sent once, and heard from datagrams and streams.
+//! Signals at the client: sent at most once, and received from datagrams and streams.
 
 use super::*;
 use crate::frames::message::Signalled;

@@ -1,4 +1,4 @@
-//! A subscription that is asked for while the one before it still ends.
+//! Subscribing to a channel while its previous subscription is still closing.
 
 use super::*;
 
@@ -10,7 +10,7 @@ fn a_subscription_that_missed_its_deadline_does_not_begin_when_the_one_before_it
     machine.subscribe(0, group(), channel("a"), from).unwrap();
     let request = request_of(&sent(&mut machine)[0]);
     feed(&mut machine, 0, subscribed(request, at(1, 10), Start::Head));
-    // The edge never answers this, so the next one waits for its turn.
+    // The edge never answers the `Unsubscribe`, so the next subscription stays queued.
     machine.unsubscribe(0, group(), channel("a")).unwrap();
     let late = machine.subscribe(1, group(), channel("a"), from).unwrap();
     events(&mut machine);
@@ -27,7 +27,7 @@ fn a_subscription_that_missed_its_deadline_does_not_begin_when_the_one_before_it
     let asked = said
         .iter()
         .any(|message| matches!(message, Message::Subscribe(_) | Message::Resume(_)));
-    assert!(!asked, "the application was told that it failed: {said:?}");
+    assert!(!asked, "the subscription has already failed: {said:?}");
     assert!(machine.positions().is_empty());
     assert!(machine.subscribe(120_004, group(), channel("a"), from).is_ok());
 }

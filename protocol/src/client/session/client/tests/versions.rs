@@ -1,4 +1,4 @@
-//! Asking which blocks have changed.
+//! Fetching block versions.
 
 use super::*;
 use crate::frames::message::{ReadVersions, Versions};

@@ -1,4 +1,4 @@
-//! Requests in flight: ids, their number, resumes, and the bytes of waiting sends.
+//! Requests in flight: reused ids, and the limit on resumes.
 
 use super::*;
 

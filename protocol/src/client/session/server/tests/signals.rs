@@ -1,4 +1,4 @@
-//! Signals at the server's side: a request, and a frame that only servers send.
+//! Signals at the server: the `Signal` request, and the server-only `Signalled` frame.
 
 use super::*;
 use crate::frames::message::{Signal, Signalled};
