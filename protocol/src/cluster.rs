@@ -565,7 +565,7 @@ mod tests {
     use crate::model::ids::{AppId, GroupId};
 
     #[test]
-    fn a_message_comes_out_as_it_went_in_and_leftovers_are_refused() {
+    fn a_message_round_trips_and_trailing_or_missing_bytes_are_rejected() {
         let (app, group) = (
             AppId::new("app").expect("valid"),
             GroupId::new("group").expect("valid"),

@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn what_may_not_be_read_is_asked_for_once_a_change() {
+    fn a_withheld_original_is_fetched_once_per_change() {
         for hole in WITHHELD {
             let mut originals = Originals::default();
             originals.follow(OWN, &[quoting(1, OTHER, 5), changed(2, 5, 9)]);
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_there_is_asked_for_once() {
+    fn a_missing_original_is_fetched_only_once() {
         let mut originals = Originals::default();
         originals.follow(OWN, &[quoting(1, OTHER, 5), quoting(2, OWN, 1)]);
         let wanted = originals.wanted().remove(0);

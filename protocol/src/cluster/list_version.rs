@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_version_knows_the_channels_of_each_group() {
+    fn a_version_detects_changed_channels_and_memberships() {
         let mut version = ListVersion {
             session: 7,
             shards: BTreeMap::from([(ShardId(101), 9), (ShardId(102), u64::MAX)]),
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn groups_of_one_hash_are_never_known() {
+    fn groups_with_colliding_hashes_always_count_as_changed() {
         let town = membership("town", 5, &[1, 2]);
         let mut version = ListVersion::default();
         version.note(&town.group, Some(&town));
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_version_is_none() {
+    fn a_malformed_version_decodes_to_none() {
         let whole = ListVersion {
             shards: BTreeMap::from([(ShardId(101), 9)]),
             ..ListVersion::default()

@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn the_answers_of_shards_are_one_list_without_a_gap() {
+    fn the_pages_of_shards_merge_into_one_list_without_a_gap() {
         let joined = |shards, limit| {
             let joined = Memberships::join(shards, limit);
             let names: Vec<String> = joined

@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn codes_are_written_as_they_always_were() {
+    fn error_codes_match_their_golden_bytes() {
         // Each code's refusal in the first wire version and in the newest.
         let golden: [(Code, &[u8], &[u8]); 5] = [
             (
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_code_is_the_same_on_all_versions() {
+    fn answers_without_a_code_are_encoded_alike_in_all_versions() {
         let answers: [(Answer, &[u8]); 4] = [
             (Ok(Reply::Done), &[0, 2]),
             (
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn every_code_of_the_first_release_keeps_its_place() {
+    fn every_code_of_the_first_release_keeps_its_index() {
         for (place_of, number) in (0_u8..).zip(PLACES) {
             let code = Code::from_number(number).expect("codes are never removed");
             assert_eq!(place(code), place_of);
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_code_of_a_later_release_is_heard_as_the_nearest_one() {
+    fn an_unknown_code_decodes_to_the_nearest_known_one() {
         // Unassigned numbers, with each class.
         for (bytes, heard) in [
             (&[1, 1, 0xdb, 4, 0, 0], Code::Unavailable),

@@ -131,7 +131,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_frame_comes_out_as_it_went_in_however_it_is_cut(kind: u8, payload in proptest::collection::vec(any::<u8>(), 0..40_000), cut in 0usize..40_000) {
+        fn a_frame_round_trips_wherever_the_input_is_split(kind: u8, payload in proptest::collection::vec(any::<u8>(), 0..40_000), cut in 0usize..40_000) {
             let whole = encode(kind, &payload);
             let mut buffer = BytesMut::new();
             let cut = cut.min(whole.len());

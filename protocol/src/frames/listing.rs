@@ -467,7 +467,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn rows_come_out_as_they_went_in(rows in prop::collection::vec(any_row(), 0..20)) {
+        fn packed_rows_round_trip(rows in prop::collection::vec(any_row(), 0..20)) {
             let mut rows = rows;
             rows.sort_by(|one, other| one.channel.cmp(&other.channel));
             rows.dedup_by(|one, other| one.channel == other.channel);
@@ -500,7 +500,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_row_is_refused() {
+    fn malformed_rows_are_rejected() {
         let of = |bytes: &[u8]| unpack(&Bytes::copy_from_slice(bytes), NOW_S).map(|(rows, ..)| rows.len());
         let row = |name: &[u8]| [&[0, 0, name.len() as u8], name, &[1, 9, 1, 0, 0, 0, 0]].concat();
         assert_eq!(of(&row(b"a")), Ok(1));

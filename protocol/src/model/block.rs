@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_entry_is_in_the_block_between_whose_ends_it_lies() {
+    fn every_seq_lies_within_the_bounds_of_its_block() {
         for seq in (1..=3 * BLOCK_ENTRIES + 1).map(Seq) {
             let block = Block::of(seq);
             assert!((block.first()..=block.last()).contains(&seq), "{seq}");

@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_is_below_that_of_the_protocol() {
+    fn a_group_limit_cannot_exceed_the_protocol_maximum() {
         let most = GroupLimits::default().whole();
         assert_eq!(most.check(), Ok(()));
         assert_eq!(most.body_bytes, Some(131_072));
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_group_says_goes_before_what_the_cluster_says() {
+    fn a_group_limit_overrides_the_cluster_default() {
         let configured = GroupLimits {
             targets: Some(7),
             ..bodies(10)
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_can_take_nothing_away_is_no_loss() {
+    fn any_change_that_may_lower_a_limit_counts_as_shrinking() {
         let none = GroupLimits::default();
         assert!(!none.shrink_to(&none) && !bodies(10).shrink_to(&bodies(11)));
         assert!(!none.shrink_to(&none.whole()));
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_over_a_limit_is_named() {
+    fn an_exceeded_limit_is_named_in_the_error() {
         let value = vec![("k".to_owned(), "v".repeat(9))];
         let limits = GroupLimits {
             expansion_value_bytes: Some(8),

@@ -340,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_stamp_never_stands_still_or_goes_back() {
+    fn timestamps_increase_strictly() {
         let last = Ts::from_millis(5_000);
         assert_eq!(last.advance(Ts::from_millis(4_000)), Ts(last.0 + 1));
         assert_eq!(last.advance(Ts::from_millis(6_000)), Ts::from_millis(6_000));

@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_came_or_got_the_role_after_a_message_is_not_mentioned_by_it() {
+    fn a_later_member_or_role_holder_is_not_mentioned() {
         let claims = ann();
         let by_name = |name| {
             let said = Mentions {

@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn bounds_below_the_lowest_ones_are_refused() {
+    fn limits_below_their_minimums_are_rejected() {
         let check = |max_age_ms, max_entries| {
             let retention = Retention {
                 max_age_ms,

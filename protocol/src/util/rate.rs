@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_owed_is_waited_for() {
+    fn debt_returns_the_time_until_it_is_repaid() {
         let mut bucket = Bucket::default();
         assert_eq!(bucket.owe(RATE, 0, 3), 0);
         assert_eq!(bucket.owe(RATE, 0, 1), 100);
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_goes_back_gives_nothing_back() {
+    fn a_clock_that_goes_back_refills_no_tokens() {
         let mut bucket = Bucket::default();
         assert!((0..3).all(|_| bucket.take(RATE, 5_000)));
         assert!(!bucket.take(RATE, 0));

@@ -76,7 +76,7 @@ mod tests {
     const DAY: u64 = 24 * 3_600 * 1_000;
 
     #[test]
-    fn a_leap_for_a_moment_is_not_seen() {
+    fn a_brief_clock_step_is_ignored() {
         for leap in [NOW + 3 * DAY, NOW - 3 * DAY, 0, u64::MAX] {
             let mut steady = Steady::start(NOW, 7);
             for passed in 1_000..3_000 {
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_was_set_for_good_is_believed_after_a_while() {
+    fn a_persistent_clock_step_is_adopted_after_the_delay() {
         let mut steady = Steady::start(NOW, 0);
         let set = NOW + 3 * DAY;
         assert_eq!(steady.now(set + 10, 10), NOW + 10);

@@ -347,7 +347,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: throng_tools::cases(1_000), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn what_is_held_becomes_what_the_log_says_whatever_came_in_which_order(
+    fn the_cache_converges_to_the_log_for_any_arrival_order(
         steps in proptest::collection::vec(step(), 1..120)
     ) {
         let mut world = World { timeline: Timeline::new(EPOCH), ..World::default() };
@@ -369,7 +369,7 @@ proptest! {
 }
 
 #[test]
-fn another_epoch_voids_what_is_held() {
+fn another_epoch_clears_the_cache() {
     let mut timeline = Timeline::new(EPOCH);
     timeline.deliver(EPOCH, Seq(0), &[blank(1, EntryKind::Message)]);
     timeline.deliver(Epoch(2), Seq(4), &[blank(5, EntryKind::Message)]);
@@ -418,7 +418,7 @@ fn a_change_whose_predecessor_is_missing_waits_for_it() {
 }
 
 #[test]
-fn a_modification_leaves_what_it_says_nothing_of() {
+fn an_edit_replaces_the_mentions_and_keeps_the_other_options() {
     let said = Entry {
         qualities: mentioning(1).map(|said| {
             Box::new(Qualities {
@@ -442,7 +442,7 @@ fn a_modification_leaves_what_it_says_nothing_of() {
 }
 
 #[test]
-fn a_page_that_was_read_earlier_takes_nothing_back() {
+fn an_older_page_does_not_undo_a_change() {
     let mut timeline = Timeline::new(EPOCH);
     let old = blank(1, EntryKind::Message);
     timeline.deliver(EPOCH, Seq(0), std::slice::from_ref(&old));
@@ -455,7 +455,7 @@ fn a_page_that_was_read_earlier_takes_nothing_back() {
 }
 
 #[test]
-fn what_is_gone_stays_gone_whatever_was_read_before() {
+fn an_older_page_does_not_restore_a_recalled_message() {
     let recall = Entry {
         hole: 1,
         ..changed(3, 1, 2, "")
@@ -483,7 +483,7 @@ fn what_is_gone_stays_gone_whatever_was_read_before() {
 }
 
 #[test]
-fn what_could_not_be_read_by_its_place_is_there_once_its_reader_is_let_in() {
+fn a_no_permission_hole_is_not_cached_so_the_message_can_load_later() {
     let mut timeline = Timeline::new(EPOCH);
     let withheld = Entry {
         hole: Hole::NoPermission.number(),
@@ -497,7 +497,7 @@ fn what_could_not_be_read_by_its_place_is_there_once_its_reader_is_let_in() {
 }
 
 #[test]
-fn an_expansion_that_was_elsewhere_becomes_whole_by_a_page_or_by_itself() {
+fn extensions_that_were_not_inlined_are_completed_by_a_page_or_a_fetch() {
     let large = Entry {
         keys_elsewhere: true,
         ..blank(1, EntryKind::Message)
@@ -531,7 +531,7 @@ fn an_expansion_that_was_elsewhere_becomes_whole_by_a_page_or_by_itself() {
 }
 
 #[test]
-fn what_was_let_go_is_not_kept_again() {
+fn evicted_entries_are_not_cached_again() {
     let mut timeline = Timeline::new(EPOCH);
     let entries: Vec<Entry> = (1..=6).map(|seq| blank(seq, EntryKind::Message)).collect();
     timeline.deliver(EPOCH, Seq(0), &entries);
@@ -551,7 +551,7 @@ fn what_was_let_go_is_not_kept_again() {
 }
 
 #[test]
-fn what_retention_removed_is_gone_here_too_and_never_asked_for() {
+fn entries_removed_by_retention_are_dropped_and_are_not_a_gap() {
     let mut timeline = Timeline::new(EPOCH);
     let entries: Vec<Entry> = (1..=4).map(|seq| blank(seq, EntryKind::Message)).collect();
     timeline.deliver(EPOCH, Seq(0), &entries);
@@ -586,7 +586,7 @@ fn what_retention_removed_is_gone_here_too_and_never_asked_for() {
 }
 
 #[test]
-fn what_its_user_has_hidden_is_not_shown_whatever_comes_of_it() {
+fn a_hidden_message_stays_hidden_after_changes_and_pages() {
     let mut timeline = Timeline::new(EPOCH);
     let shown = |timeline: &Timeline| timeline.messages().map(|entry| entry.seq.0).collect::<Vec<_>>();
     // Hide one message before its delivery, and one after.

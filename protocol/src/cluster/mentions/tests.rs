@@ -96,7 +96,7 @@ proptest! {
 
     /// Holds for any records and any outages of shards.
     #[test]
-    fn every_mention_is_told_once(
+    fn every_mention_is_returned_exactly_once(
         steps in proptest::collection::vec((0_usize..3, 1_u64..4, any::<bool>(), 0_usize..4, 1_u32..6), 1..80),
     ) {
         let (mut shards, mut text, mut seen) = (Shards::default(), String::new(), BTreeSet::new());
@@ -138,7 +138,7 @@ proptest! {
 }
 
 #[test]
-fn only_what_is_new_comes_without_the_rest_of_what_is_old() {
+fn newer_returns_new_mentions_and_skips_the_remaining_old_ones() {
     let mut shards = Shards::default();
     for _ in 0..6 {
         shards.add(SHARDS[0], 1, true);
@@ -156,7 +156,7 @@ fn only_what_is_new_comes_without_the_rest_of_what_is_old() {
 }
 
 #[test]
-fn what_a_shard_that_was_away_knows_is_news_when_it_is_back() {
+fn the_mentions_of_an_unavailable_shard_are_returned_when_it_recovers() {
     let mut shards = Shards::default();
     shards.add(SHARDS[0], 1, true);
     shards.add(SHARDS[1], 1, true);

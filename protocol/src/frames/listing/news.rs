@@ -267,7 +267,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn news_come_out_as_they_went_in(rows in prop::collection::vec(any_row(), 0..9)) {
+        fn base_update_rows_round_trip(rows in prop::collection::vec(any_row(), 0..9)) {
             let mut rows = rows;
             rows.sort_by(|one, other| one.channel.cmp(&other.channel));
             rows.dedup_by(|one, other| one.channel == other.channel);
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_news_is_refused() {
+    fn malformed_update_rows_are_rejected() {
         let of = |bytes: &[u8]| unpack_news(&Bytes::copy_from_slice(bytes), NOW_S).map(|rows| rows.len());
         let row = |items: &[u8]| [&[0, 1, b'a', 1, 9, 3, 1], items, &[0]].concat();
         assert_eq!(of(&row(&[0])), Ok(1));

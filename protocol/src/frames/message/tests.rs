@@ -58,7 +58,7 @@ pub(crate) fn entry(seq: u64, body: &'static [u8]) -> Entry {
 }
 
 #[test]
-fn every_change_survives_its_frame_and_every_field_of_an_entry_too() {
+fn changes_and_all_entry_fields_round_trip() {
     let group = GroupId::new("g").expect("valid");
     let channel = ChannelId::new("c").expect("valid");
     let target = Position {

@@ -45,7 +45,7 @@ mod tests {
     const BOUNDS: RangeInclusive<u64> = 400..=1_000;
 
     #[test]
-    fn what_is_late_follows_how_long_answers_take() {
+    fn the_lateness_threshold_follows_the_measured_latency() {
         let late_after = |times: &[u64]| {
             let mut pace = Pace::default();
             times.iter().for_each(|took_ms| pace.note(*took_ms));

@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_gone_stands_between_the_entries_around_it() {
+    fn a_batch_is_split_at_the_ranges_removed_by_retention() {
         assert_eq!(shown(3, 0, &[4, 5]), [('+', 3, 5)]);
         assert_eq!(shown(3, 9, &[9, 10]), [('-', 3, 8), ('+', 8, 10)]);
         assert_eq!(shown(3, 9, &[4, 5, 9]), [('+', 3, 5), ('-', 5, 8), ('+', 8, 9)]);

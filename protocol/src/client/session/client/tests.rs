@@ -263,7 +263,7 @@ fn one_send_of_a_channel_is_in_flight_and_channels_do_not_wait_for_each_other() 
 }
 
 #[test]
-fn a_lost_send_goes_out_again_with_its_id_and_first_attempt_and_is_answered_once() {
+fn a_lost_send_is_resent_with_its_key_and_first_attempt_and_completes_once() {
     let mut machine = machine();
     open(&mut machine, 0);
     let op = send(&mut machine, 10, "a", 1);
@@ -284,7 +284,7 @@ fn a_lost_send_goes_out_again_with_its_id_and_first_attempt_and_is_answered_once
 }
 
 #[test]
-fn a_retryable_refusal_is_retried_before_anything_behind_it_and_a_fatal_one_is_answered() {
+fn a_retryable_error_keeps_the_send_order_and_a_fatal_one_fails_the_send() {
     let mut machine = machine();
     open(&mut machine, 0);
     let first = send(&mut machine, 0, "a", 1);
@@ -308,7 +308,7 @@ fn a_retryable_refusal_is_retried_before_anything_behind_it_and_a_fatal_one_is_a
 }
 
 #[test]
-fn a_refusal_says_whether_an_earlier_attempt_may_have_been_carried_out() {
+fn a_refusal_reports_whether_an_earlier_attempt_may_have_taken_effect() {
     let refused = |lost: bool, code: Code| {
         let mut machine = machine();
         open(&mut machine, 0);
@@ -332,7 +332,7 @@ fn a_refusal_says_whether_an_earlier_attempt_may_have_been_carried_out() {
 }
 
 #[test]
-fn a_send_given_up_in_flight_holds_its_channel_until_its_answer_comes() {
+fn a_send_that_times_out_in_flight_blocks_its_channel_until_the_response() {
     let mut machine = machine();
     open(&mut machine, 0);
     let op = send(&mut machine, 0, "a", 1);
@@ -351,7 +351,7 @@ fn a_send_given_up_in_flight_holds_its_channel_until_its_answer_comes() {
 }
 
 #[test]
-fn requests_in_flight_stay_within_what_welcome_names_and_the_queue_within_its_bound() {
+fn requests_in_flight_and_pending_commands_stay_within_their_limits() {
     let mut config = ClientMachineConfig::new(DeviceId::new("device").unwrap(), 1);
     config.operations_max = 5;
     let mut machine = ClientMachine::new(config);
@@ -370,7 +370,7 @@ fn requests_in_flight_stay_within_what_welcome_names_and_the_queue_within_its_bo
 }
 
 #[test]
-fn a_body_over_the_limit_is_not_taken() {
+fn an_oversized_body_is_rejected_locally() {
     let body = Bytes::from(vec![0; 131_073]);
     let refused = machine().send(0, group(), channel("a"), ClientMessageId(1), body);
     assert_eq!(refused, Err(CommandError::BodyTooLarge(131_073)));
@@ -406,7 +406,7 @@ fn a_push_text_is_limited_and_counts_towards_the_frame() {
 }
 
 #[test]
-fn what_is_allowed_alone_and_fits_into_no_frame_together_is_not_taken() {
+fn a_message_whose_valid_parts_together_exceed_a_frame_is_rejected() {
     let draft = |keys: usize| {
         let pair = |key: usize| (key.to_string(), "x".repeat(4_096));
         Draft::from(Bytes::from(vec![0; 131_072])).expanded((0..keys).map(pair).collect())
@@ -581,7 +581,7 @@ fn a_frame_that_only_clients_send_ends_the_connection_with_a_code() {
 }
 
 #[test]
-fn closing_for_good_answers_everything_once() {
+fn abort_fails_each_pending_command_once() {
     let mut machine = machine();
     open(&mut machine, 0);
     let op = send(&mut machine, 0, "a", 1);

@@ -295,7 +295,7 @@ fn a_payload_that_does_not_verify_closes() {
 }
 
 #[test]
-fn bytes_that_are_no_frame_close_with_their_code() {
+fn a_framing_error_closes_with_its_code() {
     for (error, code) in [
         (FrameError::Length, Code::MalformedFrame),
         (FrameError::TooLarge(1 << 20), Code::FrameTooLarge),
@@ -307,7 +307,7 @@ fn bytes_that_are_no_frame_close_with_their_code() {
 }
 
 #[test]
-fn a_field_outside_its_range_is_refused_and_the_session_goes_on() {
+fn an_invalid_field_fails_its_request_and_keeps_the_session_open() {
     let mut session = open();
     session.handle_frame(NOW, &frame_of(join(0)));
     assert_refused(&mut session, 0, Code::InvalidField);
@@ -319,7 +319,7 @@ fn a_field_outside_its_range_is_refused_and_the_session_goes_on() {
 }
 
 #[test]
-fn one_request_too_many_is_refused_and_an_answer_makes_room() {
+fn a_request_over_the_in_flight_limit_is_refused_until_a_slot_is_freed() {
     let mut session = open();
     let most = REQUESTS_IN_FLIGHT_MAX as u64;
     for request in 1..=most {
@@ -362,7 +362,7 @@ fn a_resume_keeps_its_slot_until_done() {
 }
 
 #[test]
-fn an_answer_to_nothing_in_flight_is_dropped() {
+fn a_response_without_a_request_in_flight_is_dropped() {
     let mut session = open();
     let ack = Ack {
         request: 1,
@@ -412,7 +412,7 @@ fn a_client_slow_to_authenticate_is_closed_with_timeout() {
 }
 
 #[test]
-fn a_token_under_verification_is_not_hurried() {
+fn the_authenticate_timeout_does_not_apply_during_token_verification() {
     let mut session = ServerSession::new(NOW, "edge");
     session.handle_frame(NOW, &frame_of(hello()));
     session.handle_frame(NOW, &frame_of(authenticate()));
@@ -421,7 +421,7 @@ fn a_token_under_verification_is_not_hurried() {
 }
 
 #[test]
-fn a_silent_client_is_closed_and_any_frame_counts_as_life() {
+fn an_idle_client_is_closed_and_any_frame_restarts_the_timeout() {
     let idle = u64::from(IDLE_TIMEOUT_MS);
     let mut session = open();
     assert_eq!(session.poll_timeout(), Some((NOW + idle, Reason::Idle)));
@@ -444,7 +444,7 @@ fn an_expired_token_ends_the_session_at_its_time() {
 }
 
 #[test]
-fn a_refused_token_closes_whatever_the_code() {
+fn a_refused_token_closes_the_session_for_any_code() {
     for code in [Code::TokenInvalid, Code::AppUnknown, Code::Unavailable] {
         let mut session = ServerSession::new(NOW, "edge");
         session.handle_frame(NOW, &frame_of(hello()));
@@ -485,7 +485,7 @@ fn a_session_not_open_yet_is_closed_by_a_drain() {
 }
 
 #[test]
-fn nothing_comes_in_or_out_of_a_closed_session() {
+fn a_closed_session_ignores_input_and_sends_nothing() {
     let mut session = open();
     session.handle_frame(NOW, &frame_of(join(1)));
     session.close(Code::Internal, "x");

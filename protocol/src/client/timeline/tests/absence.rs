@@ -33,7 +33,7 @@ fn back() -> Timeline {
 }
 
 #[test]
-fn a_client_begins_at_the_head_when_more_is_missing_than_a_page_brings() {
+fn a_client_skips_to_the_head_when_more_than_a_page_is_missing() {
     let mut timeline = Timeline::new(EPOCH);
     assert!(timeline.begins_at_head(Seq(0)), "the timeline is empty");
     timeline.deliver(EPOCH, Seq(0), &messages(1..=7));
@@ -47,7 +47,7 @@ fn a_client_begins_at_the_head_when_more_is_missing_than_a_page_brings() {
 }
 
 #[test]
-fn what_is_not_loaded_is_filled_from_either_end_until_nothing_is_left() {
+fn a_gap_is_filled_from_either_end_until_it_is_closed() {
     let mut timeline = back();
     assert_eq!(timeline.not_loaded(), [gap(3, 11)]);
     assert_eq!(timeline.rows().nth(3), Some(Row::NotLoaded(gap(3, 11))));
@@ -66,7 +66,7 @@ fn what_is_not_loaded_is_filled_from_either_end_until_nothing_is_left() {
 }
 
 #[test]
-fn a_change_of_a_message_that_is_not_loaded_shows_nothing_until_its_message_comes() {
+fn a_change_to_an_unloaded_message_is_applied_when_the_message_loads() {
     let mut timeline = back();
     let recall = Entry {
         hole: Hole::Recalled.number(),
@@ -87,7 +87,7 @@ fn a_change_of_a_message_that_is_not_loaded_shows_nothing_until_its_message_come
 }
 
 #[test]
-fn what_was_not_loaded_and_is_gone_by_retention_is_no_gap_any_more() {
+fn retention_shrinks_and_closes_a_gap() {
     let mut timeline = back();
     timeline.kept_from(EPOCH, Seq(8));
     assert_eq!(timeline.not_loaded(), [gap(7, 11)]);
@@ -100,7 +100,7 @@ fn what_was_not_loaded_and_is_gone_by_retention_is_no_gap_any_more() {
 }
 
 #[test]
-fn what_was_let_go_is_not_offered_to_be_loaded() {
+fn an_evicted_range_is_not_reported_as_a_gap() {
     let mut timeline = back();
     timeline.forget_before(Seq(6));
     assert_eq!(timeline.not_loaded(), [gap(5, 11)]);
@@ -109,7 +109,7 @@ fn what_was_let_go_is_not_offered_to_be_loaded() {
 }
 
 #[test]
-fn an_empty_page_of_another_epoch_voids_what_is_held_and_what_is_not_loaded() {
+fn an_empty_page_of_another_epoch_clears_messages_and_gaps() {
     let mut timeline = back();
     timeline.page(Epoch(2), Seq(0), Seq(0), &[]);
     assert_eq!((timeline.epoch(), timeline.last()), (Epoch(2), None));
@@ -256,7 +256,7 @@ impl Reader {
 }
 
 #[test]
-fn whoever_comes_back_and_scrolls_ends_with_the_log_whatever_came_in_which_order() {
+fn a_returning_reader_that_scrolls_converges_to_the_log() {
     let chosen = std::env::var(SEED).ok().and_then(|seed| seed.parse().ok());
     let seeds = chosen.map_or(0..SEEDS, |seed| seed..seed + 1);
     for seed in seeds {
@@ -267,7 +267,7 @@ fn whoever_comes_back_and_scrolls_ends_with_the_log_whatever_came_in_which_order
         };
         if let Err(why) = catch_unwind(AssertUnwindSafe(read)) {
             eprintln!(
-                "seed {seed} failed; {SEED}={seed} cargo test -p throng-protocol whoever_comes_back replays it"
+                "seed {seed} failed; {SEED}={seed} cargo test -p throng-protocol a_returning_reader replays it"
             );
             resume_unwind(why);
         }

@@ -88,7 +88,7 @@ fn of_50_000_messages_only_the_blocks_that_changed_stay_stale() {
 }
 
 #[test]
-fn versions_are_wanted_only_for_more_than_one_request_brings() {
+fn versions_are_wanted_only_if_one_changes_request_does_not_suffice() {
     const MOST: u64 = CHANGES_RANGE_MAX;
     let log = Long {
         messages: MOST + 1,
@@ -128,7 +128,7 @@ fn small_stale_ranges_that_are_far_apart_are_revalidated_by_one_request() {
 }
 
 #[test]
-fn an_answer_says_nothing_of_another_epoch_or_of_what_was_loaded_since_and_knows_less() {
+fn versions_do_not_revalidate_another_epoch_or_an_older_page_loaded_since() {
     let log = Long {
         messages: 1_000,
         changes: vec![5],
@@ -160,7 +160,7 @@ fn an_answer_says_nothing_of_another_epoch_or_of_what_was_loaded_since_and_knows
 }
 
 #[test]
-fn what_retention_has_removed_meanwhile_is_gone() {
+fn a_versions_response_drops_the_entries_removed_by_retention() {
     let log = Long {
         messages: 900,
         changes: vec![5],
@@ -182,7 +182,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: throng_tools::cases(200), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn what_versions_make_current_is_as_the_log_says_and_what_they_leave_may_have_changed(
+    fn revalidated_messages_are_current_and_only_changed_blocks_stay_stale(
         pages in proptest::collection::vec((0..2_000u64, 1..700u64, 0..20u64), 1..8),
         changes in proptest::collection::vec(1..=2_000u64, 20..40),
         most in 1..9usize,

@@ -324,7 +324,7 @@ fn requests() -> Vec<Request> {
 }
 
 #[test]
-fn requests_are_written_as_they_always_were() {
+fn first_release_requests_match_their_golden_bytes() {
     let requests = requests();
     assert_eq!(requests.len(), WRITTEN.len());
     for (request, written) in requests.into_iter().zip(WRITTEN) {
@@ -339,7 +339,7 @@ fn requests_are_written_as_they_always_were() {
 }
 
 #[test]
-fn the_first_release_is_not_asked_what_it_does_not_know() {
+fn newer_requests_are_not_encoded_for_the_first_release() {
     for request in [
         NodeRequest::Leads,
         NodeRequest::Leaders { hand_over: None },

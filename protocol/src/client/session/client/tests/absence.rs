@@ -54,7 +54,7 @@ fn begins(events: &[ClientEvent]) -> Vec<(Position, Start)> {
 }
 
 #[test]
-fn whoever_wants_the_newest_first_begins_at_the_head_if_too_much_is_missing() {
+fn a_newest_first_subscription_skips_a_large_backlog() {
     let (mut machine, asked) = asking();
     feed(
         &mut machine,
@@ -80,7 +80,7 @@ fn whoever_wants_the_newest_first_begins_at_the_head_if_too_much_is_missing() {
 }
 
 #[test]
-fn whoever_misses_no_more_than_a_page_goes_on_after_what_is_held() {
+fn a_newest_first_subscription_receives_a_backlog_of_up_to_one_page() {
     let (mut machine, asked) = asking();
     let head = 10 + ABSENCE_ENTRIES_MAX;
     feed(&mut machine, 1, begun(&asked[0], at(1, 10), Start::Resumed, head));
@@ -91,7 +91,7 @@ fn whoever_misses_no_more_than_a_page_goes_on_after_what_is_held() {
 }
 
 #[test]
-fn a_connection_after_a_long_time_without_one_begins_at_the_head_and_says_so() {
+fn a_reconnect_after_a_long_absence_skips_to_the_head_and_emits_a_reset() {
     let (mut machine, asked) = asking();
     feed(&mut machine, 1, begun(&asked[0], at(1, 10), Start::Resumed, 10));
     feed(&mut machine, 2, deliver(1, 10, &[11]));
@@ -123,7 +123,7 @@ fn a_connection_after_a_long_time_without_one_begins_at_the_head_and_says_so() {
 }
 
 #[test]
-fn whoever_subscribes_for_every_entry_gets_every_entry_however_many_are_missing() {
+fn a_plain_subscription_receives_a_backlog_of_any_size() {
     let mut machine = subscribed_machine(10);
     machine.handle_disconnected(1);
     open(&mut machine, 2);
@@ -140,7 +140,7 @@ fn whoever_subscribes_for_every_entry_gets_every_entry_however_many_are_missing(
 }
 
 #[test]
-fn a_connection_that_ends_while_the_head_is_asked_for_leaves_it_to_the_next_one() {
+fn a_skip_to_the_head_restarts_after_a_disconnect() {
     let (mut machine, asked) = asking();
     feed(
         &mut machine,
@@ -161,7 +161,7 @@ fn a_connection_that_ends_while_the_head_is_asked_for_leaves_it_to_the_next_one(
 }
 
 #[test]
-fn a_subscription_whose_head_was_refused_is_asked_for_again_or_given_up_at_the_edge() {
+fn a_refused_skip_to_the_head_is_retried_and_cancelling_it_unsubscribes() {
     let (mut machine, asked) = asking();
     feed(
         &mut machine,

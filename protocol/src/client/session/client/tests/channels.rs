@@ -4,7 +4,7 @@ use super::*;
 use crate::frames::message::{Channels, ReadChannels};
 
 #[test]
-fn channels_are_listed_behind_a_name_and_no_other_answer_is_taken_for_them() {
+fn channels_are_listed_after_a_name_and_a_wrong_response_type_is_rejected() {
     let mut machine = machine();
     open(&mut machine, 0);
     let after = Some(channel("a"));

@@ -23,7 +23,7 @@ fn a_delivery_that_overtakes_another_waits_for_it() {
 }
 
 #[test]
-fn filtered_delivery_is_no_gap() {
+fn a_filtered_delivery_is_not_a_gap() {
     let mut machine = subscribed_machine(10);
     feed(&mut machine, 1, deliver(1, 10, &[14, 20]));
     feed(&mut machine, 1, deliver(1, 20, &[31]));
@@ -31,7 +31,7 @@ fn filtered_delivery_is_no_gap() {
 }
 
 #[test]
-fn a_gap_that_stays_is_asked_for_page_by_page_until_it_is_closed() {
+fn a_persistent_gap_is_fetched_page_by_page_until_it_is_closed() {
     let mut machine = subscribed_machine(10);
     feed(&mut machine, 0, deliver(1, 14, &[15]));
     assert_eq!(machine.poll_timeout(), Some((GAP_WAIT_MS, Reason::Gap)));
@@ -58,7 +58,7 @@ fn a_gap_that_stays_is_asked_for_page_by_page_until_it_is_closed() {
 }
 
 #[test]
-fn entries_beyond_the_reorder_bound_are_asked_for_again() {
+fn entries_that_overflow_the_reorder_buffer_are_fetched_again() {
     let mut machine = subscribed_machine(0);
     let bound = crate::model::limits::REORDER_ENTRIES_MAX as u64;
     let late: Vec<u64> = (2..bound + 10).collect();
@@ -77,7 +77,7 @@ fn entries_beyond_the_reorder_bound_are_asked_for_again() {
 }
 
 #[test]
-fn no_gap_is_asked_for_while_the_application_is_slow() {
+fn no_gap_is_fetched_while_delivery_is_paused() {
     let mut machine = subscribed_machine(10);
     feed(&mut machine, 0, deliver(1, 14, &[15]));
     machine.set_paused(true);
@@ -128,7 +128,7 @@ fn a_subscription_from_the_start_learns_the_epoch_and_subscribes_before_the_firs
 }
 
 #[test]
-fn a_new_connection_resumes_behind_what_was_emitted_and_another_epoch_is_a_reset() {
+fn a_reconnect_resumes_after_the_last_emitted_entry_and_a_new_epoch_resets() {
     let mut machine = subscribed_machine(10);
     feed(&mut machine, 1, deliver(1, 10, &[11]));
     events(&mut machine);
@@ -157,7 +157,7 @@ fn a_new_connection_resumes_behind_what_was_emitted_and_another_epoch_is_a_reset
 }
 
 #[test]
-fn an_edge_that_sees_less_of_the_same_log_repeats_nothing_to_the_application() {
+fn a_lagging_edge_causes_no_duplicates_for_the_application() {
     let mut machine = subscribed_machine(10);
     machine.handle_disconnected(2);
     open(&mut machine, 3);
@@ -168,7 +168,7 @@ fn an_edge_that_sees_less_of_the_same_log_repeats_nothing_to_the_application() {
 }
 
 #[test]
-fn a_place_that_a_resume_refuses_is_asked_for_alone_and_ends_on_a_fatal_answer() {
+fn a_channel_refused_in_a_resume_is_retried_alone_and_ends_on_a_fatal_error() {
     let mut machine = subscribed_machine(10);
     machine.handle_disconnected(2);
     open(&mut machine, 3);
@@ -187,7 +187,7 @@ fn a_place_that_a_resume_refuses_is_asked_for_alone_and_ends_on_a_fatal_answer()
 }
 
 #[test]
-fn nothing_comes_after_unsubscribe_and_the_channel_can_be_subscribed_again() {
+fn nothing_is_emitted_after_unsubscribe_and_the_channel_can_be_resubscribed() {
     let mut machine = subscribed_machine(10);
     let op = machine.unsubscribe(0, group(), channel("a")).unwrap();
     let request = request_of(&sent(&mut machine)[0]);

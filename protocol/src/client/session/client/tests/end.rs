@@ -38,7 +38,7 @@ fn over(events: &[ClientEvent]) -> Vec<u16> {
 }
 
 #[test]
-fn a_subscription_is_over_once_everything_up_to_its_end_was_emitted() {
+fn a_subscription_ends_once_all_entries_up_to_its_end_are_emitted() {
     let (mut machine, request) = subscribed_by();
     feed(&mut machine, 1, ended(request, 12, Code::NotMember));
     feed(&mut machine, 2, deliver(1, 10, &[11]));
@@ -66,7 +66,7 @@ fn refuse_page(machine: &mut ClientMachine, now_ms: u64) {
 }
 
 #[test]
-fn entries_before_the_end_that_are_slow_to_come_are_waited_for_though_no_page_brings_them() {
+fn late_entries_before_the_end_are_awaited_although_pages_are_refused() {
     let (mut machine, request) = subscribed_by();
     feed(&mut machine, 0, ended(request, 12, Code::NotMember));
     refuse_page(&mut machine, GAP_WAIT_MS);
@@ -80,7 +80,7 @@ fn entries_before_the_end_that_are_slow_to_come_are_waited_for_though_no_page_br
 }
 
 #[test]
-fn a_page_refused_before_the_end_is_told_ends_nothing() {
+fn a_page_refused_before_ended_arrives_does_not_end_the_subscription() {
     let (mut machine, request) = subscribed_by();
     feed(&mut machine, 0, deliver(1, 11, &[12]));
     refuse_page(&mut machine, GAP_WAIT_MS);
@@ -92,7 +92,7 @@ fn a_page_refused_before_the_end_is_told_ends_nothing() {
 }
 
 #[test]
-fn entries_before_the_end_that_never_come_are_given_up() {
+fn the_wait_for_missing_entries_before_the_end_times_out() {
     let (mut machine, request) = subscribed_by();
     feed(&mut machine, 0, ended(request, 12, Code::NotMember));
     refuse_page(&mut machine, GAP_WAIT_MS);
@@ -105,7 +105,7 @@ fn entries_before_the_end_that_never_come_are_given_up() {
 }
 
 #[test]
-fn what_lies_behind_the_end_is_dropped_whenever_it_came() {
+fn entries_beyond_the_end_are_dropped_whenever_they_arrive() {
     let (mut machine, request) = subscribed_by();
     feed(&mut machine, 1, deliver(1, 12, &[13, 14]));
     feed(&mut machine, 2, ended(request, 12, Code::NotMember));
@@ -116,7 +116,7 @@ fn what_lies_behind_the_end_is_dropped_whenever_it_came() {
 }
 
 #[test]
-fn an_end_may_come_before_the_subscription_begins() {
+fn ended_may_overtake_subscribed() {
     let mut machine = machine();
     open(&mut machine, 0);
     let op = machine
@@ -132,7 +132,7 @@ fn an_end_may_come_before_the_subscription_begins() {
 }
 
 #[test]
-fn a_subscription_that_a_resume_given_up_has_begun_anew_ends_like_any_other() {
+fn a_subscription_replaced_by_an_abandoned_resume_ends_normally() {
     let (mut machine, _) = subscribed_by();
     machine.handle_disconnected(2);
     open(&mut machine, 3);
@@ -153,7 +153,7 @@ fn a_subscription_that_a_resume_given_up_has_begun_anew_ends_like_any_other() {
 }
 
 #[test]
-fn an_end_of_an_earlier_subscription_does_not_end_the_one_begun_since() {
+fn a_late_ended_of_an_earlier_subscription_is_ignored() {
     let (mut machine, first) = subscribed_by();
     feed(&mut machine, 1, ended(first, 10, Code::NotMember));
     assert_eq!(over(&events(&mut machine)), [302]);
@@ -170,7 +170,7 @@ fn an_end_of_an_earlier_subscription_does_not_end_the_one_begun_since() {
 }
 
 #[test]
-fn an_end_that_may_pass_has_the_subscription_asked_for_again() {
+fn ended_with_a_retryable_code_causes_a_resubscription() {
     let (mut machine, request) = subscribed_by();
     feed(&mut machine, 1, ended(request, 10, Code::Unavailable));
     assert!(over(&events(&mut machine)).is_empty());
@@ -183,7 +183,7 @@ fn an_end_that_may_pass_has_the_subscription_asked_for_again() {
 }
 
 #[test]
-fn a_kicked_client_that_comes_back_learns_it_once_and_asks_no_more() {
+fn a_kicked_client_that_reconnects_is_notified_once_and_stops_retrying() {
     let (mut machine, _) = subscribed_by();
     machine.handle_disconnected(1);
     open(&mut machine, 2);
@@ -200,7 +200,7 @@ fn a_kicked_client_that_comes_back_learns_it_once_and_asks_no_more() {
 }
 
 #[test]
-fn whoever_was_out_in_between_is_told_where_entries_go_on() {
+fn a_resume_after_an_interrupted_membership_emits_a_reset() {
     let (mut machine, _) = subscribed_by();
     machine.handle_disconnected(1);
     open(&mut machine, 2);
@@ -255,7 +255,7 @@ fn leaving_a_group_ends_its_subscriptions_and_no_others() {
 }
 
 #[test]
-fn a_kick_and_a_mute_are_answered_with_where_they_do_not_hold_yet() {
+fn a_kick_and_a_mute_return_their_pending_channels() {
     let mut machine = machine();
     open(&mut machine, 0);
     let bob = UserId::new("bob").unwrap();
@@ -286,7 +286,7 @@ fn a_kick_and_a_mute_are_answered_with_where_they_do_not_hold_yet() {
 }
 
 #[test]
-fn a_kick_answered_with_done_ends_the_connection_and_goes_out_again() {
+fn a_kick_answered_with_done_ends_the_connection_and_is_resent() {
     let mut machine = machine();
     open(&mut machine, 0);
     machine.kick(0, group(), UserId::new("bob").unwrap()).unwrap();
@@ -307,7 +307,7 @@ fn a_kick_answered_with_done_ends_the_connection_and_goes_out_again() {
 }
 
 #[test]
-fn a_time_stamp_stands_for_the_position_until_there_is_one() {
+fn a_subscription_uses_its_timestamp_only_until_it_has_a_position() {
     let mut machine = machine();
     open(&mut machine, 0);
     machine
@@ -333,7 +333,7 @@ fn a_time_stamp_stands_for_the_position_until_there_is_one() {
 }
 
 #[test]
-fn sync_and_history_ask_by_position_or_by_time_stamp_and_never_by_both() {
+fn sync_and_history_carry_a_position_or_a_timestamp_but_never_both() {
     let mut machine = machine();
     open(&mut machine, 0);
     let (group, channel) = (group(), channel("a"));
@@ -358,7 +358,7 @@ fn sync_and_history_ask_by_position_or_by_time_stamp_and_never_by_both() {
 }
 
 #[test]
-fn the_time_stamp_0_stands_before_every_entry_and_not_for_the_head() {
+fn timestamp_0_means_the_start_of_the_log_and_not_the_head() {
     let mut machine = machine();
     open(&mut machine, 0);
     machine
@@ -394,7 +394,7 @@ proptest! {
 
     /// Holds for any interleaving of the streams, and even if a misbehaving edge sends entries beyond the end.
     #[test]
-    fn exactly_what_lies_up_to_the_end_is_emitted_and_then_it_is_over(
+    fn all_entries_up_to_the_end_are_emitted_before_the_subscription_ends(
         frames in frames(), rogue: bool, on in 0usize..3, last in 0u64..30, order in proptest::collection::vec(0usize..3, 60)
     ) {
         let (mut machine, request) = subscribed_by();

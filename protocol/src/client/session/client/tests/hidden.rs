@@ -4,7 +4,7 @@ use super::*;
 use crate::frames::message::{Hidden, Hide, ReadHidden};
 
 #[test]
-fn what_is_to_be_hidden_is_said_again_on_the_next_connection_and_answered_once() {
+fn a_hide_is_resent_after_a_reconnect_and_completes_once() {
     let mut machine = machine();
     open(&mut machine, 0);
     let key = (group(), channel("a"));
@@ -27,7 +27,7 @@ fn what_is_to_be_hidden_is_said_again_on_the_next_connection_and_answered_once()
 }
 
 #[test]
-fn what_is_hidden_is_read_behind_a_place_and_no_other_answer_is_taken_for_it() {
+fn hidden_seqs_are_listed_after_a_seq_and_a_wrong_response_type_is_rejected() {
     let mut machine = machine();
     open(&mut machine, 0);
     let op = machine.hidden(0, (group(), channel("a")), Seq(7)).unwrap();

@@ -23,7 +23,7 @@ fn mutes(messages: &[Message]) -> Vec<(RequestId, String)> {
 }
 
 #[test]
-fn a_mute_waits_for_the_one_of_the_same_member_before_it() {
+fn a_mute_waits_for_the_previous_mute_of_the_same_member() {
     let user = |name: &str| UserId::new(name).unwrap();
     let mut machine = machine();
     open(&mut machine, 0);
@@ -44,7 +44,7 @@ fn a_mute_waits_for_the_one_of_the_same_member_before_it() {
 }
 
 #[test]
-fn why_a_command_waits_is_known_until_it_is_answered() {
+fn the_last_refusal_is_reported_until_the_command_completes() {
     let mut machine = machine();
     open(&mut machine, 0);
     send(&mut machine, 0, "a", 1);
@@ -110,7 +110,7 @@ fn a_draft_a_pin_and_a_hide_wait_for_the_one_before_across_retries_and_reconnect
 }
 
 #[test]
-fn a_draft_holds_up_its_own_reads_and_nothing_else() {
+fn a_draft_write_blocks_only_reads_of_the_same_draft() {
     let mut machine = machine();
     open(&mut machine, 0);
     keep(&mut machine, "a", &KeepChange::Draft("text".into()));

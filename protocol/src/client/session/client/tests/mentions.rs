@@ -5,7 +5,7 @@ use crate::frames::message::{Mentioned, ReadMentions};
 use crate::model::limits::MENTIONS_CURSOR_BYTES_MAX;
 
 #[test]
-fn mentions_are_asked_for_again_on_the_next_connection_and_answered_once() {
+fn a_mentions_request_is_resent_after_a_reconnect_and_completes_once() {
     let mut machine = machine();
     open(&mut machine, 0);
     let op = machine.mentions(0, group(), "0102".to_owned(), true, 7).unwrap();
@@ -39,7 +39,7 @@ fn mentions_are_asked_for_again_on_the_next_connection_and_answered_once() {
 }
 
 #[test]
-fn what_cannot_be_a_cursor_is_not_sent() {
+fn an_oversized_cursor_is_rejected_locally() {
     let mut machine = machine();
     open(&mut machine, 0);
     let long = "0".repeat(MENTIONS_CURSOR_BYTES_MAX + 1);

@@ -502,7 +502,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: throng_tools::cases(256), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn every_entry_comes_once_in_order_and_every_send_is_answered_once(
+    fn every_entry_is_emitted_once_in_order_and_every_send_completes_once(
         steps in proptest::collection::vec(step(), 0..300)
     ) {
         let mut world = World::new();
@@ -514,7 +514,7 @@ proptest! {
     }
 
     #[test]
-    fn whoever_wants_the_newest_first_gets_every_entry_but_those_it_is_told_to_be_left_out(
+    fn a_newest_first_subscription_misses_only_the_reported_ranges(
         steps in proptest::collection::vec(long_step(), 0..300)
     ) {
         let mut world = World::new();

@@ -46,7 +46,7 @@ fn an_edge_is_silent_when_the_answer_and_then_the_pong_are_late() {
 }
 
 #[test]
-fn whatever_comes_ends_the_silence_and_the_next_ping_waits_longer() {
+fn any_frame_ends_the_silence_and_probes_back_off() {
     let (mut machine, now_ms) = paced(&[20; 10]);
     let (_, late_ms) = silence(&mut machine, now_ms);
     let pong_ms = now_ms + late_ms + 50;
@@ -67,7 +67,7 @@ fn whatever_comes_ends_the_silence_and_the_next_ping_waits_longer() {
 }
 
 #[test]
-fn an_edge_that_is_heard_below_the_frames_is_not_silent_and_still_has_to_answer() {
+fn packets_without_frames_end_the_silence_but_the_connection_still_times_out() {
     let (mut machine, now_ms) = paced(&[20; 10]);
     let (ping_ms, late_ms) = silence(&mut machine, now_ms);
     machine.link_heard(now_ms + late_ms);
@@ -119,7 +119,7 @@ fn slow_pongs_do_not_delay_the_detection_of_a_dead_link() {
 }
 
 #[test]
-fn a_wake_up_that_is_late_itself_asks_again_before_the_edge_counts_as_silent() {
+fn a_late_timer_probes_again_before_the_edge_counts_as_silent() {
     let (mut machine, now_ms) = paced(&[20; 10]);
     send(&mut machine, now_ms, "a", 1_000);
     machine.handle_timeout(now_ms + 400);
@@ -132,7 +132,7 @@ fn a_wake_up_that_is_late_itself_asks_again_before_the_edge_counts_as_silent() {
 }
 
 #[test]
-fn a_token_that_is_there_goes_out_with_the_hello() {
+fn a_cached_token_is_pipelined_with_hello() {
     let mut machine = machine();
     machine.handle_connected(0);
     assert!(machine.wants_token());
@@ -169,7 +169,7 @@ fn a_welcome_without_a_hello_before_it_is_out_of_order() {
 }
 
 #[test]
-fn a_connection_is_left_once_its_answers_are_in_and_takes_nothing_new_meanwhile() {
+fn a_draining_connection_sends_no_new_request_and_closes_after_its_responses() {
     let (mut machine, _) = paced(&[]);
     send(&mut machine, 0, "a", 1);
     let request = sends(&sent(&mut machine))[0].request;
@@ -185,7 +185,7 @@ fn a_connection_is_left_once_its_answers_are_in_and_takes_nothing_new_meanwhile(
 }
 
 #[test]
-fn an_answer_that_does_not_come_holds_a_move_up_for_two_seconds_at_most() {
+fn a_missing_response_delays_a_migration_by_at_most_two_seconds() {
     let (mut machine, _) = paced(&[]);
     send(&mut machine, 0, "a", 1);
     machine.leave_edge(10);

@@ -34,7 +34,7 @@ fn opens(machine: &mut ClientMachine, now_ms: u64) -> Vec<Intent> {
 }
 
 #[test]
-fn an_edge_is_told_what_waits_for_an_answer_and_what_is_subscribed_to() {
+fn prefetch_hints_name_the_pending_commands_and_the_subscriptions() {
     let mut machine = machine();
     for name in ["b", "a"] {
         machine
@@ -75,7 +75,7 @@ fn request_in(message: &Message) -> RequestId {
 }
 
 #[test]
-fn no_more_is_named_than_an_edge_takes() {
+fn prefetch_hints_stay_within_their_limit() {
     let mut machine = machine();
     for number in 0..=INTENTS_MAX {
         machine

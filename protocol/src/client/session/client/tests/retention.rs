@@ -21,7 +21,7 @@ fn syncs(machine: &mut ClientMachine) -> Vec<message::Sync> {
 }
 
 #[test]
-fn a_resume_from_before_what_is_kept_goes_on_with_the_oldest_entry() {
+fn a_resume_from_a_removed_position_continues_at_the_oldest_retained_entry() {
     let mut machine = subscribed_machine(10);
     machine.handle_disconnected(1);
     open(&mut machine, 2);
@@ -40,7 +40,7 @@ fn a_resume_from_before_what_is_kept_goes_on_with_the_oldest_entry() {
 }
 
 #[test]
-fn a_delivery_that_says_what_is_gone_takes_the_place_of_the_entries_it_names() {
+fn a_delivery_that_reports_removed_entries_still_waits_for_its_predecessor() {
     let mut machine = subscribed_machine(10);
     let late = Deliver {
         oldest: Seq(30),
@@ -60,7 +60,7 @@ fn a_delivery_that_says_what_is_gone_takes_the_place_of_the_entries_it_names() {
 }
 
 #[test]
-fn a_gap_that_is_gone_is_asked_for_once_and_what_is_held_of_it_is_not_lost() {
+fn a_removed_gap_is_fetched_once_and_its_buffered_entries_are_emitted() {
     for (seqs, left) in [(&[40, 41][..], vec![(21, 39)]), (&[], vec![(21, 45)])] {
         let mut machine = subscribed_machine(10);
         feed(&mut machine, 0, deliver(1, 19, &[20, 21]));
@@ -93,7 +93,7 @@ fn a_gap_that_is_gone_is_asked_for_once_and_what_is_held_of_it_is_not_lost() {
 }
 
 #[test]
-fn a_page_of_another_epoch_passes_nothing() {
+fn a_page_of_another_epoch_reports_no_entries_as_gone() {
     let mut machine = subscribed_machine(10);
     feed(&mut machine, 0, deliver(1, 19, &[20]));
     machine.handle_timeout(GAP_WAIT_MS);

@@ -4,7 +4,7 @@ use super::*;
 use crate::frames::message::{ReadRights, Rights, UNSENT};
 
 #[test]
-fn a_question_that_is_never_answered_leaves_its_place_at_its_deadline() {
+fn an_unanswered_request_frees_its_slot_at_its_deadline() {
     let mut machine = machine();
     open(&mut machine, 0);
     let read = ReadRights {

@@ -41,7 +41,7 @@ fn refused(machine: &mut ClientMachine) -> u64 {
 }
 
 #[test]
-fn requests_that_wait_go_out_soon_and_not_all_at_once() {
+fn retries_are_brought_forward_with_jitter_when_the_edge_is_available_again() {
     let mut machine = machine();
     open(&mut machine, 0);
     let now_ms = refused(&mut machine);
@@ -58,7 +58,7 @@ fn requests_that_wait_go_out_soon_and_not_all_at_once() {
 }
 
 #[test]
-fn an_edge_that_serves_again_and_refuses_once_more_is_asked_again_soon() {
+fn backoff_is_reset_when_the_edge_is_available_again() {
     let mut machine = machine();
     open(&mut machine, 0);
     let now_ms = refused(&mut machine);
@@ -76,7 +76,7 @@ fn an_edge_that_serves_again_and_refuses_once_more_is_asked_again_soon() {
 }
 
 #[test]
-fn what_one_edge_refused_for_the_moment_is_soon_asked_of_the_next() {
+fn retries_are_brought_forward_on_a_new_connection() {
     let mut machine = machine();
     open(&mut machine, 0);
     let now_ms = refused(&mut machine);
@@ -87,7 +87,7 @@ fn what_one_edge_refused_for_the_moment_is_soon_asked_of_the_next() {
 }
 
 #[test]
-fn a_subscription_that_waits_is_asked_for_again_as_well() {
+fn subscription_retries_are_brought_forward_too() {
     let mut machine = machine();
     open(&mut machine, 0);
     machine

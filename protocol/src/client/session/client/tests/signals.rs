@@ -30,7 +30,7 @@ fn signalled() -> Signalled {
 }
 
 #[test]
-fn a_signal_goes_out_once_whatever_becomes_of_it() {
+fn a_signal_is_never_retried() {
     let mut machine = machine();
     open(&mut machine, 0);
     let done = signal(&mut machine, 0);
@@ -70,7 +70,7 @@ fn a_signal_goes_out_once_whatever_becomes_of_it() {
 }
 
 #[test]
-fn a_signal_waits_for_a_connection_for_a_moment_only() {
+fn a_signal_waits_for_a_connection_only_until_its_short_deadline() {
     let mut machine = machine();
     let waits = signal(&mut machine, 0);
     machine.handle_timeout(SIGNAL_DEADLINE_MS);
@@ -84,7 +84,7 @@ fn a_signal_waits_for_a_connection_for_a_moment_only() {
 }
 
 #[test]
-fn a_signal_is_taken_from_a_datagram_and_from_a_stream() {
+fn a_signal_is_received_from_a_datagram_and_from_a_stream() {
     let mut machine = machine();
     let datagram = Message::from(signalled()).encode();
     machine.handle_datagram(0, datagram.clone());
@@ -98,7 +98,7 @@ fn a_signal_is_taken_from_a_datagram_and_from_a_stream() {
 }
 
 #[test]
-fn a_signal_that_overtakes_the_welcome_is_passed_over() {
+fn a_signal_that_overtakes_welcome_is_ignored() {
     let mut machine = machine();
     authenticating(&mut machine, 0);
     feed(&mut machine, 0, signalled());
@@ -124,7 +124,7 @@ fn a_datagram_that_holds_anything_else_is_ignored() {
 }
 
 #[test]
-fn a_signal_outside_the_limits_is_not_taken() {
+fn a_signal_over_a_limit_is_rejected_locally() {
     let mut machine = machine();
     let long = |signal| machine_refuses(&mut machine, signal);
     let users = (0..301).map(|n| UserId::new(&format!("u{n}")).unwrap()).collect();

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn a_subscription_that_missed_its_deadline_does_not_begin_when_the_one_before_it_has_ended() {
+fn a_queued_subscription_that_timed_out_does_not_start_later() {
     let mut machine = machine();
     open(&mut machine, 0);
     let from = SubscribeFrom::Head;

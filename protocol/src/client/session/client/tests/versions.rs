@@ -6,7 +6,7 @@ use crate::model::block::{Block, BlockVersions, ChangedBlock};
 use crate::model::ids::{ChannelNumber, Epoch, Position, Seq};
 
 #[test]
-fn versions_are_asked_for_again_on_the_next_connection_and_answered_once() {
+fn a_versions_request_is_resent_after_a_reconnect_and_completes_once() {
     let mut machine = machine();
     open(&mut machine, 0);
     let from = Position {

@@ -25,7 +25,7 @@ fn a_signal_is_a_request_and_is_answered_with_done() {
 }
 
 #[test]
-fn a_client_that_says_that_somebody_signalled_is_out_of_order() {
+fn signalled_from_a_client_is_out_of_order() {
     let mut session = open();
     let forged = Signalled {
         group: GroupId::new("g").expect("valid"),
